@@ -29,7 +29,7 @@ type HeldStats struct {
 // Stats counts the open jobs of the log. The counts include the jobs of all workers, so
 // export them from one worker only, or take the maximum.
 func (w *Worker) Stats(ctx context.Context) (s Stats, err error) {
-	groups, err := w.log.Count(ctx)
+	groups, err := w.log.Count(ctx, store.Filter{})
 	for _, g := range groups {
 		switch g.State {
 		case store.Held:

@@ -1,6 +1,11 @@
 package store
 
-import "time"
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
 
 // Index is the summary of an open job, by which a store can list it without reading its
 // events. It is derived from the history and can be rebuilt. Workers use it to find jobs, and
@@ -54,11 +59,24 @@ type Entry struct {
 type Filter struct {
 	States                 []State // any of these states
 	Target, Reason, Worker string
-	Manual                 bool   // whether to select only jobs whose Wait is [Never]
-	Contains               string // a substring of the job ID
+	Manual                 bool      // whether to select only jobs whose Wait is [Never]
+	Contains               string    // a substring of the job ID
+	Until                  time.Time // the latest Since
 
 	After Entry // the last entry of the previous page; zero for the first page
 	Limit int   // maximum number of entries; defaults to 100
+}
+
+// Match reports whether f selects e.
+func (f *Filter) Match(e *Entry) bool {
+	return (len(f.States) == 0 || slices.Contains(f.States, e.State)) &&
+		(f.Target == "" || f.Target == e.Target) &&
+		(f.Reason == "" || f.Reason == e.Reason) &&
+		(f.Worker == "" || f.Worker == e.Worker) &&
+		(!f.Manual || e.Due.IsZero()) &&
+		strings.Contains(e.Job, f.Contains) &&
+		(f.Until.IsZero() || !e.Since.After(f.Until)) &&
+		cmp.Or(e.Since.Compare(f.After.Since), strings.Compare(e.Job, f.After.Job)) > 0
 }
 
 // Group is the number of open jobs with the same state, target and reason.

@@ -61,8 +61,8 @@ type Store interface {
 	// List returns the open jobs that match f, ordered by Since and then by job ID.
 	List(ctx context.Context, f Filter) ([]Entry, error)
 
-	// Count returns the number of open jobs in each [Group].
-	Count(ctx context.Context) ([]Group, error)
+	// Count returns the number of open jobs that match f in each [Group]. It ignores f.Limit.
+	Count(ctx context.Context, f Filter) ([]Group, error)
 
 	// Scan calls fn with the history of each open job, or of every job if all is true. The
 	// histories are a consistent snapshot, taken during the call. Scan returns nil only
@@ -88,6 +88,17 @@ type Store interface {
 	// Close releases the store's resources. After that, all other methods return
 	// [ErrClosed].
 	Close() error
+}
+
+// Browser is a [Store] that reads many jobs efficiently. The console and intentctl use it if a
+// store implements it. Otherwise they get the same results from View and Scan, more slowly.
+type Browser interface {
+	// ViewAll is like calling View for each job. It fails if one of these calls would fail.
+	ViewAll(ctx context.Context, jobs []string) ([]History, error)
+
+	// ScanResolved calls fn for each [HoldResolved] event that was committed at or after
+	// since, the latest first. If fn returns an error, ScanResolved stops and returns it.
+	ScanResolved(ctx context.Context, since time.Time, fn func(Record) error) error
 }
 
 // Landing is the longest time after an error of Append in which its events may still be

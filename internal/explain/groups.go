@@ -51,7 +51,7 @@ func (g *Group) Query() Query {
 
 // Look counts what is open. It reads the index only.
 func Look(ctx context.Context, log store.Store) (*Overview, error) {
-	all, err := log.Count(ctx)
+	all, err := log.Count(ctx, store.Filter{})
 	if err != nil {
 		return nil, err
 	}

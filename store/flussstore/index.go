@@ -96,19 +96,14 @@ func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var page []store.Entry
-	for _, e := range s.firstLocked(cmp.Or(f.Limit, 100), bySince, func(e *store.Entry) bool {
-		return (len(f.States) == 0 || slices.Contains(f.States, e.State)) &&
-			(f.Target == "" || f.Target == e.Target) && (f.Reason == "" || f.Reason == e.Reason) &&
-			(f.Worker == "" || f.Worker == e.Worker) && (!f.Manual || e.Due.IsZero()) &&
-			strings.Contains(e.Job, f.Contains) && bySince(e, &f.After) > 0
-	}) {
+	for _, e := range s.firstLocked(cmp.Or(f.Limit, 100), bySince, f.Match) {
 		page = append(page, *e)
 	}
 	return page, nil
 }
 
 // Count implements [store.Store].
-func (s *Store) Count(ctx context.Context) ([]store.Group, error) {
+func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	if err := s.refresh(ctx); err != nil {
 		return nil, fmt.Errorf("count: %w", err)
 	}
@@ -116,6 +111,9 @@ func (s *Store) Count(ctx context.Context) ([]store.Group, error) {
 	defer s.mu.Unlock()
 	groups := map[store.Group]*store.Group{}
 	for e := range s.entriesLocked {
+		if !f.Match(e) {
+			continue
+		}
 		key := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()}
 		g := groups[key]
 		if g == nil {

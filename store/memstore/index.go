@@ -67,23 +67,15 @@ func (s *Store) Postpone(ctx context.Context, job string, events int32, wait tim
 // List implements [store.Store].
 func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 	return do(ctx, s, "List", "", nil, func(l *log, _ time.Time) ([]store.Entry, error) {
-		page := l.entries(func(e *store.Entry) bool {
-			return (len(f.States) == 0 || slices.Contains(f.States, e.State)) &&
-				(f.Target == "" || f.Target == e.Target) &&
-				(f.Reason == "" || f.Reason == e.Reason) &&
-				(f.Worker == "" || f.Worker == e.Worker) &&
-				(!f.Manual || e.Due.IsZero()) &&
-				strings.Contains(e.Job, f.Contains) &&
-				bySince(*e, f.After) > 0
-		}, bySince)
+		page := l.entries(f.Match, bySince)
 		return page[:min(len(page), cmp.Or(f.Limit, 100))], nil
 	})
 }
 
 // Count implements [store.Store]. The group with the oldest job comes first.
-func (s *Store) Count(ctx context.Context) ([]store.Group, error) {
+func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	return do(ctx, s, "Count", "", nil, func(l *log, _ time.Time) (groups []store.Group, err error) {
-		for _, e := range l.entries(func(*store.Entry) bool { return true }, bySince) {
+		for _, e := range l.entries(f.Match, bySince) {
 			g := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero(), Oldest: e.Since}
 			i := slices.IndexFunc(groups, func(other store.Group) bool {
 				other.Jobs, other.Oldest = g.Jobs, g.Oldest

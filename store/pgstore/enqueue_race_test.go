@@ -103,7 +103,7 @@ func TestEnqueue_besideWorkers(t *testing.T) {
 	}
 	adding.Wait()
 	require.Eventually(t, func() bool {
-		groups, err := st.Count(t.Context())
+		groups, err := st.Count(t.Context(), store.Filter{})
 		return err == nil && len(groups) == 0
 	}, 60*time.Second, 100*time.Millisecond, "nothing is held or left")
 	stop()

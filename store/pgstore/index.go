@@ -3,12 +3,17 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
 )
 
 const entrySQL = `job_id, step, state, worker, target, reason, since_ms, due_ms, {now}`
+
+const filterSQL = ` FROM {schema}.open_jobs
+WHERE (cardinality($1) = 0 OR state = ANY($1)) AND ($2 = '' OR target = $2) AND ($3 = '' OR reason = $3) AND ($4 = '' OR worker = $4)
+  AND ($5 = 0 OR due_ms IS NULL) AND ($6 = '' OR strpos(job_id, $6) > 0) AND (since_ms, job_id) > ($7, $8) AND since_ms <= $9`
 
 var (
 	// Rows that another caller takes at this moment are passed over.
@@ -20,13 +25,15 @@ RETURNING {server}, ` + entrySQL}
 	postponeSQL = &statement{"postpone", `UPDATE {schema}.open_jobs SET due_ms = {now} + nullif($3, -1)
 WHERE job_id = $1 AND step = $2 RETURNING {server}`}
 
-	listSQL = &statement{"list", `SELECT {server}, ` + entrySQL + ` FROM {schema}.open_jobs
-WHERE (cardinality($1) = 0 OR state = ANY($1)) AND ($2 = '' OR target = $2) AND ($3 = '' OR reason = $3) AND ($4 = '' OR worker = $4)
-  AND ($5 = 0 OR due_ms IS NULL) AND strpos(job_id, $6) > 0 AND (since_ms, job_id) > ($7, $8)
-ORDER BY since_ms, job_id LIMIT $9`}
+	listSQL = &statement{"list", `SELECT {server}, ` + entrySQL + filterSQL + ` ORDER BY since_ms, job_id LIMIT $10`}
 
-	countSQL = &statement{"count", `SELECT {server}, state, target, reason, due_ms IS NULL, count(*), min(since_ms)
-FROM {schema}.open_jobs GROUP BY state, target, reason, due_ms IS NULL ORDER BY 2, 3, 4, 5`}
+	countSQL = &statement{"count", `SELECT {server}, state, target, reason, due_ms IS NULL, count(*), min(since_ms)` + filterSQL + `
+GROUP BY state, target, reason, due_ms IS NULL ORDER BY 2, 3, 4, 5`}
+
+	// A count reads most of the table, which is slow through an index. A plan for the given
+	// values also drops the conditions that are not in use.
+	wholeTable = &statement{"whole_table", `SELECT set_config('enable_seqscan', 'on', true), set_config('enable_indexscan', 'off', true),
+  set_config('plan_cache_mode', 'force_custom_plan', true)`}
 )
 
 // Due implements [store.Store].
@@ -48,20 +55,26 @@ func (s *Store) Postpone(ctx context.Context, job string, events int32, wait tim
 	return nil
 }
 
-// List implements [store.Store].
-func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
-	args := s.params()
-	manual := int32(0)
+// filter returns the parameters of filterSQL.
+func (s *Store) filter(f *store.Filter) *params {
+	args, manual, until := s.params(), int32(0), int64(math.MaxInt64)
 	if f.Manual {
 		manual = 1
 	}
-	if f.Limit <= 0 {
-		f.Limit = 100
+	if !f.Until.IsZero() {
+		until = f.Until.UnixMilli()
 	}
 	texts(args, f.States, store.State.String)
 	args.text(f.Target).text(f.Reason).text(f.Worker).int4(manual).text(f.Contains)
-	args.int8(sinceMS(f.After.Since)).text(f.After.Job).int8(int64(f.Limit))
-	entries, err := s.entries(ctx, step{listSQL, args})
+	return args.int8(sinceMS(f.After.Since)).text(f.After.Job).int8(until)
+}
+
+// List implements [store.Store].
+func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
+	if f.Limit <= 0 {
+		f.Limit = 100
+	}
+	entries, err := s.entries(ctx, step{listSQL, s.filter(&f).int8(int64(f.Limit))})
 	if err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
@@ -85,7 +98,7 @@ func (s *Store) entries(ctx context.Context, steps ...step) (all []store.Entry, 
 }
 
 // Count implements [store.Store].
-func (s *Store) Count(ctx context.Context) ([]store.Group, error) {
+func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	var all []store.Group
 	err := s.run(ctx, s.readers, func(c [][]byte) error {
 		state, err := stateOf(c[0])
@@ -94,7 +107,7 @@ func (s *Store) Count(ctx context.Context) ([]store.Group, error) {
 			Jobs: int(int8Of(c[4])), Oldest: time.UnixMilli(int8Of(c[5])),
 		})
 		return err
-	}, step{countSQL, s.params()})
+	}, step{wholeTable, s.params()}, step{countSQL, s.filter(&f)})
 	if err != nil {
 		return nil, fmt.Errorf("count jobs: %w", err)
 	}

@@ -193,14 +193,19 @@ func (s *Store) listUntrusted(ctx context.Context, f store.Filter) (found []stor
 }
 
 // Count implements [store.Store].
-func (s *Store) Count(ctx context.Context) ([]store.Group, error) {
-	sealed, err := s.inner.Count(ctx)
+func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
+	plain := f
+	plain.Target, plain.Reason = "", "" // the inner store has only their sealed forms
+	sealed, err := s.inner.Count(ctx, plain)
 	if err != nil {
 		return nil, err
 	}
 	var groups []store.Group
 	for _, g := range sealed {
 		s.openFields(&g.Target, &g.Reason)
+		if f.Target != "" && f.Target != g.Target || f.Reason != "" && f.Reason != g.Reason {
+			continue
+		}
 		i := slices.IndexFunc(groups, func(o store.Group) bool {
 			return o.State == g.State && o.Target == g.Target && o.Reason == g.Reason && o.Manual == g.Manual
 		})

@@ -31,7 +31,7 @@ func TestIndexMixedKeysAndModes(t *testing.T) {
 			}
 		}
 	}
-	groups, err := st.Count(t.Context())
+	groups, err := st.Count(t.Context(), store.Filter{})
 	require.NoError(t, err)
 	require.Len(t, groups, 2)
 	for _, g := range groups {
@@ -111,7 +111,7 @@ func TestIndexForgedEntry(t *testing.T) {
 	check(st.List(t.Context(), store.Filter{}))
 	check(st.Due(t.Context(), 100, time.Hour, nil))
 
-	groups, err := st.Count(t.Context())
+	groups, err := st.Count(t.Context(), store.Filter{})
 	require.NoError(t, err)
 	jobs := map[string]int{}
 	for _, g := range groups {

@@ -242,12 +242,15 @@ func TestAppendClockSetBack(t *testing.T) {
 func TestQueryPlans(t *testing.T) {
 	s := openLog(t)
 	require.NoError(t, s.view(t.Context(), func(c *conn) error {
-		for sql, index := range map[string]string{selectList: "open_jobs_since", selectDue: "open_jobs_due", selectGroups: "open_jobs_since"} {
+		for sql, index := range map[string]string{
+			selectList: "COVERING INDEX open_jobs_since", selectGroups: "COVERING INDEX open_jobs_since",
+			selectDue: "COVERING INDEX open_jobs_due", selectResolved: "INDEX job_events_resolved",
+		} {
 			plan := ""
 			for r := c.query("EXPLAIN QUERY PLAN " + sql); r.next(); {
 				plan += r.text(3) + "\n"
 			}
-			require.Contains(t, plan, "USING COVERING INDEX "+index)
+			require.Contains(t, plan, "USING "+index)
 		}
 		return nil
 	}))

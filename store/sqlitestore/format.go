@@ -57,6 +57,8 @@ const (
 	indexSince = `CREATE INDEX open_jobs_since ON open_jobs (since_ms, job_id, state, target, reason, worker, due_ms) WHERE idle = 1`
 	indexDue   = `CREATE INDEX open_jobs_due ON open_jobs (due_ms, target) WHERE idle = 1`
 
+	indexResolved = `CREATE INDEX job_events_resolved ON job_events (commit_ms) WHERE event_type = 'HOLD_RESOLVED'`
+
 	createLog = `CREATE TABLE log (
   log_id TEXT NOT NULL,
   seq INTEGER NOT NULL, -- the highest that there had been, and
@@ -120,12 +122,17 @@ func (c *conn) event(seq int64) (e event) {
 		return e
 	}
 	defer r.reset()
-	e = event{seq, r.int(1), rowCounts{r.int(3), r.int(4)}, store.Record{CommitMS: r.int(2), Event: store.Event{
+	return r.event()
+}
+
+// event decodes and verifies the current row of job_events.
+func (r *rows) event() event {
+	e := event{r.int(0), r.int(1), rowCounts{r.int(3), r.int(4)}, store.Record{CommitMS: r.int(2), Event: store.Event{
 		JobID: r.text(6), EventID: r.text(7), Attempt: int32(r.int(8)), Step: int32(r.int(9)), Type: r.text(10),
 		ActionID: r.text(11), PayloadDigest: r.text(12), EmittedAtMS: r.int(13), Detail: r.text(14),
 	}}}
 	if r.int(5) != e.sum(e.Checksum()) {
-		c.fail(fmt.Errorf("%w: checksum mismatch in the event at seq %d", store.ErrCorrupt, seq))
+		r.c.fail(fmt.Errorf("%w: checksum mismatch in the event at seq %d", store.ErrCorrupt, e.seq))
 	}
 	return e
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"math"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
@@ -13,8 +14,8 @@ import (
 const (
 	selectList = `SELECT o.* FROM (SELECT idle, job_id, since_ms FROM open_jobs WHERE idle = 0` + filter + `
   UNION ALL SELECT idle, job_id, since_ms FROM open_jobs INDEXED BY open_jobs_since WHERE idle = 1` + filter + `
-  ORDER BY since_ms, job_id LIMIT ?9) CROSS JOIN open_jobs o USING (idle, job_id) ORDER BY o.since_ms, o.job_id`
-	filter = ` AND (since_ms, job_id) > (?1, ?2) AND ?3 >> state & 1 AND (?4 = '' OR target = ?4) AND (?5 = '' OR reason = ?5)
+  ORDER BY since_ms, job_id LIMIT ?10) CROSS JOIN open_jobs o USING (idle, job_id) ORDER BY o.since_ms, o.job_id`
+	filter = ` AND (since_ms, job_id) > (?1, ?2) AND since_ms <= ?9 AND ?3 >> state & 1 AND (?4 = '' OR target = ?4) AND (?5 = '' OR reason = ?5)
   AND (?6 = '' OR worker = ?6) AND (?7 = 0 OR due_ms IS NULL) AND (?8 = '' OR instr(job_id, ?8) > 0)`
 
 	selectDue = `SELECT o.* FROM (SELECT idle, job_id, due_ms FROM open_jobs WHERE idle = 0` + ready + `
@@ -22,14 +23,13 @@ const (
   ORDER BY due_ms LIMIT ?3) CROSS JOIN open_jobs o USING (idle, job_id) ORDER BY o.due_ms`
 	ready = ` AND due_ms <= ?1 AND target NOT IN (SELECT value FROM json_each(?2))`
 
-	selectGroups = `SELECT state, due_ms IS NULL, target, reason, since_ms FROM open_jobs WHERE idle = 0
-  UNION ALL SELECT state, due_ms IS NULL, target, reason, since_ms FROM open_jobs INDEXED BY open_jobs_since WHERE idle = 1`
+	selectGroups = `SELECT state, due_ms IS NULL, target, reason, since_ms FROM open_jobs WHERE idle = 0` + filter + `
+  UNION ALL SELECT state, due_ms IS NULL, target, reason, since_ms FROM open_jobs INDEXED BY open_jobs_since WHERE idle = 1` + filter
 )
 
-// List implements [store.Store].
-func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, err error) {
-	defer wrap(&err, "list open jobs")
-	states, manual := int64(0), int64(0)
+// filterArgs returns the parameters of the SQL in filter.
+func filterArgs(f *store.Filter) []any {
+	states, manual, until := int64(0), int64(0), int64(math.MaxInt64)
 	for _, state := range f.States {
 		states |= 1 << state
 	}
@@ -39,9 +39,17 @@ func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, e
 	if f.Manual {
 		manual = 1
 	}
+	if !f.Until.IsZero() {
+		until = f.Until.UnixMilli()
+	}
+	return []any{f.After.Since.UnixMilli(), f.After.Job, states, f.Target, f.Reason, f.Worker, manual, f.Contains, until}
+}
+
+// List implements [store.Store].
+func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, err error) {
+	defer wrap(&err, "list open jobs")
 	err = s.view(ctx, func(c *conn) error {
-		for r := c.query(selectList, f.After.Since.UnixMilli(), f.After.Job, states, f.Target, f.Reason, f.Worker,
-			manual, f.Contains, int64(cmp.Or(f.Limit, 100))); r.next(); {
+		for r := c.query(selectList, append(filterArgs(&f), int64(cmp.Or(f.Limit, 100)))...); r.next(); {
 			page = append(page, r.entry(idle).Entry)
 		}
 		return nil
@@ -50,7 +58,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, e
 }
 
 // Count implements [store.Store].
-func (s *Store) Count(ctx context.Context) (groups []store.Group, err error) {
+func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group, err error) {
 	defer wrap(&err, "count open jobs")
 	err = s.view(ctx, func(c *conn) error {
 		type key struct {
@@ -58,7 +66,7 @@ func (s *Store) Count(ctx context.Context) (groups []store.Group, err error) {
 			target, reason string
 		}
 		known := map[key]int{}
-		for r := c.query(selectGroups); r.next(); {
+		for r := c.query(selectGroups, filterArgs(&f)...); r.next(); {
 			k, since := key{r.int(0), r.int(1), r.text(2), r.text(3)}, time.UnixMilli(r.int(4))
 			i, ok := known[k]
 			if !ok {

@@ -45,7 +45,7 @@ func TestOpenReadOnly(t *testing.T) {
 		page, err := ro.List(t.Context(), store.Filter{})
 		require.NoError(t, err)
 		require.Len(t, page, 1)
-		groups, err := ro.Count(t.Context())
+		groups, err := ro.Count(t.Context(), store.Filter{})
 		require.NoError(t, err)
 		require.Len(t, groups, 1)
 		jobs := 0

@@ -209,7 +209,7 @@ func (s *Store) create() error {
 	for _, sql := range []string{
 		fmt.Sprintf("PRAGMA page_size=%d", pageSize), "PRAGMA synchronous=EXTRA", "BEGIN",
 		fmt.Sprintf("PRAGMA application_id=%d", applicationID), fmt.Sprintf("PRAGMA user_version=%d", formatVersion),
-		createEnded, createEvents, createLog, createOpen, indexSince, indexDue, "INSERT INTO log VALUES ('', 0, 0, 0, 0, 0)",
+		createEnded, createEvents, createLog, createOpen, indexSince, indexDue, indexResolved, "INSERT INTO log VALUES ('', 0, 0, 0, 0, 0)",
 	} {
 		c.run(sql)
 	}
@@ -245,7 +245,7 @@ func openReadConn(name string, flags int32) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.run("PRAGMA cache_size=-1024")
+	c.run("PRAGMA cache_size=-256")             // every commit empties it
 	c.run("SELECT count(*) FROM sqlite_schema") // SQLite opens the file lazily
 	if err := c.takeErr(nil); err != nil {
 		c.close()

@@ -155,7 +155,8 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 
 func (s *Store) scan(ctx context.Context, c *conn, all bool, fn func(store.History) error) error {
 	var damaged []error
-	for k, sql := range map[kind]string{idle: `SELECT * FROM open_jobs`, ended: `SELECT * FROM ended_jobs`} {
+	for i, sql := range []string{`SELECT * FROM open_jobs`, `SELECT * FROM ended_jobs`} {
+		k := idle + kind(i)
 		if k == ended && !all {
 			continue
 		}

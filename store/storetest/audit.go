@@ -20,7 +20,7 @@ func (l *log) audit() {
 		l.resolveInDoubt(names[i])
 	})
 	l.scan(false)
-	l.scan(true)
+	l.auditBrowser(l.scan(true))
 	l.auditIndex()
 }
 
@@ -71,10 +71,30 @@ func (l *log) scan(all bool) map[string]store.History {
 	return seen
 }
 
+// auditBrowser compares the results of a [store.Browser] with those of Scan.
+func (l *log) auditBrowser(scanned map[string]store.History) {
+	b, ok := l.st.(store.Browser)
+	if !ok {
+		return
+	}
+	names := slices.AppendSeq([]string{"no-such-job"}, maps.Keys(scanned))
+	names = append(names, names[len(names)-1])
+	if !slices.EqualFunc(get(b.ViewAll(l.ctx, names)), names, func(h store.History, name string) bool {
+		return h.Job == name && h.Head == scanned[name].Head && slices.Equal(h.Records, scanned[name].Records)
+	}) {
+		l.fail("ViewAll and Scan returned different histories")
+	}
+}
+
 // auditIndex compares List and Count with the ledger.
 func (l *log) auditIndex() {
 	entries := l.list(store.Filter{})
 	l.checkEntries(entries, l.expected(all))
+	l.checkCount(store.Filter{}, entries)
+}
+
+// checkCount compares the result of Count with the entries that match f.
+func (l *log) checkCount(f store.Filter, entries []store.Entry) {
 	groups := map[store.Group]store.Group{}
 	for _, e := range entries {
 		key := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()}
@@ -84,7 +104,7 @@ func (l *log) auditIndex() {
 		}
 		groups[key] = g
 	}
-	for _, got := range get(l.st.Count(l.ctx)) {
+	for _, got := range get(l.st.Count(l.ctx, f)) {
 		key := got
 		key.Jobs, key.Oldest = 0, time.Time{}
 		if want := groups[key]; want.Jobs != got.Jobs || !want.Oldest.Equal(got.Oldest) {

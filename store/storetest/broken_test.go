@@ -28,7 +28,7 @@ type brokenStore struct {
 	due       func(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error)
 	postpone  func(ctx context.Context, job string, events int32, wait time.Duration) error
 	list      func(ctx context.Context, f store.Filter) ([]store.Entry, error)
-	count     func(ctx context.Context) ([]store.Group, error)
+	count     func(ctx context.Context, f store.Filter) ([]store.Group, error)
 	scan      func(ctx context.Context, all bool, fn func(store.History) error) error
 	delete    func(ctx context.Context, jobs ...string) error
 	heartbeat func(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error)
@@ -54,7 +54,9 @@ func (s *brokenStore) List(ctx context.Context, f store.Filter) ([]store.Entry, 
 	return s.list(ctx, f)
 }
 
-func (s *brokenStore) Count(ctx context.Context) ([]store.Group, error) { return s.count(ctx) }
+func (s *brokenStore) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
+	return s.count(ctx, f)
+}
 
 func (s *brokenStore) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	return s.scan(ctx, all, fn)
@@ -273,8 +275,8 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"stale count", "append/no_events", func(s *brokenStore) {
 			var old atomic.Pointer[[]store.Group]
-			s.count = func(ctx context.Context) ([]store.Group, error) {
-				groups, err := s.Store.Count(ctx)
+			s.count = func(ctx context.Context, f store.Filter) ([]store.Group, error) {
+				groups, err := s.Store.Count(ctx, f)
 				if old.CompareAndSwap(nil, &groups) {
 					return groups, err
 				}

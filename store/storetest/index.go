@@ -47,7 +47,7 @@ var indexCases = []testCase{
 			l.checkEntries(l.list(store.Filter{Limit: limit}), l.expected(all))
 		}
 	}},
-	{"list/filters", "List returns the entries that match all fields of Filter that are not zero.", func(l *log) {
+	{"list/filters", "List and Count select the entries that match all fields of Filter that are not zero.", func(l *log) {
 		names := []string{"a_b", "axb", "A_B", "team/a_b", "a.b", "a-b"}
 		each(48, func(i int) {
 			index := store.Index{State: store.State(i % 3), Worker: fmt.Sprint("w", i%4), Target: fmt.Sprint("t", i%5), Reason: fmt.Sprint("r", i%7)}
@@ -67,13 +67,16 @@ var indexCases = []testCase{
 			{Contains: "a_b"},
 			{Contains: "%"},
 			{Contains: "b4"},
+			{Until: l.expected(all)[20].Since},
+			{Until: l.expected(all)[0].Since.Add(-time.Millisecond)},
 			{States: []store.State{store.Held}, Target: "t0", Reason: "r4", Worker: "w1", Manual: true, Contains: "a"},
 		} {
 			l.checkEntries(l.list(f), l.expected(func(e store.Entry) bool {
 				return (f.States == nil || slices.Contains(f.States, e.State)) && (f.Target == "" || f.Target == e.Target) &&
 					(f.Reason == "" || f.Reason == e.Reason) && (f.Worker == "" || f.Worker == e.Worker) &&
-					(!f.Manual || e.Wait == store.Never) && strings.Contains(e.Job, f.Contains)
+					(!f.Manual || e.Wait == store.Never) && strings.Contains(e.Job, f.Contains) && (f.Until.IsZero() || !e.Since.After(f.Until))
 			}))
+			l.checkCount(f, l.list(f))
 		}
 	}},
 }

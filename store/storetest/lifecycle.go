@@ -50,7 +50,7 @@ var lifecycleCases = []testCase{
 			"Due":             second(l.st.Due(l.ctx, 1, time.Hour, nil)),
 			"Postpone":        l.st.Postpone(l.ctx, "job", 3, time.Hour),
 			"List":            second(l.st.List(l.ctx, store.Filter{})),
-			"Count":           second(l.st.Count(l.ctx)),
+			"Count":           second(l.st.Count(l.ctx, store.Filter{})),
 			"Scan":            l.st.Scan(l.ctx, true, func(store.History) error { return nil }),
 			"Delete":          l.st.Delete(l.ctx, "job"),
 			"Expire":          second(l.st.Expire(l.ctx, time.Hour)),

@@ -72,7 +72,7 @@ func flussAppends(ctx context.Context, bootstrap string, st *flussstore.Store, r
 	for _, k := range []int{1, 64} {
 		var own, bare []float64
 		for round := range rounds {
-			if _, err := st.Count(ctx); err != nil { // catch up
+			if _, err := st.Count(ctx, store.Filter{}); err != nil { // catch up
 				return err
 			}
 			n := 1000 + 100*k
@@ -130,7 +130,7 @@ func flussCallOne(ctx context.Context, _ *flag.FlagSet, args []string, r *report
 		return err
 	}
 	defer w.Close()
-	if _, err := st.Count(ctx); err != nil { // the start is measured elsewhere
+	if _, err := st.Count(ctx, store.Filter{}); err != nil { // the start is measured elsewhere
 		return err
 	}
 	go w.Run(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
@@ -105,7 +106,7 @@ func flussStartOne(ctx context.Context, _ *flag.FlagSet, args []string, r *repor
 		return err
 	}
 	defer w.Close()
-	groups, err := st.Count(ctx)
+	groups, err := st.Count(ctx, store.Filter{})
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -78,7 +79,7 @@ func TestLimitsSharedRetryAfter(t *testing.T) {
 			c.respond = func(int) *http.Response { return status(201) }
 			c.mu.Unlock()
 			time.Sleep(15 * time.Minute)
-			groups, err := st.Count(t.Context())
+			groups, err := st.Count(t.Context(), store.Filter{})
 			require.NoError(t, err)
 			require.Empty(t, groups, "all jobs finish soon after the pause")
 		})

@@ -26,6 +26,7 @@ CREATE TABLE intentlog.job_events (
   PRIMARY KEY (job_id, step)
 );
 CREATE INDEX job_events_age ON intentlog.job_events (commit_ms, job_id) WHERE step = 1;
+CREATE INDEX job_events_resolved ON intentlog.job_events (commit_ms) WHERE event_type = 'HOLD_RESOLVED';
 
 -- The jobs that are not over. An append takes the row away, or puts another in its place,
 -- only if it still names the last event that the writer has seen.
