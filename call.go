@@ -213,7 +213,7 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		} else {
 			p.intent = want.Intent // an earlier one was not recorded
 		}
-		p.told = p.told || err == nil && ctx.Err() == nil && !httpcall.Misled(ctx, id)
+		p.told = p.told || err == nil && ctx.Err() == nil && !httpcall.StreamFailed(ctx, id)
 		end.status = out.Action.Status
 		if kept, reported := told(out, r, err); reported && (err == nil || p.refusals < patience) {
 			end.kept, err = kept, nil

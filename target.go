@@ -148,7 +148,7 @@ func (t Target) service(name string) (*service, error) {
 	s.Send = s.web.Send
 	s.Ready = func(ctx context.Context, r detail.Request) error {
 		switch {
-		case httpcall.Answered(ctx, r.Action):
+		case httpcall.Streamed(ctx, r.Action):
 			return errors.New("the client already has a response")
 		case t.Auth != nil || len(r.Terms.Missing) == 0 || httpcall.Waits(ctx, r.Action):
 			return nil
@@ -157,7 +157,7 @@ func (t Target) service(name string) (*service, error) {
 	}
 	if lookup := t.Contract.Lookup; lookup != nil {
 		s.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			return lookup(s.web.Asking(ctx, r), r)
+			return lookup(s.web.LookupContext(ctx, r), r)
 		}
 	}
 	return s, nil

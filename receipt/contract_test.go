@@ -19,20 +19,20 @@ import (
 func TestCheck_contradictions(t *testing.T) {
 	lookup := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
 	for name, c := range map[string]receipt.Contract{
-		"a negative retention":            {KeyTTL: -1},
-		"a negative time to settle":       {SettlesWithin: -1, Lookup: lookup},
-		"a negative margin":               {Margin: -1},
-		"an effect that nobody looks for": {SettlesWithin: time.Hour},
-		"replays without keys":            {Replays: true},
-		"a margin that leaves nothing":    {KeyTTL: time.Hour, Margin: time.Hour},
-		"a success as a refusal":          {HTTP: receipt.HTTP{FinalStatuses: []int{200}}},
-		"a server's error as a refusal":   {HTTP: receipt.HTTP{FinalStatuses: []int{402, 500}}},
-		"a header that is a credential":   {HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account", "X-Api-Key"}}},
-		"a code that a gateway answers":   {HTTP: receipt.HTTP{FinalStatuses: []int{429}}},
-		"a code that a repetition gets":   {KeyTTL: time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{409}}},
-		"a code that bad passwords get":   {HTTP: receipt.HTTP{FinalStatuses: []int{401}}},
-		"a code that slow requests get":   {HTTP: receipt.HTTP{FinalStatuses: []int{408}}},
-		"a code that early requests get":  {HTTP: receipt.HTTP{FinalStatuses: []int{425}}},
+		"negative KeyTTL":                  {KeyTTL: -1},
+		"negative SettlesWithin":           {SettlesWithin: -1, Lookup: lookup},
+		"a negative margin":                {Margin: -1},
+		"SettlesWithin without Lookup":     {SettlesWithin: time.Hour},
+		"replays without keys":             {Replays: true},
+		"a margin that leaves nothing":     {KeyTTL: time.Hour, Margin: time.Hour},
+		"a success as a refusal":           {HTTP: receipt.HTTP{FinalStatuses: []int{200}}},
+		"a server's error as a refusal":    {HTTP: receipt.HTTP{FinalStatuses: []int{402, 500}}},
+		"a header that is a credential":    {HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account", "X-Api-Key"}}},
+		"final status of a gateway":        {HTTP: receipt.HTTP{FinalStatuses: []int{429}}},
+		"final status of a retry":          {KeyTTL: time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{409}}},
+		"final status for bad credentials": {HTTP: receipt.HTTP{FinalStatuses: []int{401}}},
+		"final status 408":                 {HTTP: receipt.HTTP{FinalStatuses: []int{408}}},
+		"final status 425":                 {HTTP: receipt.HTTP{FinalStatuses: []int{425}}},
 	} {
 		require.Error(t, c.Check(), name)
 	}
@@ -77,9 +77,9 @@ func TestHashKey(t *testing.T) {
 	// printf order-1/charge | openssl dgst -sha256 -hmac 0123456789abcdef
 	require.Equal(t, "act-b1b08183c159273c00ecb5fd3e5fa9f07c51da4f1b6c0a8a6b09cce1d2604e97", first)
 	require.NotEqual(t, first, key("order-1/refund"))
-	require.NotEqual(t, first, receipt.HashKey([]byte("0123456789abcdeX"))("order-1/charge"), "only the secret tells")
+	require.NotEqual(t, first, receipt.HashKey([]byte("0123456789abcdeX"))("order-1/charge"), "the key depends on the secret")
 	secret[0] = 'X'
-	require.Equal(t, first, key("order-1/charge"), "the caller's slice is his own")
+	require.Equal(t, first, key("order-1/charge"), "HashKey copies the secret")
 	require.Panics(t, func() { receipt.HashKey(secret[:15]) })
 }
 

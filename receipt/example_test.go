@@ -16,7 +16,7 @@ func ExampleLookup() {
 	payouts := map[string]string{"order-1729/payout": "po_1"} // the bank's records
 	var lookup receipt.Lookup = func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 		if payouts == nil {
-			return nil, errors.New("the bank does not answer")
+			return nil, errors.New("the bank does not respond")
 		}
 		if id, ok := payouts[r.Key]; ok {
 			return &receipt.Receipt{Reference: id, Key: r.Key}, nil

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Respond writes a response of the receipt protocol, for use in a service. It answers the
+// Respond writes a response of the receipt protocol, for use in a service. It responds to the
 // request with the given idempotency key, or a lookup of that key.
 //
 // If the effect exists, r is its receipt, with Digest set, and err is nil. The status is 200,

@@ -93,7 +93,7 @@ func TestProtocol_lookup(t *testing.T) {
 		"about another action":                {404, asJSON, strings.Replace(absent, "job/1", "job/2", 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"committed with the status of absent": {404, asJSON, exists, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"absent with the status of committed": {200, asJSON, absent, decide.Unknown, receipt.ReasonUnexpectedResponse},
-		"created, in answer to a question":    {201, asJSON, exists, decide.Unknown, receipt.ReasonUnexpectedResponse},
+		"status 201":                          {201, asJSON, exists, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"in flight as a conflict":             {409, asJSON, inFlight, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"conflict":                            {409, asJSON, conflict, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"receipt for another action":          {200, asJSON, strings.Replace(exists, `"receipt":{"action_id":"job/1"`, `"receipt":{"action_id":"job/2"`, 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
@@ -105,15 +105,15 @@ func TestProtocol_lookup(t *testing.T) {
 		"not JSON":                            {200, asJSON, exists[:40], decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"null":                                {404, asJSON, "null", decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"a key twice":                         {404, asJSON, `{"state":"committed",` + absent[1:], decide.Unknown, receipt.ReasonUnexpectedResponse},
-		"a key twice in other letters":        {404, asJSON, `{"State":"committed",` + absent[1:], decide.Unknown, receipt.ReasonUnexpectedResponse},
-		"a receipt's key in other letters":    {200, asJSON, strings.Replace(exists, `"reference"`, `"Reference"`, 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
+		"a key twice in another case":         {404, asJSON, `{"State":"committed",` + absent[1:], decide.Unknown, receipt.ReasonUnexpectedResponse},
+		"a receipt's key in another case":     {200, asJSON, strings.Replace(exists, `"reference"`, `"Reference"`, 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"an unknown field":                    {404, asJSON, `{"except":"not",` + absent[1:], decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"an unknown state":                    {404, asJSON, strings.Replace(absent, `"absent"`, `"gone"`, 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := 0
 			s, c := service(t, row.status, row.contentType, row.body, &n)
-			f := decide.Ask(s.Asking(t.Context(), asked), c.Lookup, asked)
+			f := decide.Ask(s.LookupContext(t.Context(), asked), c.Lookup, asked)
 			require.Equal(t, row.kind, f.Kind, f.Message())
 			require.Equal(t, row.reason, f.Reason, f.Message())
 			require.Equal(t, 1, n, "never followed, never repeated")

@@ -181,7 +181,7 @@ func TestResponsesWithoutCrash(t *testing.T) {
 		before step
 		log    string
 	}{
-		"the first request is answered as known": {
+		"the first request is reported as a duplicate": {
 			func(ctx context.Context, s *supervisor) error {
 				_, _, err := s.ledger.Commit(ctx, followUp, []byte(`{"ticket":"ticket-1042","outcome":"needs-followup"}`))
 				return err

@@ -50,7 +50,7 @@ func (s *supervisor) startAs(ctx context.Context, worker, barrier string) (*proc
 	}
 	switch {
 	case serviceBarriers[barrier] != "":
-		p.barrier = s.service.Catch(fakeservice.Moment(barrier))
+		p.barrier = s.service.Catch(fakeservice.Point(barrier))
 	case barrier != "" && p.log == nil:
 		return nil, fmt.Errorf("%s: the log is not served, so there is no barrier %q", p.name, barrier)
 	case barrier != "":
@@ -76,11 +76,11 @@ func (s *supervisor) startAs(ctx context.Context, worker, barrier string) (*proc
 
 // serviceBarriers describes the barriers in the service.
 var serviceBarriers = map[string]string{
-	string(fakeservice.Computed): "the service has computed, and the response is in flight",
-	string(fakeservice.Arrived):  "its request is in flight",
-	string(fakeservice.Done):     "the effect exists, and the response is in flight",
-	string(fakeservice.Asked):    "it starts a lookup",
-	string(fakeservice.Told):     "the lookup's response is in flight",
+	string(fakeservice.Computed):     "the service has computed, and the response is in flight",
+	string(fakeservice.Arrived):      "its request is in flight",
+	string(fakeservice.Done):         "the effect exists, and the response is in flight",
+	string(fakeservice.BeforeLookup): "it starts a lookup",
+	string(fakeservice.AfterLookup):  "the lookup's response is in flight",
 }
 
 // describe returns the description of a barrier.

@@ -16,8 +16,8 @@ var (
 	unsent       = logged(store.ActionRequested)  // nothing was sent yet
 	done         = string(fakeservice.Done)       // only the service knows of the effect
 	received     = logging(store.ActionConfirmed) // the worker knows it too, and the log does not
-	beforeLookup = string(fakeservice.Asked)
-	afterLookup  = string(fakeservice.Told)
+	beforeLookup = string(fakeservice.BeforeLookup)
+	afterLookup  = string(fakeservice.AfterLookup)
 )
 
 // script runs steps in order.
@@ -78,7 +78,7 @@ func lostResponse(ctx context.Context, s *supervisor) error {
 // nothing. It then delivers the request, before or after the retry.
 func lateEffect(afterRetry bool) step {
 	return func(ctx context.Context, s *supervisor) error {
-		response := s.service.Catch(fakeservice.Told)
+		response := s.service.Catch(fakeservice.AfterLookup)
 		w, err := s.start(ctx, string(fakeservice.Arrived))
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// demo plays an afternoon in a database of its own.
+// demo runs two replicas in a new database, and kills one of them.
 func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 	database, drop, err := ownDatabase(ctx, server)
 	if err != nil {
@@ -66,7 +66,7 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 			return err
 		}
 	}
-	if err := settled(ctx, database); err != nil {
+	if err := awaitIdle(ctx, database); err != nil {
 		return err
 	}
 	charges, mails := w.sum()
@@ -83,11 +83,11 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 		return ctx.Err()
 	}
 	fmt.Fprintln(stdout, "one more, and the replica that sends its mail is killed")
-	if err := settled(ctx, database); err != nil {
+	if err := awaitIdle(ctx, database); err != nil {
 		return err
 	}
 	charges, mails = w.sum()
-	fmt.Fprintf(stdout, "the other one goes on: %d charges, %d mails\n", charges, mails)
+	fmt.Fprintf(stdout, "the other one takes over: %d charges, %d mails\n", charges, mails)
 	if err := decide(ctx, database, services.URL, stdout); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 	return nil
 }
 
-// decide is what an operator does, on the page of package console.
+// decide resolves the hold, as an operator would in the console.
 func decide(ctx context.Context, database, services string, stdout io.Writer) error {
 	log, err := pgstore.Open(ctx, database, &pgstore.Options{OnOutcome: charged})
 	if err != nil {
@@ -116,7 +116,7 @@ func decide(ctx context.Context, database, services string, stdout io.Writer) er
 	}
 	for _, h := range holds {
 		fmt.Fprintln(stdout, h)
-		fmt.Fprintln(stdout, "ada looks into the log of the mail server, and says: send it again")
+		fmt.Fprintln(stdout, "ada checks the mail server's log, and decides to retry")
 		if err := w.Resolve(ctx, h.ID, intentlog.Retry, "ada", "the mail server has no such mail"); err != nil {
 			return err
 		}
@@ -124,8 +124,8 @@ func decide(ctx context.Context, database, services string, stdout io.Writer) er
 	return nil
 }
 
-// settled waits until the workers have nothing left to do.
-func settled(ctx context.Context, database string) error {
+// awaitIdle waits until the workers have nothing left to do.
+func awaitIdle(ctx context.Context, database string) error {
 	db, err := sql.Open("pgx", database)
 	if err != nil {
 		return err

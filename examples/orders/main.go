@@ -1,16 +1,16 @@
-// Command orders is a shop's service to copy. It runs as often as you like, on the
-// PostgreSQL that you have. An order and its charge are committed together. The payment
-// service keeps idempotency keys, and the mail server does not.
+// Command orders is an example shop service, with any number of replicas on PostgreSQL.
+// An order and its charge are committed together. The payment service has idempotency
+// keys, and the mail server does not.
 //
 //	DATABASE_URL=postgres://... go run github.com/intentlog/intentlog/examples/orders@latest
 //
-// plays an afternoon with it: two replicas, twenty orders, and a kill while a mail is on
-// its way. The service itself has two commands:
+// This runs a demo with two replicas and twenty orders, and kills a replica while it
+// sends a mail. The service itself has two commands:
 //
 //	orders migrate   # once per release, as the owner of the tables
 //	orders serve     # in each replica
 //
-// Copy shop.go and serve.go; demo.go and world.go are the world around them.
+// Copy shop.go and serve.go. The other files run the demo.
 package main
 
 import (
@@ -34,7 +34,7 @@ func main() {
 	}
 }
 
-// config is what a replica needs to know.
+// config configures a replica.
 type config struct {
 	Database       string // a URL
 	Address        string // to listen on
@@ -67,5 +67,5 @@ docker run --rm -p 5432:5432 -e POSTGRES_PASSWORD=shop postgres`)
 	case args[0] == "serve":
 		return serve(ctx, c, stdout)
 	}
-	return fmt.Errorf("what is %q? the commands are migrate and serve", args[0])
+	return fmt.Errorf("unknown command %q: use migrate or serve", args[0])
 }

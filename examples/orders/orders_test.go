@@ -25,7 +25,7 @@ import (
 
 var long = flag.Bool("long", false, "kill replicas for a minute")
 
-// TestMain is the main function where this binary is started as a replica.
+// TestMain runs main if the binary was started as a replica.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		main()
@@ -42,9 +42,9 @@ func TestDemo(t *testing.T) {
 	require.Equal(t, `two replicas serve, and nineteen orders are placed
 19 charges, 19 mails
 one more, and the replica that sends its mail is killed
-the other one goes on: 20 charges, 19 mails
+the other one takes over: 20 charges, 19 mails
 order-19-mail/confirm is held (no_lookup): the service cannot say whether the request arrived
-ada looks into the log of the mail server, and says: send it again
+ada checks the mail server's log, and decides to retry
 in the end: 20 charges, 20 mails
 `, out.String())
 }
@@ -54,9 +54,9 @@ func TestRun_noDatabase(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), nil, nil), "docker run")
 }
 
-// TestServe_replicasKilled kills one of two replicas after the other, at random
-// moments and while they send, as orders are placed, and then counts at the services. They
-// count by order and not by key, so that a second key would show.
+// Two replicas are killed in turn, at random times and during requests, while orders
+// arrive. The services count effects by order and not by key, so that a second key
+// would show.
 func TestServe_replicasKilled(t *testing.T) {
 	testenv.Long(t)
 	server := pgtest.Run(t, nil)
@@ -123,7 +123,7 @@ func TestServe_replicasKilled(t *testing.T) {
 	orders := 0
 	for ; orders == 0 || ctx.Err() == nil; orders++ {
 		id := fmt.Sprint("order-", orders)
-		for placed := false; !placed; { // as a browser that asks again
+		for placed := false; !placed; { // retry, as a browser would
 			mu.Lock()
 			r := replicas[fmt.Sprint("shop-", rand.IntN(2))]
 			mu.Unlock()
@@ -134,7 +134,7 @@ func TestServe_replicasKilled(t *testing.T) {
 	killer.Wait()
 	patience, enough := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer enough()
-	require.NoError(t, settled(patience, database))
+	require.NoError(t, awaitIdle(patience, database))
 	for _, r := range replicas { // as a rolling update ends them
 		require.NoError(t, r.cmd.Process.Signal(syscall.SIGTERM))
 		require.NoError(t, r.cmd.Wait())
@@ -170,5 +170,5 @@ func TestServe_replicasKilled(t *testing.T) {
 	}
 	t.Logf("%d orders, %d kills, %d holds, %d mails missing", orders, kills, len(held), missing)
 	require.Positive(t, kills)
-	require.NotEmpty(t, held, "no answer was lost")
+	require.NotEmpty(t, held, "no response was lost")
 }

@@ -38,15 +38,15 @@ func start(ctx context.Context, name, database, world string) (*replica, error) 
 	}
 	address, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
-		_ = cmd.Wait() // what it said tells more
-		return nil, fmt.Errorf("%s did not begin: %s", name, said.String())
+		_ = cmd.Wait() // its output explains more
+		return nil, fmt.Errorf("%s did not start: %s", name, said.String())
 	}
 	return &replica{name, "http://" + strings.TrimSpace(address), cmd}, nil
 }
 
 // kill ends the process with SIGKILL.
 func (r *replica) kill() {
-	_ = r.cmd.Process.Kill() // an error means that it is gone
+	_ = r.cmd.Process.Kill() // it may have exited already
 	_ = r.cmd.Wait()
 }
 

@@ -33,22 +33,22 @@ func migrate(ctx context.Context, url string) error {
 	return pgstore.Migrate(ctx, url, nil)
 }
 
-// targets are the services that the shop makes do things.
+// targets returns the services that the shop calls.
 func targets(c config) intentlog.Targets {
 	return intentlog.Targets{
-		// The provider keeps a key for a day. So a charge in doubt is sent again.
+		// The provider keeps keys for a day, so a charge in doubt is retried.
 		"payments": {Base: c.Payments, Auth: intentlog.Bearer(c.Key), Contract: receipt.Contract{
 			KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
 		}},
 
-		// The mail server promises nothing, and cannot be asked. A mail in doubt is held until a
-		// person decides. InDoubt decides it here: AtLeastOnce for mails that must arrive,
-		// AtMostOnce for those that must not annoy.
+		// The mail server has neither keys nor a lookup, so a mail in doubt is held for
+		// an operator. To avoid that, set InDoubt: AtLeastOnce for mails that must
+		// arrive, AtMostOnce for those that must not be duplicated.
 		"mail": {Base: c.Mail},
 	}
 }
 
-// serve is one replica. It returns when ctx ends, after the calls that are under way.
+// serve runs one replica until ctx ends and the calls in progress have finished.
 func serve(ctx context.Context, c config, stdout io.Writer) error {
 	db, err := sql.Open("pgx", c.Database)
 	if err != nil {
@@ -63,8 +63,8 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 	defer log.Close()
 	w, err := intentlog.Open(ctx, log, &intentlog.Options{
 		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Retention: 30 * 24 * time.Hour, Logger: logger,
-		// A place for your pager. Package console is the page on which people decide. Mount
-		// it in this program: a decision by intentctl would not call charged.
+		// Alert an operator here. Mount package console in this program for their
+		// decisions: a decision by intentctl would not call charged.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
 				logger.WarnContext(ctx, "request needs a decision", "hold", h)

@@ -16,7 +16,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// tables are the shop's own.
+// tables is the shop's own schema.
 const tables = `CREATE TABLE IF NOT EXISTS orders (
   id text PRIMARY KEY,
   total int NOT NULL,                  -- in cents
@@ -24,15 +24,14 @@ const tables = `CREATE TABLE IF NOT EXISTS orders (
   state text NOT NULL DEFAULT 'placed' -- then paid or declined
 )`
 
-// order is what a customer wants. The customer's browser chooses the ID, so that it can
-// ask twice for one order.
+// order is a customer's order. The browser chooses the ID, so that it can retry safely.
 type order struct {
 	ID    string `json:"id"`
 	Total int    `json:"total"`
 	Email string `json:"email"`
 }
 
-// charge is what the payment service is asked for.
+// charge is the body of a request to the payment service.
 func (o order) charge() intent.Intent {
 	return intent.POST("payments", "/charges", charge{o.ID, o.Total})
 }
@@ -119,7 +118,7 @@ func (s *shop) routes() http.Handler {
 		switch err := s.place(r.Context(), o); {
 		case errors.Is(err, intent.ErrInvalid):
 			http.Error(w, err.Error(), http.StatusBadRequest)
-		case err != nil: // it may be placed: the browser asks again with the same ID
+		case err != nil: // it may have been placed: the browser retries with the same ID
 			s.logger.WarnContext(r.Context(), "order not placed", "order", o.ID, "error", err)
 			http.Error(w, "please try again", http.StatusServiceUnavailable)
 		default:

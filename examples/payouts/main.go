@@ -1,11 +1,11 @@
-// Command payouts is a service that pays invoices, to copy. Its bank keeps no keys and
-// answers no questions, so a payout in doubt needs a person: the service tells a chat
-// channel, and has the page on which the person decides.
+// Command payouts is an example service that pays invoices. Its bank has neither
+// idempotency keys nor a lookup, so a payout in doubt needs an operator. The service
+// alerts a chat channel, and serves the console on which the operator decides.
 //
 //	payouts world   # a bank, a mail server and a chat channel for it
 //	payouts serve   # the service
 //
-// docs/operations.md tells a story with it.
+// docs/operations.md uses it to walk through an incident.
 package main
 
 import (

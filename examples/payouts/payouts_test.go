@@ -22,9 +22,9 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// TestOperationsDoc types the commands of docs/operations.md into one
-// shell, and compares what they print with what the page shows. Where the page says that
-// Ada decides, the test does what her browser does.
+// TestOperationsDoc runs the commands of docs/operations.md in one shell, and compares
+// their output with the document. Where Ada decides, the test submits the console's
+// form.
 func TestOperationsDoc(t *testing.T) {
 	testenv.Long(t)
 	for _, tool := range []string{"bash", "curl"} {
@@ -51,7 +51,7 @@ func TestOperationsDoc(t *testing.T) {
 			}
 		case strings.Contains(block, "**Ada opens the page**"):
 			decide(t, "http://"+address+"/holds/", "invoice-20817")
-		case strings.Contains(block, "## What to run"): // the same night once more
+		case strings.Contains(block, "## What to run"): // repeat the incident
 			sh.run(here.Replace(`curl -s -X POST localhost:8080/invoices/invoice-20818 &
 until grep 'bank: paid invoice-20818' world.txt; do sleep 0.1; done
 kill -9 $service
@@ -88,7 +88,7 @@ func decide(t *testing.T, page, job string) {
 	require.Contains(t, shown, "The decision is saved")
 }
 
-// shell is a shell in which one command follows the other.
+// shell runs commands one after another.
 type shell struct {
 	t   *testing.T
 	dir string // an empty folder
@@ -97,7 +97,7 @@ type shell struct {
 	n   int
 }
 
-// open starts a shell in the folder of the repository. It ends with all that it started.
+// open starts a shell in the repository. The shell and its children end with the test.
 func open(t *testing.T, env ...string) *shell {
 	cmd := exec.Command("bash", "-e")
 	cmd.Dir, cmd.Env = "../..", append(os.Environ(), env...)

@@ -16,9 +16,9 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// serve is the service. It returns when ctx ends.
+// serve runs the service until ctx ends.
 func serve(ctx context.Context, file, address, others string) error {
-	// The last process may still be ending: wait for it.
+	// The previous process may still be shutting down: wait for it.
 	log, err := sqlitestore.Open(ctx, file, &sqlitestore.Options{Wait: true})
 	if err != nil {
 		return err
@@ -28,7 +28,7 @@ func serve(ctx context.Context, file, address, others string) error {
 	var w *intentlog.Worker
 	w, err = intentlog.Open(ctx, log, &intentlog.Options{
 		Targets: intentlog.Targets{
-			"bank":  {Base: others + "/bank"}, // it promises nothing
+			"bank":  {Base: others + "/bank"}, // no keys and no lookup
 			"mail":  {Base: others + "/mail", InDoubt: intentlog.AtLeastOnce},
 			"slack": alert.Slack(others + "/chat"),
 		},
@@ -40,12 +40,12 @@ func serve(ctx context.Context, file, address, others string) error {
 		return err
 	}
 	defer w.Close()
-	go w.Run(ctx)         // finishes what the last process left open
-	go unfinished(ctx, w) // and so does this, with the code of the jobs
+	go w.Run(ctx)         // recovers the requests that the previous process left open
+	go unfinished(ctx, w) // continues their jobs
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /invoices/{id}", func(rw http.ResponseWriter, r *http.Request) {
-		// The payout goes on though the caller leaves.
+		// The payout continues if the client disconnects.
 		err := w.Job(context.WithoutCancel(r.Context()), r.PathValue("id"), pay)
 		switch {
 		case err == nil:
@@ -71,9 +71,8 @@ func pay(ctx context.Context, j *intentlog.Job) error {
 	return err
 }
 
-// unfinished runs the jobs whose own code must go on: those that were under way when the last
-// process ended, and those that waited for a person. A service with a queue leaves this to
-// the queue.
+// unfinished continues the jobs that were interrupted by a restart or waited for an
+// operator. A service with a queue can rely on redelivery instead.
 func unfinished(ctx context.Context, w *intentlog.Worker) {
 	for {
 		jobs, err := w.Unfinished(ctx)
@@ -93,7 +92,7 @@ func unfinished(ctx context.Context, w *intentlog.Worker) {
 	}
 }
 
-// signedIn returns who is signed in. Put your own sign-in here.
+// signedIn returns the user's name. Replace it with your own authentication.
 func signedIn(r *http.Request) string {
 	if name, password, _ := r.BasicAuth(); name == "ada" && password == "lovelace" {
 		return name
@@ -113,7 +112,7 @@ func signIn(next http.Handler) http.Handler {
 	})
 }
 
-// listen serves until ctx ends, and then lets the calls that are under way end.
+// listen serves until ctx ends, and then waits for requests in progress.
 func listen(ctx context.Context, address string, h http.Handler) error {
 	s := &http.Server{Addr: address, Handler: h, ReadHeaderTimeout: 10 * time.Second}
 	ended := make(chan error, 1)

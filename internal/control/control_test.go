@@ -18,8 +18,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 )
 
-// serve starts a worker's end for the log at path, and returns when it can be
-// reached.
+// serve serves the socket of the log at path, and returns once it accepts connections.
 func serve(t *testing.T, path string, w Worker) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -57,15 +56,15 @@ func TestDial(t *testing.T) {
 					return []error{nil, engine.ErrNotHeld}
 				},
 			})
-			info, err := os.Stat(nameFor(path))
+			info, err := os.Stat(socketPath(path))
 			require.NoError(t, err)
-			require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), "whoever may use the log, and nobody else")
+			require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), "the same mode as the log")
 			c, err := Dial(path)
 			require.NoError(t, err)
 			defer c.Close()
 			all, err := c.Plan(t.Context(), "a")
 			require.NoError(t, err)
-			held.Intent = intent.Intent{} // it stays where it is
+			held.Intent = intent.Intent{} // must not go through the socket
 			require.Equal(t, []recovery.Decision{held}, all)
 			errs := c.ResolveAll(t.Context(), []string{"g", "h"}, "confirm", "ada", "because")
 			require.NoError(t, errs[0])
@@ -84,11 +83,11 @@ func TestServeStaleSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "intents.db")
 	l, err := listen(path)
 	require.NoError(t, err)
-	require.NoError(t, l.Close()) // as the end of a process does: the name stays
-	require.FileExists(t, nameFor(path))
+	require.NoError(t, l.Close()) // leaves the socket's file, as a crash does
+	require.FileExists(t, socketPath(path))
 	stop := serve(t, path, Worker{})
 	_, err = listen(path)
-	require.ErrorIs(t, err, errAnswers, "a living one's is not")
+	require.ErrorIs(t, err, errInUse, "a socket in use is not replaced")
 	stop()
 }
 
@@ -109,11 +108,11 @@ func TestResolveAllFrozenWorker(t *testing.T) {
 			}
 			defer conn.Close()
 			text := make([]byte, 4)
-			if n, _ := conn.Read(text); n > 0 { // Dial only looks whether somebody is there
+			if n, _ := conn.Read(text); n > 0 { // Dial connects without sending anything
 				assert.Equal(t, "GET ", string(text))
 				cancel()
 			}
 		}
 	}()
-	require.ErrorContains(t, c.ResolveAll(ctx, []string{"h"}, "confirm", "ada", "because")[0], "does not answer")
+	require.ErrorContains(t, c.ResolveAll(ctx, []string{"h"}, "confirm", "ada", "because")[0], "does not respond")
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 )
 
-// ErrNoWorker says that no worker answers beside the log.
+// ErrNoWorker reports that no worker listens on the log's socket.
 var ErrNoWorker = errors.New("no running worker has this log open")
 
-// nameFor returns the path of a log's socket.
-func nameFor(log string) string { return log + "-ctl" }
+// socketPath returns the path of a log's socket.
+func socketPath(log string) string { return log + "-ctl" }
 
-// Client is the tool's end. It can do what [Worker] can.
+// Client calls the functions of a [Worker] in another process.
 type Client struct {
 	log  string
 	http *http.Client
@@ -46,7 +46,7 @@ func Dial(path string) (*Client, error) {
 }
 
 func (c *Client) dial(ctx context.Context) (net.Conn, error) {
-	path, free, err := short(nameFor(c.log))
+	path, free, err := shortPath(socketPath(c.log))
 	if err != nil {
 		return nil, err
 	}
@@ -54,24 +54,24 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "unix", path)
 }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Plan is Worker.Plan of the worker's process.
+// Plan calls the worker's Plan.
 func (c *Client) Plan(ctx context.Context, jobs ...string) ([]recovery.Decision, error) {
-	a, err := c.ask(ctx, "plan", question{Jobs: jobs})
+	a, err := c.call(ctx, "plan", request{Jobs: jobs})
 	return a.decisions(), err
 }
 
-// Recover is Worker.Recover of the worker's process.
+// Recover calls the worker's Recover.
 func (c *Client) Recover(ctx context.Context, jobs ...string) ([]recovery.Decision, error) {
-	a, err := c.ask(ctx, "recover", question{Jobs: jobs})
+	a, err := c.call(ctx, "recover", request{Jobs: jobs})
 	return a.decisions(), err
 }
 
-// ResolveAll is Worker.ResolveAll of the worker's process.
+// ResolveAll calls the worker's ResolveAll.
 func (c *Client) ResolveAll(ctx context.Context, holds []string, decision, by, why string) []error {
-	a, err := c.ask(ctx, "resolve", question{Holds: holds, Decision: decision, By: by, Why: why})
+	a, err := c.call(ctx, "resolve", request{Holds: holds, Decision: decision, By: by, Why: why})
 	errs := slices.Repeat([]error{err}, len(holds))
 	for i := range min(len(errs), len(a.Resolved)) {
 		errs[i] = a.Resolved[i].err()
@@ -79,22 +79,22 @@ func (c *Client) ResolveAll(ctx context.Context, holds []string, decision, by, w
 	return errs
 }
 
-// Confirm is Worker.Confirm of the worker's process.
+// Confirm calls the worker's Confirm.
 func (c *Client) Confirm(ctx context.Context, hold, reference, by, why string) error {
-	_, err := c.ask(ctx, "confirm", question{Hold: hold, Reference: reference, By: by, Why: why})
+	_, err := c.call(ctx, "confirm", request{Hold: hold, Reference: reference, By: by, Why: why})
 	return err
 }
 
-// DeleteJobs is Worker.DeleteJobs of the worker's process.
+// DeleteJobs calls the worker's DeleteJobs.
 func (c *Client) DeleteJobs(ctx context.Context, jobs ...string) error {
-	_, err := c.ask(ctx, "delete", question{Jobs: jobs})
+	_, err := c.call(ctx, "delete", request{Jobs: jobs})
 	return err
 }
 
-// awake asks whether the worker answers at all. The system takes connections for a
-// process that stands still. That process would do what it was told when it goes on,
-// and nobody expects it by then.
-func (c *Client) awake(ctx context.Context) error {
+// ping checks that the worker responds. The kernel accepts connections for a frozen
+// process, which would carry out the request when it resumes, long after the operator
+// has given up.
+func (c *Client) ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://worker/", nil)
@@ -103,18 +103,18 @@ func (c *Client) awake(ctx context.Context) error {
 	}
 	res, err := c.http.Do(req)
 	if err != nil {
-		return fmt.Errorf("it does not answer: %w", err)
+		return fmt.Errorf("worker does not respond: %w", err)
 	}
 	return res.Body.Close()
 }
 
-func (c *Client) ask(ctx context.Context, verb string, q question) (a answer, err error) {
+func (c *Client) call(ctx context.Context, verb string, q request) (a response, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("ask the worker to %s: %w", verb, err)
 		}
 	}()
-	if err := c.awake(ctx); err != nil {
+	if err := c.ping(ctx); err != nil {
 		return a, err
 	}
 	body, err := json.Marshal(q)
@@ -134,7 +134,7 @@ func (c *Client) ask(ctx context.Context, verb string, q question) (a answer, er
 		return a, errors.New(res.Status)
 	}
 	if err := json.NewDecoder(res.Body).Decode(&a); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	return a, a.err()
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 )
 
-// Worker is what the tool can have a worker do.
+// Worker lists the functions that the tool can call.
 type Worker struct {
 	Plan       func(ctx context.Context, jobs ...string) ([]recovery.Decision, error)
 	Recover    func(ctx context.Context, jobs ...string) ([]recovery.Decision, error)
@@ -23,13 +23,13 @@ type Worker struct {
 	DeleteJobs func(ctx context.Context, jobs ...string) error
 }
 
-// Serve answers the tool until ctx ends. log is the path of the log's file, which
-// the caller has open for writing. A socket that a dead process left is replaced.
-// One that answers belongs to another worker of this process, and is as good as long
-// as it does.
+// Serve handles the tool's requests until ctx ends. log is the path of the log's file,
+// which the caller has open for writing. Serve replaces a socket that a dead process
+// left behind. If another worker of this process is serving the socket, Serve waits
+// until that worker stops.
 func Serve(ctx context.Context, log string, w Worker, logger *slog.Logger) error {
 	l, err := listen(log)
-	for errors.Is(err, errAnswers) {
+	for errors.Is(err, errInUse) {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -49,10 +49,10 @@ func Serve(ctx context.Context, log string, w Worker, logger *slog.Logger) error
 	go func() {
 		defer close(done)
 		<-ctx.Done()
-		// The name goes first: a worker that begins now makes its own. A decision on
-		// its way is recorded.
-		if err := os.Remove(nameFor(log)); err != nil {
-			logger.WarnContext(ctx, "the socket for intentctl is left", "error", err)
+		// Remove the socket first, so that a new worker can create its own. Shutdown
+		// then waits for decisions in progress.
+		if err := os.Remove(socketPath(log)); err != nil {
+			logger.WarnContext(ctx, "intentctl socket not removed", "error", err)
 		}
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
@@ -66,22 +66,21 @@ func Serve(ctx context.Context, log string, w Worker, logger *slog.Logger) error
 	return err
 }
 
-var errAnswers = errors.New("another worker answers")
+var errInUse = errors.New("socket is in use by another worker")
 
-// listen makes the socket in a directory that nobody else can enter, and gives it
-// its name only when its mode is right: between bind and chmod it would be open to
-// others.
+// listen creates the socket in a private directory, sets its mode, and moves it into
+// place. Otherwise other users could connect between bind and chmod.
 func listen(log string) (net.Listener, error) {
 	if c, err := Dial(log); err == nil {
 		c.Close()
-		return nil, errAnswers
+		return nil, errInUse
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(log), ".ctl-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	path, free, err := short(filepath.Join(dir, "s"))
+	path, free, err := shortPath(filepath.Join(dir, "s"))
 	if err != nil {
 		return nil, err
 	}
@@ -90,49 +89,49 @@ func listen(log string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.SetUnlinkOnClose(false) // it has another name by then
-	if err := errors.Join(os.Chmod(filepath.Join(dir, "s"), 0o600), os.Rename(filepath.Join(dir, "s"), nameFor(log))); err != nil {
+	l.SetUnlinkOnClose(false) // it is renamed below
+	if err := errors.Join(os.Chmod(filepath.Join(dir, "s"), 0o600), os.Rename(filepath.Join(dir, "s"), socketPath(log))); err != nil {
 		l.Close()
 		return nil, err
 	}
 	return l, nil
 }
 
-// handler speaks the protocol: one JSON document each way.
+// handler implements the protocol: one JSON document in each direction.
 func (w Worker) handler() http.Handler {
 	mux := http.NewServeMux()
-	handle := func(path string, fn func(context.Context, question, *answer)) {
+	handle := func(path string, fn func(context.Context, request, *response)) {
 		mux.HandleFunc("POST "+path, func(rw http.ResponseWriter, r *http.Request) {
-			var q question
+			var q request
 			if err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, 64<<20)).Decode(&q); err != nil {
 				http.Error(rw, err.Error(), http.StatusBadRequest)
 				return
 			}
-			var a answer
+			var a response
 			fn(r.Context(), q, &a)
 			rw.Header().Set("Content-Type", "application/json")
-			json.NewEncoder(rw).Encode(a) // the other side hears of what breaks here
+			json.NewEncoder(rw).Encode(a) // the client notices a failure
 		})
 	}
-	handle("/plan", func(ctx context.Context, q question, a *answer) {
+	handle("/plan", func(ctx context.Context, q request, a *response) {
 		all, err := w.Plan(ctx, q.Jobs...)
 		a.add(all)
 		a.failure = failureOf(err)
 	})
-	handle("/recover", func(ctx context.Context, q question, a *answer) {
+	handle("/recover", func(ctx context.Context, q request, a *response) {
 		all, err := w.Recover(ctx, q.Jobs...)
 		a.add(all)
 		a.failure = failureOf(err)
 	})
-	handle("/resolve", func(ctx context.Context, q question, a *answer) {
-		// A person who decides may leave. The decision is recorded all the same.
+	handle("/resolve", func(ctx context.Context, q request, a *response) {
+		// Record the decision even if the operator disconnects.
 		for _, err := range w.ResolveAll(context.WithoutCancel(ctx), q.Holds, q.Decision, q.By, q.Why) {
 			a.Resolved = append(a.Resolved, failureOf(err))
 		}
 	})
-	handle("/confirm", func(ctx context.Context, q question, a *answer) {
+	handle("/confirm", func(ctx context.Context, q request, a *response) {
 		a.failure = failureOf(w.Confirm(context.WithoutCancel(ctx), q.Hold, q.Reference, q.By, q.Why))
 	})
-	handle("/delete", func(ctx context.Context, q question, a *answer) { a.failure = failureOf(w.DeleteJobs(ctx, q.Jobs...)) })
+	handle("/delete", func(ctx context.Context, q request, a *response) { a.failure = failureOf(w.DeleteJobs(ctx, q.Jobs...)) })
 	return mux
 }

@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// short returns another name for a path, since the name of a socket has room for 107
-// bytes and a path can be longer. The name is good until free is called.
-func short(path string) (name string, free func(), err error) {
+// shortPath returns an alias for path that fits the 107 bytes of a socket address. The
+// alias is valid until free is called.
+func shortPath(path string) (name string, free func(), err error) {
 	if len(path) < 108 {
 		return path, func() {}, nil
 	}

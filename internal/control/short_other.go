@@ -2,6 +2,5 @@
 
 package control
 
-// short returns the path. Where it is too long for the name of a socket, the system
-// says so.
-func short(path string) (name string, free func(), err error) { return path, func() {}, nil }
+// shortPath returns path unchanged. If it is too long for a socket address, using it fails.
+func shortPath(path string) (name string, free func(), err error) { return path, func() {}, nil }

@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 )
 
-// question is what the tool asks for.
-type question struct {
+// request holds the arguments of a call.
+type request struct {
 	Jobs      []string `json:"jobs,omitempty"`
 	Holds     []string `json:"holds,omitempty"`
 	Hold      string   `json:"hold,omitempty"`
@@ -19,21 +19,21 @@ type question struct {
 	Why       string   `json:"why,omitempty"`
 }
 
-// answer is what the worker says. Decisions may come with an error: some jobs were
-// done.
-type answer struct {
+// response holds the results of a call. After a partial failure it has both decisions
+// and an error.
+type response struct {
 	Decisions []decision `json:"decisions,omitempty"`
 	Resolved  []failure  `json:"resolved,omitempty"` // for each hold
 	failure
 }
 
-// failure is an error, or none.
+// failure is an encoded error. The zero value is nil.
 type failure struct {
 	Error   string `json:"error,omitempty"`
-	NotHeld bool   `json:"not_held,omitempty"` // it is engine.ErrNotHeld
+	NotHeld bool   `json:"not_held,omitempty"` // the error matches engine.ErrNotHeld
 }
 
-// decision is a recovery.Decision of which only the job is named.
+// decision is a recovery.Decision without its request, except for the job ID.
 type decision struct {
 	Job     string         `json:"job"`
 	Kind    recovery.Kind  `json:"kind"`
@@ -42,7 +42,7 @@ type decision struct {
 	Error   string         `json:"error,omitempty"`
 }
 
-func (a *answer) add(all []recovery.Decision) {
+func (a *response) add(all []recovery.Decision) {
 	for _, d := range all {
 		out := decision{Job: d.Job, Kind: d.Kind, Reason: d.Reason, Message: d.Message}
 		if d.Err != nil {
@@ -52,7 +52,7 @@ func (a *answer) add(all []recovery.Decision) {
 	}
 }
 
-func (a *answer) decisions() (all []recovery.Decision) {
+func (a *response) decisions() (all []recovery.Decision) {
 	for _, d := range a.Decisions {
 		out := recovery.Decision{Kind: d.Kind, Reason: d.Reason, Message: d.Message}
 		out.Job = d.Job
@@ -81,7 +81,7 @@ func (f failure) err() error {
 	return nil
 }
 
-// notHeld is an engine.ErrNotHeld in the words of the worker.
+// notHeld is engine.ErrNotHeld with the worker's message.
 type notHeld string
 
 func (e notHeld) Error() string { return string(e) }

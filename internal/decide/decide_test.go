@@ -38,7 +38,7 @@ var columns = []column{
 		{"in flight", func(e *Evidence) { e.Find, e.Reason = Working, "" }},
 		{"conflict", func(e *Evidence) { e.Find, e.Reason = Mismatched, "" }},
 		{"refused", func(e *Evidence) { e.Find, e.Reason = Refusal, "" }},
-		{"nobody to ask", func(e *Evidence) { e.Find, e.Reason = Unknown, receipt.ReasonNoLookup }},
+		{"no lookup", func(e *Evidence) { e.Find, e.Reason = Unknown, receipt.ReasonNoLookup }},
 		{"unknown", func(e *Evidence) { e.Find, e.Reason = Unknown, other }},
 	}},
 	{"before", []value{
@@ -54,10 +54,10 @@ var columns = []column{
 	{"contract", []value{
 		{"none", func(e *Evidence) { e.Guarantee, e.Holds = None, false }},
 		{"keys", func(e *Evidence) { e.Guarantee, e.Holds = Keys, true }},
-		{"keys:over", func(e *Evidence) { e.Guarantee, e.Holds = Keys, false }},
+		{"keys:expired", func(e *Evidence) { e.Guarantee, e.Holds = Keys, false }},
 		{"repeatable", func(e *Evidence) { e.Guarantee, e.Holds = Repeatable, true }},
 		{"settles", func(e *Evidence) { e.Guarantee, e.Holds = Settled, true }},
-		{"settles:not yet", func(e *Evidence) { e.Guarantee, e.Holds = Settled, false }},
+		{"settles:pending", func(e *Evidence) { e.Guarantee, e.Holds = Settled, false }},
 	}},
 }
 
@@ -66,7 +66,7 @@ var columns = []column{
 func rows(e Evidence, cols []column) (all []string) {
 	if len(cols) == 0 {
 		choice, reason := Decide(e)
-		return []string{strings.TrimRight(choice.String()+"\t"+string(reason), "\t")}
+		return []string{choice.String() + "\t" + string(reason)}
 	}
 	type group struct{ values, below []string }
 	var groups []group
@@ -91,7 +91,7 @@ func rows(e Evidence, cols []column) (all []string) {
 	return all
 }
 
-func TestTheWholeTableOfDecisions(t *testing.T) {
+func TestDecide(t *testing.T) {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "lookup\tbefore\tcontract\tdecision\treason")
@@ -115,13 +115,13 @@ func TestTheWholeTableOfDecisions(t *testing.T) {
 }
 
 // Covers impossible evidence too: all values of all fields, and some invalid ones.
-func TestDoubtIsNeverARetry(t *testing.T) {
+func TestDecideInvariants(t *testing.T) {
 	for find := Unknown; find <= Refusal+1; find++ {
 		for _, reason := range []receipt.Reason{receipt.ReasonNoLookup, other} {
-			for proof := None; proof <= Settled+1; proof++ {
+			for guarantee := None; guarantee <= Settled+1; guarantee++ {
 				for bits := range 16 {
 					e := Evidence{
-						Find: find, Reason: reason, Guarantee: proof,
+						Find: find, Reason: reason, Guarantee: guarantee,
 						Holds: bits&1 != 0, Unsent: bits&2 != 0, Allowed: bits&4 != 0, Clashed: bits&8 != 0,
 					}
 					choice, why := Decide(e)
@@ -131,7 +131,7 @@ func TestDoubtIsNeverARetry(t *testing.T) {
 						continue
 					}
 					require.NotContains(t, []Kind{Working, Mismatched, Refusal}, find, "%+v", e)
-					covered := e.Holds && proof != None && !e.Clashed && (find == Absent || proof == Repeatable || proof == Keys && reason == receipt.ReasonNoLookup)
+					covered := e.Holds && guarantee != None && !e.Clashed && (find == Absent || guarantee == Repeatable || guarantee == Keys && reason == receipt.ReasonNoLookup)
 					first := e.Unsent && !e.Clashed
 					require.Contains(t, []bool{e.Allowed, covered, first}, true, "%+v", e)
 				}

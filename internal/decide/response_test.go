@@ -27,12 +27,12 @@ var (
 
 // misfits are receipts that don't match the request.
 var misfits = map[string]receipt.Receipt{
-	"another key":             {Reference: "ch_1", Key: "order-2/charge"},
-	"another digest":          {Reference: "ch_1", Digest: intent.Digest(nil)},
-	"a reference of no sense": {Reference: strings.Repeat("x", 2000)},
+	"another key":         {Reference: "ch_1", Key: "order-2/charge"},
+	"another digest":      {Reference: "ch_1", Digest: intent.Digest(nil)},
+	"oversized reference": {Reference: strings.Repeat("x", 2000)},
 }
 
-func TestWhatALookupSays(t *testing.T) {
+func TestAsk(t *testing.T) {
 	found := &receipt.Receipt{Reference: "ch_1"}
 	type row struct {
 		r      *receipt.Receipt
@@ -41,21 +41,21 @@ func TestWhatALookupSays(t *testing.T) {
 		reason receipt.Reason
 	}
 	rows := map[string]row{
-		"a receipt with a reference":        {r: found, kind: decide.Committed},
-		"a receipt with the key":            {r: &receipt.Receipt{Key: req.Key, Digest: digest}, kind: decide.Committed},
-		"absent":                            {err: receipt.ErrAbsent, kind: decide.Absent},
-		"absent, in its own words":          {err: fmt.Errorf("list: %w", receipt.ErrAbsent), kind: decide.Absent},
-		"in flight":                         {err: receipt.ErrInFlight, kind: decide.Working},
-		"conflict":                          {err: receipt.ErrConflict, kind: decide.Mismatched},
-		"nothing at all":                    {reason: receipt.ReasonUnexpectedResponse},
-		"a 200 that may say: none found":    {r: &receipt.Receipt{Response: receipt.Response{Code: 200}}, reason: receipt.ReasonUnexpectedResponse},
-		"an error":                          {err: errBoom, reason: receipt.ReasonTransport},
-		"a receipt with an error":           {r: found, err: errBoom, reason: receipt.ReasonTransport},
-		"a receipt, and that there is no":   {r: found, err: receipt.ErrAbsent, reason: receipt.ReasonUnexpectedResponse},
-		"a reason":                          {err: fmt.Errorf("ask: %w", receipt.ReasonAuth), reason: receipt.ReasonAuth},
-		"that it cannot ask about this one": {err: receipt.ReasonNoLookup, reason: receipt.ReasonNoLookup},
-		"a sender's word":                   {err: receipt.ErrUnprocessed, reason: receipt.ReasonTransport},
-		"a word that there is not":          {err: receipt.Reason("down\x1b[31m"), reason: receipt.ReasonUnexpectedResponse},
+		"a receipt with a reference": {r: found, kind: decide.Committed},
+		"a receipt with the key":     {r: &receipt.Receipt{Key: req.Key, Digest: digest}, kind: decide.Committed},
+		"absent":                     {err: receipt.ErrAbsent, kind: decide.Absent},
+		"wrapped ErrAbsent":          {err: fmt.Errorf("list: %w", receipt.ErrAbsent), kind: decide.Absent},
+		"in flight":                  {err: receipt.ErrInFlight, kind: decide.Working},
+		"conflict":                   {err: receipt.ErrConflict, kind: decide.Mismatched},
+		"nil and nil":                {reason: receipt.ReasonUnexpectedResponse},
+		"a 200 without a reference":  {r: &receipt.Receipt{Response: receipt.Response{Code: 200}}, reason: receipt.ReasonUnexpectedResponse},
+		"an error":                   {err: errBoom, reason: receipt.ReasonTransport},
+		"a receipt with an error":    {r: found, err: errBoom, reason: receipt.ReasonTransport},
+		"a receipt with ErrAbsent":   {r: found, err: receipt.ErrAbsent, reason: receipt.ReasonUnexpectedResponse},
+		"a reason":                   {err: fmt.Errorf("ask: %w", receipt.ReasonAuth), reason: receipt.ReasonAuth},
+		"ReasonNoLookup":             {err: receipt.ReasonNoLookup, reason: receipt.ReasonNoLookup},
+		"an error meant for Send":    {err: receipt.ErrUnprocessed, reason: receipt.ReasonTransport},
+		"an unknown reason":          {err: receipt.Reason("down\x1b[31m"), reason: receipt.ReasonUnexpectedResponse},
 	}
 	for name, r := range misfits {
 		rows[name] = row{r: &r, reason: receipt.ReasonUnexpectedResponse}
@@ -79,7 +79,7 @@ func TestWhatALookupSays(t *testing.T) {
 	require.NotContains(t, f.Message(), "hunter2")
 }
 
-func TestAskEndsWithItsContext(t *testing.T) {
+func TestAskCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -94,24 +94,24 @@ func TestAskEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestWhatASenderSays(t *testing.T) {
+func TestResponseOf(t *testing.T) {
 	for name, c := range map[string]struct {
 		r      *receipt.Receipt
 		err    error
 		result decide.Result
 		reason receipt.Reason
 	}{
-		"nothing at all":         {result: decide.Accepted},
-		"a receipt":              {r: &receipt.Receipt{Reference: "ch_1"}, result: decide.Accepted},
-		"refused":                {err: fmt.Errorf("card declined: %w", receipt.ErrRejected), result: decide.Refused, reason: receipt.ReasonUnclearRefusal},
-		"not processed":          {err: receipt.ErrUnprocessed, result: decide.Unprocessed, reason: receipt.ReasonThrottled},
-		"conflict":               {err: receipt.ErrConflict, result: decide.Conflict, reason: receipt.ReasonConflict},
-		"in flight":              {err: receipt.ErrInFlight, result: decide.InFlight, reason: receipt.ReasonInFlight},
-		"an error":               {err: errBoom, result: decide.Lost, reason: receipt.ReasonTransport},
-		"an error with a reason": {err: fmt.Errorf("401: %w", receipt.ReasonAuth), result: decide.Lost, reason: receipt.ReasonAuth},
-		"a lookup's word":        {err: receipt.ErrAbsent, result: decide.Lost, reason: receipt.ReasonTransport},
-		"the context's end":      {err: context.Canceled, result: decide.Lost, reason: receipt.ReasonTransport},
-		"an effect, and that it has none": {
+		"nil and nil":               {result: decide.Accepted},
+		"a receipt":                 {r: &receipt.Receipt{Reference: "ch_1"}, result: decide.Accepted},
+		"refused":                   {err: fmt.Errorf("card declined: %w", receipt.ErrRejected), result: decide.Refused, reason: receipt.ReasonUnclearRefusal},
+		"not processed":             {err: receipt.ErrUnprocessed, result: decide.Unprocessed, reason: receipt.ReasonThrottled},
+		"conflict":                  {err: receipt.ErrConflict, result: decide.Conflict, reason: receipt.ReasonConflict},
+		"in flight":                 {err: receipt.ErrInFlight, result: decide.InFlight, reason: receipt.ReasonInFlight},
+		"an error":                  {err: errBoom, result: decide.Lost, reason: receipt.ReasonTransport},
+		"an error with a reason":    {err: fmt.Errorf("401: %w", receipt.ReasonAuth), result: decide.Lost, reason: receipt.ReasonAuth},
+		"an error meant for Lookup": {err: receipt.ErrAbsent, result: decide.Lost, reason: receipt.ReasonTransport},
+		"a context error":           {err: context.Canceled, result: decide.Lost, reason: receipt.ReasonTransport},
+		"a receipt with a contradicting error": {
 			r: &receipt.Receipt{Reference: "ch_1"}, err: receipt.ErrUnprocessed, result: decide.Lost, reason: receipt.ReasonUnexpectedResponse,
 		},
 	} {
@@ -121,13 +121,13 @@ func TestWhatASenderSays(t *testing.T) {
 			require.Equal(t, c.reason, a.Reason)
 			require.Equal(t, c.result == decide.Accepted, a.Receipt != nil)
 			if c.err != nil {
-				require.ErrorIs(t, a.Err, c.err, "its own words reach the caller")
+				require.ErrorIs(t, a.Err, c.err, "the message reaches the caller")
 			}
 		})
 	}
 }
 
-func TestSendReturnsAnAnswerThatHoldsTogether(t *testing.T) {
+func TestSendInconsistentResult(t *testing.T) {
 	send := func(a decide.Response) decide.Response {
 		return decide.Send(t.Context(), func(context.Context, receipt.Request) decide.Response { return a }, req)
 	}
@@ -151,7 +151,7 @@ func TestSendReturnsAnAnswerThatHoldsTogether(t *testing.T) {
 	require.NotContains(t, a.Message(), "hunter2")
 }
 
-func TestMessagesAreShortAndHarmless(t *testing.T) {
+func TestClip(t *testing.T) {
 	for in, want := range map[string]string{
 		"card declined: zu wenig Geld für 夕食 🍜": "card declined: zu wenig Geld für 夕食 🍜",
 		"a\nb\x1b[31m\u0085\xff\x7f":            "a?b?[31m???",

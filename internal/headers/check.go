@@ -11,18 +11,18 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// most is what method, path and headers of a saved request may have together, in bytes.
-const most = 64 << 10
+// maxSize limits the total size of a request's method, path and headers, in bytes.
+const maxSize = 64 << 10
 
-// Check reports what cannot be sent again as it stands: a path that would leave its
-// target, a header that breaks a line or that is about one connection.
+// Check returns an error if a request can't be replayed safely: its path would leave
+// the target, or a header contains a line break or is specific to one connection.
 func Check(method, path string, header http.Header) error {
 	switch {
 	case method == "" && path == "": // not by HTTP
 	case method == "" || !methodByte.Hold(method):
 		return fmt.Errorf("method %q", method)
 	case method == http.MethodConnect || method == http.MethodTrace:
-		return fmt.Errorf("method %s makes no effect that could be repeated", method)
+		return fmt.Errorf("method %s is not valid for an action", method)
 	}
 	if err := checkPath(path); err != nil {
 		return err
@@ -36,8 +36,8 @@ func Check(method, path string, header http.Header) error {
 			size += len(name) + len(value) + len(": \n")
 		}
 	}
-	if size > most {
-		return fmt.Errorf("method, path and headers have %d bytes, at most %d", size, most)
+	if size > maxSize {
+		return fmt.Errorf("method, path and headers have %d bytes, at most %d", size, maxSize)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func checkPath(path string) error {
 			return fmt.Errorf("path %q: %w", path, err)
 		}
 	}
-	if strings.Contains(path, "/.") || strings.Contains(path, "/%2") { // few have one, and every fold asks
+	if strings.Contains(path, "/.") || strings.Contains(path, "/%2") { // fast path: this runs for every request that is read
 		for segment := range strings.SplitSeq(path, "/") {
 			switch strings.ReplaceAll(strings.ToLower(segment), "%2e", ".") {
 			case ".", "..":
@@ -67,15 +67,15 @@ func checkPath(path string) error {
 	return nil
 }
 
-// ours is what the log's own lines begin with, which stand among the headers.
-const ours = "intentlog-"
+// reservedPrefix is the prefix of the log's own lines among the recorded headers.
+const reservedPrefix = "intentlog-"
 
 func checkField(name, value string) error {
 	switch {
-	case name == "" || !nameByte.Hold(name) || strings.EqualFold(name[:min(len(name), len(ours))], ours):
+	case name == "" || !nameByte.Hold(name) || strings.EqualFold(name[:min(len(name), len(reservedPrefix))], reservedPrefix):
 		return fmt.Errorf("header name %q", name)
 	case Connection(name):
-		return fmt.Errorf("header %q is about a connection, not about the request", name)
+		return fmt.Errorf("header %q is specific to one connection", name)
 	case valueByte.Hold(value):
 		return nil
 	case strings.TrimSpace(value) != value || !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
@@ -84,9 +84,9 @@ func checkField(name, value string) error {
 	return nil
 }
 
-// CheckSecrets reports a header or a query parameter that may carry a credential. It is
-// asked before a request is saved, and not when a saved one is read: by then the list
-// may have grown.
+// CheckSecrets returns an error for a header or query parameter that may carry a
+// credential. Call it before recording a request, but not when reading one: the list of
+// secrets may have grown since.
 func CheckSecrets(path string, header http.Header) error {
 	for name := range header {
 		if Secret(name) {
@@ -110,7 +110,6 @@ var (
 	methodByte = ids.BytesOf(ids.Upper)
 	nameByte   = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "-_.")      // in the name of a saved header
 	valueByte  = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "-._:/+;=") // in most of their values
-	// What may stand in a saved path: not what HTTP would have escaped, and no
-	// fragment, since those are never sent.
+	// A recorded path has no bytes that need escaping, and no fragment.
 	pathByte = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + `-._~:/?[]@!$&'()*+,;="<>\^` + "`" + `{|}%`)
 )

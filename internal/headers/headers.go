@@ -1,5 +1,5 @@
-// Package headers tells which headers and query parameters of a request must not be
-// saved with it.
+// Package headers validates the headers and paths of requests, and recognizes
+// credentials, which must not be recorded.
 package headers
 
 import (
@@ -17,17 +17,16 @@ var (
 	}
 	// Secrets as a whole name, or as its last word: sig, X-GitHub-OTP, CB-ACCESS-SIGN.
 	last = []string{"sig", "sign", "otp", "pass"}
-	// What stands before "key" where the key is no secret.
+	// Prefixes of "key" that don't indicate a secret.
 	openKeys = []string{"partition", "surrogate", "cache", "public", "primary", "sort", "dedup"}
-	// Authors are no authorization.
+	// These contain "auth", but are not credentials.
 	authors = strings.NewReplacer("authori", "authori", "author", "")
 )
 
-// Secret reports whether a header or a query parameter of this name, in any letters,
-// may carry a credential. Those are added when a request is sent: the log is a copy of
-// what is saved for as long as it lives. A harmless name that is refused costs its user
-// a line; a saved secret cannot be taken back. A header that makes a request idempotent
-// never counts as a secret: without it the second request would be another one.
+// Secret reports whether a header or query parameter with this name may carry a
+// credential. It ignores case. It errs towards true: a false positive costs a line in
+// Target.Auth, but a recorded secret stays in the log. Idempotency headers never count
+// as secrets, because a retry needs them.
 func Secret(name string) bool {
 	switch name {
 	case "Accept", "Content-Length", "Content-Type", "User-Agent": // nearly every request has them
@@ -77,9 +76,8 @@ func contains(name string, words []string) bool {
 	return false
 }
 
-// Connection reports whether a header is about one connection or one transfer and not
-// about the request. A saved "Connection: Idempotency-Key" would make a proxy take the
-// key away.
+// Connection reports whether a header is specific to one connection or transfer. A
+// recorded "Connection: Idempotency-Key" would make a proxy remove the key.
 func Connection(name string) bool {
 	switch http.CanonicalHeaderKey(name) {
 	case "Connection", "Content-Length", "Expect", "Host", "Http2-Settings", "Keep-Alive", "Proxy-Connection",

@@ -1,12 +1,11 @@
-// Package httpcall sends one request of an action to an HTTP service, once, and reads
-// what the service answered.
+// Package httpcall sends one request of an action to an HTTP service, without retries,
+// and reads the response.
 //
-// [Service.Send] makes the request from what the log keeps of it, and says in the terms
-// of package decide what the response proves. [Service.Get] is the signed GET of lookups.
+// [Service.Send] builds the request from its record in the log, and classifies the
+// response for package decide. [Service.Get] is the authenticated GET for lookups.
 //
-// The transport under other people's clients uses the rest. [Service.Save] makes an
-// intent of a client's own request. A [Live] is a client that waits: its headers leave with
-// the request as they are, and it gets the service's response as it came: streams while they
-// run, long responses whole, refusals with the service's own words. [Service.Pass] lets
-// through what has no effect, and [IsLogin] tells logins.
+// The rest of the package serves SDKs. [Service.Save] converts an SDK's request to an
+// intent. A [Live] is an SDK client that waits for the response, which it gets
+// unchanged. [Service.Pass] forwards requests that have no effect, and [IsLogin]
+// recognizes logins.
 package httpcall

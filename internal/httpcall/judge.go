@@ -17,13 +17,13 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// protocol reads answers of a service that speaks the receipt protocol.
+// protocol parses responses of the receipt protocol.
 var protocol = receipt.Protocol("/", 0).HTTP.ParseResponse
 
-// judge says what a whole answer means. The service's own reader is asked first, then
-// the status.
+// judge classifies a complete response. The contract's ParseResponse takes precedence
+// over the status.
 func (s *Service) judge(r receipt.Request, full receipt.Response) decide.Response {
-	kept := s.kept(full)
+	kept := s.recordable(full)
 	read := s.HTTP.ParseResponse
 	switch {
 	case read != nil:
@@ -54,15 +54,15 @@ func (s *Service) judge(r receipt.Request, full receipt.Response) decide.Respons
 		}
 	}
 	switch a.Receipt.Code {
-	case 0: // the reader left the answer to us
+	case 0: // ParseResponse set no response
 		a.Receipt.Response = kept
 	default:
-		a.Receipt.Response = s.kept(a.Receipt.Response)
+		a.Receipt.Response = s.recordable(a.Receipt.Response)
 	}
 	return a
 }
 
-// maxParse limits HTTP.ParseResponse. One that never returns would keep its job for ever.
+// maxParse limits HTTP.ParseResponse, which could otherwise block its job forever.
 const maxParse = 30 * time.Second
 
 // parse calls a contract's ParseResponse. If that hangs or panics, the outcome is unknown.
@@ -88,14 +88,13 @@ func parse(read func(receipt.Request, receipt.Response) (*receipt.Receipt, error
 	}
 }
 
-// byStatus says what a status means by itself. 202 means that the service has taken the
-// request, and will perhaps do it later. It will say no more about it, so that counts
-// as done.
+// byStatus classifies a response by its status alone. A 202 counts as success: the
+// service has accepted the request, and no further response will follow.
 func (s *Service) byStatus(status int, full receipt.Response) decide.Response {
 	if status >= 200 && status < 300 {
 		return decide.Response{Result: decide.Accepted, Receipt: &receipt.Receipt{}}
 	}
-	a := decide.Response{After: afterHeader(full.Header), Err: said(status, full)}
+	a := decide.Response{After: retryAfter(full.Header), Err: statusError(status, full)}
 	switch {
 	case slices.Contains(s.HTTP.FinalStatuses, status):
 		a.Result, a.Reason = decide.Refused, receipt.ReasonUnclearRefusal
@@ -111,33 +110,34 @@ func (s *Service) byStatus(status int, full receipt.Response) decide.Response {
 		a.Reason = receipt.ReasonUnclearRefusal
 	default:
 		a.Reason = receipt.ReasonUnexpectedResponse
-		a.Err = fmt.Errorf("status %d: a redirect that cannot be followed safely", status)
+		a.Err = fmt.Errorf("status %d: redirect cannot be followed safely", status)
 	}
 	return a
 }
 
-// said is the status and the service's own words, if they stand where most put them.
-func said(status int, a receipt.Response) error {
-	words := ""
+// statusError returns an error with the status, and with the service's message if the
+// body has one in a common format.
+func statusError(status int, a receipt.Response) error {
+	text := ""
 	var doc map[string]json.RawMessage
 	if json.Unmarshal(a.Body, &doc) == nil {
-		words = message(doc, 0)
+		text = message(doc, 0)
 	} else {
 		var doc struct {
 			Message string
 			Error   struct{ Message string }
 		}
 		if xml.Unmarshal(a.Body, &doc) == nil {
-			words = doc.Message + doc.Error.Message
+			text = doc.Message + doc.Error.Message
 		}
 	}
-	if words == "" {
+	if text == "" {
 		return fmt.Errorf("status %d", status)
 	}
-	return fmt.Errorf("status %d: %.200s", status, words)
+	return fmt.Errorf("status %d: %.200s", status, text)
 }
 
-// message finds the words for people in an error document.
+// message finds the human-readable message in an error document.
 func message(doc map[string]json.RawMessage, depth int) string {
 	for _, name := range []string{"message", "Message", "error_description", "description", "detail", "error", "errors", "title", "reason"} {
 		value := bytes.TrimSpace(doc[name])
@@ -156,21 +156,21 @@ func message(doc map[string]json.RawMessage, depth int) string {
 	return ""
 }
 
-// usual are the headers of an answer that are kept with it. So is what ends in
-// "-Id", and what speaks of an error: clients of AWS and Azure find its name there.
-var usual = []string{
-	"Azure-Asyncoperation", "Operation-Location", // where clients ask whether work that has begun is done
+// recordedHeaders lists the response headers to record. Headers that end in "-Id" or contain
+// "Error" are recorded too: AWS and Azure clients read the error code from them.
+var recordedHeaders = []string{
+	"Azure-Asyncoperation", "Operation-Location", // clients poll these URLs
 	"Connect-Content-Encoding", "Content-Encoding", "Content-Length", "Content-Type", "Etag", "Grpc-Encoding", "Grpc-Message",
 	"Grpc-Status", "Grpc-Status-Details-Bin", "Last-Modified", "Link", "Location", "Repr-Digest", "Retry-After", "X-Elastic-Product",
 }
 
-// kept is the part of an answer that the log keeps: never cookies or credentials.
-func (s *Service) kept(a receipt.Response) receipt.Response {
+// recordable returns the part of a response to record. It omits cookies and credentials.
+func (s *Service) recordable(a receipt.Response) receipt.Response {
 	all := a.Header
 	a.Header = nil
 	for name, values := range all {
 		name = http.CanonicalHeaderKey(name)
-		wanted := strings.HasSuffix(name, "-Id") || strings.Contains(name, "Error") || slices.Contains(usual, name) || slices.ContainsFunc(s.HTTP.KeepHeaders, func(h string) bool {
+		wanted := strings.HasSuffix(name, "-Id") || strings.Contains(name, "Error") || slices.Contains(recordedHeaders, name) || slices.ContainsFunc(s.HTTP.KeepHeaders, func(h string) bool {
 			return http.CanonicalHeaderKey(h) == name
 		})
 		if !wanted || headers.Secret(name) || name == "Content-Length" && all.Get("Repr-Digest") == "" {

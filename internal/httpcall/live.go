@@ -16,49 +16,49 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 )
 
-// Live is a client that waits for the response to its own request. A nil Live is none.
+// Live is an SDK client that waits for the response to its request. It is nil during
+// recovery.
 type Live struct {
 	action string
 	req    *http.Request
-	opened chan struct{} // closed when the client can read the response while it comes
-	done   chan struct{} // closed when the call has ended, with
+	opened chan struct{} // closed when the client can start reading a stream
+	done   chan struct{} // closed when the call has ended and err is set
 	err    error
 
-	mu       sync.Mutex     // the call goes on beside the client
-	stream   *http.Response // the client reads it while it comes: later responses are for the log alone
+	mu       sync.Mutex     // the call runs concurrently with the client
+	stream   *http.Response // the response that the client is reading; later ones are only recorded
 	response *http.Response
 	result   decide.Result // of the last request
-	left     bool          // the client closed the stream before it knew how it ends
+	left     bool          // the client closed the stream before its end
 	detach   func()        // ends the client's side of the stream
 }
 
-// NewLive returns the client of a request for an action.
+// NewLive returns a Live for the SDK's request of an action.
 func NewLive(req *http.Request, action string) *Live {
 	return &Live{action: action, req: req, opened: make(chan struct{}), done: make(chan struct{})}
 }
 
-// Context returns the context under which [Service.Send] finds the client.
+// Context returns a context that carries l to [Service.Send].
 func (l *Live) Context() context.Context { return context.WithValue(l.req.Context(), liveKey{}, l) }
 
-// Opened is closed when the client can read the response while it comes: see [Live.Stream].
+// Opened returns a channel that is closed when [Live.Stream] is available.
 func (l *Live) Opened() <-chan struct{} { return l.opened }
 
-// Stream returns that response. The end of its body is the error that [Live.End] is given,
-// or io.EOF: a response that says no is whole too.
+// Stream returns the response that is being streamed. Its body ends with the error
+// passed to [Live.End], or with io.EOF. A complete refusal also ends with io.EOF.
 func (l *Live) Stream() *http.Response { return l.stream }
 
-// End says that the call has ended, and what the client must hear that the response does not
-// tell.
+// End marks the call as ended. err is a failure that the response does not show, or nil.
 func (l *Live) End(err error) {
 	l.err = err
 	close(l.done)
 }
 
-// Ended is closed when the call has ended.
+// Ended returns a channel that is closed when the call has ended.
 func (l *Live) Ended() <-chan struct{} { return l.done }
 
-// Response returns what the service answered, whole, or nil if the outcome does not rest on
-// it: the action was done before, or a lookup settled it.
+// Response returns the service's complete response. It returns nil if the outcome came
+// from the log or from a lookup instead.
 func (l *Live) Response(exists bool) *http.Response {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,8 +70,8 @@ func (l *Live) Response(exists bool) *http.Response {
 
 type liveKey struct{}
 
-// liveOf returns the client that waits for this action, if one does. The same context
-// may also be used to settle an earlier action of the job.
+// liveOf returns the client that waits for the action, or nil. The worker may use the
+// same context to resolve an earlier action of the job.
 func liveOf(ctx context.Context, action string) *Live {
 	if l, ok := ctx.Value(liveKey{}).(*Live); ok && l.action == action {
 		return l
@@ -79,25 +79,24 @@ func liveOf(ctx context.Context, action string) *Live {
 	return nil
 }
 
-// Waits reports whether a client waits for the action's answer, and sends its own
-// credentials with the request.
+// Waits reports whether a client waits for the action's response. Such a client
+// supplies its own credentials.
 func Waits(ctx context.Context, action string) bool { return liveOf(ctx, action) != nil }
 
-// Answered reports whether the action's client has got an answer already, while it came.
-// Another request could then have an effect that its client does not hear of.
-func Answered(ctx context.Context, action string) bool {
-	return about(ctx, action, func(l *Live) bool { return l.stream != nil })
+// Streamed reports whether the action's client has already received a streamed
+// response. The client would not learn about the effect of a retry.
+func Streamed(ctx context.Context, action string) bool {
+	return liveIs(ctx, action, func(l *Live) bool { return l.stream != nil })
 }
 
-// Misled reports whether the action's client got an answer, while it came, that does not
-// say that the effect exists: it broke off, or its end says that the call failed. Such a
-// client may ask again.
-func Misled(ctx context.Context, action string) bool {
-	return about(ctx, action, func(l *Live) bool { return l.stream != nil && l.result != decide.Accepted && !l.left })
+// StreamFailed reports whether the action's client received a stream that broke off or
+// ended in a failure. Such a client may retry.
+func StreamFailed(ctx context.Context, action string) bool {
+	return liveIs(ctx, action, func(l *Live) bool { return l.stream != nil && l.result != decide.Accepted && !l.left })
 }
 
-// about asks about the client that waits for the action, if one does.
-func about(ctx context.Context, action string, is func(*Live) bool) bool {
+// liveIs reports whether a client waits for the action and satisfies is.
+func liveIs(ctx context.Context, action string, is func(*Live) bool) bool {
 	l := liveOf(ctx, action)
 	if l == nil {
 		return false
@@ -107,8 +106,8 @@ func about(ctx context.Context, action string, is func(*Live) bool) bool {
 	return is(l)
 }
 
-// seen notes how a send ended.
-func (l *Live) seen(a decide.Response) decide.Response {
+// setResult stores the result of a request, and returns a.
+func (l *Live) setResult(a decide.Response) decide.Response {
 	if l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -117,7 +116,7 @@ func (l *Live) seen(a decide.Response) decide.Response {
 	return a
 }
 
-// keep takes the whole answer for the client.
+// keep stores a complete response for the client.
 func (l *Live) keep(resp *http.Response, body []byte) {
 	if l == nil {
 		return
@@ -130,10 +129,10 @@ func (l *Live) keep(resp *http.Response, body []byte) {
 	}
 }
 
-// open hands the response to the client while it comes; nil if the client has got another
-// one before, or has left. What is written goes to the client until it closes the body, and
-// then end cuts the request. If the client's context ends, the response is read on for the
-// log.
+// open starts streaming the response to the client, and returns the writer for its
+// body. It returns nil if the client already has a response or has left. When the
+// client closes the body, end cancels the request. If only the client's context ends,
+// the rest is still read for the log.
 func (l *Live) open(resp *http.Response, end func()) *io.PipeWriter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +142,7 @@ func (l *Live) open(resp *http.Response, end func()) *io.PipeWriter {
 	r, w := io.Pipe()
 	stop := context.AfterFunc(l.req.Context(), func() { _ = w.CloseWithError(context.Cause(l.req.Context())) })
 	l.detach = func() { _ = w.CloseWithError(errDetached) }
-	resp.Header = resp.Header.Clone() // the client may change it, and we read on
+	resp.Header = resp.Header.Clone() // the client may modify it concurrently
 	resp.Body, resp.Request = &stream{PipeReader: r, live: l, stop: stop, end: end}, l.req
 	l.stream = resp
 	close(l.opened)
@@ -161,15 +160,15 @@ func (l *Live) Detach() {
 	}
 }
 
-// copyHeaders adds to a request what its client has and the log does not: credentials,
-// traces, the host, how the answer may be coded. Of a signed request all headers stay as
-// the client wrote them, for the signature covers them.
+// copyHeaders adds the client's unrecorded headers to req: credentials, trace headers,
+// the host and accepted encodings. If the request is signed, the client's headers
+// replace the recorded ones, because the signature covers them.
 func (l *Live) copyHeaders(req *http.Request) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
-	l.response = nil // that of an earlier send
+	l.response = nil // discard the response to an earlier request
 	l.mu.Unlock()
 	signed := signed(l.req.Header)
 	for name, values := range l.req.Header {
@@ -182,7 +181,7 @@ func (l *Live) copyHeaders(req *http.Request) {
 	if l.req.Host != "" && l.req.Host != l.req.URL.Host {
 		req.Host = l.req.Host
 	}
-	// The log has no credentials of the query either.
+	// Credentials in the query are not recorded either.
 	if len(l.req.URL.RawQuery) != len(req.URL.RawQuery) {
 		req.URL.RawQuery = l.req.URL.RawQuery
 	}
@@ -192,8 +191,8 @@ func (l *Live) copyHeaders(req *http.Request) {
 	}
 }
 
-// payload adds to a saved body the credentials that its client has and the log does not. A
-// service with an Auth gets them from there.
+// payload returns the recorded body with the client's credentials put back. If the
+// service has an Auth, that adds them instead.
 func (s *Service) payload(saved []byte, live *Live) []byte {
 	if live == nil || s.Auth != nil || live.req.GetBody == nil {
 		return saved
@@ -208,9 +207,8 @@ func (s *Service) payload(saved []byte, live *Live) []byte {
 	return put(saved, secrets)
 }
 
-// signed reports whether a signature covers headers of the request, such as the time
-// when it was made. Azure and others write "SharedKey account:signature"; webhooks
-// have a header of their own for it.
+// signed reports whether a signature covers headers of the request, such as its date.
+// Azure and others use "SharedKey account:signature"; webhooks use a separate header.
 func signed(h http.Header) bool {
 	scheme, proof, _ := strings.Cut(strings.ToLower(h.Get("Authorization")), " ")
 	if scheme == "signature" || strings.Contains(proof, "signedheaders=") || strings.Contains(proof, ":") {
@@ -225,23 +223,23 @@ func signed(h http.Header) bool {
 	return false
 }
 
-// stream is the body of a response that reaches its client while it comes.
+// stream is the body of a streamed response.
 type stream struct {
 	*io.PipeReader
 	live *Live
 	stop func() bool
 	end  func()
-	over atomic.Bool // the client knows how it ended
+	over atomic.Bool // the client has read to the end
 }
 
-// errClosed tells the sender that its client has left.
+// errClosed tells the sender that the client has closed the body.
 var errClosed = errors.New("the client closed the response")
 
-// leave is how long a closed stream may take to reach its end. Most clients close a
-// body as soon as they have what they want, a few bytes before its end.
-const leave = 250 * time.Millisecond
+// drainTime is how long a closed stream may take to reach its end. Most clients close a
+// body a few bytes before its end.
+const drainTime = 250 * time.Millisecond
 
-// Read returns io.EOF when the whole response came and is on the record.
+// Read returns io.EOF once the response is complete and recorded.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.PipeReader.Read(p)
 	if err == io.EOF {
@@ -254,8 +252,9 @@ func (s *stream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close gives the call a moment to see the end, so that whoever asks the log next finds it.
-// A service that says nothing then must not keep the job.
+// Close waits briefly for the call to end, so that the caller's next read of the log
+// finds the outcome. It then cancels the request, so that an idle service can't block
+// the job.
 func (s *stream) Close() error {
 	s.stop()
 	if !s.over.Load() {
@@ -264,14 +263,14 @@ func (s *stream) Close() error {
 		s.live.mu.Unlock()
 	}
 	if s.live.req.Context().Err() != nil {
-		return s.PipeReader.Close() // its caller waits no longer
+		return s.PipeReader.Close() // the caller has left
 	}
 	_ = s.PipeReader.CloseWithError(errClosed)
 	for range 2 {
 		select {
 		case <-s.live.done:
 			return nil
-		case <-time.After(leave):
+		case <-time.After(drainTime):
 			s.end()
 		}
 	}

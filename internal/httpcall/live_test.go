@@ -18,12 +18,11 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// client is a client of the service whose requests are saved and sent as they would be
-// by a worker. It notes the answers that the worker gets.
+// client saves and sends requests as a worker does, and records the results.
 type client struct {
 	s       *httpcall.Service
 	answers []decide.Response
-	err     error // that the worker ends with, if the send does not decide
+	err     error // the worker's own failure, if any
 }
 
 var errHeld = errors.New("held")
@@ -115,7 +114,7 @@ func TestLive_signedRequest(t *testing.T) {
 	}
 }
 
-// A first request never left. The next call has a signature and a time of its own.
+// The first request was never sent. The next call has a new signature and a new time.
 func TestLive_signedTime(t *testing.T) {
 	for _, row := range []struct{ header, value, covered, want string }{
 		{"Authorization", "SharedKey account:c2ln", "X-Ms-Date", "now"},
@@ -129,7 +128,7 @@ func TestLive_signedTime(t *testing.T) {
 		require.NoError(t, err)
 		req.Header.Set(row.header, row.value)
 		req.Header.Set(row.covered, "now")
-		r := asked()
+		r := savedRequest()
 		r.Intent = r.Intent.WithHeader(row.covered, "then")
 		require.Equal(t, decide.Accepted, s.Send(httpcall.NewLive(req, action).Context(), r).Result)
 		require.Equal(t, row.want, got, row.value)
@@ -168,7 +167,7 @@ func TestLive_longResponse(t *testing.T) {
 	require.Equal(t, "1048576", c.answers[0].Receipt.Header.Get("Content-Length"))
 }
 
-// plain is a transport that has read each answer before, as one that logs them does.
+// plain is a transport that buffers each response, as a logging transport does.
 type plain struct{ http.RoundTripper }
 
 func (p plain) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -195,7 +194,7 @@ func TestLive_longResponseBuffered(t *testing.T) {
 	require.Equal(t, "1048576", c.answers[0].Receipt.Header.Get("Content-Length"))
 }
 
-// cut is a body whose last bytes bring an error with them, which is told once.
+// cut is a body that returns an error once, together with its last bytes.
 type cut struct{ left int }
 
 func (c *cut) Read(p []byte) (n int, err error) {
@@ -303,10 +302,10 @@ func TestStream_lastEvent(t *testing.T) {
 		end, last string
 		result    decide.Result
 	}{
-		"by its data":                    {"[DONE]", "data: [DONE]\n\n", decide.Accepted},
-		"by its name":                    {"message_stop", "event: message_stop\r\ndata: {}\r\n\r\n", decide.Accepted},
-		"it is missing":                  {"[DONE]", "data: 3\n\n", decide.Lost},
-		"its word stands in other words": {"[DONE]", "data: say [DONE]\n\n", decide.Lost},
+		"by its data":              {"[DONE]", "data: [DONE]\n\n", decide.Accepted},
+		"by its name":              {"message_stop", "event: message_stop\r\ndata: {}\r\n\r\n", decide.Accepted},
+		"missing":                  {"[DONE]", "data: 3\n\n", decide.Lost},
+		"marker inside other data": {"[DONE]", "data: say [DONE]\n\n", decide.Lost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -338,7 +337,7 @@ func TestStream_closedEarly(t *testing.T) {
 		require.NoError(t, err)
 		next <- struct{}{}
 		next <- struct{}{}
-		next <- struct{}{} // what is left comes soon
+		next <- struct{}{} // the rest arrives in time
 		require.NoError(t, resp.Body.Close())
 		require.Equal(t, decide.Accepted, c.answers[0].Result)
 
@@ -346,12 +345,12 @@ func TestStream_closedEarly(t *testing.T) {
 		resp, err = c.post(t, "")
 		require.NoError(t, err)
 		require.NoError(t, resp.Body.Close())
-		require.Equal(t, decide.Lost, c.answers[0].Result, "nobody knows what else would have come")
+		require.Equal(t, decide.Lost, c.answers[0].Result, "the rest of the stream is unknown")
 		close(next)
 	})
 }
 
-// A browser that was closed ends the context of the handler. The effect exists all the same.
+// Closing a browser cancels the handler's context. The request still takes effect.
 func TestStream_canceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		next := make(chan struct{})
@@ -419,7 +418,7 @@ func TestSend_RPCErrors(t *testing.T) {
 					w.Header().Set("Grpc-Status", row.grpc)
 				}
 			})
-			a := s.Send(t.Context(), asked())
+			a := s.Send(t.Context(), savedRequest())
 			require.Equal(t, row.result, a.Result, a.Message())
 			require.Equal(t, row.reason, a.Reason)
 		})
@@ -433,11 +432,11 @@ func TestLive_otherAction(t *testing.T) {
 	require.NoError(t, err)
 	req.Header.Set("X-Own", "1")
 	live := httpcall.NewLive(req, action)
-	earlier := asked()
+	earlier := savedRequest()
 	earlier.Intent.Action = "order-1/reserve"
 	s.Send(live.Context(), earlier)
 	require.Nil(t, live.Response(true), "nothing was sent for it")
-	s.Send(live.Context(), asked())
+	s.Send(live.Context(), savedRequest())
 	require.Equal(t, 200, live.Response(true).StatusCode)
 	require.Equal(t, []string{"", "1"}, got)
 }

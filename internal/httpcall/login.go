@@ -15,10 +15,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// IsLogin reports whether a request only asks for credentials, as far as that can be seen:
-// clients do it under the context of the call that needs them. That is no effect, wherever
-// it goes, and what it brings must not be saved. The request must be the caller's own: its
-// body is read and put back.
+// IsLogin reports whether a request appears to only fetch credentials. SDKs log in with
+// the context of the call that needs them. A login is not an effect, and its response
+// must not be recorded. IsLogin replaces req.Body, so the caller must own req.
 func IsLogin(req *http.Request) bool {
 	where := req.URL.Path
 	last := strings.ToLower(path.Base(where))
@@ -63,7 +62,7 @@ func peek(req *http.Request) []byte {
 	n, err := io.ReadFull(req.Body, start)
 	rest := io.Reader(req.Body)
 	if err != nil && err != io.ErrUnexpectedEOF && err != io.EOF {
-		rest = failed{err} // whoever reads on sees the error again
+		rest = errReader{err} // the next reader gets the error too
 	}
 	req.Body = struct {
 		io.Reader
@@ -72,16 +71,16 @@ func peek(req *http.Request) []byte {
 	return start[:n]
 }
 
-type failed struct{ error }
+type errReader struct{ error }
 
-func (f failed) Read([]byte) (int, error) { return 0, f.error }
+func (f errReader) Read([]byte) (int, error) { return 0, f.error }
 
-// ReasonLogin is why an action was rejected that was a login after all: its response is a
-// token and nothing else. That is not saved.
+// ReasonLogin is the reason for rejecting an action that turned out to be a login. Its
+// response holds only a token, and is not recorded.
 const ReasonLogin receipt.Reason = "login"
 
-// ofToken are the members of the responses of logins.
-var ofToken = []string{
+// tokenFields lists the fields of login responses.
+var tokenFields = []string{
 	"access_token", "accessToken", "token", "token_type", "tokenType", "refresh_token", "refreshToken", "id_token", "idToken", "scope",
 	"expires", "expires_in", "expires_at", "expires_on", "expiresIn", "expiresAt", "expireTime", "ext_expires_in", "refresh_expires_in",
 	"refresh_token_expires_in", "issued_at", "issued_token_type", "not_before", "not-before-policy", "session_state", "instance_url", "resource",
@@ -99,7 +98,7 @@ func isToken(path string, a receipt.Response) bool {
 	}
 	token, expires := false, false
 	for name := range doc {
-		if !slices.Contains(ofToken, name) {
+		if !slices.Contains(tokenFields, name) {
 			return false
 		}
 		token = token || name == "access_token" || name == "accessToken" || name == "token" && namesLogin(path)
@@ -115,6 +114,6 @@ func namesLogin(path string) bool {
 
 type signingKey struct{}
 
-// Signing reports whether a request is made by a Target.Auth, which fetches what it signs
-// with. Such a request is neither signed nor saved.
+// Signing reports whether ctx belongs to a Target.Auth that is fetching credentials.
+// Its requests are neither authenticated nor recorded.
 func Signing(ctx context.Context) bool { return ctx.Value(signingKey{}) != nil }

@@ -37,7 +37,7 @@ func TestIsLogin(t *testing.T) {
 		{"POST", "https://api.stripe.com/v1/tokens", form, "card[number]=1", false},
 		{"POST", "https://gitlab.example/api/v4/projects/2/access_tokens", doc, `{"name":"ci"}`, false},
 		{"POST", "https://api.example/grants", form, "grant_type=money", false},
-		{"GET", "https://api.example/token?grant_type=x", "", "", false}, // it is safe anyhow
+		{"GET", "https://api.example/token?grant_type=x", "", "", false}, // the method is safe
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), row.method, row.url, strings.NewReader(row.body))
 		require.NoError(t, err)
@@ -45,26 +45,26 @@ func TestIsLogin(t *testing.T) {
 		require.Equal(t, row.login, httpcall.IsLogin(req), row.url)
 		body, err := io.ReadAll(req.Body)
 		require.NoError(t, err)
-		require.Equal(t, row.body, string(body), "it is still to be sent")
+		require.Equal(t, row.body, string(body), "the body is still readable")
 	}
 }
 
-// What also names something else may have created that.
+// A response with more than a token may report a real effect.
 func TestSend_tokenResponse(t *testing.T) {
 	const expiring = `{"token":"x","expires_at":"2026-01-01T00:00:00Z"}`
 	for body, login := range map[string]bool{
 		expiring + " from /auth/app":   true,
-		expiring + " from /gift-cards": false, // it is what the caller has bought
+		expiring + " from /gift-cards": false, // the token is the purchase
 		`{"access_token":"x","token_type":"bearer","expires_in":3600,"refresh_token":"y"}`: true,
 		`{"accessToken":"x","expireTime":"2026-01-01T00:00:00Z"}`:                          true,
 
-		`{"id":7,"name":"ci","token":"x","expires_at":"2026-01-01"}`:                      false, // GitLab has made a token that stays
-		`{"access_token":"x","token_type":"bearer","expires_in":3600,"user":{"id":"u1"}}`: false, // and Supabase a user
+		`{"id":7,"name":"ci","token":"x","expires_at":"2026-01-01"}`:                      false, // GitLab created a permanent token
+		`{"access_token":"x","token_type":"bearer","expires_in":3600,"user":{"id":"u1"}}`: false, // Supabase created a user
 		`{"token":"x"}`:               false,
 		`{"expires_at":"2026-01-01"}`: false,
 		`token`:                       false,
 	} {
-		r := asked()
+		r := savedRequest()
 		text, path, ok := strings.Cut(body, " from ")
 		if ok {
 			r.Intent.Path = path

@@ -19,173 +19,172 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// read reads an answer, gives it to the client that waits for it, and says what it
-// proves. If it is a stream or too long to keep, the client reads it while it comes.
-func (s *Service) read(r receipt.Request, resp *http.Response, live *Live, sending *wire.Sending, quiet *idleTimeout) decide.Response {
-	inner := *resp // the client may get the other, to which the trailers come
+// read reads a response, passes it to the waiting client, and classifies it. The client
+// gets a stream, or a body that is too long to record, as it arrives.
+func (s *Service) read(r receipt.Request, resp *http.Response, live *Live, sending *wire.Sending, idle *idleTimeout) decide.Response {
+	inner := *resp // the client may get resp, which also receives the trailers
 	media := resp.Header.Get("Content-Type")
-	good, rpc := resp.StatusCode >= 200 && resp.StatusCode < 300, speaksRPC(media)
-	k := &responseBuffer{
-		running: good && streams(media), judged: s.HTTP.ParseResponse != nil || rpc,
-		most: s.MaxResponse, quiet: quiet, left: func() { time.AfterFunc(leave, sending.End) },
+	good, rpc := resp.StatusCode >= 200 && resp.StatusCode < 300, isRPC(media)
+	b := &responseBuffer{
+		streaming: good && streams(media), judged: s.HTTP.ParseResponse != nil || rpc,
+		limit: s.MaxResponse, idle: idle, left: func() { time.AfterFunc(drainTime, sending.End) },
 	}
-	if k.judged || !good {
-		k.most = maxRead
+	if b.judged || !good {
+		b.limit = maxRead
 	}
-	if k.running && s.HTTP.StreamEnd != "" && s.HTTP.StreamEnd != headersSuffice {
-		k.end = &lastEvent{word: s.HTTP.StreamEnd}
+	if b.streaming && s.HTTP.StreamEnd != "" && s.HTTP.StreamEnd != headersSuffice {
+		b.end = &lastEvent{word: s.HTTP.StreamEnd}
 	}
-	if live != nil && good && (k.running || !k.judged) {
-		k.open = func() *io.PipeWriter { return live.open(resp, sending.End) }
+	if live != nil && good && (b.streaming || !b.judged) {
+		b.open = func() *io.PipeWriter { return live.open(resp, sending.End) }
 	}
-	if k.running && !rpc { // an RPC that is refused has no body, and its client can wait for that
-		k.handOver()
+	if b.streaming && !rpc { // a refused RPC has no body, so wait for the first byte
+		b.handOver()
 	}
-	return s.whole(r, resp, &inner, live, k, wire.Copy(k, &inner))
+	return s.conclude(r, resp, &inner, live, b, wire.Copy(b, &inner))
 }
 
-// whole says what an answer proves that was read to its end.
-func (s *Service) whole(r receipt.Request, resp, inner *http.Response, live *Live, k *responseBuffer, err error) decide.Response {
-	err = k.quiet.blame(err)
+// conclude classifies a response after its body was read. err is the read error.
+func (s *Service) conclude(r receipt.Request, resp, inner *http.Response, live *Live, b *responseBuffer, err error) decide.Response {
+	err = b.idle.cause(err)
 	switch {
-	case k.running && s.HTTP.StreamEnd == headersSuffice, k.end != nil && k.end.found:
+	case b.streaming && s.HTTP.StreamEnd == headersSuffice, b.end != nil && b.end.found:
 		err = nil
-	case errors.Is(err, wire.ErrNoEnd) && (!k.judged || json.Valid(k.buf.Bytes())):
-		err = nil // the head says enough, or the body has an end of its own
-	case err == nil && k.end != nil:
+	case errors.Is(err, wire.ErrNoEnd) && (!b.judged || json.Valid(b.buf.Bytes())):
+		err = nil // the headers suffice, or the body is complete JSON
+	case err == nil && b.end != nil:
 		err = errors.New("the stream ended without its last event")
-	case err == nil && k.judged && k.n > maxRead:
-		err = fmt.Errorf("%d bytes are too many to be judged", k.n)
+	case err == nil && b.judged && b.n > maxRead:
+		err = fmt.Errorf("body of %d bytes is too long to parse", b.n)
 	}
-	k.close(err)
+	b.close(err)
 	if err != nil {
 		return lost(receipt.ReasonTransport, fmt.Errorf("status %d: %w", inner.StatusCode, err))
 	}
-	if k.to == nil && k.n <= k.most {
-		live.keep(resp, k.buf.Bytes())
+	if b.to == nil && b.n <= b.limit {
+		live.keep(resp, b.buf.Bytes())
 	}
-	return s.judge(r, answer(inner, resp.Trailer, k))
+	return s.judge(r, responseOf(inner, resp.Trailer, b))
 }
 
 // headersSuffice is the StreamEnd of a service whose effect exists when a stream begins.
 const headersSuffice = "-"
 
-// responseBuffer is where a response is copied to. It keeps the first bytes and the digest
-// of all, and passes a stream on.
+// responseBuffer receives a response body. It keeps a short body or the digest of a
+// long one, and forwards a stream to the client.
 type responseBuffer struct {
-	running bool // the response is a stream
-	judged  bool // by its body
-	most    int64
-	quiet   *idleTimeout
-	open    func() *io.PipeWriter // hands the response to a client that reads it while it comes; nil: it waits
-	to      *io.PipeWriter        // that client
-	end     *lastEvent
-	left    func() // called once, when the client has left or has all
+	streaming bool // the response is a stream
+	judged    bool // the outcome depends on the body
+	limit     int64
+	idle      *idleTimeout
+	open      func() *io.PipeWriter // starts streaming to the client; nil if it waits for the whole body
+	to        *io.PipeWriter        // the client's stream
+	end       *lastEvent
+	left      func() // called once, when the client needs no more data
 
-	buf bytes.Buffer // all of it, or what came before it was too long
+	buf bytes.Buffer // the body, unless it is too long
 	n   int64
 	sum hash.Hash // of a response that is too long to keep
 }
 
-// maxUnread is how much of a response is read that no client takes. A few bytes of gzip can
-// unpack to gigabytes.
+// maxUnread limits a response that no client is reading. A few bytes of gzip can unpack
+// to gigabytes.
 const maxUnread = 256 << 20
 
-// Write takes the next bytes. What the client does with its side does not change what is
-// true, so its errors are none here.
-func (k *responseBuffer) Write(p []byte) (int, error) {
-	k.quiet.heard()
-	if k.running || k.n+int64(len(p)) > k.most {
-		k.handOver()
+// Write ignores errors on the client's side, because they don't change the outcome.
+func (b *responseBuffer) Write(p []byte) (int, error) {
+	b.idle.reset()
+	if b.streaming || b.n+int64(len(p)) > b.limit {
+		b.handOver()
 	}
-	k.n += int64(len(p))
+	b.n += int64(len(p))
 	switch {
-	case k.n <= k.most:
-		k.buf.Write(p)
-	case k.sum == nil:
-		k.sum = sha256.New()
-		k.sum.Write(k.buf.Bytes())
-		k.buf = bytes.Buffer{}
+	case b.n <= b.limit:
+		b.buf.Write(p)
+	case b.sum == nil:
+		b.sum = sha256.New()
+		b.sum.Write(b.buf.Bytes())
+		b.buf = bytes.Buffer{}
 		fallthrough
 	default:
-		k.sum.Write(p)
+		b.sum.Write(p)
 	}
-	if k.to == nil && k.n > maxUnread {
+	if b.to == nil && b.n > maxUnread {
 		return 0, fmt.Errorf("the response has more than %d bytes", maxUnread)
 	}
-	k.pass(p)
-	if k.end != nil && k.end.scan(p) {
-		k.close(nil)
-		k.leave() // the service may keep the connection open
+	b.pass(p)
+	if b.end != nil && b.end.scan(p) {
+		b.close(nil)
+		b.leave() // the service may keep the connection open
 	}
 	return len(p), nil
 }
 
-// handOver gives the response to its client, with what has come so far.
-func (k *responseBuffer) handOver() {
-	if k.open == nil {
+// handOver starts streaming to the client, beginning with the buffered bytes.
+func (b *responseBuffer) handOver() {
+	if b.open == nil {
 		return
 	}
-	k.to, k.open = k.open(), nil
-	k.pass(k.buf.Bytes())
+	b.to, b.open = b.open(), nil
+	b.pass(b.buf.Bytes())
 }
 
-// forgotten is how long a client may read nothing. One that does not close what it no longer
-// reads would keep its job for ever.
-const forgotten = 10 * time.Minute
+// maxClientIdle is how long a client may go without reading. A client that never closes the
+// body would otherwise block its job forever.
+const maxClientIdle = 10 * time.Minute
 
-var errForgotten = fmt.Errorf("the client has read nothing for %s", forgotten)
+var errClientIdle = fmt.Errorf("the client has read nothing for %s", maxClientIdle)
 
-func (k *responseBuffer) pass(p []byte) {
-	if k.to == nil || k.left == nil || len(p) == 0 { // a pipe waits for a reader of nothing too
+func (b *responseBuffer) pass(p []byte) {
+	if b.to == nil || b.left == nil || len(p) == 0 { // even an empty write blocks on a pipe
 		return
 	}
-	k.quiet.pause() // the client may take its time
-	gone := time.AfterFunc(forgotten, func() { k.close(errForgotten) })
-	switch _, err := k.to.Write(p); {
+	b.idle.pause() // a slow client is not the service's fault
+	gone := time.AfterFunc(maxClientIdle, func() { b.close(errClientIdle) })
+	switch _, err := b.to.Write(p); {
 	case err == errClosed:
-		k.leave()
+		b.leave()
 	case err != nil:
-		k.to = nil // its caller has left: the rest is for the log
+		b.to = nil // the caller has left: read the rest for the log
 	}
 	gone.Stop()
-	k.quiet.heard()
+	b.idle.reset()
 }
 
-// leave says that nobody waits for the rest.
-func (k *responseBuffer) leave() {
-	if k.left != nil {
-		k.left()
-		k.left = nil
+// leave signals that the client needs no more data.
+func (b *responseBuffer) leave() {
+	if b.left != nil {
+		b.left()
+		b.left = nil
 	}
 }
 
 // close ends the client's side; a nil error is io.EOF.
-func (k *responseBuffer) close(err error) {
-	if k.to != nil {
-		_ = k.to.CloseWithError(err)
+func (b *responseBuffer) close(err error) {
+	if b.to != nil {
+		_ = b.to.CloseWithError(err)
 	}
 }
 
-// digest is the SHA-256 of an answer that was too long to keep, or "".
-func (k *responseBuffer) digest() string {
-	if k.sum == nil {
+// digest returns the SHA-256 of a body that was too long to keep, or "".
+func (b *responseBuffer) digest() string {
+	if b.sum == nil {
 		return ""
 	}
-	return hex.EncodeToString(k.sum.Sum(nil))
+	return hex.EncodeToString(b.sum.Sum(nil))
 }
 
-// answer is what is known of the answer, with all its headers. They are the client's too,
-// so they are copied where they have to change.
-func answer(resp *http.Response, trailer http.Header, k *responseBuffer) receipt.Response {
-	a := receipt.Response{Code: resp.StatusCode, Header: resp.Header, Body: k.buf.Bytes()}
-	sum := k.digest()
+// responseOf returns the response with all its headers and trailers. It copies the
+// headers before changing them, because the client shares them.
+func responseOf(resp *http.Response, trailer http.Header, b *responseBuffer) receipt.Response {
+	a := receipt.Response{Code: resp.StatusCode, Header: resp.Header, Body: b.buf.Bytes()}
+	sum := b.digest()
 	if len(trailer) > 0 || sum != "" {
 		a.Header = a.Header.Clone()
 		maps.Copy(a.Header, trailer)
 	}
 	if sum != "" {
-		a.Header.Set("Content-Length", fmt.Sprint(k.n))
+		a.Header.Set("Content-Length", fmt.Sprint(b.n))
 		a.Header.Set("Repr-Digest", detail.ReprDigest(sum))
 		return a
 	}

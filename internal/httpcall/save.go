@@ -15,14 +15,14 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Save makes what the log keeps of a client's request. target is the service's name, and
-// path what [Service.Below] returned. req must be the caller's own: it gets a body that can
-// be read again.
+// Save converts a client's request to the form that the log records. target is the
+// service's name, and path the result of [Service.Below]. Save replaces req.Body, so
+// the caller must own req.
 //
-// Method, target, path, body, Content-Type and HTTP.SignificantHeaders are what the
-// action is. Other headers are saved beside them. Credentials never are: if the service
-// has no Auth to add them later, their names stand in Terms.Missing. Those of the query
-// always do: see [checkQuery]. An error wraps intent.ErrInvalid: nothing was sent.
+// Method, target, path, body, Content-Type and HTTP.SignificantHeaders identify the
+// request. Other headers are recorded too, but credentials are not. Terms.Missing lists
+// their names if the service has no Auth, and always lists those in the query: see
+// [checkQuery]. The error for an invalid request wraps intent.ErrInvalid.
 func (s *Service) Save(req *http.Request, target, path string) (detail.Request, error) {
 	var saved detail.Request
 	if err := wire.Check(req); err != nil {
@@ -32,7 +32,7 @@ func (s *Service) Save(req *http.Request, target, path string) (detail.Request, 
 		return saved, invalid("%w", err)
 	}
 	if req.URL.Opaque != "" || req.URL.User != nil {
-		return saved, invalid("a URL with credentials cannot be saved: Auth adds them")
+		return saved, invalid("URL contains credentials: use Target.Auth instead")
 	}
 	body, err := s.readBody(req)
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *Service) Save(req *http.Request, target, path string) (detail.Request, 
 		name = http.CanonicalHeaderKey(name)
 		switch {
 		case name == s.keyHeader() || headers.Connection(name) || transient(name):
-		case s.counts(name):
+		case s.significant(name):
 			saved.Header = with(saved.Header, name, values)
 		case headers.Secret(name) || slices.ContainsFunc(values, unreadable):
 			missing = append(missing, name)
@@ -77,8 +77,8 @@ func (s *Service) Save(req *http.Request, target, path string) (detail.Request, 
 	return saved, nil
 }
 
-// counts reports whether a header changes what a request means.
-func (s *Service) counts(name string) bool {
+// significant reports whether a header changes what a request means.
+func (s *Service) significant(name string) bool {
 	return name == "Content-Type" || slices.ContainsFunc(s.HTTP.SignificantHeaders, func(h string) bool {
 		return http.CanonicalHeaderKey(h) == name
 	})
@@ -94,11 +94,11 @@ func with(h http.Header, name string, values []string) http.Header {
 	return h
 }
 
-// unreadable tells the values that have no place in the log, which is text.
+// unreadable reports whether a value can't be stored as text.
 func unreadable(value string) bool { return !utf8.ValidString(value) }
 
-// transient tells the headers that are about one request and not about the action:
-// they trace it, say when it was signed, or how its answer may be coded.
+// transient reports whether a header may differ between retries, such as a trace ID,
+// the time of a signature, or the accepted encodings.
 func transient(name string) bool {
 	switch name {
 	case "Accept-Encoding", "Traceparent", "Tracestate", "Baggage", "B3", "Sentry-Trace", "Uber-Trace-Id",
@@ -110,14 +110,14 @@ func transient(name string) bool {
 		strings.HasSuffix(name, "-Retry-Count")
 }
 
-// times are the query parameters of a signed URL that every signature has anew: when
-// it was made, and how long it is good. The first are Azure's.
-var times = []string{
+// signatureParams lists the query parameters that change with each signature of a URL. The first
+// four are Azure's.
+var signatureParams = []string{
 	"st", "se", "skt", "ske", "expires", "timestamp", "nonce", "x-amz-date", "x-amz-expires", "x-goog-date", "x-goog-expires",
 }
 
-// withoutCredentials takes the credentials out of a path's query, and returns their
-// names with a "?" before each. With a signature goes the time that it covers.
+// withoutCredentials removes credentials from a path's query, and returns their names,
+// each prefixed with "?". It removes the timestamps of a signature too.
 func withoutCredentials(path string) (rest string, taken []string) {
 	path, query, ok := strings.Cut(path, "?")
 	if !ok {
@@ -131,7 +131,7 @@ func withoutCredentials(path string) (rest string, taken []string) {
 		if plain, err := url.QueryUnescape(name); err == nil {
 			name = plain
 		}
-		if headers.SecretParameter(name, value) || signed && slices.Contains(times, strings.ToLower(name)) {
+		if headers.SecretParameter(name, value) || signed && slices.Contains(signatureParams, strings.ToLower(name)) {
 			taken = append(taken, "?"+url.QueryEscape(name))
 		} else {
 			kept = append(kept, pair)
@@ -149,13 +149,13 @@ func checkQuery(u *url.URL, missing []string) error {
 	for _, name := range missing {
 		name, inQuery := strings.CutPrefix(name, "?")
 		if plain, _ := url.QueryUnescape(name); inQuery && !u.Query().Has(plain) {
-			return because{receipt.ReasonAuth, fmt.Errorf("missing query parameter %s: let Target.Auth add it, or call again", name)}
+			return reasonError{receipt.ReasonAuth, fmt.Errorf("missing query parameter %s: let Target.Auth add it, or call again", name)}
 		}
 	}
 	return nil
 }
 
-// readBody buffers the body. One of unknown length is read like any other.
+// readBody buffers the body, even if its length is unknown.
 func (s *Service) readBody(req *http.Request) ([]byte, error) {
 	if req.Body == nil || req.Body == http.NoBody {
 		return nil, nil
@@ -165,9 +165,9 @@ func (s *Service) readBody(req *http.Request) ([]byte, error) {
 	case err != nil:
 		return nil, invalid("read the body: %w", err)
 	case int64(len(body)) > s.MaxBody:
-		return nil, invalid("a body of more than %d bytes, which is the target's MaxBody", s.MaxBody)
+		return nil, invalid("body exceeds %d bytes", s.MaxBody)
 	case req.ContentLength > 0 && int64(len(body)) != req.ContentLength:
-		return nil, invalid("a body of %d bytes that was announced as %d", len(body), req.ContentLength)
+		return nil, invalid("body has %d bytes, but ContentLength is %d", len(body), req.ContentLength)
 	}
 	return body, nil
 }

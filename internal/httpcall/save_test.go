@@ -76,10 +76,10 @@ func TestCheck_invalidBase(t *testing.T) {
 func TestSave_headers(t *testing.T) {
 	s := service(t, httpcall.Service{HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}}})
 	saved, err := s.Save(request(t, "amount=1",
-		"Content-Type", "application/x-www-form-urlencoded", "Stripe-Account", "acct_1", // what the action is
-		"Accept", "application/json", "User-Agent", "sdk/1", "Stripe-Version", "2026", // sent again
-		"Authorization", "Bearer secret", "Cookie", "secret", "X-Api-Key", "secret", // told, and left out
-		"Idempotency-Key", "random", "Traceparent", "00-1", "Accept-Encoding", "gzip", "Connection", "close", // of this request alone
+		"Content-Type", "application/x-www-form-urlencoded", "Stripe-Account", "acct_1", // significant
+		"Accept", "application/json", "User-Agent", "sdk/1", "Stripe-Version", "2026", // recorded
+		"Authorization", "Bearer secret", "Cookie", "secret", "X-Api-Key", "secret", // only the name is recorded
+		"Idempotency-Key", "random", "Traceparent", "00-1", "Accept-Encoding", "gzip", "Connection", "close", // not recorded
 	), "stripe", "/charges")
 	require.NoError(t, err)
 	require.Equal(t, http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Stripe-Account": {"acct_1"}}, saved.Header)
@@ -110,7 +110,7 @@ func TestSave_secretInQuery(t *testing.T) {
 	require.Equal(t, "/x", saved.Path)
 }
 
-// Each call of a client that signs URLs has other times, and asks for the same.
+// Signed URLs that differ only in their timestamps are the same request.
 func TestSave_signedURL(t *testing.T) {
 	s := service(t, httpcall.Service{})
 	for path, want := range map[string]string{
@@ -132,11 +132,11 @@ func TestSave_bodyLengths(t *testing.T) {
 		body   string
 		ok     bool
 	}{
-		"declared":          {8, "12345678", true},
-		"length is unknown": {-1, "12345678", true},
-		"a length of 0":     {0, "12345678", true}, // what http.NewRequest makes of a pipe
-		"too long":          {-1, "123456789", false},
-		"shorter than said": {8, "1234567", false},
+		"declared":              {8, "12345678", true},
+		"length is unknown":     {-1, "12345678", true},
+		"a length of 0":         {0, "12345678", true}, // what http.NewRequest makes of a pipe
+		"too long":              {-1, "123456789", false},
+		"shorter than declared": {8, "1234567", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			req := request(t, "")

@@ -11,15 +11,13 @@ import (
 	"strings"
 )
 
-// field is a part of a body that carries a credential: a pair of a form, or a member of a
-// JSON object, as it stands there.
+// field is a form pair or a JSON member that carries a credential, in its original encoding.
 type field struct {
 	name string
 	text []byte
 }
 
-// withoutSecrets takes the fields that carry credentials out of a form or a JSON body.
-// The other bytes stand as they are.
+// withoutSecrets removes the fields that carry credentials from a form or a JSON body.
 func (s *Service) withoutSecrets(contentType string, body []byte) (rest []byte, taken []field, err error) {
 	names := s.secretFields(body)
 	if len(names) == 0 || len(body) == 0 {
@@ -74,8 +72,7 @@ func cutForm(body []byte, names []string) (rest []byte, taken []field) {
 	return bytes.Join(kept, []byte("&")), taken
 }
 
-// cutJSON takes members out of the outermost object, each with the comma behind it or,
-// for the last one, before it.
+// cutJSON removes the named members from the outermost object.
 func cutJSON(body []byte, names []string) (rest []byte, taken []field) {
 	dec := json.NewDecoder(bytes.NewReader(body))
 	if first, err := dec.Token(); err != nil || first != json.Delim('{') {
@@ -87,7 +84,7 @@ func cutJSON(body []byte, names []string) (rest []byte, taken []field) {
 		name, err := dec.Token()
 		var value json.RawMessage
 		if err != nil || dec.Decode(&value) != nil {
-			return body, nil // not JSON; the service will say so
+			return body, nil // not JSON; the service will refuse it
 		}
 		member := bytes.TrimLeft(body[from:dec.InputOffset()], ", \t\r\n")
 		if text, _ := name.(string); slices.Contains(names, text) {

@@ -21,19 +21,19 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Send sends the request once, and says what that proves. r.Intent.Header has all
-// headers that were saved, those that do not count included.
+// Send sends the request once and classifies the result. r.Intent.Header has all
+// recorded headers, significant or not.
 //
-// A service that answers 307 or 308 has done nothing, and says where it wants the same
-// request. Send follows it within the service's own base, with the same key.
+// A 307 or 308 means that the service did not process the request. Send follows such a
+// redirect, with the same key, if it stays below the base.
 func (s *Service) Send(ctx context.Context, r receipt.Request) decide.Response {
-	const mostHops = 5
+	const maxRedirects = 5
 	live := liveOf(ctx, r.Intent.Action)
 	var to *url.URL
 	for hops := 0; ; hops++ {
 		a, next := s.send(ctx, r, live, to)
-		if next == nil || hops == mostHops {
-			return live.seen(a)
+		if next == nil || hops == maxRedirects {
+			return live.setResult(a)
 		}
 		to = next
 	}
@@ -57,33 +57,32 @@ func (s *Service) send(ctx context.Context, r receipt.Request, live *Live, to *u
 		return unsent(err), nil
 	}
 	defer sending.End()
-	if req.Body != io.NopCloser(body) { // Auth has put another in its place
+	if req.Body != io.NopCloser(body) { // Auth replaced the body
 		body = bytes.NewReader(nil)
 	}
 	sending.Watch(s.keyHeader(), body)
-	silence := newIdleTimeout(s.timeout(live), s.MaxDuration, sending.End)
-	defer silence.stop()
+	idle := newIdleTimeout(s.timeout(live), s.MaxDuration, sending.End)
+	defer idle.stop()
 	resp, err := s.Transport.RoundTrip(sending.Request())
 	if err != nil || resp == nil {
-		never, err := sending.Failed(silence.blame(err))
+		never, err := sending.Failed(idle.cause(err))
 		if err = withoutURL(err); never {
 			return unsent(err), nil
 		}
 		return lost(receipt.ReasonTransport, err), nil
 	}
-	silence.heard()
-	if resp.Header == nil { // http.Client allows what the transports of tests leave out
+	idle.reset()
+	if resp.Header == nil { // fake transports omit these, and http.Client allows it
 		resp.Header = http.Header{}
 	}
 	if resp.Body == nil && resp.ContentLength <= 0 {
 		resp.Body = http.NoBody
 	}
 	next = s.redirected(resp, req.URL)
-	return s.read(r, resp, live, sending, silence), next
+	return s.read(r, resp, live, sending, idle), next
 }
 
-// redirected returns the URL below the base at which the service wants the same request,
-// or nil.
+// redirected returns the location of a 307 or 308 if it is below the base, or nil.
 func (s *Service) redirected(resp *http.Response, from *url.URL) *url.URL {
 	if resp.StatusCode != http.StatusTemporaryRedirect && resp.StatusCode != http.StatusPermanentRedirect {
 		return nil
@@ -99,17 +98,17 @@ func (s *Service) redirected(resp *http.Response, from *url.URL) *url.URL {
 	return to
 }
 
-// Pass lets a client's request through that has no effect, signed as the others are.
+// Pass authenticates and forwards a client's request that has no effect.
 func (s *Service) Pass(req *http.Request) (*http.Response, error) {
 	if s.Auth != nil && !signed(req.Header) && !s.ownLogin(req) {
-		again := req.Clone(req.Context())
-		if err := s.sign(again); err != nil {
+		clone := req.Clone(req.Context())
+		if err := s.sign(clone); err != nil {
 			if req.Body != nil {
 				_ = req.Body.Close()
 			}
 			return nil, err
 		}
-		req = again
+		req = clone
 	}
 	return s.Transport.RoundTrip(req)
 }
@@ -143,12 +142,12 @@ func lost(reason receipt.Reason, err error) decide.Response {
 	return decide.Response{Result: decide.Lost, Reason: reason, Err: err}
 }
 
-// request makes the request that leaves. What was saved comes first; a client that waits
-// for the answer adds what is not saved; the key and the credentials come last.
+// request builds the HTTP request from the recorded one. It adds the waiting client's
+// unrecorded headers, then the key and the credentials.
 func (s *Service) request(ctx context.Context, r receipt.Request, live *Live, to *url.URL, body *bytes.Reader) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, r.Intent.Method, s.url(r.Intent.Path), body)
 	if err != nil {
-		return nil, errors.New("the base and the path make no URL")
+		return nil, errors.New("base and path do not form a valid URL")
 	}
 	maps.Copy(req.Header, r.Intent.Header)
 	live.copyHeaders(req)
@@ -174,7 +173,7 @@ func (s *Service) sign(req *http.Request) error {
 	defer cancel()
 	signed := req.WithContext(context.WithValue(ctx, signingKey{}, true))
 	if err := s.auth(signed); err != nil {
-		return because{receipt.ReasonAuth, withoutURL(err)}
+		return reasonError{receipt.ReasonAuth, withoutURL(err)}
 	}
 	*req = *signed.WithContext(req.Context())
 	return nil
@@ -198,17 +197,17 @@ func withoutURL(err error) error {
 	return err
 }
 
-// idleTimeout ends a request if its service has said nothing for too long, or if the whole
-// takes too long. A stream may run for an hour, as long as something comes.
+// idleTimeout cancels a request if the service sends no data for too long, or if the
+// whole request takes too long.
 type idleTimeout struct {
-	most, total time.Duration
-	timer, last *time.Timer
-	broke       atomic.Pointer[string] // why it has ended the request
+	limit, total time.Duration
+	timer, last  *time.Timer
+	expired      atomic.Pointer[string] // why the request was canceled
 }
 
-// timeout is how long the service may say nothing. Most clients that wait have a shorter
-// bound of their own, and some answers take minutes; but a request without any bound
-// would keep its job for ever.
+// timeout returns the idle timeout. The default for SDKs is long, because some
+// responses take minutes and most SDKs have their own timeout. Without any limit, a
+// request could block its job forever.
 func (s *Service) timeout(live *Live) time.Duration {
 	switch {
 	case s.Timeout > 0:
@@ -219,39 +218,39 @@ func (s *Service) timeout(live *Live) time.Duration {
 	return 10 * time.Minute
 }
 
-func newIdleTimeout(most, total time.Duration, end func()) *idleTimeout {
-	t := &idleTimeout{most: most, total: total}
-	because := func(why string) func() {
+func newIdleTimeout(limit, total time.Duration, end func()) *idleTimeout {
+	t := &idleTimeout{limit: limit, total: total}
+	expire := func(why string) func() {
 		return func() {
-			t.broke.CompareAndSwap(nil, &why)
+			t.expired.CompareAndSwap(nil, &why)
 			end()
 		}
 	}
-	if most > 0 {
-		t.timer = time.AfterFunc(most, because(fmt.Sprintf("the service said nothing for %s", most)))
+	if limit > 0 {
+		t.timer = time.AfterFunc(limit, expire(fmt.Sprintf("no data from the service for %s", limit)))
 	}
 	if total > 0 {
-		t.last = time.AfterFunc(total, because(fmt.Sprintf("the response took longer than %s", total)))
+		t.last = time.AfterFunc(total, expire(fmt.Sprintf("the response took longer than %s", total)))
 	}
 	return t
 }
 
-// blame returns why a request ended: to the transport the end of a timeout looks as if the
-// caller had cancelled the request.
-func (t *idleTimeout) blame(err error) error {
-	if why := t.broke.Load(); why != nil && errors.Is(err, context.Canceled) {
+// cause replaces context.Canceled, which the transport reports after a timeout, with an
+// error that names the timeout.
+func (t *idleTimeout) cause(err error) error {
+	if why := t.expired.Load(); why != nil && errors.Is(err, context.Canceled) {
 		return errors.New(*why)
 	}
 	return err
 }
 
-func (t *idleTimeout) heard() {
+func (t *idleTimeout) reset() {
 	if t.timer != nil {
-		t.timer.Reset(t.most)
+		t.timer.Reset(t.limit)
 	}
 }
 
-// pause lets the service say nothing until it is heard again: a client reads slowly.
+// pause suspends the idle timeout until the next reset.
 func (t *idleTimeout) pause() {
 	if t.timer != nil {
 		t.timer.Stop()
@@ -265,9 +264,9 @@ func (t *idleTimeout) stop() {
 	}
 }
 
-// afterHeader reads Retry-After, which is a number of seconds or a date, or when a rate limit
-// that is used up begins anew.
-func afterHeader(h http.Header) time.Duration {
+// retryAfter returns the delay from Retry-After, which holds seconds or a date, or
+// else the time until an exhausted rate limit resets.
+func retryAfter(h http.Header) time.Duration {
 	value := strings.TrimSpace(h.Get("Retry-After"))
 	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
 		return time.Duration(min(seconds, 1<<20) * float64(time.Second))
@@ -275,7 +274,7 @@ func afterHeader(h http.Header) time.Duration {
 	if at, err := http.ParseTime(value); err == nil {
 		return max(time.Until(at), 0)
 	}
-	const year2001 = 1e9 // a smaller number is no time, and different services mean different things by it
+	const year2001 = 1e9 // a smaller number is not a Unix time, and its meaning varies by service
 	if reset, err := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64); err == nil && reset > year2001 && h.Get("X-Ratelimit-Remaining") == "0" {
 		return min(max(time.Until(time.Unix(reset, 0)), 0), 1<<20*time.Second)
 	}

@@ -24,14 +24,14 @@ import (
 
 const action = "order-1/charge"
 
-// asked is the saved request of these tests.
-func asked() receipt.Request {
+// savedRequest is the recorded request of these tests.
+func savedRequest() receipt.Request {
 	in := intent.POST("pay", "/charges", []byte(`{"amount":1}`)).WithHeader("Content-Type", "application/json")
 	in.Action = action
 	return receipt.Request{Job: "order-1", Name: "charge", Key: action, Intent: in, Attempt: 3, Deadline: time.Unix(1e9, 0)}
 }
 
-// serve returns a service that answers by h.
+// serve returns a service that responds with h.
 func serve(t *testing.T, s httpcall.Service, h http.HandlerFunc) *httpcall.Service {
 	t.Helper()
 	srv := httptest.NewServer(h)
@@ -40,8 +40,8 @@ func serve(t *testing.T, s httpcall.Service, h http.HandlerFunc) *httpcall.Servi
 	return service(t, s)
 }
 
-// bubble is serve for a test in a bubble. Its connections are pipes, so no time passes
-// while anybody is at work, and a busy machine makes nothing come too late.
+// bubble is like serve, for a synctest bubble. It connects by pipes, so that a busy
+// machine can't cause a timeout.
 func bubble(t *testing.T, s httpcall.Service, h http.HandlerFunc) *httpcall.Service {
 	t.Helper()
 	l := pipes{make(chan net.Conn), t.Context()}
@@ -129,7 +129,7 @@ func TestSend_statuses(t *testing.T) {
 					_, _ = io.WriteString(w, row.body)
 				}
 			})
-			a := decide.Send(t.Context(), s.Send, asked())
+			a := decide.Send(t.Context(), s.Send, savedRequest())
 			require.Equal(t, row.result, a.Result, a.Message())
 			require.Equal(t, row.reason, a.Reason)
 			require.Equal(t, row.after, a.After)
@@ -163,7 +163,7 @@ func TestSend_errorMessages(t *testing.T) {
 			w.WriteHeader(422)
 			_, _ = io.WriteString(w, body)
 		})
-		a := s.Send(t.Context(), asked())
+		a := s.Send(t.Context(), savedRequest())
 		require.Equal(t, decide.Refused, a.Result)
 		require.Contains(t, a.Message(), words)
 		require.Equal(t, body, string(a.Reply.Body))
@@ -179,7 +179,7 @@ func TestSend_request(t *testing.T) {
 		got = r.Header
 		body, _ = io.ReadAll(r.Body)
 	})
-	require.Equal(t, decide.Accepted, s.Send(t.Context(), asked()).Result)
+	require.Equal(t, decide.Accepted, s.Send(t.Context(), savedRequest()).Result)
 	for name, value := range map[string]string{
 		"Idempotency-Key": action, "Authorization": "Bearer x", "Content-Type": "application/json",
 	} {
@@ -192,26 +192,26 @@ func TestSend_unsent(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
-	a := service(t, httpcall.Service{Base: "http://" + l.Addr().String()}).Send(t.Context(), asked())
+	a := service(t, httpcall.Service{Base: "http://" + l.Addr().String()}).Send(t.Context(), savedRequest())
 	require.Equal(t, decide.Unsent, a.Result)
 	require.Equal(t, receipt.ReasonUnreachable, a.Reason)
 
 	s := service(t, httpcall.Service{Auth: func(*http.Request) error { return errors.New("no token") }})
-	a = s.Send(t.Context(), asked())
+	a = s.Send(t.Context(), savedRequest())
 	require.Equal(t, decide.Unsent, a.Result)
 	require.Equal(t, receipt.ReasonAuth, a.Reason)
 
-	silent := func(r *http.Request) error { // as a service that gives tokens can be
+	silent := func(r *http.Request) error { // a token service that hangs
 		<-r.Context().Done()
 		return r.Context().Err()
 	}
-	a = service(t, httpcall.Service{Timeout: 50 * time.Millisecond, Auth: silent}).Send(t.Context(), asked())
+	a = service(t, httpcall.Service{Timeout: 50 * time.Millisecond, Auth: silent}).Send(t.Context(), savedRequest())
 	require.Equal(t, decide.Unsent, a.Result)
 	require.Equal(t, receipt.ReasonAuth, a.Reason)
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.Equal(t, decide.Unsent, service(t, httpcall.Service{}).Send(ended, asked()).Result)
+	require.Equal(t, decide.Unsent, service(t, httpcall.Service{}).Send(ended, savedRequest()).Result)
 }
 
 func TestSend_responseLost(t *testing.T) {
@@ -223,7 +223,7 @@ func TestSend_responseLost(t *testing.T) {
 				w.Header().Set("Content-Length", "100")
 				_, _ = io.WriteString(w, "{")
 				panic(http.ErrAbortHandler)
-			case "silent half-way":
+			case "stalls in the body":
 				_, _ = io.WriteString(w, "{")
 				_ = http.NewResponseController(w).Flush()
 				<-r.Context().Done()
@@ -232,20 +232,20 @@ func TestSend_responseLost(t *testing.T) {
 			}
 			panic(http.ErrAbortHandler)
 		})
-		for _, how := range []string{"closed", "cut", "silent", "silent half-way"} {
-			r := asked()
+		for _, how := range []string{"closed", "cut", "silent", "stalls in the body"} {
+			r := savedRequest()
 			r.Intent = r.Intent.WithHeader("X-How", how)
 			a := s.Send(t.Context(), r)
 			require.Equal(t, decide.Lost, a.Result, how)
 			require.Equal(t, receipt.ReasonTransport, a.Reason, how)
 			if strings.HasPrefix(how, "silent") {
-				require.Contains(t, a.Message(), "the service said nothing for 50ms")
+				require.Contains(t, a.Message(), "no data from the service for 50ms")
 			}
 		}
 	})
 }
 
-// slow is a service that takes 20 s for the head of its answer, and again for the body.
+// slow is a service that takes 20 s for its headers, and 20 s more for its body.
 type slow struct{ context.Context }
 
 func (slow) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -268,9 +268,9 @@ func (s slow) Read([]byte) (int, error) {
 func TestSend_idleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := service(t, httpcall.Service{Timeout: 30 * time.Second, Transport: slow{}})
-		a := s.Send(t.Context(), asked())
+		a := s.Send(t.Context(), savedRequest())
 		require.Equal(t, decide.Accepted, a.Result, a.Message())
-		_, err := s.Get(t.Context(), asked(), "/charges")
+		_, err := s.Get(t.Context(), savedRequest(), "/charges")
 		require.NoError(t, err)
 	})
 }
@@ -283,7 +283,7 @@ func TestSend_longResponse(t *testing.T) {
 		w.Header().Set("X-Other", "1")
 		_, _ = io.WriteString(w, long)
 	})
-	a := s.Send(t.Context(), asked())
+	a := s.Send(t.Context(), savedRequest())
 	sum := sha256.Sum256([]byte(long))
 	require.Equal(t, decide.Accepted, a.Result)
 	require.Empty(t, a.Receipt.Body)
@@ -293,8 +293,8 @@ func TestSend_longResponse(t *testing.T) {
 	}, a.Receipt.Header)
 }
 
-// AWS and Azure name an error in a header alone. A function of AWS Lambda that has
-// failed is a 200 with such a header, and work that Azure has begun can fail later.
+// AWS and Azure report some errors only in a header. A failed Lambda function returns
+// 200 with such a header, and an Azure operation can fail after it was accepted.
 func TestSend_keptHeaders(t *testing.T) {
 	for name, status := range map[string]int{
 		"X-Amzn-Errortype": 400, "X-Ms-Error-Code": 404, "X-Amz-Function-Error": 200, "Azure-Asyncoperation": 201, "Operation-Location": 202,
@@ -303,7 +303,7 @@ func TestSend_keptHeaders(t *testing.T) {
 			w.Header().Set(name, "x")
 			w.WriteHeader(status)
 		})
-		a := s.Send(t.Context(), asked())
+		a := s.Send(t.Context(), savedRequest())
 		kept := a.Reply
 		if a.Result == decide.Accepted {
 			kept = a.Receipt.Response
@@ -321,16 +321,16 @@ func TestSend_responseWithoutLength(t *testing.T) {
 			_ = c.Close()
 		}
 	}
-	a := serve(t, httpcall.Service{}, answer("id=1")).Send(t.Context(), asked())
-	require.Equal(t, decide.Accepted, a.Result, "the head says enough")
+	a := serve(t, httpcall.Service{}, answer("id=1")).Send(t.Context(), savedRequest())
+	require.Equal(t, decide.Accepted, a.Result, "headers suffice")
 
 	judged := receipt.HTTP{ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
 		return &receipt.Receipt{Reference: "1"}, nil
 	}}
-	a = serve(t, httpcall.Service{HTTP: judged}, answer(`{"ok":`)).Send(t.Context(), asked())
-	require.Equal(t, decide.Lost, a.Result, "a body that is judged may be cut")
-	a = serve(t, httpcall.Service{HTTP: judged}, answer(`{"ok":true}`)).Send(t.Context(), asked())
-	require.Equal(t, decide.Accepted, a.Result, "JSON has an end of its own")
+	a = serve(t, httpcall.Service{HTTP: judged}, answer(`{"ok":`)).Send(t.Context(), savedRequest())
+	require.Equal(t, decide.Lost, a.Result, "a parsed body may be truncated")
+	a = serve(t, httpcall.Service{HTTP: judged}, answer(`{"ok":true}`)).Send(t.Context(), savedRequest())
+	require.Equal(t, decide.Accepted, a.Result, "complete JSON")
 	require.Equal(t, "1", a.Receipt.Reference)
 	require.Equal(t, `{"ok":true}`, string(a.Receipt.Body))
 }
@@ -348,9 +348,9 @@ func TestGet(t *testing.T) {
 		}
 		_, _ = io.WriteString(w, r.URL.RequestURI())
 	})
-	r := asked()
+	r := savedRequest()
 	r.Intent = r.Intent.WithHeader("Stripe-Account", "acct_1")
-	ctx := s.Asking(t.Context(), r)
+	ctx := s.LookupContext(t.Context(), r)
 	a, err := r.Get(ctx, "/charges?key=1")
 	require.NoError(t, err)
 	require.Equal(t, "/charges?key=1", string(a.Body))
@@ -371,7 +371,7 @@ func TestSend_parseResponseFails(t *testing.T) {
 				fail(t.Context())
 				return nil, nil
 			}}}, func(http.ResponseWriter, *http.Request) {})
-			a := decide.Send(t.Context(), s.Send, asked())
+			a := decide.Send(t.Context(), s.Send, savedRequest())
 			require.Equal(t, decide.Lost, a.Result, name)
 			require.Equal(t, receipt.ReasonUnexpectedResponse, a.Reason, name)
 		})

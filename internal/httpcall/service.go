@@ -14,26 +14,26 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Service is another service as this program reaches it. [Service.Check] comes before
-// all other methods; after it they are safe for concurrent use.
+// Service holds the settings for calling one service. Call [Service.Check] first. The
+// other methods are then safe for concurrent use.
 type Service struct {
-	Base        string // the URL that paths lie below, perhaps with a query; empty means HTTP.Base
+	Base        string // may have a query; defaults to HTTP.Base
 	HTTP        receipt.HTTP
-	Auth        func(*http.Request) error // signs what leaves; may be nil
-	Transport   http.RoundTripper         // nil means http.DefaultTransport
-	Timeout     time.Duration             // the longest silence; zero means 30 s, and 10 min for a client that waits
-	MaxDuration time.Duration             // the longest time for a whole response; zero means an hour
+	Auth        func(*http.Request) error // adds credentials; may be nil
+	Transport   http.RoundTripper         // defaults to http.DefaultTransport
+	Timeout     time.Duration             // idle timeout; defaults to 30 s, or 10 min for an SDK
+	MaxDuration time.Duration             // limits a whole response; defaults to 1 hour
 	MaxBody     int64                     // of a client's request; zero means intent.MaxPayload
-	MaxResponse int64                     // that is kept with its body; zero means 256 KiB
+	MaxResponse int64                     // longest body to record; defaults to 256 KiB
 
 	base   *url.URL
-	prefix string // of every escaped path; without a slash at its end
+	prefix string // escaped path of base, without a trailing slash
 }
 
-// maxRead is the longest answer that is judged by its body.
+// maxRead limits a body that must be parsed to classify the response.
 const maxRead = 16 << 20
 
-// Check reports settings that could never work, and fills in the defaults.
+// Check validates the settings and fills in the defaults.
 func (s *Service) Check() error {
 	if s.Base == "" {
 		s.Base = s.HTTP.Base
@@ -64,9 +64,8 @@ func (s *Service) Check() error {
 	return nil
 }
 
-// Below reports whether u lies below the service's base, how much of u the base is, and the
-// path and query that are left. Where two services match, the longer base is the one that
-// is meant.
+// Below reports whether u is below the service's base. It returns the remaining path
+// and query, and the length of the match. If two services match, the longer match wins.
 func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 	if s.base.Scheme != u.Scheme || !strings.EqualFold(hostPort(s.base), hostPort(u)) {
 		return "", 0, false
@@ -88,7 +87,7 @@ func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 	return path, len(s.prefix) + len(s.base.RawQuery), true
 }
 
-// hostPort leaves out the port that a scheme has anyway.
+// hostPort returns the host without the scheme's default port.
 func hostPort(u *url.URL) string {
 	if port := u.Port(); port == "443" && u.Scheme == "https" || port == "80" && u.Scheme == "http" {
 		return u.Hostname()
@@ -96,7 +95,7 @@ func hostPort(u *url.URL) string {
 	return u.Host
 }
 
-// url returns the URL of a path below the base, as its caller wrote it.
+// url joins the base and a path, without normalizing the path.
 func (s *Service) url(path string) string {
 	if own := s.base.RawQuery; own != "" {
 		var query string
@@ -108,8 +107,8 @@ func (s *Service) url(path string) string {
 	return s.base.Scheme + "://" + s.base.Host + s.prefix + path
 }
 
-// ID returns the base in one way of writing: two services with the same one cannot be told
-// apart by a URL.
+// ID returns the base in canonical form. A URL can't distinguish two services with the
+// same ID.
 func (s *Service) ID() string {
 	return s.base.Scheme + "://" + strings.ToLower(hostPort(s.base)) + s.prefix + "?" + s.base.RawQuery
 }
@@ -145,7 +144,7 @@ func (s *Service) keyHeader() string {
 	return http.CanonicalHeaderKey(s.HTTP.KeyHeader)
 }
 
-// Key is how the service sees an action ID.
+// Key returns the idempotency key for an action ID.
 func (s *Service) Key(action string) string {
 	if s.HTTP.Key == nil {
 		return action
@@ -153,7 +152,7 @@ func (s *Service) Key(action string) string {
 	return s.HTTP.Key(action)
 }
 
-// invalid is an error about a request that cannot be logged.
+// invalid returns an error for a request that can't be recorded.
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", intent.ErrInvalid, fmt.Errorf(format, args...))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// streams reports whether answers of a media type are meant to be read while they come.
+// streams reports whether responses of a media type are read as they arrive.
 func streams(media string) bool {
-	if speaksRPC(media) {
+	if isRPC(media) {
 		return true
 	}
 	media, _, _ = strings.Cut(media, ";")
@@ -25,8 +25,7 @@ func streams(media string) bool {
 	return false
 }
 
-// lastEvent looks for the event that ends a text/event-stream: its name, or the whole of
-// its data, is the word.
+// lastEvent finds the final event of a text/event-stream, whose name or data equals word.
 type lastEvent struct {
 	word  string
 	line  []byte
@@ -56,17 +55,17 @@ func (e *lastEvent) scan(p []byte) (now bool) {
 	return now
 }
 
-// speaksRPC tells the types of gRPC's answers, and of Connect's streams: their status is 200
-// whatever happened, and the truth is in their last bytes.
-func speaksRPC(media string) bool {
+// isRPC reports whether a media type is that of gRPC or of a Connect stream. Such
+// responses always have status 200, and report the outcome at their end.
+func isRPC(media string) bool {
 	return strings.HasPrefix(media, "application/grpc") || strings.HasPrefix(media, "application/connect+")
 }
 
-// rpcStatus returns the HTTP status that means the same as the end of such an answer. One
-// without an end was cut: that is a 502.
+// rpcStatus returns the HTTP status that corresponds to the outcome of an RPC, or 502
+// if the response is truncated.
 func rpcStatus(a receipt.Response) (status int, is bool) {
 	media := a.Header.Get("Content-Type")
-	if !speaksRPC(media) || a.Code != http.StatusOK {
+	if !isRPC(media) || a.Code != http.StatusOK {
 		return 0, false
 	}
 	if strings.HasPrefix(media, "application/connect+") {
@@ -79,7 +78,7 @@ func rpcStatus(a receipt.Response) (status int, is bool) {
 	return http.StatusBadGateway, true
 }
 
-// rpcCodes are gRPC's codes, by number and by Connect's name, as HTTP has them.
+// rpcCodes maps gRPC codes, by number and by Connect name, to HTTP statuses.
 var rpcCodes = map[string]int{
 	"0": 200,
 	"1": 499, "canceled": 499,
@@ -135,8 +134,8 @@ func connectStatus(body []byte) int {
 	return http.StatusBadGateway
 }
 
-// decoded undoes gzip, so that a receipt can be read. A client that asked for gzip gets
-// its answer as it came.
+// decoded decompresses a gzip body for the receipt. A client that requested gzip still
+// gets the original.
 func decoded(a receipt.Response) receipt.Response {
 	if a.Header.Get("Content-Encoding") != "gzip" {
 		return a
@@ -149,7 +148,7 @@ func decoded(a receipt.Response) receipt.Response {
 	return a
 }
 
-// unzip returns nil for what is no gzip, or too long.
+// unzip returns nil if body is not gzip or unpacks to more than maxRead bytes.
 func unzip(body []byte) []byte {
 	z, err := gzip.NewReader(bytes.NewReader(body))
 	if err != nil {

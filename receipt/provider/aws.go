@@ -14,11 +14,10 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// SQS is Amazon SQS, for queues that are not FIFO: it keeps no keys. Requests that send
-// nothing are not logged. The Base is the region's or the queue's; Target.Auth signs
-// again what a client that has died had signed. If only some messages of a batch were
-// taken, that is neither a receipt nor a refusal, and a person must decide: send messages
-// that may fail one by one.
+// SQS returns the contract of standard Amazon SQS queues, which have no idempotency
+// keys. Only requests that send messages are recorded. Set Base to the URL of the
+// region or the queue, and Target.Auth to sign retries after a crash. A batch that
+// partly fails is held for an operator, so send messages that may fail one by one.
 //
 // https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_SendMessage.html
 func SQS() receipt.Contract {
@@ -28,7 +27,7 @@ func SQS() receipt.Contract {
 			target := in.Header.Get("X-Amz-Target")
 			return target != "" && !strings.HasPrefix(target, "AmazonSQS.SendMessage")
 		},
-		ParseResponse: named("MessageId", refusedBySQS),
+		ParseResponse: referenceAt("MessageId", refusedBySQS),
 	}}
 }
 
@@ -62,8 +61,8 @@ func refusedBySQS(a receipt.Response) error {
 	return throttled(code)
 }
 
-// FIFO is Amazon SQS for FIFO queues. It keeps a MessageDeduplicationId for 5 minutes,
-// which must be the action's ID.
+// FIFO returns the contract of Amazon SQS FIFO queues. They deduplicate for 5 minutes
+// by the MessageDeduplicationId, which must be the action's ID.
 //
 // https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/FIFO-key-terms.html
 func FIFO() receipt.Contract {
@@ -73,10 +72,10 @@ func FIFO() receipt.Contract {
 	return c
 }
 
-// S3 is Amazon S3, for objects of up to a megabyte. It keeps no keys; whether an object
-// was written is found out by reading it, which S3 promises to show at once. The Base is
-// the region's or the bucket's; Target.Auth signs again what a client that has died had
-// signed. A request that is answered by SlowDown was not processed.
+// S3 returns the contract of Amazon S3, for objects of up to 1 MiB. S3 has no
+// idempotency keys. The lookup reads the object, which is strongly consistent. Set Base
+// to the URL of the region or the bucket, and Target.Auth to sign retries after a
+// crash. A SlowDown error means that the request was not processed.
 //
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/Welcome.html#ConsistencyModel,
 // https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html
@@ -94,7 +93,7 @@ func S3() receipt.Contract {
 			case err != nil:
 				return nil, err
 			case !bytes.Equal(a.Body, content(r.Intent)):
-				return nil, receipt.ReasonNoLookup // somebody's else, from before or after
+				return nil, receipt.ReasonNoLookup // another request wrote it, earlier or later
 			}
 			return &receipt.Receipt{
 				Reference: a.Header.Get("Etag"), Key: r.Key,
@@ -122,8 +121,7 @@ func S3() receipt.Contract {
 	}
 }
 
-// content is the object that a request writes. Clients may send it in chunks with a
-// checksum behind them.
+// content returns the object that a request writes, without chunk framing and checksums.
 func content(in intent.Intent) []byte {
 	if !strings.Contains(in.Header.Get("Content-Encoding"), "aws-chunked") {
 		return in.Payload

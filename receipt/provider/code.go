@@ -10,9 +10,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// GitHub is GitHub's REST API. It keeps no keys. What a request created, such as an
-// issue or a comment, is found again if its text has the action's ID as a word of its own,
-// among the latest hundred. A rate limit can be a 403.
+// GitHub returns the contract of GitHub's REST API, which has no idempotency keys. The
+// lookup searches the latest 100 items, such as issues or comments, for one that
+// contains the action's ID as a separate word. A 403 can mean a rate limit.
 //
 // https://docs.github.com/en/rest/using-the-rest-api/troubleshooting-the-rest-api,
 // https://docs.github.com/en/rest/using-the-rest-api/rate-limits-for-the-rest-api
@@ -22,12 +22,12 @@ func GitHub() receipt.Contract {
 			if r.Intent.Method != "POST" {
 				return nil, receipt.ReasonNoLookup
 			}
-			return among(ctx, r, r.Intent.Path+"?state=all&sort=created&direction=desc&per_page=100", "", "id")
+			return findInList(ctx, r, r.Intent.Path+"?state=all&sort=created&direction=desc&per_page=100", "", "id")
 		},
 		HTTP: receipt.HTTP{
 			Base: "https://api.github.com", KeyHeader: "-", FinalStatuses: []int{400, 404, 410, 422},
 			KeepHeaders: []string{"X-Github-Request-Id"},
-			ParseResponse: named("id", func(a receipt.Response) error {
+			ParseResponse: referenceAt("id", func(a receipt.Response) error {
 				if a.Code == 403 && (a.Header.Get("Retry-After") != "" || a.Header.Get("X-Ratelimit-Remaining") == "0") {
 					return throttled(text(a.Body, "message"))
 				}
@@ -37,9 +37,9 @@ func GitHub() receipt.Contract {
 	}
 }
 
-// GraphQL is a service that is reached by GraphQL, at the path of the given URL. Queries
-// have no effects and are not logged. An answer with errors and without data means that
-// nothing was executed; one with both proves nothing.
+// GraphQL returns the contract of a GraphQL endpoint at the given URL. Queries have no
+// effects and are not recorded. A response with errors and no data means that nothing
+// was executed. If it has both, the outcome is unknown.
 //
 // https://spec.graphql.org/October2021/#sec-Response-Format
 func GraphQL(url string) receipt.Contract {
@@ -50,7 +50,7 @@ func GraphQL(url string) receipt.Contract {
 			if json.Unmarshal(in.Payload, &doc) != nil || doc.Query == "" {
 				return false
 			}
-			return !strings.Contains(doc.Query, "mutation") // a careful guess: a mutation has the word
+			return !strings.Contains(doc.Query, "mutation") // every mutation contains the word
 		},
 		ParseResponse: func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
 			var doc struct {
@@ -61,7 +61,7 @@ func GraphQL(url string) receipt.Contract {
 			case a.Code != 200:
 				return nil, nil
 			case err != nil:
-				return nil, fmt.Errorf("%w: no answer of GraphQL", receipt.ReasonUnexpectedResponse)
+				return nil, fmt.Errorf("%w: not a GraphQL response", receipt.ReasonUnexpectedResponse)
 			case len(doc.Errors) == 0:
 				return &receipt.Receipt{}, nil
 			case doc.Data == nil:
@@ -72,8 +72,9 @@ func GraphQL(url string) receipt.Contract {
 	}}
 }
 
-// OpenAI is OpenAI's API. It documents no keys and cannot be asked: the effect of a call
-// is what it costs, and the answer that your program goes on with.
+// OpenAI returns the contract of OpenAI's API, which documents neither idempotency keys
+// nor a lookup. The effect of a call is its cost, and the response that your program
+// uses.
 //
 // https://platform.openai.com/docs/guides/error-codes
 func OpenAI() receipt.Contract {
@@ -83,7 +84,8 @@ func OpenAI() receipt.Contract {
 	}}
 }
 
-// Anthropic is Anthropic's API, as [OpenAI]. Its streams end with the event message_stop.
+// Anthropic returns the contract of Anthropic's API, which is like that of [OpenAI].
+// Its streams end with the event message_stop.
 //
 // https://platform.claude.com/docs/en/api/errors,
 // https://platform.claude.com/docs/en/build-with-claude/streaming

@@ -10,16 +10,16 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// object is the answer that the request itself would have got for what a lookup found,
-// so that an SDK can read it.
+// object returns a lookup's result as the response to the original request, so that an
+// SDK can decode it.
 func object(body []byte) receipt.Response {
 	return receipt.Response{Code: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: bytes.Clone(body)}
 }
 
-// among gets a list of effects and finds the one that has the key in its text. list is
-// the field of the answer that has them, "" for the answer itself; name is the field
-// with the effect's own name. A request that does not carry its key cannot be found.
-func among(ctx context.Context, r receipt.Request, path, list, name string) (*receipt.Receipt, error) {
+// findInList fetches a list of effects, and finds the one that contains the key. list
+// is the response's field with the list, or "" for the whole response. name is the
+// field with an effect's ID. A request that doesn't carry its key can't be found.
+func findInList(ctx context.Context, r receipt.Request, path, list, name string) (*receipt.Receipt, error) {
 	if !bytes.Contains(r.Intent.Payload, []byte(r.Key)) {
 		return nil, receipt.ReasonNoLookup
 	}
@@ -46,7 +46,7 @@ func among(ctx context.Context, r receipt.Request, path, list, name string) (*re
 			return &receipt.Receipt{Reference: text(effect, name), Key: r.Key, Response: object(effect)}, nil
 		}
 	}
-	return nil, receipt.ReasonNoLookup // it may come late, or stand further back
+	return nil, receipt.ReasonNoLookup // it may appear later, or on another page
 }
 
 // mentions reports whether a string of a JSON document has the key.

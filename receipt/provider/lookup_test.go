@@ -15,15 +15,14 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Each row is a request, what its service answers to the one question that the lookup
-// asks, and what that proves.
+// Each row has a request, the service's response to its lookup, and the expected outcome.
 func TestLookup(t *testing.T) {
 	for name, row := range map[string]struct {
 		contract string
 		method   string
 		path     string
 		body     string
-		asks     string // the URL that is asked for; empty: nothing is asked
+		asks     string // the expected URL; empty if there is no lookup
 		status   int
 		answer   string
 		kind     decide.Kind
@@ -74,7 +73,7 @@ func TestLookup(t *testing.T) {
 			"/configmaps/a", 200, `{"metadata":{"resourceVersion":"8","uid":"u1"},"data":{"x":"1"}}`,
 			decide.Committed, "u1", `{"metadata":{"resourceVersion":"8","uid":"u1"},"data":{"x":"1"}}`,
 		},
-		"github refuses the question": {
+		"github refuses the lookup": {
 			"github", "POST", "/repos/o/r/issues", `{"body":"order-1/charge"}`,
 			"/repos/o/r/issues?state=all&sort=created&direction=desc&per_page=100", 404, `{}`, decide.Unknown, "", "",
 		},
@@ -126,7 +125,7 @@ func TestLookup(t *testing.T) {
 			require.NoError(t, s.Check())
 			in := intent.Intent{Action: action, Method: row.method, Target: "t", Path: row.path, Payload: []byte(row.body)}
 			r := receipt.Request{Key: action, Intent: in}
-			f := decide.Ask(s.Asking(t.Context(), r), c.Lookup, r)
+			f := decide.Ask(s.LookupContext(t.Context(), r), c.Lookup, r)
 			require.Equal(t, row.kind, f.Kind, f.Message())
 			require.Equal(t, row.asks, asked)
 			if row.kind == decide.Committed {
@@ -152,6 +151,6 @@ func TestLookup_s3Chunks(t *testing.T) {
 	require.NoError(t, s.Check())
 	in := intent.Intent{Action: action, Method: "PUT", Target: "t", Path: "/key", Payload: []byte("5\r\nhello\r\n6\r\n world\r\n0\r\nx-amz-checksum-crc32:DUoRhQ==\r\n\r\n")}
 	r := receipt.Request{Key: action, Intent: in.WithHeader("Content-Encoding", "aws-chunked")}
-	f := decide.Ask(s.Asking(t.Context(), r), contracts["s3"].Lookup, r)
+	f := decide.Ask(s.LookupContext(t.Context(), r), contracts["s3"].Lookup, r)
 	require.Equal(t, decide.Committed, f.Kind, f.Message())
 }

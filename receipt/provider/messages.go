@@ -10,12 +10,12 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Slack is Slack's Web API. It keeps no keys. Its status is 200 whatever happened, and
-// the body says ok or not. Clients put their token into the body: it is taken out, and
-// Target.Auth sends it in a header.
+// Slack returns the contract of Slack's Web API, which has no idempotency keys. Slack
+// reports errors in the body, with status 200. A token in the request's body is not
+// recorded; Target.Auth must send it in a header.
 //
-// A message is found in its channel's history if it carries the action's ID, such as in
-// its metadata.
+// The lookup finds a message in its channel's history if the message contains the
+// action's ID, such as in its metadata.
 //
 // https://docs.slack.dev/apis/web-api/, https://docs.slack.dev/apis/web-api/rate-limits,
 // https://docs.slack.dev/reference/methods/chat.postMessage
@@ -29,7 +29,7 @@ func Slack() receipt.Contract {
 			if r.Intent.Path != "/chat.postMessage" || channel == "" {
 				return nil, receipt.ReasonNoLookup
 			}
-			found, err := among(ctx, decodedForm(r), "/conversations.history?include_all_metadata=true&limit=100&channel="+url.QueryEscape(channel), "messages", "ts")
+			found, err := findInList(ctx, decodedForm(r), "/conversations.history?include_all_metadata=true&limit=100&channel="+url.QueryEscape(channel), "messages", "ts")
 			if err == nil {
 				found.Response = object(fmt.Appendf(nil, `{"ok":true,"channel":%q,"ts":%q,"message":%s}`, channel, found.Reference, found.Body))
 			}
@@ -38,7 +38,7 @@ func Slack() receipt.Contract {
 		HTTP: receipt.HTTP{
 			Base: "https://slack.com/api", KeyHeader: "-", SecretFields: []string{"token"},
 			SafePaths: []string{"/auth.test", "/conversations.history", "/conversations.list", "/conversations.info", "/users.list", "/users.info"},
-			ParseResponse: named("ts", func(a receipt.Response) error {
+			ParseResponse: referenceAt("ts", func(a receipt.Response) error {
 				if a.Code != 200 {
 					return nil
 				}
@@ -48,7 +48,7 @@ func Slack() receipt.Contract {
 				}
 				switch err := json.Unmarshal(a.Body, &doc); {
 				case err != nil || doc.OK == nil:
-					return fmt.Errorf("%w: no answer of Slack's", receipt.ReasonUnexpectedResponse)
+					return fmt.Errorf("%w: not a Slack response", receipt.ReasonUnexpectedResponse)
 				case *doc.OK:
 					return nil
 				}
@@ -66,8 +66,7 @@ func Slack() receipt.Contract {
 	}
 }
 
-// decodedForm returns the request with the plain text of its form as its payload, in
-// which a key can be found.
+// decodedForm returns the request with its form unescaped, so that a key can be found in it.
 func decodedForm(r receipt.Request) receipt.Request {
 	if plain, err := url.QueryUnescape(string(r.Intent.Payload)); err == nil {
 		r.Intent.Payload = []byte(plain)
@@ -75,8 +74,8 @@ func decodedForm(r receipt.Request) receipt.Request {
 	return r
 }
 
-// Twilio is Twilio's REST API. It keeps no keys. A message is found again if its text has
-// the action's ID.
+// Twilio returns the contract of Twilio's REST API, which has no idempotency keys. The
+// lookup finds a message whose text contains the action's ID.
 //
 // https://www.twilio.com/docs/usage/twilios-response
 func Twilio() receipt.Contract {
@@ -86,18 +85,18 @@ func Twilio() receipt.Contract {
 			if form.Get("To") == "" || form.Get("Body") == "" {
 				return nil, receipt.ReasonNoLookup
 			}
-			return among(ctx, decodedForm(r), r.Intent.Path+"?PageSize=100&To="+url.QueryEscape(form.Get("To")), "messages", "sid")
+			return findInList(ctx, decodedForm(r), r.Intent.Path+"?PageSize=100&To="+url.QueryEscape(form.Get("To")), "messages", "sid")
 		},
 		HTTP: receipt.HTTP{
 			Base: "https://api.twilio.com", KeyHeader: "-", FinalStatuses: []int{400, 404},
-			ParseResponse: named("sid", nil), KeepHeaders: []string{"Twilio-Request-Id"},
+			ParseResponse: referenceAt("sid", nil), KeepHeaders: []string{"Twilio-Request-Id"},
 		},
 	}
 }
 
-// SendGrid is SendGrid's v3 API. It keeps no keys and cannot be asked, so a lost answer
-// is held unless the target's InDoubt says otherwise. It answers 202: the mail is
-// accepted, and not delivered yet.
+// SendGrid returns the contract of SendGrid's v3 API, which has neither idempotency
+// keys nor a lookup. After a lost response the action is held, unless Target.InDoubt is
+// set. Status 202 means that the mail was accepted, not that it was delivered.
 //
 // https://www.twilio.com/docs/sendgrid/api-reference/mail-send/mail-send
 func SendGrid() receipt.Contract {
@@ -113,8 +112,8 @@ func SendGrid() receipt.Contract {
 	}}
 }
 
-// Resend is Resend's API for mails. It keeps a key of up to 256 characters for 24 hours,
-// and answers a repetition as the first request.
+// Resend returns the contract of Resend's email API. Resend keeps keys of up to 256
+// characters for 24 hours, and replays the first response.
 //
 // https://resend.com/docs/dashboard/emails/idempotency-keys
 func Resend() receipt.Contract {
@@ -123,7 +122,7 @@ func Resend() receipt.Contract {
 		Replays: true,
 		HTTP: receipt.HTTP{
 			Base: "https://api.resend.com", Check: atMost(256), FinalStatuses: []int{400, 404, 422},
-			ParseResponse: named("id", func(a receipt.Response) error {
+			ParseResponse: referenceAt("id", func(a receipt.Response) error {
 				switch text(a.Body, "name") {
 				case "invalid_idempotent_request":
 					return fmt.Errorf("%w: invalid_idempotent_request", receipt.ErrConflict)

@@ -10,11 +10,11 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// PayPalOrders is PayPal's Orders API v2.
+// PayPalOrders returns the contract of PayPal's Orders API v2.
 //
-// It keeps a PayPal-Request-Id of up to 108 characters for 6 hours, and answers a repeat
-// with the order's latest state. An order that exists need not be paid: that stands in
-// the answer.
+// PayPal keeps a PayPal-Request-Id of up to 108 characters for 6 hours, and responds to
+// a retry with the order's latest state. An order that exists may be unpaid: check the
+// response.
 //
 // https://developer.paypal.com/api/rest/reference/idempotency/,
 // https://developer.paypal.com/docs/api/orders/v2/
@@ -23,22 +23,22 @@ func PayPalOrders() receipt.Contract {
 		KeyTTL: 6 * time.Hour,
 		HTTP: receipt.HTTP{
 			Base: "https://api-m.paypal.com", KeyHeader: "PayPal-Request-Id",
-			Check: atMost(108), FinalStatuses: []int{400, 422}, ParseResponse: named("id", refusedByPayPal),
+			Check: atMost(108), FinalStatuses: []int{400, 422}, ParseResponse: referenceAt("id", refusedByPayPal),
 			KeepHeaders: []string{"Paypal-Debug-Id"},
 			SafePaths:   []string{"/v1/oauth2/token"},
 		},
 	}
 }
 
-// PayPalPayments is PayPal's Payments API v2: captures, refunds and authorizations. It
-// keeps request IDs for 45 days. A capture that comes back as DECLINED did not happen;
-// of one that FAILED nobody knows.
+// PayPalPayments returns the contract of PayPal's Payments API v2, for captures,
+// refunds and authorizations. PayPal keeps request IDs for 45 days. A DECLINED capture
+// had no effect. The outcome of a FAILED one is unknown.
 //
 // https://developer.paypal.com/docs/api/payments/v2/
 func PayPalPayments() receipt.Contract {
 	c := PayPalOrders()
 	c.KeyTTL = 45 * 24 * time.Hour
-	c.HTTP.ParseResponse = named("id", func(a receipt.Response) error {
+	c.HTTP.ParseResponse = referenceAt("id", func(a receipt.Response) error {
 		if a.Code == 200 || a.Code == 201 {
 			switch text(a.Body, "status") {
 			case "DECLINED":
@@ -62,7 +62,7 @@ func refusedByPayPal(a receipt.Response) error {
 			Issue string `json:"issue"`
 		} `json:"details"`
 	}
-	_ = json.Unmarshal(a.Body, &doc) // what is no JSON says nothing
+	_ = json.Unmarshal(a.Body, &doc) // other bodies are judged by their status
 	words := []string{doc.Name}
 	for _, d := range doc.Details {
 		words = append(words, d.Issue)
@@ -76,17 +76,17 @@ func refusedByPayPal(a receipt.Response) error {
 	return nil
 }
 
-// Square is Square's API v2. The key is the body's idempotency_key and must be the
-// action's ID, of up to 45 characters.
+// Square returns the contract of Square's API v2. The body's idempotency_key must be
+// the action's ID, of up to 45 characters.
 //
-// Square does not publish how long it keeps a key, so nothing is sent twice: set
-// KeyTTL if you know better.
+// Square doesn't publish how long it keeps keys, so the worker doesn't retry. Set
+// KeyTTL if you know the duration.
 //
 // https://developer.squareup.com/docs/build-basics/common-api-patterns/idempotency
 func Square() receipt.Contract {
 	return receipt.Contract{HTTP: receipt.HTTP{
 		Base: "https://connect.squareup.com", KeyHeader: "-", Check: inBody("idempotency_key", 45), FinalStatuses: []int{400, 402, 404, 422},
-		ParseResponse: named("payment.id", func(a receipt.Response) error {
+		ParseResponse: referenceAt("payment.id", func(a receipt.Response) error {
 			if a.Code >= 400 && strings.Contains(string(a.Body), `"IDEMPOTENCY_KEY_REUSED"`) {
 				return fmt.Errorf("%w: IDEMPOTENCY_KEY_REUSED", receipt.ErrConflict)
 			}
@@ -95,12 +95,12 @@ func Square() receipt.Contract {
 	}}
 }
 
-// Adyen is Adyen's Checkout API.
+// Adyen returns the contract of Adyen's Checkout API.
 //
-// It keeps a key of up to 64 characters for at least 7 days, for one company account in
-// one region. An answer with the header transient-error had no effect, and error 704
-// means that the first request is under way. A payment that is Refused or Cancelled did
-// not happen, though its status is 200; of an Error nobody knows.
+// Adyen keeps keys of up to 64 characters for at least 7 days, for one company account
+// in one region. The response header transient-error means that the request had no
+// effect, and error 704 that the first request is in progress. A Refused or Cancelled
+// payment had no effect, despite status 200. The outcome of an Error is unknown.
 //
 // https://docs.adyen.com/development-resources/api-idempotency/,
 // https://docs.adyen.com/online-payments/build-your-integration/payment-result-codes/
@@ -110,7 +110,7 @@ func Adyen() receipt.Contract {
 		Where:  whereAdyen,
 		HTTP: receipt.HTTP{
 			Check: atMost(64), KeepHeaders: []string{"Pspreference"},
-			ParseResponse: named("pspReference", func(a receipt.Response) error {
+			ParseResponse: referenceAt("pspReference", func(a receipt.Response) error {
 				switch result := text(a.Body, "resultCode"); {
 				case text(a.Body, "errorCode") == "704":
 					return fmt.Errorf("%w: error 704", receipt.ErrInFlight)
@@ -127,14 +127,15 @@ func Adyen() receipt.Contract {
 	}
 }
 
-// IETF is a service that follows the Internet-Draft of the Idempotency-Key header, and
-// publishes that it keeps keys for the given time. The key stands in quotes; 409 says
-// that the first request is under way, and 422 that the key has other content.
+// IETF returns the contract of a service that follows the Internet-Draft for the
+// Idempotency-Key header, and keeps keys for keyTTL. The key is quoted. Status 409
+// means that the first request is in progress, and 422 that the key was used with
+// another payload.
 //
 // https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/
-func IETF(keepsKeys time.Duration) receipt.Contract {
+func IETF(keyTTL time.Duration) receipt.Contract {
 	return receipt.Contract{
-		KeyTTL: keepsKeys,
+		KeyTTL: keyTTL,
 		HTTP: receipt.HTTP{
 			Key: func(action string) string { return `"` + action + `"` }, // an ID has nothing to escape
 			ParseResponse: func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {

@@ -50,7 +50,7 @@ func TestKeyTTL(t *testing.T) {
 	}
 }
 
-// serve answers every request alike and returns how it is judged.
+// judged returns how the contract classifies a response.
 func judged(t *testing.T, c receipt.Contract, status int, header, body string) decide.Response {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -191,8 +191,7 @@ func TestIsQuery(t *testing.T) {
 	require.False(t, asks(intent.POST("t", "/", nil)))
 }
 
-// The key was used before this action was: by a program with another log, or by a job that
-// was deleted.
+// The key was used before: by a program with another log, or by a job that was deleted.
 func TestParseResponse_stripeReplayed(t *testing.T) {
 	stored := receipt.Response{Code: 200, Header: http.Header{"Idempotent-Replayed": {"true"}}, Body: []byte(`{"id":"pi_1"}`)}
 	read := contracts["stripe"].HTTP.ParseResponse

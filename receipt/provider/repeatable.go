@@ -12,9 +12,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// PagerDuty is PagerDuty's Events API v2. It keeps no keys. An event with a dedup_key may be
-// sent again: it belongs to the alert of that key, as long as the alert is open. The
-// routing_key is a credential, so the log does not have it: let Target.Auth be
+// PagerDuty returns the contract of PagerDuty's Events API v2. An event with a
+// dedup_key is repeatable: it joins the alert with that key while the alert is open.
+// The routing_key is a credential and is not recorded, so set Target.Auth to
 // intentlog.BodyField("routing_key", key).
 //
 // https://developer.pagerduty.com/docs/events-api-v2/overview/
@@ -23,13 +23,13 @@ func PagerDuty() receipt.Contract {
 		Repeatable: func(in intent.Intent) bool { return text(in.Payload, "dedup_key") != "" },
 		HTTP: receipt.HTTP{
 			Base: "https://events.pagerduty.com", KeyHeader: "-", FinalStatuses: []int{400}, SecretFields: []string{"routing_key"},
-			ParseResponse: named("dedup_key", nil),
+			ParseResponse: referenceAt("dedup_key", nil),
 		},
 	}
 }
 
-// InfluxDB is InfluxDB 1 and 2. It keeps no keys. Points that have a timestamp may be
-// written again: they replace themselves.
+// InfluxDB returns the contract of InfluxDB 1 and 2. A write is repeatable if all its
+// points have timestamps, because such points overwrite themselves.
 //
 // https://docs.influxdata.com/influxdb/v2/write-data/best-practices/duplicate-points/
 func InfluxDB() receipt.Contract {
@@ -59,10 +59,10 @@ func allTimed(points []byte) bool {
 	return some
 }
 
-// Kubernetes is the Kubernetes API. It keeps no keys. An object that is created under a
-// name of the caller's, or updated with its resourceVersion, may be sent again: the server
-// refuses the second time. Whether the first request had its effect is found out by reading
-// the object. Both need JSON: set ContentType in the client's rest.Config.
+// Kubernetes returns the contract of the Kubernetes API. Creating an object with a
+// fixed name is repeatable, and so is an update with a resourceVersion: the server
+// refuses the second request. The lookup reads the object. Both require JSON, so set
+// ContentType in the client's rest.Config.
 //
 // https://kubernetes.io/docs/reference/using-api/api-concepts/
 func Kubernetes() receipt.Contract {
@@ -73,7 +73,7 @@ func Kubernetes() receipt.Contract {
 		},
 		Lookup: findObject,
 		HTTP: receipt.HTTP{
-			KeyHeader: "-", FinalStatuses: []int{400, 404, 409, 410, 422}, ParseResponse: named("metadata.uid", nil),
+			KeyHeader: "-", FinalStatuses: []int{400, 404, 409, 410, 422}, ParseResponse: referenceAt("metadata.uid", nil),
 			SafePaths: []string{"/apis/authentication.k8s.io/", "/apis/authorization.k8s.io/"},
 		},
 	}
@@ -122,7 +122,7 @@ func findObject(ctx context.Context, r receipt.Request) (*receipt.Receipt, error
 	return &receipt.Receipt{Reference: text(a.Body, "metadata.uid"), Key: r.Key, Response: object(a.Body)}, nil
 }
 
-// within reports whether all that was wanted is there. The server adds its defaults.
+// within reports whether found contains everything in wanted. The server may add defaults.
 func within(wanted, found any) bool {
 	switch wanted := wanted.(type) {
 	case map[string]any:

@@ -11,17 +11,16 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Stripe is Stripe's API v1.
+// Stripe returns the contract of Stripe's API v1.
 //
-// It keeps a key for at least 24 hours, with the answer of the first request once its
-// work began, whether that succeeded or failed, and takes up to 255 characters. A request
-// that fails its validation is not executed; a card that is declined is a 402.
-// Stripe-Account and Stripe-Context choose the account, so they are part of what a request
-// is. If the first request of an action gets a stored answer, another one has used its key,
-// such as that of a program with another log: that is a conflict.
+// Stripe keeps keys of up to 255 characters for at least 24 hours. It replays the first
+// response, even an error, unless the request failed validation. A declined card
+// returns 402. The headers Stripe-Account and Stripe-Context are significant, because
+// they select the account. If an action's first request gets a replayed response, its
+// key was used before, such as by a program with another log. That is a conflict.
 //
-// Older requests are looked for by their key, if the request has put it into its
-// metadata. Stripe's search lags by a minute and more, and not finding proves nothing.
+// After the key has expired, the lookup searches for it, provided that the request has
+// it in its metadata. Stripe's search can lag, so an empty result proves nothing.
 //
 // https://docs.stripe.com/api/idempotent_requests, https://docs.stripe.com/api/errors,
 // https://docs.stripe.com/search
@@ -44,9 +43,9 @@ func Stripe() receipt.Contract {
 
 func parseStripe(r receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
 	if a.Header.Get("Idempotent-Replayed") == "true" && !r.Repeated {
-		return nil, fmt.Errorf("%w: the first request got a stored answer", receipt.ErrConflict)
+		return nil, fmt.Errorf("%w: the first request got a replayed response", receipt.ErrConflict)
 	}
-	return named("id", refusedByStripe)(r, a)
+	return referenceAt("id", refusedByStripe)(r, a)
 }
 
 func refusedByStripe(a receipt.Response) error {
@@ -63,7 +62,7 @@ func refusedByStripe(a receipt.Response) error {
 }
 
 // findStripe searches for the object with the key in its metadata. While Stripe keeps
-// the key, the same request is the better question.
+// the key, a retry gives better evidence.
 func findStripe(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	field := ""
 	form, _ := url.ParseQuery(string(r.Intent.Payload))

@@ -6,7 +6,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// whereStripe: the search of the dashboard finds metadata, and no idempotency keys.
+// whereStripe points to the dashboard's search, which finds metadata but not
+// idempotency keys.
 //
 // https://docs.stripe.com/dashboard/search
 func whereStripe(r receipt.Request) string {
@@ -19,7 +20,7 @@ func whereStripe(r receipt.Request) string {
 	return ""
 }
 
-// whereAdyen: the list of payments finds the reference that the request has.
+// whereAdyen points to the list of payments, which can be searched by reference.
 //
 // https://docs.adyen.com/account/manage-payments
 func whereAdyen(r receipt.Request) string {

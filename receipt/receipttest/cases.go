@@ -31,16 +31,16 @@ func (p *probe) replayed(again decide.Response, seen string) (Verdict, string) {
 	case again.Result == decide.Accepted:
 		return p.counted(seen + ", same receipt")
 	case p.lookup == nil:
-		return Broken, "the request took effect, but repeating it ended " + said(again) + ", and there is no lookup"
+		return Broken, "the request took effect, but repeating it ended " + describeResponse(again) + ", and there is no lookup"
 	}
-	return p.counted(seen + "; the repeated request ended " + said(again) + ", so a lookup is required")
+	return p.counted(seen + "; the repeated request ended " + describeResponse(again) + ", so a lookup is required")
 }
 
 // otherBytes tests that the service rejects a different payload under the same key.
 func otherBytes(p *probe) (Verdict, string) {
 	made := p.count()
 	r, a := p.first()
-	other := p.try(p.otherwise(r))
+	other := p.try(p.withOtherPayload(r))
 	again := p.accept(r)
 	n := made()
 	switch {
@@ -51,7 +51,7 @@ func otherBytes(p *probe) (Verdict, string) {
 	case again.Result == decide.Conflict || again.Result == decide.Accepted && differ(a.Receipt, again.Receipt):
 		return Broken, "different bytes replaced the first request"
 	}
-	return p.replayed(again, "different bytes ended "+said(other))
+	return p.replayed(again, "different bytes ended "+describeResponse(other))
 }
 
 // concurrent tests that only one of several concurrent requests with a key takes effect.

@@ -35,7 +35,7 @@ func (s *Service) client(auth func(*http.Request) error) (client, error) {
 	c.send = c.web.Send
 	if lookup := c.lookup; lookup != nil {
 		c.lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			return lookup(c.web.Asking(ctx, r), r)
+			return lookup(c.web.LookupContext(ctx, r), r)
 		}
 	}
 	return c, nil

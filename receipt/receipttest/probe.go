@@ -111,8 +111,8 @@ func (p *probe) fresh() receipt.Request {
 	return receipt.Request{Job: p.prefix, Name: name, Key: p.key(in.Action), Intent: in, Attempt: 1}
 }
 
-// otherwise returns a request with the key of r and a different payload.
-func (p *probe) otherwise(r receipt.Request) receipt.Request {
+// withOtherPayload returns a request with the key of r and a different payload.
+func (p *probe) withOtherPayload(r receipt.Request) receipt.Request {
 	o := p.fresh()
 	o.Intent.Action, o.Name, o.Key = r.Intent.Action, r.Name, r.Key
 	return o
@@ -157,7 +157,7 @@ func (p *probe) first() (receipt.Request, decide.Response) {
 	r := p.fresh()
 	a := p.accept(r)
 	if a.Result != decide.Accepted {
-		p.fail(fmt.Errorf("test request ended %s", said(a)))
+		p.fail(fmt.Errorf("test request ended %s", describeResponse(a)))
 	}
 	return r, a
 }
@@ -198,8 +198,8 @@ func (p *probe) counted(seen string) (Verdict, string) {
 // wrong reports a number of effects other than want.
 func (p *probe) wrong(made, want int) bool { return p.svc.Effects != nil && made != want }
 
-// said describes a response.
-func said(a decide.Response) string {
+// describeResponse describes a response.
+func describeResponse(a decide.Response) string {
 	text := a.Result.String()
 	if a.Reason != "" {
 		text += " (" + string(a.Reason) + ")"

@@ -40,10 +40,10 @@ func TestProbe_handler(t *testing.T) {
 
 func TestProbe_brokenServices(t *testing.T) {
 	for _, row := range []struct {
-		lie      lie
-		broken   string // the case that must detect it
-		contract time.Duration
-		lookup   bool
+		violation violation
+		broken    string // the case that must detect it
+		contract  time.Duration
+		lookup    bool
 	}{
 		{noKeys, receipttest.SameBytes, none, false},
 		{newReference, receipttest.SameBytes, none, true},
@@ -61,9 +61,9 @@ func TestProbe_brokenServices(t *testing.T) {
 		{alwaysPending, receipttest.UnknownKey, bound, false},
 		{hides, receipttest.NoAuth, bound, false},
 	} {
-		t.Run(string(row.lie), func(t *testing.T) {
+		t.Run(string(row.violation), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // makes concurrent requests meet, however slow the machine is
-				s := newService(row.lie)
+				s := newService(row.violation)
 				report, err := receipttest.Probe(t.Context(), s.describe("http://service.test", s), quick)
 				require.NoError(t, err)
 				require.Equal(t, receipttest.Broken, report.Case(row.broken).Verdict, report.String())
@@ -166,11 +166,11 @@ func TestProbe_impossible(t *testing.T) {
 }
 
 func TestProbe_crash(t *testing.T) {
-	for lie, seen := range map[lie]string{
+	for violation, seen := range map[violation]string{
 		effectFirst:  "the effect survived the crash, but its receipt did not",
 		receiptFirst: "the receipt survived the crash, but its effect did not",
 	} {
-		report, err := receipttest.Probe(t.Context(), newService(lie).serve(t), quick)
+		report, err := receipttest.Probe(t.Context(), newService(violation).serve(t), quick)
 		require.NoError(t, err)
 		require.Equal(t, seen, report.Case(receipttest.CrashCase).Seen)
 	}

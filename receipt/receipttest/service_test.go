@@ -17,27 +17,27 @@ import (
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
 
-// lie is a violation of the contract.
-type lie string
+// violation is a violation of the contract.
+type violation string
 
 const (
-	honest        lie = ""
-	noKeys        lie = "keys are ignored"
-	perPayload    lie = "the key is bound to each payload on its own"
-	anyPayload    lie = "other bytes are accepted under the key"
-	checkThenAct  lie = "the key is checked before it is taken"
-	checkOnEntry  lie = "the key is checked when the request arrives, and not when it acts"
-	newReference  lie = "every request gets a receipt of its own"
-	neverReplays  lie = "a duplicate is for ever in flight"
-	effectFirst   lie = "the effect commits before its receipt"
-	receiptFirst  lie = "the receipt commits before its effect"
-	earlyReceipt  lie = "the lookup finds what was only begun"
-	lag           lie = "the lookup lags behind"
-	flickers      lie = "the lookup finds it the first time only"
-	bareNotFound  lie = "absence is a bare 404"
-	hides         lie = "who has no credentials gets the document of an absence"
-	forgets       lie = "keys are kept half as long as is claimed"
-	alwaysPending lie = "an unknown key is in flight"
+	honest        violation = ""
+	noKeys        violation = "keys are ignored"
+	perPayload    violation = "the key is bound to each payload on its own"
+	anyPayload    violation = "other bytes are accepted under the key"
+	checkThenAct  violation = "the key is checked before it is taken"
+	checkOnEntry  violation = "the key is checked when the request arrives, and not when it acts"
+	newReference  violation = "every request gets a receipt of its own"
+	neverReplays  violation = "a duplicate is forever in flight"
+	effectFirst   violation = "the effect commits before its receipt"
+	receiptFirst  violation = "the receipt commits before its effect"
+	earlyReceipt  violation = "the lookup finds what was only begun"
+	lag           violation = "the lookup lags behind"
+	flickers      violation = "the lookup finds it the first time only"
+	bareNotFound  violation = "absence is a bare 404"
+	hides         violation = "a lookup without credentials reports absence"
+	forgets       violation = "keys are kept half as long as is claimed"
+	alwaysPending violation = "an unknown key is in flight"
 )
 
 const (
@@ -47,7 +47,7 @@ const (
 
 // service implements the receipt protocol in memory. A crash keeps only its durable fields.
 type service struct {
-	lie lie
+	violation violation
 
 	mu      sync.Mutex
 	now     time.Duration
@@ -66,9 +66,9 @@ type kept struct {
 	at        time.Duration
 }
 
-func newService(l lie) *service {
+func newService(l violation) *service {
 	return &service{
-		lie: l, kept: map[string]kept{}, begun: map[string]string{}, looked: map[string]int{}, racer: map[string]chan struct{}{},
+		violation: l, kept: map[string]kept{}, begun: map[string]string{}, looked: map[string]int{}, racer: map[string]chan struct{}{},
 	}
 }
 
@@ -128,7 +128,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodPost && authorized:
 		s.effect(w, r)
-	case r.Method == http.MethodGet && (authorized || s.lie == hides):
+	case r.Method == http.MethodGet && (authorized || s.violation == hides):
 		s.lookup(w, strings.TrimPrefix(r.URL.Path, "/receipts/"), authorized)
 	default:
 		w.WriteHeader(http.StatusUnauthorized)
@@ -139,7 +139,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *service) find(key string) (kept, bool) {
 	k, ok := s.kept[key]
 	keep := retention
-	if s.lie == forgets {
+	if s.violation == forgets {
 		keep /= 2
 	}
 	return k, ok && s.now-k.at <= keep
@@ -149,7 +149,7 @@ func (s *service) effect(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	key, digest := r.Header.Get("Idempotency-Key"), intent.Digest(body)
 	store := key
-	if s.lie == perPayload {
+	if s.violation == perPayload {
 		store += digest
 	}
 	s.mu.Lock()
@@ -164,12 +164,12 @@ func (s *service) effect(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		defer close(h.done)
 	}
-	if s.lie == checkThenAct && !known {
-		s.meet(store)
-	} else if s.lie != checkOnEntry {
+	if s.violation == checkThenAct && !known {
+		s.rendezvous(store)
+	} else if s.violation != checkOnEntry {
 		_, known = s.find(store)
 	}
-	if known && s.lie != noKeys {
+	if known && s.violation != noKeys {
 		s.duplicate(w, key, store, digest)
 		return
 	}
@@ -177,8 +177,8 @@ func (s *service) effect(w http.ResponseWriter, r *http.Request) {
 	receipt.Respond(w, key, s.kept[store].receipt(), nil)
 }
 
-// meet waits a moment for a concurrent request at the same point.
-func (s *service) meet(key string) {
+// rendezvous waits a moment for a concurrent request at the same point.
+func (s *service) rendezvous(key string) {
 	if other, ok := s.racer[key]; ok {
 		delete(s.racer, key)
 		close(other)
@@ -201,9 +201,9 @@ func (s *service) commit(key string, digest string) {
 	dies := s.dies
 	s.dies = false
 	switch {
-	case dies && s.lie == effectFirst:
+	case dies && s.violation == effectFirst:
 		s.effects++
-	case dies && s.lie == receiptFirst:
+	case dies && s.violation == receiptFirst:
 		s.kept[key] = k
 	default:
 		s.effects++
@@ -217,15 +217,15 @@ func (s *service) commit(key string, digest string) {
 func (s *service) duplicate(w http.ResponseWriter, key, store string, digest string) {
 	k := s.kept[store]
 	switch {
-	case s.lie == neverReplays:
+	case s.violation == neverReplays:
 		receipt.Respond(w, key, nil, receipt.ErrInFlight)
-	case k.digest != digest && s.lie == anyPayload:
+	case k.digest != digest && s.violation == anyPayload:
 		k.digest = digest
 		receipt.Respond(w, key, k.receipt(), nil)
 	case k.digest != digest:
 		receipt.Respond(w, key, nil, receipt.ErrConflict)
 	default:
-		if s.lie == newReference {
+		if s.violation == newReference {
 			s.looked[key]++
 			k.reference += fmt.Sprintf("-%d", s.looked[key])
 		}
@@ -240,15 +240,15 @@ func (s *service) lookup(w http.ResponseWriter, key string, authorized bool) {
 	k, known := s.find(key)
 	digest, begun := s.begun[key]
 	switch {
-	case !authorized, s.lie == lag && s.looked[key] == 1, s.lie == flickers && s.looked[key] > 1:
+	case !authorized, s.violation == lag && s.looked[key] == 1, s.violation == flickers && s.looked[key] > 1:
 		receipt.Respond(w, key, nil, receipt.ErrAbsent)
-	case !known && begun && s.lie == earlyReceipt:
+	case !known && begun && s.violation == earlyReceipt:
 		receipt.Respond(w, key, (kept{digest: digest}).receipt(), nil)
 	case known:
 		receipt.Respond(w, key, k.receipt(), nil)
-	case s.lie == bareNotFound:
+	case s.violation == bareNotFound:
 		http.NotFound(w, nil)
-	case s.lie == alwaysPending:
+	case s.violation == alwaysPending:
 		receipt.Respond(w, key, nil, receipt.ErrInFlight)
 	default:
 		receipt.Respond(w, key, nil, receipt.ErrAbsent)

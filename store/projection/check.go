@@ -9,10 +9,10 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// check reports a history that breaks the rules that recovery follows.
+// check returns an error for a history that a worker would refuse as corrupt.
 //
-// Every event ID names its job, attempt and step, in one way only. So no two events of a log
-// that passes have the same ID.
+// An event ID encodes its job, attempt and step unambiguously, so the IDs of a valid
+// log are unique.
 func check(h *store.History) error {
 	err := h.CheckWhole()
 	if err == nil {

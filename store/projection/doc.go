@@ -4,15 +4,13 @@
 //	sink, err := projection.OpenSQLite("events.db")
 //	report, err := projection.Import(ctx, st, sink)
 //
-// An import first reads the whole log, as of one moment, and checks it. If a history breaks
-// the rules, or the table has another event under an ID, nothing is written: the evidence
-// stays as it is. Then it adds the rows that the table lacks. No row ever changes, so an
-// import can be repeated, run twice at once, or be killed in the middle. One of a log that
-// has not changed writes nothing.
+// An import first checks a snapshot of the whole log. If a history is corrupt, or the
+// table has a different event with the same ID, it writes nothing. Otherwise it adds
+// the missing rows. Rows never change, so imports can be repeated, run concurrently, or
+// be interrupted. If the log is unchanged, an import writes nothing.
 //
-// A log may delete jobs that are over. The table keeps their rows, but never gets those that
-// the log deletes before the next import. So import more often than the log deletes.
+// The table keeps the rows of deleted jobs, but misses jobs that were deleted before an
+// import. So import more often than the log's retention.
 //
-// The table is no authority. It may lag, and whoever can write to it can change it: recovery
-// reads the log.
+// The table is not authoritative: it may lag or be modified. Recovery reads only the log.
 package projection

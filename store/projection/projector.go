@@ -8,8 +8,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// ErrConflict says that an event ID stands for two events: one in the log, and another in
-// the table.
+// ErrConflict reports that the log and the table have different events with the same ID.
 var ErrConflict = errors.New("the table has another event under this ID")
 
 // Report counts what an import found.
@@ -19,10 +18,11 @@ type Report struct {
 	Written int64 // rows that this import added
 }
 
-// Import adds the events of the log that the sink lacks. With a nil sink it only checks the
-// log. Its error names the job or the event, and is a [store.ErrCorrupt] if a history breaks
-// the rules, or an [ErrConflict]: then nothing was written, but for events that are younger
-// than the call. After any other error the table may lack rows, but has no wrong ones.
+// Import adds the log's events that the sink lacks. With a nil sink it only checks the
+// log. It returns [store.ErrCorrupt] for a corrupt history, and [ErrConflict] for a
+// conflicting row. In both cases it has written nothing, unless the offending event was
+// appended during the call. After any other error the table may lack rows, but has no
+// wrong ones.
 func Import(ctx context.Context, st store.Store, sink Sink) (Report, error) {
 	i := importer{sink: sink}
 	err := i.scan(ctx, st)
@@ -36,7 +36,7 @@ func Import(ctx context.Context, st store.Store, sink Sink) (Report, error) {
 	return i.report, nil
 }
 
-// importer goes through a log once, to compare it with the sink or to write too.
+// importer makes one pass over a log. It compares events with the sink, and may write them.
 type importer struct {
 	sink   Sink
 	write  bool
@@ -45,7 +45,7 @@ type importer struct {
 	size   int           // of their details, in bytes
 }
 
-// So many rows are compared and written at once, or as many bytes of details.
+// The limits of a batch, in rows and in bytes of details.
 const (
 	maxRows = 4096
 	maxSize = 4 << 20

@@ -27,7 +27,7 @@ func event(job string, step int32, typ, detail string) store.Event {
 	return store.Event{JobID: job, EventID: ids.Event(job, 1, call, step), Attempt: 1, Step: step, Type: typ, EmittedAtMS: 1, Detail: detail}
 }
 
-// add appends events behind the end of a job, which is over then.
+// add appends events to a job, and ends it.
 func add(t *testing.T, st store.Store, events ...store.Event) {
 	t.Helper()
 	h, err := st.Load(t.Context(), events[0].JobID)
@@ -91,13 +91,13 @@ func TestImportRepeated(t *testing.T) {
 	require.Equal(t, projection.Report{Jobs: 2, Events: 4}, got)
 }
 
-// spoiled is a store with a history that another writer has spoiled.
-type spoiled struct {
+// corruptStore is a store with a corrupt history.
+type corruptStore struct {
 	store.Store
 	change func(*store.Event)
 }
 
-func (s spoiled) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+func (s corruptStore) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	return s.Store.Scan(ctx, all, func(h store.History) error {
 		if h.Job == "b" {
 			s.change(&h.Records[1].Event)
@@ -124,7 +124,7 @@ func TestImportConflict(t *testing.T) {
 			require.NoError(t, err)
 			add(t, st, event("a", 1, store.Started, "{}"))
 			for range 2 {
-				_, err = projection.Import(t.Context(), spoiled{st, c.change}, sink)
+				_, err = projection.Import(t.Context(), corruptStore{st, c.change}, sink)
 				require.ErrorIs(t, err, c.want)
 				require.ErrorContains(t, err, `"b`)
 			}
@@ -192,7 +192,7 @@ func TestImportSQLite(t *testing.T) {
 	require.True(t, maps.Equal(want, rowsOf(t, path)))
 }
 
-// rowsOf reads the table as anybody would.
+// rowsOf reads the table with plain SQL.
 func rowsOf(t *testing.T, path string) map[string]store.Event {
 	t.Helper()
 	db, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Path: path, RawQuery: "mode=ro"}).String())

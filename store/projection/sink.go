@@ -14,8 +14,8 @@ type Sink interface {
 	// Get returns the rows that the table has under the given event IDs, in any order.
 	Get(ctx context.Context, ids []string) ([]store.Event, error)
 
-	// Put adds rows, each under its event ID, and returns once they are durable. A row that
-	// is there already stays as it is. An error proves nothing: any of the rows may be there.
-	// Put does not keep rows.
+	// Put adds rows by event ID, and returns once they are durable. It leaves existing
+	// rows unchanged. After an error, any of the rows may have been stored. Put must
+	// not retain rows.
 	Put(ctx context.Context, rows []store.Event) error
 }

@@ -33,16 +33,16 @@ const (
 ) WITHOUT ROWID;`
 )
 
-// SQLite is a sink in a SQLite file of its own. Any SQLite program can read it meanwhile.
+// SQLite is a sink in a separate SQLite file. Other programs can read it during an import.
 type SQLite struct{ db *sql.DB }
 
 var _ Sink = (*SQLite)(nil)
 
-// ErrForeign says that a file is no projection, or one of an unknown version.
+// ErrForeign reports that a file is not a projection, or has an unknown version.
 var ErrForeign = errors.New("not a projection of a known version")
 
-// OpenSQLite opens the projection at path, or creates it, with mode 0600. A power cut may
-// take the last rows, which the next import writes again.
+// OpenSQLite opens the projection at path, or creates it with mode 0600. A power
+// failure may lose the last rows, which the next import writes again.
 func OpenSQLite(path string) (*SQLite, error) {
 	s, err := openSQLite(path)
 	if err != nil {

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// BenchmarkPost compares one POST over a kept connection by http.Transport alone and
-// watched.
+// BenchmarkPost measures a POST on a reused connection, with and without [Begin].
 func BenchmarkPost(b *testing.B) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

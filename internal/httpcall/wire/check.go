@@ -8,9 +8,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// Check refuses what net/http would refuse before it asks for a connection. net/http
-// leaves no trace of such a refusal, and a request without a trace may have left. So
-// the worker would have to ask the service about a plain mistake.
+// Check returns an error for a request that net/http would refuse before connecting.
+// Such a refusal produces no trace events, so the worker would have to assume that the
+// request was sent.
 func Check(req *http.Request) error {
 	switch {
 	case req == nil:

@@ -20,18 +20,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// connectFaults are those before a connection is there to write to.
+// connectFaults are the faults that happen before a connection is established.
 func connectFaults() []fault {
 	const (
 		notSent = unsent
 		unknown = lost
 	)
-	// handshake is a server that does what it wants with the raw connection of a client
-	// that wants TLS.
+	// handshake runs a script on the raw connection of a TLS client.
 	handshake := func(script func(*peer)) func(*world) (http.RoundTripper, *http.Request) {
 		return func(w *world) (http.RoundTripper, *http.Request) {
 			addr := w.serve(nil, func(p *peer) {
-				_, _ = p.Conn.Read(make([]byte, 1)) // the ClientHello has come; not by br, for it is no byte of the request
+				_, _ = p.Conn.Read(make([]byte, 1)) // the ClientHello; bypass br, which counts request bytes
 				script(p)
 			})
 			return w.transport(), w.post("https://" + addr)
@@ -39,8 +38,7 @@ func connectFaults() []fault {
 	}
 	connect := func(script func(*peer)) func(*world) (http.RoundTripper, *http.Request) {
 		return func(w *world) (http.RoundTripper, *http.Request) {
-			// The CONNECT head is the proxy's business, not a byte of the request: it
-			// is read past the ledger.
+			// The CONNECT request is for the proxy, so the ledger doesn't count it.
 			proxy := w.serve(nil, func(p *peer) {
 				_, _ = http.ReadRequest(bufio.NewReader(p.Conn))
 				script(p)
@@ -77,7 +75,7 @@ func connectFaults() []fault {
 			return tr, w.post("http://127.0.0.1:1")
 		}},
 		{name: "connect/cancelled in queue for a connection", want: notSent, why: "MaxConnsPerHost let nothing through", run: func(w *world) (http.RoundTripper, *http.Request) {
-			addr := w.serve(nil, func(p *peer) { p.head(); p.say("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n"); p.hold() })
+			addr := w.serve(nil, func(p *peer) { p.head(); p.write("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n"); p.hold() })
 			tr := w.transport()
 			tr.MaxConnsPerHost = 1
 			first, err := http.NewRequestWithContext(w.ctx, http.MethodGet, "http://"+addr+"/warm", nil)
@@ -117,7 +115,7 @@ func connectFaults() []fault {
 			&tls.Config{Certificates: tlsConfig().Certificates, MaxVersion: tls.VersionTLS12}, func(c *tls.Config) { c.MinVersion = tls.VersionTLS13 })},
 		{name: "tls/closed in handshake", want: notSent, why: "no handshake", run: handshake(func(*peer) {})},
 		{name: "tls/reset in handshake", want: notSent, why: "no handshake", run: handshake((*peer).reset)},
-		{name: "tls/server speaks plain HTTP", want: notSent, why: "no handshake", run: handshake(func(p *peer) { p.say("HTTP/1.1 400 Bad Request\r\n\r\n") })},
+		{name: "tls/server speaks plain HTTP", want: notSent, why: "no handshake", run: handshake(func(p *peer) { p.write("HTTP/1.1 400 Bad Request\r\n\r\n") })},
 		{name: "tls/handshake times out", want: notSent, why: "no handshake", run: func(w *world) (http.RoundTripper, *http.Request) {
 			rt, req := handshake(func(p *peer) { _, _ = io.Copy(io.Discard, p.Conn) })(w)
 			rt.(*http.Transport).TLSHandshakeTimeout = 30 * time.Millisecond
@@ -126,28 +124,28 @@ func connectFaults() []fault {
 		{name: "tls/cancelled in handshake", want: notSent, why: "no handshake", run: handshake(func(p *peer) { p.w.cancel(); _, _ = io.Copy(io.Discard, p.Conn) })},
 		{name: "tls/client certificate missing, TLS 1.2", want: notSent, why: "refused inside the handshake", run: secured(
 			&tls.Config{Certificates: tlsConfig().Certificates, ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}, nil)},
-		{name: "tls/client certificate missing, TLS 1.3", want: unknown, why: "TLS 1.3 lets the client write before it can hear the refusal", run: func(w *world) (http.RoundTripper, *http.Request) {
+		{name: "tls/client certificate missing, TLS 1.3", want: unknown, why: "TLS 1.3 lets the client write before it receives the refusal", run: func(w *world) (http.RoundTripper, *http.Request) {
 			return secured(&tls.Config{Certificates: tlsConfig().Certificates, ClientAuth: tls.RequireAnyClientCert, MinVersion: tls.VersionTLS13}, nil)(w)
 		}},
 		{name: "proxy/refused", want: notSent, why: "no TCP connection to the proxy", run: func(w *world) (http.RoundTripper, *http.Request) {
 			return w.via("http://" + closedPort(w)), w.post("https://127.0.0.1:1")
 		}},
-		{name: "proxy/CONNECT answered 502", want: notSent, why: "no tunnel", run: connect(func(p *peer) { p.say("HTTP/1.1 502 Bad Gateway\r\n\r\n") })},
-		{name: "proxy/CONNECT answered 407", want: notSent, why: "no tunnel", run: connect(func(p *peer) { p.say("HTTP/1.1 407 Proxy Authentication Required\r\n\r\n") })},
-		{name: "proxy/CONNECT answer cut", want: notSent, why: "no tunnel", run: connect(func(p *peer) { p.say("HTTP/1.1 200 Conn") })},
+		{name: "proxy/CONNECT responded 502", want: notSent, why: "no tunnel", run: connect(func(p *peer) { p.write("HTTP/1.1 502 Bad Gateway\r\n\r\n") })},
+		{name: "proxy/CONNECT responded 407", want: notSent, why: "no tunnel", run: connect(func(p *peer) { p.write("HTTP/1.1 407 Proxy Authentication Required\r\n\r\n") })},
+		{name: "proxy/CONNECT response cut", want: notSent, why: "no tunnel", run: connect(func(p *peer) { p.write("HTTP/1.1 200 Conn") })},
 		{name: "proxy/CONNECT reset", want: notSent, why: "no tunnel", run: connect((*peer).reset)},
-		{name: "proxy/tunnel cut in handshake", want: notSent, why: "the tunnel stood, TLS did not", run: connect(func(p *peer) { p.say("HTTP/1.1 200 OK\r\n\r\n") })},
+		{name: "proxy/tunnel cut in handshake", want: notSent, why: "the tunnel was established, TLS was not", run: connect(func(p *peer) { p.write("HTTP/1.1 200 OK\r\n\r\n") })},
 		{name: "proxy/SOCKS5 refuses", want: notSent, why: "no tunnel", run: func(w *world) (http.RoundTripper, *http.Request) {
 			proxy := w.serve(nil, func(p *peer) {
 				_, _ = io.ReadFull(p.Conn, make([]byte, 3))
-				p.say("\x05\xff") // no acceptable method
+				p.write("\x05\xff") // no acceptable method
 			})
 			return w.via("socks5://" + proxy), w.post("http://127.0.0.1:1")
 		}},
 	}
 }
 
-// closedPort is an address that nobody listens at.
+// closedPort returns an address without a listener.
 func closedPort(w *world) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(w.t, err)
@@ -155,7 +153,7 @@ func closedPort(w *world) string {
 	return l.Addr().String()
 }
 
-// nameServer answers every question over UDP with NXDOMAIN.
+// nameServer responds to every UDP query with NXDOMAIN.
 func nameServer(w *world) string {
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(w.t, err)
@@ -169,7 +167,7 @@ func nameServer(w *world) string {
 			}
 			if n > 11 {
 				buf[2], buf[3] = 0x81, 0x83 // response, recursion, NXDOMAIN
-				buf[10], buf[11] = 0, 0     // the question may have brought an EDNS record; leave it out
+				buf[10], buf[11] = 0, 0     // drop the query's EDNS record
 				_, _ = c.WriteTo(buf[:n], from)
 			}
 		}

@@ -1,22 +1,21 @@
-// Package wire puts one HTTP request on the wire, once, and tells what that proves
-// about the other side.
+// Package wire sends an HTTP request at most once, and reports whether the server can
+// have processed it.
 //
 //	s, err := wire.Begin(req)
 //	defer s.End()
 //	resp, err := http.DefaultTransport.RoundTrip(s.Request())
 //	if err != nil {
-//		unsent, err := s.Failed(err) // unsent: no effect can come of it
+//		unsent, err := s.Failed(err) // if unsent, the request had no effect
 //	}
-//	err = wire.Copy(w, resp) // nil: this was the whole answer
+//	err = wire.Copy(w, resp) // nil if the response is complete
 //
-// http.Transport sends a request again on its own when a reused connection dies and the
-// request looks as if it could be repeated: a POST does once it carries an
-// Idempotency-Key, and its HTTP/2 side repeats more than that, even after an error that
-// promises nothing. [Begin] takes these ways away. Redirects are never followed, since a
-// RoundTripper does not follow them.
+// http.Transport retries a request by itself if a reused connection dies and the
+// request looks idempotent, as a POST with an Idempotency-Key does. With HTTP/2 it
+// retries in more cases, even after errors that guarantee nothing. [Begin] prevents
+// these retries. A RoundTripper never follows redirects.
 //
-// The evidence comes from [net/http/httptrace]: a transport that reports GetConn and
-// never GotConn wrote nothing. A RoundTripper that reports nothing, such as a fake,
-// proves nothing. One that sends some requests with the given context and some without
-// it, or goes on after it returned, cannot be judged by anyone outside of it.
+// The evidence comes from [net/http/httptrace]: a transport that reports GetConn but
+// not GotConn wrote nothing. If a RoundTripper reports no events, the request may have
+// been sent. A RoundTripper must not send the request with another context as well, or
+// after it has returned.
 package wire

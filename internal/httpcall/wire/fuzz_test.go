@@ -12,10 +12,9 @@ import (
 	"testing"
 )
 
-// FuzzResponse answers a request with foreign bytes over a pipe. Nothing may panic, a
-// request that was read may never be called unsent, and a body that is shorter than its
-// declared length never whole. With declare, the bytes become the body of a response
-// that declares one byte more than there is.
+// FuzzResponse responds with arbitrary bytes. A request that the server read must not
+// count as unsent, and a truncated body must not count as complete. With declare, the
+// bytes are the body of a response whose Content-Length is one too large.
 func FuzzResponse(f *testing.F) {
 	for _, seed := range []string{
 		"", "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nid=1", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nid=1",
@@ -26,9 +25,9 @@ func FuzzResponse(f *testing.F) {
 		f.Add([]byte(seed), false)
 		f.Add([]byte(seed), true)
 	}
-	f.Fuzz(func(t *testing.T, answer []byte, declare bool) {
+	f.Fuzz(func(t *testing.T, respond []byte, declare bool) {
 		if declare {
-			answer = append([]byte("HTTP/1.1 200 OK\r\nContent-Length: "+strconv.Itoa(len(answer)+1)+"\r\n\r\n"), answer...)
+			respond = append([]byte("HTTP/1.1 200 OK\r\nContent-Length: "+strconv.Itoa(len(respond)+1)+"\r\n\r\n"), respond...)
 		}
 		tr := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 			client, server := net.Pipe()
@@ -36,7 +35,7 @@ func FuzzResponse(f *testing.F) {
 				defer server.Close()
 				if req, err := http.ReadRequest(bufio.NewReader(server)); err == nil {
 					_, _ = io.Copy(io.Discard, req.Body)
-					_, _ = server.Write(answer)
+					_, _ = server.Write(respond)
 				}
 			}()
 			return client, nil
@@ -53,8 +52,8 @@ func FuzzResponse(f *testing.F) {
 		if res.outcome != whole {
 			return
 		}
-		if declare || !bytes.Contains(bytes.ReplaceAll(answer, []byte("\r"), nil), []byte("\n\n")) {
-			t.Fatalf("a whole answer %d with %d bytes", res.status, len(res.body))
+		if declare || !bytes.Contains(bytes.ReplaceAll(respond, []byte("\r"), nil), []byte("\n\n")) {
+			t.Fatalf("a complete response %d with %d bytes", res.status, len(res.body))
 		}
 	})
 }

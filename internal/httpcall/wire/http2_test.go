@@ -33,7 +33,7 @@ func over2(script func(*peer2)) func(*peer) {
 	}
 }
 
-// frame returns the next frame, after the answers that the protocol asks for; nil when
+// frame returns the next frame, after the responses that the protocol asks for; nil when
 // the connection is gone.
 func (p *peer2) frame() http2.Frame {
 	f, err := p.fr.ReadFrame()
@@ -96,14 +96,14 @@ func (p *peer2) headers(id uint32, end bool, fields ...string) {
 
 func (p *peer2) rst(id uint32, code http2.ErrCode) { _ = p.fr.WriteRSTStream(id, code) }
 
-// giveBack is the server's word that it did not process the stream.
-func (p *peer2) giveBack() { p.w.processed.Add(-1) }
+// refuseStream tells the client that the stream was not processed.
+func (p *peer2) refuseStream() { p.w.processed.Add(-1) }
 
 func http2Faults() []fault {
 	const (
-		notSent  = unsent
-		unknown  = lost
-		answered = whole
+		notSent   = unsent
+		unknown   = lost
+		responded = whole
 	)
 	row := func(name string, want outcome, seen int, why string, script func(*peer2)) fault {
 		return fault{name: "http2/" + name, want: want, seen: seen, promised: want == notSent, why: why, run: func(w *world) (http.RoundTripper, *http.Request) {
@@ -118,24 +118,24 @@ func http2Faults() []fault {
 		}
 		return f
 	}
-	refuse := func(p *peer2) { id := p.open(); p.giveBack(); p.rst(id, http2.ErrCodeRefusedStream) }
+	refuse := func(p *peer2) { id := p.open(); p.refuseStream(); p.rst(id, http2.ErrCodeRefusedStream) }
 	return []fault{
-		row("answered", answered, 1, "whole answer", func(p *peer2) {
+		row("responded", responded, 1, "complete response", func(p *peer2) {
 			id := p.whole()
 			p.headers(id, false, ":status", "201", "content-length", "4")
 			_ = p.fr.WriteData(id, true, []byte("id=1"))
 		}),
-		row("answered without length", answered, 1, "END_STREAM is the end", func(p *peer2) {
+		row("responded without length", responded, 1, "END_STREAM is the end", func(p *peer2) {
 			id := p.whole()
 			p.headers(id, false, ":status", "201")
 			_ = p.fr.WriteData(id, true, []byte("id=1"))
 		}),
-		row("answered early, then NO_ERROR", answered, 1, "RFC 9113 section 8.1 allows it", func(p *peer2) {
+		row("responded early, then NO_ERROR", responded, 1, "RFC 9113 section 8.1 allows it", func(p *peer2) {
 			id := p.open()
 			p.headers(id, true, ":status", "413")
 			p.rst(id, http2.ErrCodeNo)
 		}),
-		row("answered after a graceful GOAWAY", answered, 1, "the stream is not above the last identifier", func(p *peer2) {
+		row("responded after a graceful GOAWAY", responded, 1, "the stream is not above the last identifier", func(p *peer2) {
 			id := p.whole()
 			_ = p.fr.WriteGoAway(id, http2.ErrCodeNo, nil)
 			p.headers(id, true, ":status", "200")
@@ -143,10 +143,10 @@ func http2Faults() []fault {
 		row("REFUSED_STREAM", notSent, 1, "RFC 9113 section 8.7: no processing has occurred", refuse),
 		row("REFUSED_STREAM after the body", notSent, 1, "RFC 9113 section 8.7: no processing has occurred", func(p *peer2) {
 			id := p.whole()
-			p.giveBack()
+			p.refuseStream()
 			p.rst(id, http2.ErrCodeRefusedStream)
 		}),
-		row("REFUSED_STREAM after 103", unknown, 1, "a peer that began to answer has processed something, whatever it says later", func(p *peer2) {
+		row("REFUSED_STREAM after 103", unknown, 1, "a peer that began to respond has processed something, whatever it says later", func(p *peer2) {
 			id := p.whole()
 			p.headers(id, false, ":status", "103")
 			p.rst(id, http2.ErrCodeRefusedStream)
@@ -159,12 +159,12 @@ func http2Faults() []fault {
 		empty(row("REFUSED_STREAM, no request body", unknown, 1, "the transport's own retry was stopped, and with it the cause was lost", func(p *peer2) { p.rst(p.open(), http2.ErrCodeRefusedStream) })),
 		row("GOAWAY below the stream", notSent, 1, "RFC 9113 section 6.8: not and never processed", func(p *peer2) {
 			p.open()
-			p.giveBack()
+			p.refuseStream()
 			_ = p.fr.WriteGoAway(0, http2.ErrCodeNo, nil)
 		}),
 		row("GOAWAY below the stream with an error", notSent, 1, "RFC 9113 section 6.8: not and never processed", func(p *peer2) {
 			p.open()
-			p.giveBack()
+			p.refuseStream()
 			_ = p.fr.WriteGoAway(0, http2.ErrCodeEnhanceYourCalm, []byte("too fast"))
 		}),
 		row("GOAWAY at the stream, then closed", unknown, 1, "the stream may have been processed", func(p *peer2) {
@@ -191,8 +191,8 @@ func http2Faults() []fault {
 			_ = p.fr.WriteData(id, true, []byte("id=1"))
 		}),
 		row("response without a status", unknown, 1, "malformed", func(p *peer2) { p.headers(p.whole(), true, "content-type", "text/plain") }),
-		row("103, then closed", unknown, 1, "informational is no answer", func(p *peer2) { p.headers(p.whole(), false, ":status", "103"); _ = p.Close() }),
-		row("closed after the request", unknown, 1, "the answer was lost", func(p *peer2) { p.whole(); _ = p.Close() }),
+		row("103, then closed", unknown, 1, "informational is no response", func(p *peer2) { p.headers(p.whole(), false, ":status", "103"); _ = p.Close() }),
+		row("closed after the request", unknown, 1, "the response was lost", func(p *peer2) { p.whole(); _ = p.Close() }),
 		row("reset after the head", unknown, 1, "the server may act on a head", func(p *peer2) { p.open(); p.reset() }),
 		row("frame too large", unknown, 1, "malformed", func(p *peer2) { p.whole(); _, _ = p.Write([]byte("\xff\xff\xff\x00\x00\x00\x00\x00\x01")) }),
 		row("cancelled after the request", unknown, 1, "cancelling proves nothing about the other side", func(p *peer2) { p.whole(); p.w.cancel() }),
@@ -205,7 +205,7 @@ func http2Faults() []fault {
 			return w.transport(), w.post("https://" + w.serve(tlsConfig("h2"), func(*peer) {}))
 		}},
 		{name: "http2/not HTTP/2 behind the handshake", want: unknown, seen: 0, why: "the connection had been handed over", run: func(w *world) (http.RoundTripper, *http.Request) {
-			return w.transport(), w.post("https://" + w.serve(tlsConfig("h2"), func(p *peer) { p.say("HTTP/1.1 400 Bad Request\r\n\r\n") }))
+			return w.transport(), w.post("https://" + w.serve(tlsConfig("h2"), func(p *peer) { p.write("HTTP/1.1 400 Bad Request\r\n\r\n") }))
 		}},
 		{name: "http2/cleartext, REFUSED_STREAM", want: notSent, seen: 1, promised: true, why: "the same promise without TLS", run: func(w *world) (http.RoundTripper, *http.Request) {
 			tr := w.transport()
@@ -225,7 +225,7 @@ func http2Faults() []fault {
 				first := p.whole()
 				p.headers(first, true, ":status", "200")
 				p.open()
-				p.giveBack()
+				p.refuseStream()
 				_ = p.fr.WriteGoAway(first, http2.ErrCodeInternal, nil)
 			}))
 			w.warm(tr, base)

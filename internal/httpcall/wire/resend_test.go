@@ -14,8 +14,8 @@ import (
 	"github.com/intentlog/intentlog/internal/httpcall/wire"
 )
 
-// TestResend shows the trap and the guard side by side: the same request, server and
-// fault, once by http.Transport alone, which writes it twice, and once watched.
+// TestResend runs each fault twice: with a plain http.Transport, which sends the
+// request twice, and with [Begin].
 func TestResend(t *testing.T) {
 	dies := func(whole bool) func(w *world) string {
 		return func(w *world) string {
@@ -29,7 +29,7 @@ func TestResend(t *testing.T) {
 					p.head()
 				}
 				if p.n > 0 { // only a second attempt comes here
-					p.say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+					p.write("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 				}
 			})
 		}
@@ -69,7 +69,7 @@ func TestResend(t *testing.T) {
 			_, _ = io.Copy(io.Discard, resp.Body)
 			_ = resp.Body.Close()
 			tr.CloseIdleConnections()
-			w.settle()
+			w.drain()
 			require.EqualValues(t, 2, w.seen.Load(), "if net/http no longer does this, the guard can go")
 		})
 		t.Run(row.name+"/watched, it is sent once", func(t *testing.T) {
@@ -78,7 +78,7 @@ func TestResend(t *testing.T) {
 			w.warm(tr, base)
 			res, err := send(tr, row.request(w, base))
 			tr.CloseIdleConnections()
-			w.settle()
+			w.drain()
 			require.Error(t, err)
 			require.Equal(t, lost, res.outcome)
 			require.Equal(t, 1, res.times)

@@ -10,48 +10,45 @@ import (
 	"time"
 )
 
-// ErrResend says that the transport was about to write the request a second time, and
-// was stopped.
+// ErrResend reports that the transport was stopped from writing the request a second time.
 var ErrResend = errors.New("a second request on the wire was stopped")
 
 // Sending watches one request from [Begin] to [Sending.End]. The transport may call its
 // hooks from any goroutine.
 type Sending struct {
-	guarded *http.Request
-	cancel  context.CancelCauseFunc
-	safe    bool // the method is safe: net/http may send it again
-	own     own
+	guarded  *http.Request
+	cancel   context.CancelCauseFunc
+	safe     bool // the method is safe: net/http may send it again
+	identity identity
 
-	mu      sync.Mutex
-	asked   bool // the transport reported GetConn: it can be judged by what it reports
-	got     bool // a connection was handed to the request: bytes may have been written
-	begun   bool // the current connection saw the first header field
-	times   int  // connections that saw a first header field
-	heard   bool // the peer began to answer
-	stopped bool // a second request on the wire was stopped
+	mu        sync.Mutex
+	traced    bool // the transport reported GetConn, so it supports httptrace
+	got       bool // a connection was handed to the request: bytes may have been written
+	begun     bool // the current connection saw the first header field
+	times     int  // connections that saw a first header field
+	responded bool // the peer began to respond
+	stopped   bool // a second request on the wire was stopped
 }
 
-// Begin prepares req to be sent once. The request for the transport is
-// [Sending.Request]; req itself is not changed, its body is used up. Every Sending needs
-// its End. An error means that net/http would refuse the request, or that its context
-// has ended: it is not to be sent.
+// Begin prepares req to be sent once. Pass [Sending.Request] to the transport, and call
+// [Sending.End] afterwards. req is not modified, but its body is consumed. Begin
+// returns an error if net/http would refuse the request, or if its context has ended.
 //
-// GetBody is dropped, so that a body that was touched cannot be read again. Without a
-// body, Idempotency-Key and X-Idempotency-Key are written in lower case: that means the
-// same, but http.Transport looks for the canonical name when it decides whether a POST
-// can be repeated. (An empty body that is not nil would do as well, but turns
-// "Content-Length: 0" into chunked coding, which some services refuse.) If the transport
-// still asks for a connection after it began to write, the context ends. HTTP/2 looks at
-// it before it writes a header, so the second request never leaves.
+// Begin removes GetBody, so that the transport can't rewind the body. Without a body,
+// it writes Idempotency-Key and X-Idempotency-Key in lower case, because http.Transport
+// retries a POST only if it finds the canonical name. (An empty non-nil body would work
+// too, but causes chunked encoding, which some services refuse.) If the transport still
+// asks for a connection after it began to write, the context is canceled. HTTP/2 checks
+// it before writing a header.
 //
 // A transport may make requests of its own first, such as one for a token. They do not
-// count: see [own].
+// count: see [identity].
 func Begin(req *http.Request) (*Sending, error) {
 	if err := Check(req); err != nil {
 		return nil, err
 	}
 	s := &Sending{}
-	s.own.begin()
+	s.identity.begin()
 	ctx, cancel := context.WithCancelCause(req.Context())
 	s.cancel = cancel
 	s.guarded = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -59,23 +56,22 @@ func Begin(req *http.Request) (*Sending, error) {
 		GotConn:          func(httptrace.GotConnInfo) { s.connection(true) },
 		WroteHeaderField: func(name string, values []string) { s.wrote(name, values) },
 		WroteRequest:     s.ended,
-		// Reported for informational responses too: a peer that began to answer has
-		// processed something.
-		GotFirstResponseByte: func() { s.mu.Lock(); s.heard = true; s.mu.Unlock() },
+		// This includes informational responses: a peer that responds has processed something.
+		GotFirstResponseByte: func() { s.mu.Lock(); s.responded = true; s.mu.Unlock() },
 	}))
 	switch req.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
 		s.safe = true
 		return s, nil
 	}
-	s.guarded.GetBody, s.own = nil, ownOf(req)
+	s.guarded.GetBody, s.identity = nil, identityOf(req)
 	if req.Body == nil || req.Body == http.NoBody {
 		s.guarded.Header = hideKeys(req.Header)
 	}
 	return s, nil
 }
 
-// Request is the request for the transport.
+// Request returns the request to pass to the transport.
 func (s *Sending) Request() *http.Request { return s.guarded }
 
 // End releases the context that the request carries, and ends a response that is still
@@ -89,13 +85,13 @@ func (s *Sending) Times() int {
 	return s.times
 }
 
-// Failed judges the error of a transport that returned no response. unsent says that no
-// effect can come of the request: no connection was ever handed to it, or an HTTP/2 peer
-// has promised that it did not process it. Otherwise a byte may have left.
+// Failed classifies the error of a transport that returned no response. unsent is true
+// if the request can have no effect: it never got a connection, or an HTTP/2 peer
+// guarantees that it did not process it.
 func (s *Sending) Failed(err error) (unsent bool, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget()
+	s.skipForeign()
 	switch {
 	case err == nil:
 		err = errors.New("the transport returned neither response nor error")
@@ -105,9 +101,9 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 	if s.got {
 		// Even when no header field was reported: HTTP/2 may return from a cancelled
 		// request while another goroutine still encodes it.
-		return s.times == 1 && !s.heard && !s.stopped && notProcessed(err), err
+		return s.times == 1 && !s.responded && !s.stopped && notProcessed(err), err
 	}
-	return s.asked, err
+	return s.traced, err
 }
 
 // connection records that the transport asked for a connection or got one, and stops it
@@ -115,8 +111,8 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 func (s *Sending) connection(got bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget()
-	s.asked = true
+	s.skipForeign()
+	s.traced = true
 	if got {
 		s.got, s.begun = true, false
 	}
@@ -131,13 +127,13 @@ func (s *Sending) ended(i httptrace.WroteRequestInfo) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i.Err == nil {
-		s.own.written()
+		s.identity.written()
 	}
 }
 
-// forget begins anew if what was written was a request of the transport's own.
-func (s *Sending) forget() {
-	if over := s.own.over; s.heard { // net/http may tell of the end behind the response
+// skipForeign resets the state if the transport wrote a request of its own.
+func (s *Sending) skipForeign() {
+	if over := s.identity.over; s.responded { // net/http may report the end of the request after the response
 		s.mu.Unlock()
 		select {
 		case <-over:
@@ -145,14 +141,14 @@ func (s *Sending) forget() {
 		}
 		s.mu.Lock()
 	}
-	if s.times == 1 && !s.stopped && s.own.foreign(s.heard) {
-		s.got, s.begun, s.times, s.heard = false, false, 0, false
-		s.own.begin()
+	if s.times == 1 && !s.stopped && s.identity.foreign(s.responded) {
+		s.got, s.begun, s.times, s.responded = false, false, 0, false
+		s.identity.begin()
 	}
 }
 
-// wrote records that a header field was encoded. net/http reports it before the bytes
-// leave, so a mistake can only be on the careful side.
+// wrote records that a header field was encoded. net/http reports that before it sends
+// the bytes, which errs on the safe side.
 func (s *Sending) wrote(name string, values []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +156,7 @@ func (s *Sending) wrote(name string, values []string) {
 		s.begun = true
 		s.times++
 	}
-	s.own.field(name, values)
+	s.identity.field(name, values)
 }
 
 // hideKeys returns h with the two idempotency fields in lower case; h itself, if it has

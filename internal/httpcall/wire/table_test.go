@@ -15,8 +15,8 @@ type outcome string
 
 const (
 	unsent outcome = "unsent" // no effect can come of it
-	lost   outcome = "lost"   // it may have arrived, and no whole answer came back
-	whole  outcome = "whole"  // a complete final answer was received
+	lost   outcome = "lost"   // it may have arrived, and no complete response came back
+	whole  outcome = "whole"  // a complete final response was received
 )
 
 type result struct {
@@ -26,7 +26,7 @@ type result struct {
 	times   int // how often the transport began to write
 }
 
-// send puts the request on the wire in the way that this package is made for.
+// send sends the request as package httpcall does.
 func send(rt http.RoundTripper, req *http.Request) (result, error) {
 	s, err := wire.Begin(req)
 	if err != nil {
@@ -56,14 +56,13 @@ type fault struct {
 	want outcome
 	// seen is how many complete request heads the server's ledger holds afterwards.
 	seen int
-	// promised says that the head was seen and given back unprocessed, by the rules of
-	// HTTP/2.
+	// promised is true if the server saw the headers and refused the stream unprocessed.
 	promised bool
 	run      func(w *world) (http.RoundTripper, *http.Request)
 }
 
 func TestSending_faults(t *testing.T) {
-	rows := append(append(append(connectFaults(), http1Faults()...), http1Answers()...), http2Faults()...)
+	rows := append(append(append(connectFaults(), http1Faults()...), http1Responses()...), http2Faults()...)
 	require.GreaterOrEqual(t, len(rows), 40)
 	names := map[string]bool{}
 	for _, row := range rows {
@@ -75,16 +74,16 @@ func TestSending_faults(t *testing.T) {
 			rt, req := row.run(w)
 			res, err := send(rt, req)
 			rt.(*http.Transport).CloseIdleConnections()
-			w.settle()
+			w.drain()
 			t.Logf("%s, %d on the wire: %v", res.outcome, res.times, err)
 
 			require.Equal(t, row.want, res.outcome, row.why)
-			require.Equal(t, row.want == whole, err == nil, "an error for each outcome but a whole answer")
+			require.Equal(t, row.want == whole, err == nil, "an error for each outcome but a complete response")
 			require.LessOrEqual(t, res.times, 1, "one request is written once")
 			require.EqualValues(t, row.seen, w.seen.Load(), "heads in the server's ledger: %s", row.why)
 			require.LessOrEqual(t, int(w.seen.Load()), res.times, "the server cannot see what was not begun")
 			if res.outcome == unsent {
-				// Against the ledger: no complete head was seen, or each was given back.
+				// The ledger must agree: the server saw no complete headers, or refused each stream.
 				require.Zero(t, w.processed.Load(), "unsent and yet processed: %s", row.why)
 				if !row.promised {
 					require.Zero(t, w.bytes.Load(), "unsent and yet bytes arrived: %s", row.why)

@@ -19,8 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// world is one row's servers, and the ledger that they keep: what the other side saw,
-// told by nobody on the client's side.
+// world holds the servers of one test case, and their ledger of what they received.
 type world struct {
 	t      *testing.T
 	ctx    context.Context
@@ -29,7 +28,7 @@ type world struct {
 	finish context.CancelFunc
 
 	seen      atomic.Int32 // complete request heads for effectPath
-	processed atomic.Int32 // those that were not given back by an HTTP/2 promise
+	processed atomic.Int32 // those that HTTP/2 did not refuse
 	bytes     atomic.Int64 // request bytes on connections of scripted HTTP/1 servers
 	servers   sync.WaitGroup
 	listeners []io.Closer
@@ -41,13 +40,12 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t}
 	w.ctx, w.cancel = context.WithTimeout(t.Context(), 20*time.Second) // a guard against a hang; no row waits for it
 	w.done, w.finish = context.WithCancel(t.Context())
-	t.Cleanup(w.settle)
+	t.Cleanup(w.drain)
 	return w
 }
 
-// settle waits until every server has read what there was to read: only then the ledger
-// is final.
-func (w *world) settle() {
+// drain waits until the servers have read everything, so that the ledger is final.
+func (w *world) drain() {
 	w.cancel()
 	w.finish()
 	for _, l := range w.listeners {
@@ -139,10 +137,10 @@ func (p *peer) request() {
 // warm serves one whole exchange, so that the connection becomes a reused one.
 func (p *peer) warm() {
 	p.head()
-	p.say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+	p.write("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 }
 
-func (p *peer) say(text string) { _, _ = io.WriteString(p.Conn, text) }
+func (p *peer) write(text string) { _, _ = io.WriteString(p.Conn, text) }
 
 // hold waits until the client is gone.
 func (p *peer) hold() { _, _ = io.Copy(io.Discard, p.br) }
@@ -153,9 +151,9 @@ func (p *peer) reset() {
 	_ = p.raw.Close()
 }
 
-// answer serves one request with the given bytes, then closes.
-func answer(text string) func(*peer) {
-	return func(p *peer) { p.request(); p.say(text) }
+// respond serves one request with the given bytes, then closes.
+func respond(text string) func(*peer) {
+	return func(p *peer) { p.request(); p.write(text) }
 }
 
 func (w *world) post(base string) *http.Request {

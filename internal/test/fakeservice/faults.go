@@ -76,20 +76,20 @@ func (a *responseBuffer) replace(text, by string) {
 	a.body = bytes.Replace(a.body, []byte(text), []byte(by), 1)
 }
 
-// Moment is a point in a handler at which the service can block.
-type Moment string
+// Point is a place in a handler at which the service can block.
+type Point string
 
-// The moments.
+// The points.
 const (
-	Computed Moment = "computed" // after a computation, before its response
-	Arrived  Moment = "arrived"  // before an effect
-	Done     Moment = "done"     // after an effect, before its response
-	Asked    Moment = "asked"    // before a lookup
-	Told     Moment = "told"     // after a lookup, before its response
+	Computed     Point = "computed"      // after a computation, before its response
+	Arrived      Point = "arrived"       // before an effect
+	Done         Point = "done"          // after an effect, before its response
+	BeforeLookup Point = "before lookup" // before a lookup
+	AfterLookup  Point = "after lookup"  // after a lookup, before its response
 )
 
 // Catch blocks the next request that reaches m.
-func (s *Service) Catch(m Moment) *proctest.Barrier {
+func (s *Service) Catch(m Point) *proctest.Barrier {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.catch[m] = proctest.NewBarrier()
@@ -98,7 +98,7 @@ func (s *Service) Catch(m Moment) *proctest.Barrier {
 
 // pass waits at the barrier for m, if there is one. Call leave when the request is
 // done.
-func (s *Service) pass(m Moment) (leave func()) {
+func (s *Service) pass(m Point) (leave func()) {
 	s.mu.Lock()
 	b := s.catch[m]
 	delete(s.catch, m)

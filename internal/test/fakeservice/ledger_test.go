@@ -62,7 +62,7 @@ func (w *world) find() decide.LookupResult {
 	in := intent.POST("desk", "/followups", []byte(payload))
 	in.Action = key
 	r := receipt.Request{Key: key, Intent: in}
-	return decide.Ask(s.Asking(w.t.Context(), r), contract.Lookup, r)
+	return decide.Ask(s.LookupContext(w.t.Context(), r), contract.Lookup, r)
 }
 
 func TestEffectRepeatedKey(t *testing.T) {

@@ -34,15 +34,15 @@ type Service struct {
 	fault Fault
 	drop  bool
 	fail  bool
-	catch map[Moment]*proctest.Barrier
+	catch map[Point]*proctest.Barrier
 }
 
 // NewService returns a service without faults.
 func NewService(l *Ledger) *Service {
-	s := &Service{ledger: l, mux: http.NewServeMux(), catch: map[Moment]*proctest.Barrier{}}
-	s.mux.HandleFunc("POST /computations", s.moments("", Computed, s.compute))
-	s.mux.HandleFunc("POST "+effectPath, s.moments(Arrived, Done, s.effect))
-	s.mux.HandleFunc("GET /receipts/{key...}", s.moments(Asked, Told, s.lookup))
+	s := &Service{ledger: l, mux: http.NewServeMux(), catch: map[Point]*proctest.Barrier{}}
+	s.mux.HandleFunc("POST /computations", s.withBarriers("", Computed, s.compute))
+	s.mux.HandleFunc("POST "+effectPath, s.withBarriers(Arrived, Done, s.effect))
+	s.mux.HandleFunc("GET /receipts/{key...}", s.withBarriers(BeforeLookup, AfterLookup, s.lookup))
 	return s
 }
 
@@ -84,9 +84,9 @@ func (a *responseBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// moments wraps a handler in two points at which it can block. The response is audited
+// withBarriers wraps a handler in two points at which it can block. The response is audited
 // before it is sent, which is after the second point.
-func (s *Service) moments(before, after Moment, do func(*responseBuffer, *http.Request, Request)) http.HandlerFunc {
+func (s *Service) withBarriers(before, after Point, do func(*responseBuffer, *http.Request, Request)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		defer s.pass(before)()
 		entry := r.Context().Value(requestKey{}).(Request)

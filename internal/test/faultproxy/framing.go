@@ -14,8 +14,8 @@ import (
 type Framing struct {
 	// Request and Response read one whole frame.
 	Request, Response func(*bufio.Reader) ([]byte, error)
-	// RequestID and ResponseID tell which response belongs to which request. Where
-	// they are nil the n-th response answers the n-th request of its connection.
+	// RequestID and ResponseID match responses to requests. If they are nil, the n-th
+	// response of a connection belongs to its n-th request.
 	RequestID, ResponseID func(frame []byte) uint32
 }
 

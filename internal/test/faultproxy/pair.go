@@ -28,10 +28,10 @@ type pair struct {
 	target         string
 	client, server *end
 
-	mu   sync.Mutex
-	lost map[uint32]bool // requests whose responses are to be lost
-	held int             // requests that are held back
-	gone bool            // to be closed, when nothing is held any more
+	mu      sync.Mutex
+	lost    map[uint32]bool // requests whose responses are to be lost
+	held    int             // requests that are held back
+	closing bool            // to be closed, when nothing is held any more
 }
 
 // close ends both sides. While a request is held back the server's side stays, so
@@ -40,7 +40,7 @@ func (c *pair) close() {
 	_ = c.client.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.gone = true
+	c.closing = true
 	if c.held == 0 {
 		_ = c.server.Close()
 	}
@@ -50,7 +50,7 @@ func (c *pair) hold(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held += n
-	if c.held == 0 && c.gone {
+	if c.held == 0 && c.closing {
 		_ = c.server.Close()
 	}
 }

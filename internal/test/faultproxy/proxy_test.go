@@ -73,7 +73,7 @@ func ask(t *testing.T, conn net.Conn, ids ...uint32) {
 	}
 }
 
-func answers(t *testing.T, conn net.Conn, ids ...uint32) {
+func responses(t *testing.T, conn net.Conn, ids ...uint32) {
 	t.Helper()
 	for _, id := range ids {
 		got := make([]byte, 9)
@@ -86,13 +86,13 @@ func answers(t *testing.T, conn net.Conn, ids ...uint32) {
 func TestProxyWithoutFaults(t *testing.T) {
 	_, conn, _ := start(t, nil)
 	ask(t, conn, 7, 1<<31, 9)
-	answers(t, conn, 7, 1<<31, 9)
+	responses(t, conn, 7, 1<<31, 9)
 }
 
 func TestActionDrop(t *testing.T) {
 	_, conn, arrived := start(t, func(f Frame) Action { return Action{Drop: !f.Response && f.N == 2} })
 	ask(t, conn, 1, 2, 3)
-	answers(t, conn, 1, 3)
+	responses(t, conn, 1, 3)
 	require.EqualValues(t, 1, <-arrived)
 	require.EqualValues(t, 3, <-arrived)
 }
@@ -100,7 +100,7 @@ func TestActionDrop(t *testing.T) {
 func TestActionDropResponse(t *testing.T) {
 	_, conn, arrived := start(t, func(f Frame) Action { return Action{DropResponse: !f.Response && f.N == 2} })
 	ask(t, conn, 1, 2, 3)
-	answers(t, conn, 1, 3)
+	responses(t, conn, 1, 3)
 	<-arrived
 	require.EqualValues(t, 2, <-arrived, "the server acted")
 }
@@ -114,7 +114,7 @@ func TestActionHold(t *testing.T) {
 		return Action{}
 	})
 	ask(t, conn, 1, 2)
-	answers(t, conn, 2)
+	responses(t, conn, 2)
 	require.EqualValues(t, 2, <-arrived)
 	require.NoError(t, conn.Close())
 	close(release)
@@ -138,7 +138,7 @@ func TestActionReplaceAndCut(t *testing.T) {
 func TestProxyCut(t *testing.T) {
 	p, conn, _ := start(t, nil)
 	ask(t, conn, 1)
-	answers(t, conn, 1)
+	responses(t, conn, 1)
 	p.Cut()
 	_, err := conn.Read(make([]byte, 1))
 	require.Error(t, err)
@@ -146,7 +146,7 @@ func TestProxyCut(t *testing.T) {
 		again, err := p.Dial(t.Context(), "tcp", target)
 		require.NoError(t, err)
 		ask(t, again, 2)
-		answers(t, again, 2)
+		responses(t, again, 2)
 		require.NoError(t, again.Close())
 	}
 }
@@ -160,7 +160,7 @@ func TestActionDelay(t *testing.T) {
 	})
 	began := time.Now()
 	ask(t, conn, 1, 2)
-	answers(t, conn, 1, 2)
+	responses(t, conn, 1, 2)
 	require.GreaterOrEqual(t, time.Since(began), 30*time.Millisecond)
 }
 

@@ -28,9 +28,8 @@ const (
 //go:embed pom.xml
 var pom []byte
 
-// release returns the release of Flink that has all its modules published, and the jars
-// of the connector. Of Fluss 1.0 the connector is published in parts only, which are
-// made for Flink 1.20.
+// release returns the Flink release and the connector's jars. The connector of Fluss
+// 1.0 is published only in parts, which are built for Flink 1.20.
 func (v Version) release() (flink string, connector []string) {
 	switch v {
 	case Flink22:
@@ -61,13 +60,13 @@ const (
 	factory     = "org.apache.fluss.flink.catalog.FlinkCatalogFactory\n"
 )
 
-// Options says what kind of cluster to start.
+// Options configures a cluster.
 type Options struct {
 	Version Version
-	// QuickStart lets the JVMs compile with the fast compiler only: they start in half
-	// the time, and are slower ever after. Tests want it, measurements do not.
+	// QuickStart restricts the JVMs to the fast compiler. They start in half the time,
+	// but run slower. Don't use it for measurements.
 	QuickStart bool
-	// Lake adds what reads and fills a Paimon lakehouse. It needs Flink120.
+	// Lake adds the jars for a Paimon lakehouse. It requires Flink120.
 	Lake bool
 }
 
@@ -95,11 +94,10 @@ const startTimeout = 5 * time.Minute
 // while it starts.
 const startTries = 3
 
-// Start fetches the jars if they are not in the cache, starts a JobManager, one
-// TaskManager and the SQL gateway, and returns when all three answer. An error shows
-// the end of the log of the process that did not; nothing is left running then. The end
-// of ctx afterwards does not stop the cluster: Close does, and on Linux the end of the
-// process.
+// Start fetches any missing jars, starts a JobManager, a TaskManager and the SQL
+// gateway, and waits until all three respond. On failure it stops them, and the error
+// includes the end of the failed process's log. The cluster outlives ctx. It runs until
+// Close or, on Linux, until this process exits.
 func Start(ctx context.Context, o Options) (*Cluster, error) {
 	classPath, err := o.Version.bundle().Fetch(ctx)
 	if err != nil {

@@ -21,8 +21,7 @@ const (
 	sqlClientHeap   = "256m"
 )
 
-// opened are the packages of Java's own that Flink, and Arrow inside the Fluss
-// connector, reach into.
+// opened lists the JDK packages that Flink and Arrow access by reflection.
 var opened = []string{
 	"--add-exports=java.base/sun.net.util=ALL-UNNAMED",
 	"--add-exports=java.rmi/sun.rmi.registry=ALL-UNNAMED",

@@ -135,7 +135,7 @@ func closing(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 }
 
-// ServerError is an error that Flink answered with.
+// ServerError is an error response from Flink.
 type ServerError struct {
 	Cause string // the innermost cause, in one line
 	Text  string // everything, with Java stack traces
@@ -144,7 +144,7 @@ type ServerError struct {
 // Error returns the innermost cause.
 func (e *ServerError) Error() string { return e.Cause }
 
-// newServerError finds the last cause in the stack traces of the answer.
+// newServerError finds the last cause in a response's stack traces.
 func newServerError(status string, body []byte) *ServerError {
 	var answer struct {
 		Errors []string `json:"errors"`
@@ -162,8 +162,8 @@ func newServerError(status string, body []byte) *ServerError {
 	return &ServerError{Cause: cause, Text: text}
 }
 
-// callJSON sends a request with a JSON body, or none for nil, and reads the JSON answer
-// into into unless that is nil. An answer with an error status is a [ServerError].
+// callJSON sends a request with an optional JSON body, and decodes the response unless
+// into is nil. It returns a [ServerError] for an error status.
 func callJSON(ctx context.Context, client *http.Client, method, url string, body, into any) error {
 	var content io.Reader
 	if body != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Job is what the JobManager tells about a job.
+// Job is the JobManager's description of a job.
 type Job struct {
 	ID       string   `json:"jid"`
 	Name     string   `json:"name"`
@@ -39,10 +39,10 @@ func (c *Cluster) Job(ctx context.Context, id string) (Job, error) {
 	return j, nil
 }
 
-// ended says which states of a job are its last.
+// ended identifies the final states of a job.
 var ended = map[string]bool{"FINISHED": true, "FAILED": true, "CANCELED": true}
 
-// ErrJobState says that a job ended in another state than was awaited.
+// ErrJobState reports that a job ended in another state than was awaited.
 var ErrJobState = errors.New("the job ended in another state")
 
 // AwaitJob waits until the job is in the given state and returns it. It ends early,
@@ -67,17 +67,17 @@ func (c *Cluster) AwaitJob(ctx context.Context, id, state string) (Job, error) {
 
 // VertexTaskManagers returns the ids of the TaskManagers that ran a vertex of a job.
 func (c *Cluster) VertexTaskManagers(ctx context.Context, job, vertex string) ([]string, error) {
-	var answer struct {
+	var response struct {
 		TaskManagers []struct {
 			ID string `json:"taskmanager-id"`
 		} `json:"taskmanagers"`
 	}
 	url := c.rest + "/jobs/" + job + "/vertices/" + vertex + "/taskmanagers"
-	if err := c.getJSON(ctx, url, &answer); err != nil {
+	if err := c.getJSON(ctx, url, &response); err != nil {
 		return nil, fmt.Errorf("task managers of job %s: %w", job, err)
 	}
 	var ids []string
-	for _, tm := range answer.TaskManagers {
+	for _, tm := range response.TaskManagers {
 		ids = append(ids, tm.ID)
 	}
 	return ids, nil
@@ -87,10 +87,10 @@ func (c *Cluster) getJSON(ctx context.Context, url string, into any) error {
 	return callJSON(ctx, c.http, http.MethodGet, url, nil, into)
 }
 
-// maxAnswer bounds an answer of Flink; a page of rows is far below it.
-const maxAnswer = 256 << 20
+// maxResponse limits a response from Flink. A page of rows is much smaller.
+const maxResponse = 256 << 20
 
-// pause waits a moment between two questions, or returns the error of ctx.
+// pause waits between two polls, or returns the error of ctx.
 func pause(ctx context.Context) error {
 	t := time.NewTimer(100 * time.Millisecond)
 	defer t.Stop()
@@ -103,9 +103,9 @@ func pause(ctx context.Context) error {
 }
 
 func readAll(r io.Reader) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(r, maxAnswer+1))
-	if err == nil && len(b) > maxAnswer {
-		err = fmt.Errorf("answer of more than %d bytes", maxAnswer)
+	b, err := io.ReadAll(io.LimitReader(r, maxResponse+1))
+	if err == nil && len(b) > maxResponse {
+		err = fmt.Errorf("response of more than %d bytes", maxResponse)
 	}
 	return b, err
 }
@@ -115,7 +115,7 @@ func decode(b []byte, into any) error {
 		return nil
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("read answer: %w", err)
+		return fmt.Errorf("read response: %w", err)
 	}
 	return nil
 }

@@ -21,21 +21,19 @@ func (e *StatementError) Error() string {
 // Unwrap returns the cause.
 func (e *StatementError) Unwrap() error { return e.Err }
 
-// ErrNoSentinel says that a script seemed to run but the query behind it did not give
-// its answer.
+// ErrNoSentinel reports that a script seemed to succeed, but the final check query did not.
 var ErrNoSentinel = errors.New("the sentinel did not come back")
 
-// errAsync says that nobody has waited for the job of an INSERT.
+// errAsync reports that an INSERT did not wait for its job.
 var errAsync = errors.New("table.dml-sync is off, so this job's end is not known")
 
 // Run runs all statements of a script, each with its semicolon, in order, and returns
 // one result for each. It stops at the first that fails, with a [StatementError]. A
 // script that Split refuses is not begun.
 //
-// Success is claimed only when, after the last statement, a query has returned a value
-// that is in neither the script's text nor the query's own: no echo of either can be
-// taken for it, and a session that is broken, or stuck in a half-written statement set,
-// cannot give it.
+// After the last statement, Run queries a random value that occurs in neither the
+// script nor the query's text. An echo can't produce it, nor can a session that is
+// broken or stuck in an open statement set.
 //
 // Every query must end by itself; ctx bounds the whole.
 func (s *Session) Run(ctx context.Context, script string) ([]*Result, error) {

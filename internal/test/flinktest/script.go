@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// ErrUnterminated says that a script ends inside a quote, a comment or a statement.
+// ErrUnterminated reports that a script ends inside a quote, a comment or a statement.
 var ErrUnterminated = errors.New("unterminated")
 
 // Statement is one statement of a script.
@@ -15,17 +15,13 @@ type Statement struct {
 	Line int    // where it begins, from 1
 }
 
-// space is what SQL takes for white space. Unicode's other spaces are not: a script
-// that has one outside of quotes has a statement there, which the parser shall refuse
-// by its own words.
+// space is SQL's white space. Other Unicode spaces are left for the parser to reject.
 const space = " \t\n\v\f\r"
 
-// Split divides a script at the semicolons that stand outside of quotes ('text',
-// "text", `name`) and comments (-- and // to the end of the line, /* */). Comments
-// become spaces, except hints, /*+ */, which belong to the statement. A script whose
-// last statement has no semicolon, or that ends in a quote or a comment, is an error
-// that wraps [ErrUnterminated]: such a text was cut off, and what it would have said
-// nobody knows.
+// Split splits a script at semicolons outside quotes ('text', "text", `name`) and
+// comments (--, // and /* */). It replaces comments with spaces, but keeps hints (/*+
+// */). If the script ends in a quote or a comment, or without a semicolon, the error
+// wraps [ErrUnterminated].
 func Split(script string) ([]Statement, error) {
 	var statements []Statement
 	var text strings.Builder

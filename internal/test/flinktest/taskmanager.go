@@ -138,7 +138,7 @@ func (tm *TaskManager) Log() ([]byte, error) { return tm.proc.Log() }
 // LogSize returns the length of the log in bytes, for a later WaitLog.
 func (tm *TaskManager) LogSize() int64 { return tm.proc.LogSize() }
 
-// WaitLog returns the first line at or behind byte offset from of the log that contains
+// WaitLog returns the first line at or after byte offset from of the log that contains
 // text, and waits for it until ctx ends.
 func (tm *TaskManager) WaitLog(ctx context.Context, from int64, text string) (string, error) {
 	return tm.proc.WaitLog(ctx, from, text)

@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// New starts a cluster for one test and closes it when the test ends. The test is
-// skipped, or fails where package needs says so, if Flink is not to be had.
+// New starts a cluster for one test and closes it when the test ends. If Flink is not
+// available, package testenv skips or fails the test.
 func New(tb testing.TB, v Version) *Cluster {
 	tb.Helper()
 	Require(tb, v)

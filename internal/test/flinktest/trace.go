@@ -30,14 +30,13 @@ type Trace struct {
 	JobID string
 }
 
-// Querier is what is needed of a [Session] to read a trace. Its runtime mode is
-// changed.
+// Querier is the part of a [Session] that reads a trace. Reading changes its runtime mode.
 type Querier interface {
 	Exec(ctx context.Context, statement string) (*Result, error)
 	Stream(ctx context.Context, statement string, more func(Row) bool) (*Result, error)
 }
 
-// The ways in which a trace may not be had.
+// The errors of an incomplete or invalid trace.
 var (
 	ErrGap    = errors.New("an offset is missing")
 	ErrTwice  = errors.New("an offset came twice")
@@ -57,7 +56,7 @@ func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'
 // proves that it is whole. The session's current database has the table, and its log
 // format is ARROW: a 1.0 connector may return corrupted rows of INDEXED tables.
 //
-// What the connector can do decides how. A 1.0 connector runs the query of [TraceSQL]
+// The method depends on the connector. A 1.0 connector runs the query of [TraceSQL]
 // as a batch job that ends by itself. A 0.9.1 connector refuses every batch scan of a
 // log table; there the table's change log is streamed, which carries offsets, and the
 // stream is stopped behind the bound's last record. LIMIT and COUNT(*) are never used:
@@ -66,8 +65,8 @@ func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'
 // A stream proves itself: each offset of [0, end) came exactly once. A batch is compared
 // by its caller with another reader; see [Trace.Offsets].
 //
-// A repeated record has a row for each time that it stands in the log. With a batch,
-// records behind the bound may have rows too.
+// A duplicated record has one row for each copy. A batch may also return records after
+// the bound.
 func ReadTrace(ctx context.Context, s Querier, table, job string, end int64) (Trace, error) {
 	t, err := batchTrace(ctx, s, table, job)
 	if refused(err) {
@@ -76,7 +75,7 @@ func ReadTrace(ctx context.Context, s Querier, table, job string, end int64) (Tr
 	return t, err
 }
 
-// refusal is how a connector without bounded scans words it.
+// refusal is the error text of a connector without bounded scans.
 const refusal = "only support queries on table with datalake enabled or point queries"
 
 // refused reports whether a query failed because the connector has no bounded scan

@@ -29,7 +29,7 @@ type Bundle struct {
 	Whole []string
 }
 
-// ErrNotFetched says that a bundle's jars are not in the cache.
+// ErrNotFetched reports that a bundle's jars are not in the cache.
 var ErrNotFetched = errors.New("jars are not in the cache")
 
 // Cached returns the class path of the bundle if an earlier Fetch has left it in the
@@ -48,16 +48,16 @@ func (b Bundle) Cached() (string, error) {
 	return filepath.Join(dir, "*"), nil
 }
 
-// fetchTimeout bounds a fetch for a test. What Maven has got until then it keeps, so
-// that the next one goes on from there.
+// fetchTimeout limits a fetch for a test. Maven keeps its downloads, so the next fetch
+// continues.
 const fetchTimeout = 5 * time.Minute
 
-// failed remembers why a bundle was not to be had, by its folder.
+// failed caches the errors of fetches, by folder.
 var failed sync.Map
 
-// Available fetches the bundle for a test. It returns nil when Java and the jars are
-// there, and the reason otherwise. A failed fetch is not tried again by this process,
-// so that a registry which does not answer holds up the first test only.
+// Available fetches the bundle for a test, and returns an error if Java or the jars are
+// unavailable. It doesn't retry a failed fetch, so an unresponsive registry delays only
+// the first test.
 func (b Bundle) Available(ctx context.Context) error {
 	if _, err := Java(); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (b Bundle) Fetch(ctx context.Context) (string, error) {
 	return cp, nil
 }
 
-// dir names the cache folder by everything that decides what is in it.
+// dir returns the cache folder, whose name depends on the bundle's whole definition.
 func (b Bundle) dir() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {

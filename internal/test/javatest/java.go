@@ -12,14 +12,14 @@ import (
 // MinVersion is the oldest Java that the programs started here run on.
 const MinVersion = 17
 
-// ErrNoJava says that no Java of at least [MinVersion] is installed.
+// ErrNoJava reports that no Java of at least [MinVersion] is installed.
 var ErrNoJava = errors.New("no Java 17 or newer in PATH (Debian: apt-get install openjdk-17-jdk-headless)")
 
-// ErrNoMaven says that jars are not in the cache and there is no Maven to fetch them.
+// ErrNoMaven reports that jars are not in the cache and there is no Maven to fetch them.
 var ErrNoMaven = errors.New("no mvn in PATH to fetch jars with (Debian: apt-get install maven)")
 
-// Java returns the path of the java command in PATH, after asking it for its version.
-// The answer is kept for the life of the process, since asking starts a JVM.
+// Java returns the path of the java command, after checking its version. It caches the
+// result, because the check starts a JVM.
 var Java = sync.OnceValues(findJava)
 
 var versionLine = regexp.MustCompile(`version "(\d+)`)

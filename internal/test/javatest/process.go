@@ -15,12 +15,12 @@ import (
 
 // Command describes one JVM.
 type Command struct {
-	// Name says in errors which JVM is meant.
+	// Name identifies the JVM in errors.
 	Name string
 	// ClassPath is what java -cp takes; Class is the main class, or the path of a
 	// single Java source file.
 	ClassPath, Class string
-	// JVMArgs stand before the class (-Xmx512m), Args behind it.
+	// JVMArgs precede the class, as in -Xmx512m. Args follow it.
 	JVMArgs, Args []string
 	// Env are further environment variables, each of the form name=value.
 	Env []string
@@ -102,7 +102,7 @@ func (c Command) build(ctx context.Context) (*exec.Cmd, error) {
 // Pid returns the process id, which is also the id of its process group.
 func (p *Process) Pid() int { return p.pid }
 
-// Done is closed when the JVM has ended and its remains were collected.
+// Done returns a channel that is closed when the JVM has exited and was reaped.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
 // Running reports whether the JVM has not ended yet.
@@ -115,8 +115,7 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Kill ends the JVM as kill -9 does and returns when it is gone. A JVM that has ended
-// already is left alone.
+// Kill sends SIGKILL to a running JVM and waits until it has exited.
 func (p *Process) Kill() {
 	if p.Running() {
 		_ = killGroup(p.cmd.Process) // it can only have ended meanwhile
@@ -124,11 +123,11 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// stopGrace is how long a JVM may take to end in good order. Fluss servers take up to 5 s.
+// stopGrace limits a graceful shutdown. Fluss servers take up to 5 s.
 const stopGrace = 15 * time.Second
 
-// Stop asks the JVM to end (SIGTERM) and returns when it is gone; one that has not
-// ended after 15 seconds, or when ctx ends, is killed.
+// Stop sends SIGTERM and waits until the JVM has exited. It kills the JVM after 15
+// seconds, or when ctx ends.
 func (p *Process) Stop(ctx context.Context) {
 	if p.Running() {
 		_ = terminate(p.cmd.Process) // it can only have ended meanwhile
@@ -156,10 +155,10 @@ func (p *Process) LogSize() int64 {
 	return info.Size()
 }
 
-// ErrEnded says that a JVM ended while something was expected of it.
+// ErrEnded reports that a JVM ended while something was expected of it.
 var ErrEnded = errors.New("the JVM has ended")
 
-// WaitLog returns the first line at or behind byte offset from of the log that contains
+// WaitLog returns the first line at or after byte offset from of the log that contains
 // text. It ends early with an error that wraps [ErrEnded], and shows the end of the
 // log, when the JVM ends.
 func (p *Process) WaitLog(ctx context.Context, from int64, text string) (string, error) {

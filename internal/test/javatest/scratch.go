@@ -20,7 +20,7 @@ func Scratch(prefix string) (dir string, release func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	remove := func() { _ = os.RemoveAll(dir) } // nobody can do more about a temporary directory
+	remove := func() { _ = os.RemoveAll(dir) } // best effort
 	sh, err := exec.LookPath("sh")
 	if err != nil {
 		return dir, remove, nil

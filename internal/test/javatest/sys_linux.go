@@ -76,11 +76,9 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 	}
 }
 
-// reservePort picks a free loopback port and keeps the kernel from giving it to anybody
-// who did not ask for exactly this one: a socket with SO_REUSEADDR that is bound and
-// does not listen. A server that sets the same option, as every Java server socket
-// does, can bind the port beside it. So a killed server finds its port free when it is
-// started again.
+// reservePort reserves a free loopback port with a socket that has SO_REUSEADDR and is
+// bound but not listening. The kernel then doesn't assign the port to others. A server
+// that sets the same option, as Java does, can still bind it, even after a restart.
 func reservePort() (port int, release func(), err error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 )
 
-// Nothing here binds a child's life to ours: see the package comment.
+// On these systems a child can outlive this process: see the package comment.
 func startBound(cmd *exec.Cmd) error { return cmd.Start() }
 
 func startFree(cmd *exec.Cmd) error { return cmd.Start() }

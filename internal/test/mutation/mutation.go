@@ -10,9 +10,9 @@ import (
 
 // mutation is one wrong variant of the library, and the test that must catch it.
 //
-//	what: a bare 404 is taken for an absence
+//	what: a bare 404 counts as an absence
 //	in: receipt
-//	test: ./receipt ^TestWhatALookupOfTheProtocolProves$
+//	test: ./receipt ^TestProtocol_lookup$
 //	--- old
 //	lines as they stand, once, in the package
 //	+++ new

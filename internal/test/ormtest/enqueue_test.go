@@ -1,5 +1,5 @@
-// Package ormtest puts the statement of pgstore.Enqueue into the transactions of other
-// libraries. It is a module of its own, so that nobody else needs them.
+// Package ormtest runs the statement of pgstore.Enqueue in the transactions of other
+// libraries. It is a separate module, so that users don't depend on them.
 package ormtest
 
 import (

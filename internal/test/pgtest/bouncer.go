@@ -15,10 +15,9 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// Bouncer puts PgBouncer in transaction mode before the server until the test ends, and
-// returns what [Server.URL] returns, for the way through it. The named users may log in.
-// Where PgBouncer is missing it skips the test, or fails it if the environment requires
-// PostgreSQL.
+// Bouncer runs PgBouncer in transaction mode in front of the server until the test
+// ends. Its result is like that of [Server.URL]. The named users may log in. If
+// PgBouncer is missing, package testenv skips or fails the test.
 func (s *Server) Bouncer(tb testing.TB, users ...string) string {
 	tb.Helper()
 	program := "pgbouncer"
@@ -26,7 +25,7 @@ func (s *Server) Bouncer(tb testing.TB, users ...string) string {
 		if _, err := exec.LookPath(program); err == nil {
 			return nil
 		}
-		program = "/usr/sbin/pgbouncer" // not in everybody's PATH
+		program = "/usr/sbin/pgbouncer" // often not in PATH
 		_, err := exec.LookPath(program)
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// ErrNotFound says that PostgreSQL is not installed.
+// ErrNotFound reports that PostgreSQL is not installed.
 var ErrNotFound = errors.New("no initdb and postgres in PATH or /usr/lib/postgresql (Debian: apt-get install postgresql)")
 
 // Variable names the environment variable that chooses a version: the folder of its initdb

@@ -34,14 +34,13 @@ type Server struct {
 	bouncer string   // the address of PgBouncer before it
 }
 
-// process is one life of a server.
+// process is a running server.
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process is gone
 }
 
-// Start sets up a server and returns when it takes connections. The caller ends it
-// with Close.
+// Start creates a server and waits until it accepts connections. The caller must close it.
 func Start(ctx context.Context, opts *Options) (*Server, error) {
 	from, err := fresh()
 	if err != nil {
@@ -50,16 +49,15 @@ func Start(ctx context.Context, opts *Options) (*Server, error) {
 	return start(ctx, opts, "cp", "-R", "-p", from.data())
 }
 
-// Standby sets up a server that follows s, with what initdb and opts gave to s and the
-// given options besides. It follows under the name standby, which s may list in
-// synchronous_standby_names.
+// Standby creates a replica of s, with the settings of s plus the given options. Its
+// name for synchronous_standby_names is standby.
 func (s *Server) Standby(ctx context.Context, opts *Options) (*Server, error) {
 	return start(ctx, opts, filepath.Join(s.bin, "pg_basebackup"), "--dbname="+s.URL("postgres")+"&application_name=standby",
 		"--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--pgdata")
 }
 
-// fresh has the data with which each server begins. initdb takes a second to make them,
-// and a copy a tenth of that. They go when this process ends.
+// fresh is a template data directory. Copying it is ten times faster than initdb. It is
+// removed when this process exits.
 var fresh = sync.OnceValues(func() (*Server, error) {
 	s, err := prepare()
 	if err != nil {
@@ -73,7 +71,7 @@ var fresh = sync.OnceValues(func() (*Server, error) {
 	return s, nil
 })
 
-// start sets up a server whose data the program makes.
+// start creates a server whose data directory the given program fills.
 func start(ctx context.Context, opts *Options, program string, args ...string) (*Server, error) {
 	s, err := prepare()
 	if err != nil {
@@ -109,7 +107,7 @@ func prepare() (*Server, error) {
 
 // fill lets a program, whose last argument is the folder, make the data.
 func (s *Server) fill(ctx context.Context, program string, args ...string) error {
-	if err := giveAway(s.dir); err != nil {
+	if err := chownToServer(s.dir); err != nil {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, program, append(args, s.data())...)
@@ -185,7 +183,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	go func() {
-		_ = cmd.Wait() // how it ended stands in the log
+		_ = cmd.Wait() // the log has the cause
 		close(p.done)
 	}()
 	s.running = p
@@ -195,8 +193,8 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// awaitReady waits for the line of the server's lock file that says "ready". A lock
-// file of a former life has another process id.
+// awaitReady waits until the server's lock file says "ready". A stale lock file has
+// another process ID.
 func (s *Server) awaitReady(ctx context.Context, p *process) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

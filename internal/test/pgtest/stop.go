@@ -17,8 +17,7 @@ const (
 	Immediate = Shutdown(syscall.SIGQUIT)
 )
 
-// Stop ends the server and returns when it is gone. Its data stay. A server that is
-// not running is left alone.
+// Stop stops a running server and waits until it has exited. It keeps the data.
 func (s *Server) Stop(how Shutdown) error {
 	if s.running == nil {
 		return nil

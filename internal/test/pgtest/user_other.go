@@ -4,7 +4,7 @@ package pgtest
 
 import "os/exec"
 
-func giveAway(string) error { return nil }
+func chownToServer(string) error { return nil }
 
 func unprivileged(*exec.Cmd) error { return nil }
 

@@ -33,8 +33,8 @@ var account = sync.OnceValues(func() (*syscall.Credential, error) {
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, nil
 })
 
-// giveAway makes the servers' user the owner of dir.
-func giveAway(dir string) error {
+// chownToServer makes the servers' user the owner of dir.
+func chownToServer(dir string) error {
 	u, err := account()
 	if u == nil || err != nil {
 		return err

@@ -21,8 +21,8 @@ import (
 	"github.com/intentlog/intentlog"
 )
 
-// A GitHub App gets a token for each hour. Below the worker, as the Transport of the target,
-// it signs what a recovery sends too.
+// A GitHub App fetches a token every hour. As the target's Transport, it also
+// authenticates the requests of a recovery.
 func setupGitHubApp(key []byte) (intentlog.Target, error) {
 	app, err := ghinstallation.New(http.DefaultTransport, 1, 2, key)
 	return intentlog.Target{Transport: app}, err
@@ -48,7 +48,7 @@ func githubAppClient(below bool) client {
 	c.vendor.effect = func(r *http.Request, _ []byte) bool { return r.Method == http.MethodPost && r.URL.Path != installation }
 	c.vendor.other = func(w http.ResponseWriter, r *http.Request, effects []effect) {
 		if r.URL.Path == installation {
-			answer(w, 201, `{"token":"ghs_test","expires_at":"2100-01-01T00:00:00Z","permissions":{"issues":"write"},"repository_selection":"all"}`)
+			respond(w, 201, `{"token":"ghs_test","expires_at":"2100-01-01T00:00:00Z","permissions":{"issues":"write"},"repository_selection":"all"}`)
 			return
 		}
 		other(w, r, effects)
@@ -56,7 +56,7 @@ func githubAppClient(below bool) client {
 	c.vendor.allow = func(r *http.Request) bool {
 		return r.URL.Path == installation || r.Header.Get("Authorization") == "token ghs_test"
 	}
-	c.vendor.deny = func(w http.ResponseWriter) { answer(w, 401, `{"message":"Bad credentials"}`) }
+	c.vendor.deny = func(w http.ResponseWriter) { respond(w, 401, `{"message":"Bad credentials"}`) }
 	app := func(rt http.RoundTripper) http.RoundTripper {
 		t, err := ghinstallation.New(rt, 1, 2, appKey())
 		if err != nil {
@@ -87,7 +87,7 @@ type webIdentity string
 
 func (t webIdentity) GetIdentityToken() ([]byte, error) { return []byte(t), nil }
 
-// Credentials by a role: the SDK asks for them by the same client. That is a login, which
+// The SDK fetches a role's credentials with the same client. That is a login, which
 // needs no target.
 func setupRole(w *intentlog.Worker) *sqs.Client {
 	role := stscreds.NewWebIdentityRoleProvider(sts.New(sts.Options{Region: region, HTTPClient: w.Client()}), "arn:aws:iam::1:role/orders", webIdentity("jwt"))

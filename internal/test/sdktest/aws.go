@@ -29,8 +29,8 @@ const region = "eu-central-1"
 
 var keys = credentials.NewStaticCredentialsProvider("AKIDEXAMPLE", "secret", "")
 
-// sigV4 is a Target.Auth for AWS: it signs the request that leaves, also hours after the
-// SDK's own signature has expired.
+// sigV4 is a Target.Auth for AWS. It signs each request, so that a recovery works after
+// the SDK's own signature has expired.
 func sigV4(keys aws.CredentialsProvider, service string) func(*http.Request) error {
 	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = service == "s3" })
 	return func(r *http.Request) error {
@@ -105,13 +105,13 @@ func sqsClient(fifo bool) client {
 		vendor: signedBy("sqs", vendor{
 			key: func(_ *http.Request, body []byte) string { return field(body, "MessageDeduplicationId") },
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"MessageId":"m%d","MD5OfMessageBody":"%x","Note":%q}`, e.n, md5.Sum([]byte(field(e.body, "MessageBody"))), pad)
+				respond(w, 200, `{"MessageId":"m%d","MD5OfMessageBody":"%x","Note":%q}`, e.n, md5.Sum([]byte(field(e.body, "MessageBody"))), pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"__type":"com.amazonaws.sqs#InvalidMessageContents","message":"no"}`)
+				respond(w, 400, `{"__type":"com.amazonaws.sqs#InvalidMessageContents","message":"no"}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"__type":"com.amazonaws.sqs#RequestThrottled","message":"later"}`)
+				respond(w, 400, `{"__type":"com.amazonaws.sqs#RequestThrottled","message":"later"}`)
 			},
 			other: notFound,
 		}),
@@ -132,15 +132,14 @@ func sqsClient(fifo bool) client {
 	return c
 }
 
-// signedBy lets a service refuse what is not signed as AWS wants it.
+// signedBy makes a service refuse requests without a valid AWS signature.
 func signedBy(service string, v vendor) vendor {
 	v.allow = func(r *http.Request) bool { return signed(r, service) }
 	v.deny = func(w http.ResponseWriter) { xmlError(w, 403, "SignatureDoesNotMatch") }
 	return v
 }
 
-// signed checks a signature as AWS does: by making it again, of the headers that it says
-// it covers, as they arrived.
+// signed verifies a signature as AWS does, by recomputing it from the received headers.
 func signed(r *http.Request, service string) bool {
 	got := r.Header.Get("Authorization")
 	_, list, _ := strings.Cut(got, "SignedHeaders=")
@@ -181,7 +180,7 @@ func xmlError(w http.ResponseWriter, status int, code string) {
 	fmt.Fprintf(w, `<?xml version="1.0" encoding="UTF-8"?><Error><Code>%s</Code><Message>%s</Message></Error>`, code, code)
 }
 
-// unchunked takes apart what the SDK sends in chunks with a checksum behind them.
+// unchunked removes the SDK's chunk framing and checksum.
 func unchunked(body []byte) []byte {
 	if json.Valid(body) {
 		return body

@@ -28,21 +28,21 @@ func githubClient() client {
 		target: intentlog.Target{Contract: provider.GitHub(), Auth: intentlog.Bearer("ghp_test")},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 201, `{"id":%d,"number":%d,"title":%q}`, e.n, e.n, pad)
+				respond(w, 201, `{"id":%d,"number":%d,"title":%q}`, e.n, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 422, `{"message":"Validation Failed","errors":[{"resource":"Issue","field":"title","code":"missing_field"}]}`)
+				respond(w, 422, `{"message":"Validation Failed","errors":[{"resource":"Issue","field":"title","code":"missing_field"}]}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 403, `{"message":"You have exceeded a secondary rate limit.","documentation_url":"https://docs.github.com/#secondary-rate-limits"}`)
+				respond(w, 403, `{"message":"You have exceeded a secondary rate limit.","documentation_url":"https://docs.github.com/#secondary-rate-limits"}`)
 			},
 			other: func(w http.ResponseWriter, _ *http.Request, effects []effect) {
 				var issues []string
 				for _, e := range effects {
 					issues = append(issues, fmt.Sprintf(`{"id":%d,"number":%d,"body":%q}`, e.n, e.n, field(e.body, "body")))
 				}
-				answer(w, 200, `[%s]`, strings.Join(issues, ","))
+				respond(w, 200, `[%s]`, strings.Join(issues, ","))
 			},
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -76,14 +76,14 @@ func openaiClient() client {
 						`data: {"id":"c1","choices":[{"delta":{"content":"c"}}]}`, `data: [DONE]`)
 					return
 				}
-				answer(w, 200, `{"id":"chatcmpl-%d","object":"chat.completion","choices":[{"message":{"role":"assistant","content":%q}}]}`, e.n, pad)
+				respond(w, 200, `{"id":"chatcmpl-%d","object":"chat.completion","choices":[{"message":{"role":"assistant","content":%q}}]}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"error":{"type":"invalid_request_error","message":"Too long."}}`)
+				respond(w, 400, `{"error":{"type":"invalid_request_error","message":"Too long."}}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 429, `{"error":{"type":"requests","message":"Rate limit reached."}}`)
+				respond(w, 429, `{"error":{"type":"requests","message":"Rate limit reached."}}`)
 			},
 			other: notFound,
 		},
@@ -130,14 +130,14 @@ func anthropicClient() client {
 						"event: message_delta\ndata: {\"type\":\"message_delta\"}", "event: message_stop\ndata: {\"type\":\"message_stop\"}")
 					return
 				}
-				answer(w, 200, `{"id":"msg_%d","type":"message","role":"assistant","content":[{"type":"text","text":%q}]}`, e.n, pad)
+				respond(w, 200, `{"id":"msg_%d","type":"message","role":"assistant","content":[{"type":"text","text":%q}]}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"type":"error","error":{"type":"invalid_request_error","message":"max_tokens: Field required"}}`)
+				respond(w, 400, `{"type":"error","error":{"type":"invalid_request_error","message":"max_tokens: Field required"}}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 429, `{"type":"error","error":{"type":"rate_limit_error","message":"Later."}}`)
+				respond(w, 429, `{"type":"error","error":{"type":"rate_limit_error","message":"Later."}}`)
 			},
 			other: notFound,
 		},
@@ -181,12 +181,12 @@ func graphqlClient() client {
 		target: intentlog.Target{Contract: provider.GraphQL("https://shop.example/graphql"), Auth: intentlog.Bearer("test")},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"data":{"refund":{"id":"r%d","note":%q}}}`, e.n, pad)
+				respond(w, 200, `{"data":{"refund":{"id":"r%d","note":%q}}}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 200, `{"errors":[{"message":"Field 'refund' is missing required arguments"}]}`)
+				respond(w, 200, `{"errors":[{"message":"Field 'refund' is missing required arguments"}]}`)
 			},
-			busy:  func(w http.ResponseWriter, _ *http.Request) { answer(w, 429, `{"errors":[{"message":"Throttled"}]}`) },
+			busy:  func(w http.ResponseWriter, _ *http.Request) { respond(w, 429, `{"errors":[{"message":"Throttled"}]}`) },
 			other: notFound,
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {

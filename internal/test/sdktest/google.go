@@ -18,14 +18,14 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Google's clients take no credentials beside an HTTP client of one's own: Target.Auth has
-// them, for reads too.
+// Google's clients ignore their credentials if they have a custom HTTP client.
+// Target.Auth adds them, for reads too.
 func setupCalendar(ctx context.Context, w *intentlog.Worker) (*calendar.Service, error) {
 	return calendar.NewService(ctx, option.WithHTTPClient(w.Client()))
 }
 
-// calendarContract is a contract of one's own. An event that its creator has named is created
-// once: for a second request the service says 409, and the event can be read.
+// calendarContract is a custom contract. An event with a caller-chosen ID is created
+// only once: a second request gets 409, and the lookup reads the event.
 func calendarContract() receipt.Contract {
 	id := func(in intent.Intent) string { return field(in.Payload, "id") }
 	return receipt.Contract{
@@ -54,16 +54,16 @@ func calendarClient() client {
 		vendor: google(vendor{
 			key: func(_ *http.Request, body []byte) string { return field(body, "id") },
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"id":%q,"status":"confirmed","description":%q}`, field(e.body, "id"), pad)
+				respond(w, 200, `{"id":%q,"status":"confirmed","description":%q}`, field(e.body, "id"), pad)
 			},
 			other: func(w http.ResponseWriter, r *http.Request, effects []effect) {
 				for _, e := range effects {
 					if strings.HasSuffix(r.URL.Path, "/"+field(e.body, "id")) {
-						answer(w, 200, `{"id":%q,"status":"confirmed"}`, field(e.body, "id"))
+						respond(w, 200, `{"id":%q,"status":"confirmed"}`, field(e.body, "id"))
 						return
 					}
 				}
-				answer(w, 404, `{"error":{"code":404,"message":"Not Found"}}`)
+				respond(w, 404, `{"error":{"code":404,"message":"Not Found"}}`)
 			},
 		}),
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -84,18 +84,18 @@ func calendarClient() client {
 	}
 }
 
-// google answers as Google's services do.
+// google responds as Google's services do.
 func google(v vendor) vendor {
 	v.refuse = func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, 400, `{"error":{"code":400,"message":"Invalid value","status":"INVALID_ARGUMENT"}}`)
+		respond(w, 400, `{"error":{"code":400,"message":"Invalid value","status":"INVALID_ARGUMENT"}}`)
 	}
 	v.busy = func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "1")
-		answer(w, 429, `{"error":{"code":429,"message":"Quota exceeded","status":"RESOURCE_EXHAUSTED"}}`)
+		respond(w, 429, `{"error":{"code":429,"message":"Quota exceeded","status":"RESOURCE_EXHAUSTED"}}`)
 	}
 	v.allow = func(r *http.Request) bool { return r.Header.Get("Authorization") == "Bearer ya29.test" }
 	v.deny = func(w http.ResponseWriter) {
-		answer(w, 401, `{"error":{"code":401,"message":"Login required","status":"UNAUTHENTICATED"}}`)
+		respond(w, 401, `{"error":{"code":401,"message":"Login required","status":"UNAUTHENTICATED"}}`)
 	}
 	return v
 }
@@ -117,7 +117,7 @@ func firebaseClient() client {
 		},
 		vendor: google(vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"name":"projects/shop/messages/%d","pad":%q}`, e.n, pad)
+				respond(w, 200, `{"name":"projects/shop/messages/%d","pad":%q}`, e.n, pad)
 			},
 			other: notFound,
 		}),

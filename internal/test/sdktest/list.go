@@ -2,7 +2,7 @@ package main
 
 import "connectrpc.com/connect"
 
-// clients are all that are tried.
+// clients lists the SDKs under test.
 func clients() []client {
 	return []client{
 		stripeClient(), paypalClient(), resendClient(), mailgunClient(), githubClient(), slackClient(), twilioClient(), sendgridClient(), openaiClient(), anthropicClient(),

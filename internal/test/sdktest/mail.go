@@ -24,13 +24,13 @@ func resendClient() client {
 		target: intentlog.Target{Contract: provider.Resend(), Auth: intentlog.Bearer("re_test")},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"id":"49a3-%d","note":%q}`, e.n, pad)
+				respond(w, 200, `{"id":"49a3-%d","note":%q}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 422, `{"statusCode":422,"name":"validation_error","message":"Invalid to field."}`)
+				respond(w, 422, `{"statusCode":422,"name":"validation_error","message":"Invalid to field."}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 429, `{"statusCode":429,"name":"rate_limit_exceeded","message":"Too many requests."}`)
+				respond(w, 429, `{"statusCode":429,"name":"rate_limit_exceeded","message":"Too many requests."}`)
 			},
 			other: notFound,
 		},
@@ -64,12 +64,12 @@ func mailgunClient() client {
 		},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"id":"<%d@example.com>","message":%q}`, e.n, "Queued. "+pad)
+				respond(w, 200, `{"id":"<%d@example.com>","message":%q}`, e.n, "Queued. "+pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"message":"to parameter is not a valid address"}`)
+				respond(w, 400, `{"message":"to parameter is not a valid address"}`)
 			},
-			busy:  func(w http.ResponseWriter, _ *http.Request) { answer(w, 429, `{"message":"slow down"}`) },
+			busy:  func(w http.ResponseWriter, _ *http.Request) { respond(w, 429, `{"message":"slow down"}`) },
 			other: notFound,
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {

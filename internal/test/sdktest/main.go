@@ -1,5 +1,5 @@
-// Command sdktest puts the Go clients that people use on [intentlog.Worker.Client], and
-// counts in a ledger of each service how often their requests had an effect.
+// Command sdktest runs popular Go SDKs on [intentlog.Worker.Client], and counts the
+// effects of their requests at the service.
 //
 //	go run .            prints a table
 //	go run . -json      prints a line for each client and scenario
@@ -9,9 +9,9 @@
 //
 //	go test -vet=off -tags disable_grpc_modules -gcflags='all=-N -l -dwarf=false' .
 //
-// The clients are the real ones and know nothing of the worker. The services are small
-// servers that answer as their vendors document, over TLS and under the vendors' own host
-// names. The command fails if one row is not as it should be.
+// The SDKs are unmodified. The services are small servers that respond as their vendors
+// document, over TLS and under the vendors' host names. The command fails if any
+// scenario does.
 package main
 
 import (
@@ -74,7 +74,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) error {
 		}
 	}
 	if bad > 0 {
-		return fmt.Errorf("%d of %d are not as they should be", bad, len(rows))
+		return fmt.Errorf("%d of %d scenarios failed", bad, len(rows))
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func runAll(ctx context.Context, only string) []row {
 		wg.Go(func() {
 			places <- struct{}{}
 			defer func() { <-places }()
-			rows[i] = play(ctx, j.c, j.s, j.k)
+			rows[i] = runScenario(ctx, j.c, j.s, j.k)
 		})
 	}
 	wg.Wait()

@@ -34,17 +34,17 @@ func slackClient() client {
 			effect: func(r *http.Request, _ []byte) bool { return r.URL.Path == "/api/chat.postMessage" },
 			done: func(w http.ResponseWriter, r *http.Request, e effect, pad string) {
 				if r.Header.Get("Authorization") != "Bearer xoxb-test" || strings.Contains(string(e.body), "xoxb") {
-					answer(w, 200, `{"ok":false,"error":"invalid_auth"}`)
+					respond(w, 200, `{"ok":false,"error":"invalid_auth"}`)
 					return
 				}
-				answer(w, 200, `{"ok":true,"channel":"C1","ts":"17.%06d","message":{"text":%q}}`, e.n, pad)
+				respond(w, 200, `{"ok":true,"channel":"C1","ts":"17.%06d","message":{"text":%q}}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 200, `{"ok":false,"error":"channel_not_found"}`)
+				respond(w, 200, `{"ok":false,"error":"channel_not_found"}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 429, `{"ok":false,"error":"ratelimited"}`)
+				respond(w, 429, `{"ok":false,"error":"ratelimited"}`)
 			},
 			other: func(w http.ResponseWriter, r *http.Request, effects []effect) {
 				var messages []string
@@ -52,7 +52,7 @@ func slackClient() client {
 					form, _ := url.ParseQuery(string(e.body))
 					messages = append(messages, fmt.Sprintf(`{"ts":"17.%06d","text":%q,"metadata":%s}`, e.n, form.Get("text"), form.Get("metadata")))
 				}
-				answer(w, 200, `{"ok":true,"messages":[%s]}`, strings.Join(messages, ","))
+				respond(w, 200, `{"ok":true,"messages":[%s]}`, strings.Join(messages, ","))
 			},
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -77,15 +77,15 @@ func twilioClient() client {
 		target: intentlog.Target{Contract: provider.Twilio(), Auth: basic("AC1", "secret")},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 201, `{"sid":"SM%d","status":"queued","body":%q}`, e.n, pad)
+				respond(w, 201, `{"sid":"SM%d","status":"queued","body":%q}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"code":21211,"message":"Invalid 'To' Phone Number","status":400}`)
+				respond(w, 400, `{"code":21211,"message":"Invalid 'To' Phone Number","status":400}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 429, `{"code":20429,"message":"Too Many Requests","status":429}`)
+				respond(w, 429, `{"code":20429,"message":"Too Many Requests","status":429}`)
 			},
-			other: func(w http.ResponseWriter, _ *http.Request, _ []effect) { answer(w, 200, `{"messages":[]}`) },
+			other: func(w http.ResponseWriter, _ *http.Request, _ []effect) { respond(w, 200, `{"messages":[]}`) },
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
 			m, err := setupTwilio(ctx, w).Api.CreateMessage((&openapi.CreateMessageParams{}).SetTo("+491").SetFrom("+492").SetBody("shipped"))
@@ -102,8 +102,7 @@ func basic(user, password string) func(*http.Request) error {
 	return func(r *http.Request) error { r.SetBasicAuth(user, password); return nil }
 }
 
-// sendgrid-go has one HTTP client for the whole program, in sendgrid.DefaultClient. A
-// client of one's own is used like this.
+// sendgrid-go uses the global sendgrid.DefaultClient. Send with this client instead.
 func setupSendGrid(w *intentlog.Worker) *rest.Client { return &rest.Client{HTTPClient: w.Client()} }
 
 func sendgridClient() client {
@@ -116,10 +115,10 @@ func sendgridClient() client {
 				w.WriteHeader(http.StatusAccepted)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"errors":[{"message":"Does not contain a valid address."}]}`)
+				respond(w, 400, `{"errors":[{"message":"Does not contain a valid address."}]}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 429, `{"errors":[{"message":"too many requests"}]}`)
+				respond(w, 429, `{"errors":[{"message":"too many requests"}]}`)
 			},
 			other: notFound,
 		},
@@ -140,7 +139,7 @@ func sendgridClient() client {
 	}
 }
 
-// statusError is what a program makes of a status where its client does not.
+// statusError is the error for a status that the SDK leaves to its caller.
 type statusError int
 
 func (e statusError) Error() string { return fmt.Sprintf("status %d", int(e)) }
@@ -160,16 +159,16 @@ func slackUploadClient() client {
 	c.name, c.setup, c.found, c.also = "slack-go upload", "", false, "https://files.slack.com"
 	c.vendor.effect = func(r *http.Request, _ []byte) bool { return r.URL.Path == "/api/files.completeUploadExternal" }
 	c.vendor.done = func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-		answer(w, 200, `{"ok":true,"files":[{"id":"F%d","title":%q}]}`, e.n, pad)
+		respond(w, 200, `{"ok":true,"files":[{"id":"F%d","title":%q}]}`, e.n, pad)
 	}
 	urls := 0 // each is another
 	c.vendor.other = func(w http.ResponseWriter, r *http.Request, _ []effect) {
 		switch r.URL.Path {
 		case "/api/files.getUploadURLExternal":
 			urls++
-			answer(w, 200, `{"ok":true,"upload_url":"https://files.slack.com/upload/v1/%d","file_id":"F%d"}`, urls, urls)
+			respond(w, 200, `{"ok":true,"upload_url":"https://files.slack.com/upload/v1/%d","file_id":"F%d"}`, urls, urls)
 		default:
-			answer(w, 200, `"OK - 4"`)
+			respond(w, 200, `"OK - 4"`)
 		}
 	}
 	c.do = func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -200,14 +199,14 @@ func discordClient() client {
 		},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"id":"%d","channel_id":"1","content":%q}`, e.n, pad)
+				respond(w, 200, `{"id":"%d","channel_id":"1","content":%q}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"code":50006,"message":"Cannot send an empty message"}`)
+				respond(w, 400, `{"code":50006,"message":"Cannot send an empty message"}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 429, `{"message":"You are being rate limited.","retry_after":0.5,"global":false}`)
+				respond(w, 429, `{"message":"You are being rate limited.","retry_after":0.5,"global":false}`)
 			},
 			other: notFound,
 		},

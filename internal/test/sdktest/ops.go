@@ -20,9 +20,9 @@ import (
 	"github.com/intentlog/intentlog/receipt/provider"
 )
 
-// The worker's client takes the place of the one that rest.HTTPClientFor makes. So the
-// cluster's certificates belong into Target.Transport, and its token into Target.Auth. A
-// recovery reads JSON, and no protobuf.
+// The worker's client replaces that of rest.HTTPClientFor, so put the cluster's
+// certificates in Target.Transport and its token in Target.Auth. The lookup requires
+// JSON instead of protobuf.
 func setupKube(w *intentlog.Worker) (*typedcorev1.CoreV1Client, error) {
 	config := &rest.Config{Host: "https://kube.example", ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
 	return typedcorev1.NewForConfigAndClient(config, w.Client())
@@ -30,7 +30,7 @@ func setupKube(w *intentlog.Worker) (*typedcorev1.CoreV1Client, error) {
 
 func kubeClient() client {
 	status := func(w http.ResponseWriter, code int, reason string) {
-		answer(w, code, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":%q,"message":%q,"code":%d}`, reason, reason, code)
+		respond(w, code, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":%q,"message":%q,"code":%d}`, reason, reason, code)
 	}
 	object := func(e effect, pad string) string {
 		return fmt.Sprintf(`{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"order-1","namespace":"shop","uid":"u%d"},"data":{"item":"1"},"pad":%q}`, e.n, pad)
@@ -41,7 +41,7 @@ func kubeClient() client {
 		vendor: vendor{
 			key: func(r *http.Request, _ []byte) string { return r.URL.Path }, // there is one object of a name
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 201, "%s", object(e, pad))
+				respond(w, 201, "%s", object(e, pad))
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) { status(w, 422, "Invalid") },
 			busy: func(w http.ResponseWriter, _ *http.Request) {
@@ -55,7 +55,7 @@ func kubeClient() client {
 					status(w, 404, "NotFound")
 					return
 				}
-				answer(w, 200, "%s", object(effects[0], ""))
+				respond(w, 200, "%s", object(effects[0], ""))
 			},
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -73,7 +73,7 @@ func kubeClient() client {
 	}
 }
 
-// The routing key stands in the body. The log does not keep it, so Target.Auth is
+// The routing key is in the body and is not recorded. Set Target.Auth to
 // intentlog.BodyField("routing_key", key).
 func setupPagerDuty(w *intentlog.Worker) *pagerduty.Client {
 	c := pagerduty.NewClient("")
@@ -89,15 +89,15 @@ func pagerdutyClient() client {
 			key: func(_ *http.Request, body []byte) string { return field(body, "dedup_key") },
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
 				if field(e.body, "routing_key") != "R0" {
-					answer(w, 400, `{"status":"invalid event","message":"Event object is invalid","errors":["'routing_key' is missing"]}`)
+					respond(w, 400, `{"status":"invalid event","message":"Event object is invalid","errors":["'routing_key' is missing"]}`)
 					return
 				}
-				answer(w, 202, `{"status":"success","message":%q,"dedup_key":%q}`, "Event processed"+pad, field(e.body, "dedup_key"))
+				respond(w, 202, `{"status":"success","message":%q,"dedup_key":%q}`, "Event processed"+pad, field(e.body, "dedup_key"))
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"status":"invalid event","message":"Event object is invalid","errors":["'summary' is missing"]}`)
+				respond(w, 400, `{"status":"invalid event","message":"Event object is invalid","errors":["'summary' is missing"]}`)
 			},
-			busy:  func(w http.ResponseWriter, _ *http.Request) { answer(w, 429, `{"status":"throttle exceeded"}`) },
+			busy:  func(w http.ResponseWriter, _ *http.Request) { respond(w, 429, `{"status":"throttle exceeded"}`) },
 			other: notFound,
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -128,11 +128,11 @@ func influxClient() client {
 			key:  func(_ *http.Request, body []byte) string { return strings.TrimSpace(string(body)) },
 			done: func(w http.ResponseWriter, _ *http.Request, _ effect, _ string) { w.WriteHeader(204) },
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 400, `{"code":"invalid","message":"unable to parse"}`)
+				respond(w, 400, `{"code":"invalid","message":"unable to parse"}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 503, `{"code":"unavailable","message":"busy"}`)
+				respond(w, 503, `{"code":"unavailable","message":"busy"}`)
 			},
 			other: notFound,
 		},

@@ -74,8 +74,8 @@ func writePage(file string, rows []row) error {
 		fmt.Fprintf(&b, "\n%s:\n\n```go\n%s\n```\n", c.name, code)
 	}
 	for _, f := range []struct{ says, name string }{
-		{"A contract of one's own, for requests that name what they create", "calendarContract"},
-		{"What an SDK of AWS has signed leaves as it is. A recovery needs this as the target's `Auth`", "sigV4"},
+		{"A custom contract, for requests that choose the ID of what they create", "calendarContract"},
+		{"A request that an AWS SDK has signed is sent unchanged. A recovery needs this as the target's `Auth`", "sigV4"},
 	} {
 		code, err := source(f.name)
 		if err != nil {

@@ -23,14 +23,14 @@ func stripeClient() client {
 		target: intentlog.Target{Contract: provider.Stripe(), Auth: intentlog.Bearer("sk_test")},
 		vendor: vendor{
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 200, `{"id":"pi_%d","object":"payment_intent","status":"succeeded","description":%q}`, e.n, pad)
+				respond(w, 200, `{"id":"pi_%d","object":"payment_intent","status":"succeeded","description":%q}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 402, `{"error":{"type":"card_error","code":"card_declined","message":"Your card was declined."}}`)
+				respond(w, 402, `{"error":{"type":"card_error","code":"card_declined","message":"Your card was declined."}}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 429, `{"error":{"type":"invalid_request_error","code":"rate_limit","message":"Too many requests."}}`)
+				respond(w, 429, `{"error":{"type":"invalid_request_error","code":"rate_limit","message":"Too many requests."}}`)
 			},
 			other: notFound,
 		},
@@ -52,14 +52,14 @@ func isA[E error](err error) bool {
 	return ok
 }
 
-// answer writes a JSON answer.
-func answer(w http.ResponseWriter, status int, format string, args ...any) {
+// respond writes a JSON response.
+func respond(w http.ResponseWriter, status int, format string, args ...any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	fmt.Fprintf(w, format, args...)
 }
 
-func notFound(w http.ResponseWriter, _ *http.Request, _ []effect) { answer(w, 404, `{}`) }
+func notFound(w http.ResponseWriter, _ *http.Request, _ []effect) { respond(w, 404, `{}`) }
 
 // The client fetches its token under the context of the call.
 func setupPayPal(w *intentlog.Worker) (*paypal.Client, error) {
@@ -78,16 +78,16 @@ func paypalClient() client {
 			effect: func(r *http.Request, _ []byte) bool { return r.URL.Path == "/v2/checkout/orders" },
 			key:    func(r *http.Request, _ []byte) string { return r.Header.Get("PayPal-Request-Id") },
 			done: func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-				answer(w, 201, `{"id":"5O%d","status":"CREATED","note":%q}`, e.n, pad)
+				respond(w, 201, `{"id":"5O%d","status":"CREATED","note":%q}`, e.n, pad)
 			},
 			refuse: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 422, `{"name":"UNPROCESSABLE_ENTITY","message":"The requested action could not be performed.","details":[{"issue":"CURRENCY_NOT_SUPPORTED"}]}`)
+				respond(w, 422, `{"name":"UNPROCESSABLE_ENTITY","message":"The requested action could not be performed.","details":[{"issue":"CURRENCY_NOT_SUPPORTED"}]}`)
 			},
 			busy: func(w http.ResponseWriter, _ *http.Request) {
-				answer(w, 429, `{"name":"RATE_LIMIT_REACHED","message":"Too many requests."}`)
+				respond(w, 429, `{"name":"RATE_LIMIT_REACHED","message":"Too many requests."}`)
 			},
 			other: func(w http.ResponseWriter, _ *http.Request, _ []effect) {
-				answer(w, 200, `{"access_token":"token","token_type":"Bearer","expires_in":32400}`)
+				respond(w, 200, `{"access_token":"token","token_type":"Bearer","expires_in":32400}`)
 			},
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// provided answers in the place of the provider.
+// provided is a fake of the provider's API.
 type provided func(*http.Request) string
 
 func (f provided) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -47,7 +47,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	for range 2 { // the second answer is the log's
+	for range 2 { // the second response is the log's
 		if pi, err := charge(t.Context(), w, key); err != nil || pi.ID != "pi_1" {
 			t.Fatal(pi, err)
 		}

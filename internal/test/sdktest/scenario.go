@@ -10,7 +10,7 @@ import (
 	"github.com/intentlog/intentlog"
 )
 
-// padding makes an answer longer than the log keeps.
+// padding makes a response too long to record.
 var padding = strings.Repeat("x", 300<<10)
 
 // scenario is one thing that happens to a client's call.
@@ -24,13 +24,13 @@ const job, name = "order-1", "effect"
 // call makes the client's call, as a program would that runs again after a crash.
 func (s *world) call(ctx context.Context) (id string, err error) {
 	err = s.worker.Call(ctx, job, name, func(ctx context.Context) error {
-		id, s.said = s.do(ctx, s.worker)
-		return s.said
+		id, s.lastErr = s.do(ctx, s.worker)
+		return s.lastErr
 	})
 	return id, err
 }
 
-// safe reports whether a lost answer can be found out without a person.
+// safe reports whether the worker can resolve a lost response without an operator.
 func (s *world) safe() bool { return s.keeps || s.found }
 
 var scenarios = []scenario{
@@ -49,15 +49,15 @@ var scenarios = []scenario{
 		}
 		return s.expect(again, err, 1, 1)
 	}},
-	{"answer lost", func(ctx context.Context, s *world) error {
+	{"response lost", func(ctx context.Context, s *world) error {
 		s.next(lose)
 		id, err := s.call(ctx)
-		return s.doubted(ctx, id, err)
+		return s.checkLost(ctx, id, err)
 	}},
 	{"refused", func(ctx context.Context, s *world) error {
 		s.next(refuse, refuse, refuse, refuse, refuse, refuse)
 		_, err := s.call(ctx)
-		if err == nil || !s.own(s.said) {
+		if err == nil || !s.own(s.lastErr) {
 			return fmt.Errorf("not the client's own error: %v", err)
 		}
 		return s.count(1, 0)
@@ -65,17 +65,17 @@ var scenarios = []scenario{
 	{"busy", func(ctx context.Context, s *world) error {
 		s.next(busy)
 		id, err := s.call(ctx)
-		if sends, effects := s.counted(); err != nil && s.own(s.said) && sends == 1 && effects == 0 {
+		if sends, effects := s.counted(); err != nil && s.own(s.lastErr) && sends == 1 && effects == 0 {
 			return nil // it sees that the service is busy, as ever
 		}
 		return s.expect(id, err, 2, 1)
 	}},
 	{"later", func(ctx context.Context, s *world) error {
 		s.next(busy, busy)
-		if _, err := s.call(ctx); err != nil && !s.own(s.said) {
+		if _, err := s.call(ctx); err != nil && !s.own(s.lastErr) {
 			return fmt.Errorf("not the client's own error: %w", err)
 		}
-		if _, err := s.call(ctx); err != nil && !s.own(s.said) { // as a queue does
+		if _, err := s.call(ctx); err != nil && !s.own(s.lastErr) { // as a queue does
 			return fmt.Errorf("the second time: %w", err)
 		}
 		id, err := s.call(ctx)
@@ -96,7 +96,7 @@ var scenarios = []scenario{
 		}
 		return s.expect(id, err, 1, 1)
 	}},
-	{"long answer", func(ctx context.Context, s *world) error {
+	{"long response", func(ctx context.Context, s *world) error {
 		s.next(long)
 		id, err := s.call(ctx)
 		return s.expect(id, err, 1, 1)
@@ -122,17 +122,17 @@ var scenarios = []scenario{
 		_, err := s.call(dying)
 		cancel()
 		if err == nil {
-			return errors.New("a dead worker has told of a success")
+			return errors.New("a dead worker reported success")
 		}
 		s.log = s.log.Reopen()
-		if err := s.live(ctx); err != nil {
+		if err := s.startWorker(ctx); err != nil {
 			return err
 		}
 		if _, err := s.worker.Recover(ctx); err != nil {
 			return err
 		}
 		id, err := s.call(ctx)
-		return s.doubted(ctx, id, err)
+		return s.checkLost(ctx, id, err)
 	}},
 }
 
@@ -142,7 +142,7 @@ func (s *world) expect(id string, err error, sends, effects int) error {
 		return err
 	}
 	if id == "" {
-		return errors.New("no error, and no answer")
+		return errors.New("no error, and no response")
 	}
 	return s.count(sends, effects)
 }
@@ -154,10 +154,10 @@ func (s *world) count(sends, effects int) error {
 	return nil
 }
 
-// doubted checks a call whose first answer was lost. There is one effect in any case. If
-// the service can tell, the client has its answer; else the action is held, and nothing
-// was sent again.
-func (s *world) doubted(ctx context.Context, id string, err error) error {
+// checkLost checks a call whose first response was lost. There must be one effect. If
+// the service has keys or a lookup, the client gets its response. Otherwise the action
+// is held without a retry.
+func (s *world) checkLost(ctx context.Context, id string, err error) error {
 	sends, effects := s.counted()
 	switch {
 	case effects != 1:
@@ -168,7 +168,7 @@ func (s *world) doubted(ctx context.Context, id string, err error) error {
 		}
 		return nil
 	case err == nil:
-		return errors.New("nobody can know, and there is no error")
+		return errors.New("outcome is unknown, but the error is nil")
 	case sends != 1:
 		return fmt.Errorf("%d sends, and the service keeps no keys", sends)
 	}
@@ -178,8 +178,8 @@ func (s *world) doubted(ctx context.Context, id string, err error) error {
 	return nil
 }
 
-// play runs one scenario in a world of its own.
-func play(ctx context.Context, c client, sc scenario, keeps bool) (r row) {
+// runScenario runs one scenario with a new service and log.
+func runScenario(ctx context.Context, c client, sc scenario, keeps bool) (r row) {
 	r = row{Client: c.name, Scenario: sc.name, Keys: keeps}
 	ctx, cancel := context.WithTimeout(ctx, 90*time.Second)
 	defer cancel()

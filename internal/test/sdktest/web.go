@@ -31,18 +31,18 @@ func web(name, setup string, post func(ctx context.Context, w *intentlog.Worker)
 			effect: func(r *http.Request, _ []byte) bool { return r.Method == http.MethodPost && r.URL.Path == "/orders" },
 			done: func(w http.ResponseWriter, r *http.Request, e effect, pad string) {
 				if r.Header.Get("Authorization") != "Bearer test" {
-					answer(w, 401, `{"message":"who are you?"}`)
+					respond(w, 401, `{"message":"who are you?"}`)
 					return
 				}
-				answer(w, 201, `{"id":"o%d","note":%q}`, e.n, pad)
+				respond(w, 201, `{"id":"o%d","note":%q}`, e.n, pad)
 			},
-			refuse: func(w http.ResponseWriter, _ *http.Request) { answer(w, 422, `{"message":"sold out"}`) },
+			refuse: func(w http.ResponseWriter, _ *http.Request) { respond(w, 422, `{"message":"sold out"}`) },
 			busy: func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Retry-After", "1")
-				answer(w, 429, `{"message":"later"}`)
+				respond(w, 429, `{"message":"later"}`)
 			},
 			other: func(w http.ResponseWriter, _ *http.Request, _ []effect) {
-				answer(w, 200, `{"access_token":"test","token_type":"Bearer","expires_in":3600}`)
+				respond(w, 200, `{"access_token":"test","token_type":"Bearer","expires_in":3600}`)
 			},
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
@@ -59,7 +59,7 @@ func web(name, setup string, post func(ctx context.Context, w *intentlog.Worker)
 	}
 }
 
-// read returns an answer as net/http gives it.
+// read returns a response as net/http gives it.
 func read(resp *http.Response, err error) (int, []byte, error) {
 	if err != nil {
 		return 0, nil, err
@@ -181,8 +181,8 @@ func elasticClient() client {
 	c.target.Auth = func(r *http.Request) error { r.Header.Set("Authorization", "APIKey test"); return nil }
 	c.vendor.effect = nil
 	c.vendor.done = func(w http.ResponseWriter, _ *http.Request, e effect, pad string) {
-		w.Header().Set("X-Elastic-Product", "Elasticsearch") // the client refuses an answer without it
-		answer(w, 201, `{"id":"%d","_id":"1","result":"created","note":%q}`, e.n, pad)
+		w.Header().Set("X-Elastic-Product", "Elasticsearch") // the client refuses a response without it
+		respond(w, 201, `{"id":"%d","_id":"1","result":"created","note":%q}`, e.n, pad)
 	}
 	header := func(next func(http.ResponseWriter, *http.Request)) func(http.ResponseWriter, *http.Request) {
 		return func(w http.ResponseWriter, r *http.Request) {

@@ -40,7 +40,7 @@ type client struct {
 	setup string
 }
 
-// vendor is how a service answers.
+// vendor defines a service's responses.
 type vendor struct {
 	// effect reports whether a request asks for the effect. Nil: all but the safe methods.
 	effect func(r *http.Request, body []byte) bool
@@ -48,9 +48,9 @@ type vendor struct {
 	done   func(w http.ResponseWriter, r *http.Request, e effect, pad string)
 	refuse func(w http.ResponseWriter, r *http.Request)
 	busy   func(w http.ResponseWriter, r *http.Request)
-	allow  func(r *http.Request) bool // checks credentials; nil: done does, or nobody
+	allow  func(r *http.Request) bool // checks credentials; may be nil
 	deny   func(w http.ResponseWriter)
-	// other answers requests that ask for no effect.
+	// other handles requests without an effect.
 	other func(w http.ResponseWriter, r *http.Request, effects []effect)
 }
 
@@ -66,23 +66,23 @@ type effect struct {
 type fault uint8
 
 const (
-	lose   fault = iota + 1 // the effect happens, the answer is cut
-	refuse                  // the service says no
-	busy                    // the service says: not now
+	lose   fault = iota + 1 // the effect happens, the response is cut
+	refuse                  // the service refuses the request
+	busy                    // the service throttles the request
 	crash                   // the effect happens, and the worker dies
-	long                    // the answer is longer than the log keeps
+	long                    // the response is longer than the log keeps
 )
 
 // world is one service with its ledger, and one log.
 type world struct {
 	client
-	keeps  bool
-	srv    *httptest.Server
-	log    *memstore.Store
-	worker *intentlog.Worker
-	down   atomic.Bool
-	kill   func() // ends the call of a crashed worker
-	said   error  // what the client returned last
+	keeps   bool
+	srv     *httptest.Server
+	log     *memstore.Store
+	worker  *intentlog.Worker
+	down    atomic.Bool
+	kill    func() // ends the call of a crashed worker
+	lastErr error  // what the client returned last
 
 	// mu guards the ledger.
 	mu      sync.Mutex
@@ -95,13 +95,13 @@ func newWorld(ctx context.Context, c client, keeps bool) (*world, error) {
 	s := &world{client: c, keeps: keeps, log: memstore.New()}
 	s.srv = httptest.NewUnstartedServer(s)
 	s.srv.EnableHTTP2 = keeps || c.http2               // the others show HTTP/1.1
-	s.srv.Config.ErrorLog = log.New(io.Discard, "", 0) // answers are cut on purpose
+	s.srv.Config.ErrorLog = log.New(io.Discard, "", 0) // responses are cut on purpose
 	s.srv.StartTLS()
-	return s, s.live(ctx)
+	return s, s.startWorker(ctx)
 }
 
-// live starts a life of the worker.
-func (s *world) live(ctx context.Context) (err error) {
+// startWorker starts a new incarnation of the worker.
+func (s *world) startWorker(ctx context.Context) (err error) {
 	t := s.target
 	if !s.keeps {
 		t.Contract.KeyTTL, t.Contract.Margin, t.Contract.Replays = 0, 0, false
@@ -121,7 +121,7 @@ func (s *world) transport() *http.Transport {
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			addr := s.srv.Listener.Addr().String()
 			if s.down.Load() {
-				addr = "127.0.0.1:1" // nobody listens there
+				addr = "127.0.0.1:1" // a closed port
 			}
 			return (&net.Dialer{Timeout: time.Minute}).DialContext(ctx, network, addr)
 		},

@@ -170,7 +170,7 @@ func TestClientIdleTimeout(t *testing.T) {
 		target := intentlog.Target{Base: "https://pay.example", Transport: hangingTransport{}}
 		w := open(t, memstore.New(), "w", target)
 		err := callSDK(t.Context(), w, "charge", "https://pay.example/charges", "").sdk
-		require.ErrorContains(t, err, "the service said nothing for 10m")
+		require.ErrorContains(t, err, "no data from the service for 10m")
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	})
 }

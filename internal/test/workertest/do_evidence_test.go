@@ -78,7 +78,7 @@ func TestDoRefusalOutlastsUnknownTarget(t *testing.T) {
 	}
 }
 
-// The log is away for a moment, just when a throttled request is to be sent again.
+// The log fails briefly, just before a throttled request is retried.
 func TestDoOutageBeforeSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc, away := &fakeService{}, new(atomic.Bool)
@@ -87,14 +87,14 @@ func TestDoOutageBeforeSend(t *testing.T) {
 			time.AfterFunc(5*time.Second, func() { away.Store(false) })
 			return nil, receipt.ErrUnprocessed
 		})
-		_, err := open(t, failingLog(away), "w", patient(svc)).Do(t.Context(), "order", "charge", pay(1))
+		_, err := open(t, failingLog(away), "w", slowTarget(svc)).Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
 		require.Equal(t, 1, svc.effectCount("order/charge"))
 	})
 }
 
 func TestDoEnqueuedAfterJobFinished(t *testing.T) {
-	w := open(t, memstore.New(), "w", patient(&fakeService{}))
+	w := open(t, memstore.New(), "w", slowTarget(&fakeService{}))
 	require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil }))
 	require.NoError(t, w.Enqueue(t.Context(), "order", "refund", pay(1)))
 	_, err := w.Do(t.Context(), "order", "refund", pay(1))
@@ -169,11 +169,11 @@ func TestDoRejectedDuringFindTarget(t *testing.T) {
 		log.onAppend(func(_ []store.Event, do func() error) error { return errors.Join(do(), errReset) })
 		w, err := intentlog.Open(t.Context(), log, &intentlog.Options{WorkerID: "w", FindTarget: func(ctx context.Context, _ string) (intentlog.Target, error) {
 			if finds++; finds == 2 {
-				next := open(t, st.Reopen(), "w", patient(svc))
+				next := open(t, st.Reopen(), "w", slowTarget(svc))
 				_, _ = next.Recover(ctx)
 				require.NoError(t, next.Resolve(ctx, mustHolds(t, next)[0].ID, intentlog.Reject, "ada", "asked"))
 			}
-			return patient(svc), nil
+			return slowTarget(svc), nil
 		}})
 		require.NoError(t, err)
 		defer w.Close()

@@ -247,7 +247,7 @@ func TestDoSealed(t *testing.T) {
 		log := seal(t, memstore.New(), &sealed.Options{JobKey: func(string) ([]byte, error) { return nil, sealed.ErrShredded }})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := open(t, log, "w", patient(&fakeService{})).Do(ctx, "order", "charge", pay(1))
+		_, err := open(t, log, "w", slowTarget(&fakeService{})).Do(ctx, "order", "charge", pay(1))
 		require.ErrorIs(t, err, sealed.ErrShredded)
 	})
 	for name, skew := range map[string]time.Duration{"clock_ahead": 365 * 24 * time.Hour, "clock_behind": -365 * 24 * time.Hour} {

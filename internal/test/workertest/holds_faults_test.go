@@ -15,7 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// Run never looks at a hold that needs a decision. OnHold must hear of it, however it came about.
+// Run never revisits a hold that needs a decision, so OnHold must get it despite any fault.
 func TestOnHoldAfterFault(t *testing.T) {
 	type world struct {
 		*intentlog.Worker
@@ -51,7 +51,7 @@ func TestOnHoldAfterFault(t *testing.T) {
 	})
 	run("held_at_end_of_job", 5*time.Second, func(t *testing.T, w *world) {
 		w.svc.next(loseResponse)
-		require.NoError(t, open(t, w.log, "other", patient(w.svc)).Enqueue(t.Context(), "order", "charge", pay(1)))
+		require.NoError(t, open(t, w.log, "other", slowTarget(w.svc)).Enqueue(t.Context(), "order", "charge", pay(1)))
 		require.True(t, isHeld(w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })))
 	})
 	run("log_unreadable", 5*time.Second, func(t *testing.T, w *world) {
@@ -73,7 +73,7 @@ func TestOnHoldAfterFault(t *testing.T) {
 		w.away.Store(false)
 	})
 	run("short-lived_worker", 10*time.Minute, func(t *testing.T, w *world) {
-		other := open(t, w.log, "other", patient(w.svc))
+		other := open(t, w.log, "other", slowTarget(w.svc))
 		leaveOpen(t, other, w.svc, "order")
 		require.NoError(t, other.Close())
 	})
@@ -83,7 +83,7 @@ func TestOnHoldAfterFault(t *testing.T) {
 func TestOnHoldAfterJobDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc, st, told := &fakeService{}, memstore.New(), make(chan intentlog.Hold, 10)
-		w := open(t, st, "w", patient(svc), func(o *intentlog.Options) {
+		w := open(t, st, "w", slowTarget(svc), func(o *intentlog.Options) {
 			o.OnHold = func(_ context.Context, all []intentlog.Hold) { told <- all[0] }
 		})
 		startRun(t, w)
@@ -106,7 +106,7 @@ func TestHolds(t *testing.T) {
 				return errReset, nil
 			}
 			return nil, nil
-		}}), "w", patient(svc))
+		}}), "w", slowTarget(svc))
 		leaveOpen(t, w, svc, "order", "other")
 		all, err := w.Holds(t.Context())
 		require.ErrorIs(t, err, errReset)

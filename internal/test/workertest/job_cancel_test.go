@@ -98,7 +98,7 @@ func TestJobCanceledBeforeSend(t *testing.T) {
 func TestDoManyCallersLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(slowly(time.Minute))
-		target := patient(svc)
+		target := slowTarget(svc)
 		target.Parallel = 1
 		w := open(t, memstore.New(), "w", target)
 		for i := range 20 {

@@ -90,7 +90,7 @@ func TestLoggerCallsWorker(t *testing.T) {
 			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
 			_ = w.Close()
 		}
-		w = open(t, memstore.New(), "w", patient(svc), func(o *intentlog.Options) { o.Logger = slog.New(hookHandler{slog.DiscardHandler, hook}) })
+		w = open(t, memstore.New(), "w", slowTarget(svc), func(o *intentlog.Options) { o.Logger = slog.New(hookHandler{slog.DiscardHandler, hook}) })
 		leaveOpen(t, w, svc, "order")
 		time.Sleep(time.Minute)
 		require.ErrorIs(t, w.Run(t.Context()), intentlog.ErrClosed)

@@ -14,14 +14,14 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// patient is a target whose service may take hours.
-func patient(svc *fakeService) intentlog.Target {
+// slowTarget returns a target whose service may take hours.
+func slowTarget(svc *fakeService) intentlog.Target {
 	t := svc.target(receipt.Contract{})
 	t.Timeout = 24 * time.Hour
 	return t
 }
 
-// slowly has the effect after so long.
+// slowly returns a fault that delays the effect by d.
 func slowly(d time.Duration) fault {
 	return func(_ context.Context, _ receipt.Request, do func()) (*receipt.Receipt, error) {
 		time.Sleep(d)
@@ -30,63 +30,62 @@ func slowly(d time.Duration) fault {
 	}
 }
 
-// In all of these the service does not deduplicate, so whoever takes a job from a living
-// worker has to ask a person.
+// Without idempotency keys, taking over a job from a running worker would cause a hold.
 func TestTakeover(t *testing.T) {
-	runBubble(t, "not_after_an_outage_of_the_log", func(t *testing.T) {
-		svc, away := &fakeService{}, new(atomic.Bool)
-		st := failingLog(away)
-		here := open(t, st.Reopen(), "here", patient(svc))
+	runBubble(t, "log_outage", func(t *testing.T) {
+		svc, down := &fakeService{}, new(atomic.Bool)
+		st := failingLog(down)
+		owner := open(t, st.Reopen(), "owner", slowTarget(svc))
 		svc.next(slowly(25 * time.Minute))
 		done := make(chan error)
-		go func() { _, err := here.Do(t.Context(), "order", "charge", pay(1)); done <- err }()
+		go func() { _, err := owner.Do(t.Context(), "order", "charge", pay(1)); done <- err }()
 		time.Sleep(time.Minute)
-		away.Store(true)
+		down.Store(true)
 		time.Sleep(10 * time.Minute)
-		away.Store(false)
-		startRun(t, open(t, st.Reopen(), "there", patient(svc)))
+		down.Store(false)
+		startRun(t, open(t, st.Reopen(), "other", slowTarget(svc)))
 		require.NoError(t, <-done)
 		require.Zero(t, countEvents(t, st, store.HoldUnknown))
 	})
-	runBubble(t, "not_while_a_closed_worker_waits_for_its_last_call", func(t *testing.T) {
+	runBubble(t, "owner_closing", func(t *testing.T) {
 		svc, st := &fakeService{}, memstore.New()
-		here := open(t, st.Reopen(), "here", patient(svc))
+		owner := open(t, st.Reopen(), "owner", slowTarget(svc))
 		svc.next(slowly(10 * time.Minute))
 		done := make(chan error)
-		go func() { _, err := here.Do(t.Context(), "order", "charge", pay(1)); done <- err }()
+		go func() { _, err := owner.Do(t.Context(), "order", "charge", pay(1)); done <- err }()
 		time.Sleep(time.Second)
-		go here.Close()
-		startRun(t, open(t, st.Reopen(), "there", patient(svc)))
+		go owner.Close()
+		startRun(t, open(t, st.Reopen(), "other", slowTarget(svc)))
 		require.NoError(t, <-done)
 		require.Zero(t, countEvents(t, st, store.HoldUnknown))
 	})
-	runBubble(t, "at_once_of_a_worker_that_has_closed", func(t *testing.T) {
+	runBubble(t, "owner_closed", func(t *testing.T) {
 		svc, st := &fakeService{dedupes: true}, memstore.New()
-		here := open(t, st.Reopen(), "here", svc.target(keysForDay))
-		require.Error(t, here.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		owner := open(t, st.Reopen(), "owner", svc.target(keysForDay))
+		require.Error(t, owner.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 			_, err := j.Do(ctx, "charge", pay(1))
 			require.NoError(t, err)
 			return errReset
 		}))
-		require.NoError(t, here.Close())
-		jobs, err := open(t, st.Reopen(), "there", svc.target(keysForDay)).Unfinished(t.Context())
+		require.NoError(t, owner.Close())
+		jobs, err := open(t, st.Reopen(), "other", svc.target(keysForDay)).Unfinished(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, []string{"order"}, jobs)
 	})
-	runBubble(t, "not_at_once_by_a_worker_that_is_named_after_its_host", func(t *testing.T) {
+	runBubble(t, "same_host_name", func(t *testing.T) {
 		t.Setenv("POD_NAME", "")
 		svc, st := &fakeService{}, memstore.New()
 		unnamed := func(o *intentlog.Options) { o.WorkerID = "" }
-		here := open(t, st.Reopen(), "", patient(svc), unnamed)
+		owner := open(t, st.Reopen(), "", slowTarget(svc), unnamed)
 		svc.next(slowly(10 * time.Minute))
 		done := make(chan error)
-		go func() { _, err := here.Do(t.Context(), "order", "charge", pay(1)); done <- err }()
+		go func() { _, err := owner.Do(t.Context(), "order", "charge", pay(1)); done <- err }()
 		time.Sleep(time.Second)
-		startRun(t, open(t, st.Reopen(), "", patient(svc), unnamed))
+		startRun(t, open(t, st.Reopen(), "", slowTarget(svc), unnamed))
 		require.NoError(t, <-done)
 		require.Zero(t, countEvents(t, st, store.HoldUnknown), "another process on the host")
 	})
-	runBubble(t, "at_once_by_the_next_process_of_a_named_worker", func(t *testing.T) {
+	runBubble(t, "same_worker_ID", func(t *testing.T) {
 		svc, st := &fakeService{dedupes: true}, memstore.New()
 		dead := newHookStore(st)
 		w := open(t, dead, "w", svc.target(keysForDay))
@@ -95,8 +94,8 @@ func TestTakeover(t *testing.T) {
 			<-ctx.Done() // as if the process was killed
 			return nil, errReset
 		})
-		ctx, leave := context.WithTimeout(t.Context(), time.Second)
-		defer leave()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
 		_, err := w.Do(ctx, "order", "charge", pay(1))
 		require.Error(t, err)
 		startRun(t, open(t, st.Reopen(), "w", svc.target(keysForDay)))
@@ -106,10 +105,10 @@ func TestTakeover(t *testing.T) {
 	})
 }
 
-// failingLog returns a log whose methods all fail while away is true.
-func failingLog(away *atomic.Bool) *memstore.Store {
+// failingLog returns a log whose methods all fail while down is true.
+func failingLog(down *atomic.Bool) *memstore.Store {
 	return memstore.NewWith(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
-		if away.Load() {
+		if down.Load() {
 			return errReset, nil
 		}
 		return nil, nil
@@ -118,32 +117,32 @@ func failingLog(away *atomic.Bool) *memstore.Store {
 
 func TestDoAfterOutage(t *testing.T) {
 	runBubble(t, "waits_for_running_worker", func(t *testing.T) {
-		svc, away := (&fakeService{}).next(slowly(time.Hour)), new(atomic.Bool)
-		log := failingLog(away)
-		here, there := open(t, log.Reopen(), "here", patient(svc)), open(t, log.Reopen(), "there", patient(svc))
-		go here.Do(t.Context(), "order", "charge", pay(1))
+		svc, down := (&fakeService{}).next(slowly(time.Hour)), new(atomic.Bool)
+		log := failingLog(down)
+		owner, other := open(t, log.Reopen(), "owner", slowTarget(svc)), open(t, log.Reopen(), "other", slowTarget(svc))
+		go owner.Do(t.Context(), "order", "charge", pay(1))
 		time.Sleep(time.Second)
-		away.Store(true)
+		down.Store(true)
 		time.Sleep(10 * time.Minute)
-		away.Store(false) // before the next heartbeat of either worker
-		_, err := there.Do(t.Context(), "order", "charge", pay(1))
+		down.Store(false) // before the next heartbeat of either worker
+		_, err := other.Do(t.Context(), "order", "charge", pay(1))
 		require.ErrorIs(t, err, receipt.ReasonInFlight)
-		require.Empty(t, mustHolds(t, there))
+		require.Empty(t, mustHolds(t, other))
 	})
 	runBubble(t, "continues_job_whose_hold_was_not_recorded", func(t *testing.T) {
-		svc, away := &fakeService{}, new(atomic.Bool)
-		log := failingLog(away)
+		svc, down := &fakeService{}, new(atomic.Bool)
+		log := failingLog(down)
 		svc.next(func(_ context.Context, _ receipt.Request, do func()) (*receipt.Receipt, error) {
 			do()
-			away.Store(true)
+			down.Store(true)
 			return nil, errReset
 		})
-		_, err := open(t, log.Reopen(), "without-run", patient(svc)).Do(t.Context(), "order", "charge", pay(1))
+		_, err := open(t, log.Reopen(), "without-run", slowTarget(svc)).Do(t.Context(), "order", "charge", pay(1))
 		require.ErrorIs(t, err, errReset)
 		time.Sleep(time.Hour)
-		away.Store(false)
-		there := open(t, log.Reopen(), "there", svc.target(receipt.Contract{Lookup: svc.lookup}))
-		_, err = there.Do(t.Context(), "order", "charge", pay(1))
+		down.Store(false)
+		other := open(t, log.Reopen(), "other", svc.target(receipt.Contract{Lookup: svc.lookup}))
+		_, err = other.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
 		require.Equal(t, 1, svc.sent())
 	})

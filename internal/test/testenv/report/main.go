@@ -44,7 +44,7 @@ type want struct {
 
 func run(in io.Reader, out io.Writer) (ok bool, err error) {
 	ok = true
-	said := map[string]string{} // by package: its output, until it ends
+	output := map[string]string{} // by package: its output, until it ends
 	wants := map[string]*want{}
 	lines := bufio.NewReader(in)
 	for {
@@ -62,7 +62,7 @@ func run(in io.Reader, out io.Writer) (ok bool, err error) {
 		}
 		switch {
 		case e.Action == "output" || e.Action == "build-output":
-			said[e.Package] += e.Output
+			output[e.Package] += e.Output
 			if _, rest, found := strings.Cut(e.Output, ": "+testenv.Missing); found {
 				note(wants, e.Package, strings.TrimSpace(rest))
 			}
@@ -71,12 +71,12 @@ func run(in io.Reader, out io.Writer) (ok bool, err error) {
 		case e.Test != "":
 		case e.Action == "fail":
 			ok = false
-			fmt.Fprint(out, said[""], said[e.Package])
-			delete(said, "")
-			delete(said, e.Package)
+			fmt.Fprint(out, output[""], output[e.Package])
+			delete(output, "")
+			delete(output, e.Package)
 		case e.Action == "pass" || e.Action == "skip":
-			fmt.Fprint(out, lastLine(said[e.Package]))
-			delete(said, e.Package)
+			fmt.Fprint(out, lastLine(output[e.Package]))
+			delete(output, e.Package)
 		}
 	}
 	if len(wants) > 0 {
@@ -109,7 +109,7 @@ func summary(wants map[string]*want) string {
 	for _, name := range names {
 		w := wants[name]
 		maps.Copy(packages, w.packages)
-		missing = append(missing, fmt.Sprintf("%d for want of %s (%s)", w.tests, name, w.reason))
+		missing = append(missing, fmt.Sprintf("%d for lack of %s (%s)", w.tests, name, w.reason))
 	}
 	return fmt.Sprintf("skipped tests: %s; this runs them or fails: %s=%s go test %s", strings.Join(missing, ", "),
 		testenv.Variable, strings.Join(names, ","), strings.Join(slices.Sorted(maps.Keys(packages)), " "))

@@ -21,9 +21,9 @@ func TestProbes(t *testing.T) {
 	t.Run("without_root", func(t *testing.T) {
 		testenv.Feature(t, testenv.Root, func() error { return errors.New("not permitted") })
 	})
-	t.Run("sound", func(t *testing.T) { t.Log("a word that nobody needs") })
+	t.Run("sound", func(t *testing.T) { t.Log("output to hide") })
 	if mode == "fail" {
-		t.Error("a word that is needed")
+		t.Error("output to show")
 	}
 }
 
@@ -39,13 +39,13 @@ func TestRun(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, mode == "pass", ok)
 		lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-		require.Equal(t, "skipped tests: 1 for want of root (not permitted); this runs them or fails: INTENTLOG_REQUIRE=root go test "+pkg,
+		require.Equal(t, "skipped tests: 1 for lack of root (not permitted); this runs them or fails: INTENTLOG_REQUIRE=root go test "+pkg,
 			lines[len(lines)-1])
 		if mode == "pass" {
 			require.Len(t, lines, 2, "one line of the package, one at the end")
 			require.True(t, strings.HasPrefix(lines[0], "ok  \t"+pkg), lines[0])
 		} else {
-			require.Contains(t, out.String(), "a word that is needed")
+			require.Contains(t, out.String(), "output to show")
 		}
 	}
 }

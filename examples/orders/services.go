@@ -7,12 +7,12 @@ import (
 	"sync"
 )
 
-// world is the services that the shop uses, and what they did for each order.
+// world fakes the services that the shop calls, and counts their effects.
 type world struct {
-	onMail func(replica, to string) (delivered bool) // before a mail leaves; nil: it does
-	pause  func()                                    // before and after each effect; nil: none
+	onMail func(replica, to string) (delivered bool) // reports whether to deliver a mail; may be nil
+	pause  func()                                    // called before and after each effect; may be nil
 
-	// mu guards the books.
+	// mu guards the fields below.
 	mu      sync.Mutex
 	keys    map[string]bool
 	charges map[string]int // by order
@@ -23,7 +23,7 @@ func newWorld() *world {
 	return &world{keys: map[string]bool{}, charges: map[string]int{}, mails: map[string]int{}}
 }
 
-// ServeHTTP is both services. The path names the replica that calls.
+// ServeHTTP serves both services. The path names the calling replica.
 func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /payments/{replica}/charges", w.charge)
@@ -52,7 +52,7 @@ func (w *world) charge(rw http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(rw, `{"id":%q}`, "ch_"+c.Order)
 }
 
-// mail sends whatever it is asked to.
+// mail sends a mail for every request.
 func (w *world) mail(rw http.ResponseWriter, r *http.Request) {
 	var m message
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {

@@ -10,19 +10,17 @@ import (
 )
 
 var (
-	// ErrNoEnd says that the body ended with the connection, so that a cut cannot be
-	// told from the end.
-	ErrNoEnd = errors.New("the answer has no declared end")
-	// ErrNotFinal says that the status is outside 200 to 599: informational, a switch of
-	// protocols, or no status.
-	ErrNotFinal = errors.New("the answer's status is not final")
+	// ErrNoEnd reports that the body ended with the connection, so it may be truncated.
+	ErrNoEnd = errors.New("response has no declared end")
+	// ErrNotFinal reports a status outside the range 200 to 599.
+	ErrNotFinal = errors.New("response status is not final")
 )
 
-// buffers are for copies: most answers are much shorter than one.
+// buffers holds copy buffers, which are larger than most responses.
 var buffers = sync.Pool{New: func() any { b := make([]byte, 16<<10); return &b }}
 
-// Copy copies the whole body of a response to w, as it comes, and closes it. It returns
-// nil only if this is a final response and the message itself marked its end.
+// Copy copies a response's body to w and closes it. It returns nil only if the response
+// is final and its framing marks its end.
 func Copy(w io.Writer, resp *http.Response) (err error) {
 	defer resp.Body.Close()
 	if resp.StatusCode < 200 || resp.StatusCode > 599 {
@@ -37,9 +35,9 @@ func Copy(w io.Writer, resp *http.Response) (err error) {
 	return err
 }
 
-// marked says whether the end of a body of n bytes was marked by the message. RFC 9112
-// section 8 lets a client take the close of the connection for the end; a server that
-// died half-way looks the same.
+// marked reports whether the framing marks the end of a body of n bytes. RFC 9112,
+// section 8, lets a closed connection end a body, but a server that crashed looks the
+// same.
 func marked(resp *http.Response, n int64) bool {
 	switch {
 	case resp.ProtoMajor != 1, resp.ContentLength >= 0:
@@ -47,7 +45,7 @@ func marked(resp *http.Response, n int64) bool {
 	case slices.Contains(resp.TransferEncoding, "chunked"):
 		return true
 	case resp.Uncompressed:
-		// gzip has an end of its own, which net/http checked; no bytes are no gzip.
+		// net/http checked the gzip trailer, unless the body was empty.
 		return n > 0
 	}
 	return resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified ||

@@ -43,16 +43,16 @@ func (l login) RoundTrip(r *http.Request) (resp *http.Response, err error) {
 
 func TestSending_innerRequests(t *testing.T) {
 	for name, row := range map[string]struct {
-		http2 bool
-		key   bool
-		body  string
-		told  bool // without it, the request cannot be told from the login
+		http2           bool
+		key             bool
+		body            string
+		distinguishable bool // without it, the request cannot be told from the login
 	}{
-		"by_the_key":              {key: true, told: true},
-		"by_the_body":             {body: "null", told: true},
-		"by_the_path":             {http2: true, told: true},
-		"by_the_key_over_HTTP/2":  {http2: true, key: true, told: true},
-		"by_the_body_over_HTTP/2": {http2: true, body: "null", told: true},
+		"by_the_key":              {key: true, distinguishable: true},
+		"by_the_body":             {body: "null", distinguishable: true},
+		"by_the_path":             {http2: true, distinguishable: true},
+		"by_the_key_over_HTTP/2":  {http2: true, key: true, distinguishable: true},
+		"by_the_body_over_HTTP/2": {http2: true, body: "null", distinguishable: true},
 		"by_nothing":              {},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestSending_innerRequests(t *testing.T) {
 				require.False(t, unsent)
 				return err
 			}
-			if !row.told {
+			if !row.distinguishable {
 				require.ErrorIs(t, do(1), wire.ErrResend, "in doubt nothing may leave")
 				require.Zero(t, effects)
 				return

@@ -5,19 +5,18 @@ import (
 	"strings"
 )
 
-// What net/http's HTTP/2 client says when a peer has promised that it did not process a
-// stream. RFC 9113 section 8.7 says so of REFUSED_STREAM, and section 6.8 of the streams
-// above the last stream identifier of a GOAWAY, which never grows.
+// Error texts of net/http's HTTP/2 client for streams that the peer did not process.
+// RFC 9113 guarantees that for REFUSED_STREAM (section 8.7), and for streams above the
+// last stream ID of a GOAWAY (section 6.8).
 //
-// These are compared as text because the transport leaves no type: having no GetBody to
-// try again with, it flattens the cause. If a release of Go words them otherwise, such
-// requests may have left, which is safe, and our table of faults fails.
+// The texts are compared because the transport flattens the cause if the request has no
+// GetBody. If a Go release changes them, such requests count as possibly sent, which is
+// safe, and this package's tests fail.
 const (
 	cannotRetryPrefix = "http2: Transport: cannot retry err ["
 	cannotRetrySuffix = "] after Request.Body was written; define Request.GetBody to avoid this error"
 	goAwayGraceful    = "http2: Transport received Server's graceful shutdown GOAWAY"
-	// Only said of stream 1 when the GOAWAY carries an error code, and only when the
-	// stream is above the last identifier.
+	// Used only for stream 1, if the GOAWAY has an error code and a lower last stream ID.
 	goAwayFirst    = "http2: Transport received GOAWAY from server ErrCode:"
 	streamPrefix   = "stream error: stream ID "
 	refusedSuffix  = "; REFUSED_STREAM; received from peer"
@@ -25,8 +24,8 @@ const (
 )
 
 // notProcessed reports whether err proves that the HTTP/2 peer did not process the only
-// stream that was opened. Whole texts are compared, never parts: what a peer writes into
-// a GOAWAY must not be able to look like a promise.
+// stream that was opened. It never searches for substrings, because a GOAWAY's debug
+// data could contain them.
 func notProcessed(err error) bool {
 	for ; err != nil; err = errors.Unwrap(err) {
 		text := err.Error()

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// world is the other services. They print what they do.
+// world fakes the other services, and prints their effects.
 func world(stdout io.Writer) http.Handler {
-	var mu sync.Mutex // lets one line be printed at a time
+	var mu sync.Mutex // serializes the output
 	say := func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -29,7 +29,7 @@ func world(stdout io.Writer) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /bank/payouts", func(_ http.ResponseWriter, r *http.Request) {
 		say("bank: paid %s", read(r, "invoice"))
-		select { // it takes its time with the answer
+		select { // delay the response
 		case <-time.After(20 * time.Second):
 		case <-r.Context().Done():
 		}

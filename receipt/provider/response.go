@@ -9,16 +9,16 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// ErrKey is wrapped by errors about a key that the service does not take. Nothing was
-// logged or sent.
-var ErrKey = errors.New("not a key that the service takes")
+// ErrKey reports an idempotency key that the service would not accept. Nothing was
+// recorded or sent.
+var ErrKey = errors.New("invalid idempotency key for this service")
 
-// reader is how an answer is read: nil with nil leaves it to the status.
-type reader = func(receipt.Request, receipt.Response) (*receipt.Receipt, error)
+// parser is the type of [receipt.HTTP].ParseResponse.
+type parser = func(receipt.Request, receipt.Response) (*receipt.Receipt, error)
 
-// named returns a reader for services whose answers name the effect in a field of their
-// JSON, such as "payment.id". refuse, if not nil, reads errors first.
-func named(field string, refuse func(receipt.Response) error) reader {
+// referenceAt returns a parser that takes the effect's ID from a JSON field, such as
+// "payment.id". If refuse is not nil, it checks for errors first.
+func referenceAt(field string, refuse func(receipt.Response) error) parser {
 	return func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
 		if refuse != nil {
 			if err := refuse(a); err != nil {
@@ -74,7 +74,7 @@ func inBody(field string, most int) func(receipt.Request) error {
 	}
 }
 
-// throttled is what a service says that has put a request off, and done nothing of it.
-func throttled(said string) error {
-	return fmt.Errorf("%w: %w: %s", receipt.ErrUnprocessed, receipt.ReasonThrottled, said)
+// throttled returns the error for a request that the service deferred without processing it.
+func throttled(message string) error {
+	return fmt.Errorf("%w: %w: %s", receipt.ErrUnprocessed, receipt.ReasonThrottled, message)
 }
