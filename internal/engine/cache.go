@@ -21,6 +21,7 @@ type cached struct {
 }
 
 const (
+	cacheJobs  = 256
 	cacheBytes = 32 << 20
 	cacheTime  = 5 * time.Second // the job may have been deleted since
 )
@@ -29,16 +30,19 @@ const (
 func (k *cache) take(id string) *history.Job {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if c := k.remove(id); time.Since(c.at) < cacheTime {
+		return c.job
+	}
+	return nil
+}
+
+func (k *cache) remove(id string) cached {
 	c, ok := k.jobs[id]
-	if !ok {
-		return nil
+	if ok {
+		delete(k.jobs, id)
+		k.bytes -= c.job.Size
 	}
-	delete(k.jobs, id)
-	k.bytes -= c.job.Size
-	if time.Since(c.at) > cacheTime {
-		return nil
-	}
-	return c.job
+	return c
 }
 
 // put adds a job to the cache, unless it is empty or too large.
@@ -48,8 +52,15 @@ func (k *cache) put(j *history.Job) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.jobs == nil || k.bytes+j.Size > cacheBytes {
-		k.jobs, k.bytes = map[string]cached{}, 0
+	if k.jobs == nil {
+		k.jobs = map[string]cached{}
+	}
+	k.remove(j.ID)
+	for id := range k.jobs { // in random order
+		if len(k.jobs) < cacheJobs && k.bytes+j.Size <= cacheBytes {
+			break
+		}
+		k.remove(id)
 	}
 	k.jobs[j.ID] = cached{j, time.Now()}
 	k.bytes += j.Size

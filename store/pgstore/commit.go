@@ -2,8 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -55,7 +53,7 @@ func (s *Store) store(run func(row func([][]byte) error, steps ...step) error, g
 		}
 		steps = append(steps, step{alone[one.guard][len(one.events)][over], one.params(s.params())})
 	} else {
-		steps = append(steps, step{groupSQL, groupParams(s.params(), group)})
+		steps = append(steps, step{together[shapeOf(group)], groupParams(s.params(), group)})
 	}
 	err = run(func(c [][]byte) error {
 		if c[0] == nil {
@@ -63,8 +61,7 @@ func (s *Store) store(run func(row func([][]byte) error, steps ...step) error, g
 		}
 		last = one
 		if !single {
-			i, _ := slices.BinarySearchFunc(group, c[0], func(p *pending, job []byte) int { return strings.Compare(p.job, string(job)) })
-			last, c = group[i], c[1:]
+			last, c = group[int4Of(c[0])-1], c[1:]
 		}
 		last.nowMS = int8Of(c[0])
 		return nil
@@ -101,31 +98,43 @@ func (p *pending) params(a *params) *params {
 	return a
 }
 
-// groupParams are those of groupSQL: an array for each column.
+func shapeOf(group []*pending) (s shape) {
+	for _, p := range group {
+		if s |= 1 << p.guard; p.index.State != store.Ended {
+			s |= goesOn
+		}
+	}
+	return s
+}
+
+// groupParams returns the parameters of groupSQL. $1 to $13 have an element for each
+// append, and $16 to $24 one for each event. $14 are the jobs that may have a row in
+// open_jobs, and $15 the subscripts of those that may have none.
 func groupParams(a *params, group []*pending) *params {
 	type row struct {
 		*store.Event
-		sum, prev int64
-		guard     int32 // -1: not the first of its append
+		sum int64
 	}
-	var rows []row
-	for _, p := range group {
+	rows := make([]row, 0, 2*len(group))
+	var first, last, rowless []int32
+	for k, p := range group {
+		first = append(first, int32(len(rows)+1))
 		for i := range p.events {
-			r := row{&p.events[i], p.sums[i], 0, -1}
-			if i == 0 {
-				r.prev, r.guard = tagOf(p.after.Last), int32(p.guard)
-			}
-			rows = append(rows, r)
+			rows = append(rows, row{&p.events[i], p.sums[i]})
+		}
+		last = append(last, int32(len(rows)))
+		if p.guard != openJob {
+			rowless = append(rowless, int32(k+1))
 		}
 	}
 	texts(a, group, func(p *pending) string { return p.job })
 	int4s(a, group, func(p *pending) int32 { return p.after.Events })
 	int8s(a, group, func(p *pending) int64 { return tagOf(p.after.Last) })
+	a.int4s(first).int4s(last)
 	int4s(a, group, func(p *pending) int32 { return p.last().Step })
 	int8s(a, group, func(p *pending) int64 { return tagOf(p.last().EventID) })
 	indexParams(a, group)
-	a.texts(jobsOf(group, func(g guard) bool { return g != newJob }))
-	texts(a, rows, func(r row) string { return r.JobID })
+	a.texts(jobsOf(group, func(g guard) bool { return g != newJob })).int4s(rowless)
 	int4s(a, rows, func(r row) int32 { return r.Step })
 	texts(a, rows, func(r row) string { return r.EventID })
 	int4s(a, rows, func(r row) int32 { return r.Attempt })
@@ -135,8 +144,6 @@ func groupParams(a *params, group []*pending) *params {
 	int8s(a, rows, func(r row) int64 { return r.EmittedAtMS })
 	byteas(a, rows, func(r row) string { return r.Detail })
 	int8s(a, rows, func(r row) int64 { return r.sum })
-	int4s(a, rows, func(r row) int32 { return r.guard })
-	int8s(a, rows, func(r row) int64 { return r.prev })
 	return a
 }
 

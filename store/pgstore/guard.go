@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"strings"
 
 	"github.com/intentlog/intentlog/store"
 )
@@ -94,28 +95,62 @@ i AS (INSERT INTO {schema}.open_jobs ({entry})
 	return sql + "\nSELECT {server}, max(ms)" + result + " FROM e"
 }
 
-// groupSQL is for many jobs, each with any number of events. It has all guards: f
-// writes the first events of jobs without a row in open_jobs, and e2 all others.
-var groupSQL = &statement{"append_group", `WITH t AS MATERIALIZED (SELECT {now} AS ms),
-m AS MATERIALIZED (SELECT * FROM unnest($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)
-  AS m(job, seen, prev, step, tag, state, worker, target, reason, since, wait)),
-e AS MATERIALIZED (SELECT * FROM unnest($13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24)
-  AS e(job, step, event, attempt, type, action, digest, emitted, detail, checksum, guard, prev)),
-d AS (DELETE FROM {schema}.open_jobs WHERE job_id = ANY($12)
-    AND CASE WHEN (job_id, step, tag) IN (SELECT job, seen, prev FROM m) THEN true END
-  RETURNING job_id, greatest(commit_ms, (SELECT ms FROM t)) AS ms),
-f AS (INSERT INTO {schema}.job_events ({event})
-  SELECT job, step, event, attempt, type, action, digest, emitted, detail, checksum, ms
-  FROM (SELECT *, CASE guard WHEN 0 THEN (SELECT ms FROM t) WHEN 2 THEN (` + fmt.Sprintf(endedSQL, "e.job", "e.step - 1", "e.prev") + `) END AS ms
-    FROM e OFFSET 0) e
-  WHERE ms IS NOT NULL ON CONFLICT DO NOTHING RETURNING job_id, commit_ms AS ms),
-w AS (SELECT job_id, ms, true AS open FROM d UNION ALL SELECT job_id, ms, false FROM f),
-e2 AS (INSERT INTO {schema}.job_events ({event})
-  SELECT job, step, event, attempt, type, action, digest, emitted, detail, checksum, w.ms
-  FROM e JOIN w ON w.job_id = e.job AND (w.open OR e.guard < 0)),
+// shape is what the statement of a group must cover. The server sets up every part of a
+// statement each time it runs, which costs as much as several appends.
+type shape uint8
+
+const (
+	hasNew  shape = 1 << newJob
+	hasOpen shape = 1 << openJob
+	hasAny  shape = 1 << anyJob
+	goesOn  shape = hasAny << 1 // a job is open afterward
+)
+
+// together are the statements for groups, by shape.
+var together = func() (all [goesOn << 1]*statement) {
+	for s := range all {
+		all[s] = &statement{fmt.Sprintf("append_group_%d", s), groupSQL(shape(s))}
+	}
+	return all
+}()
+
+// groupSQL returns a statement for many jobs, each with any number of events. Its
+// parameters are arrays: see groupParams. Subscripts are much cheaper than joins.
+//
+// w has a row for each append that passed its guard: its subscript k, its commit time,
+// and the subscript of its first event that isn't stored yet.
+func groupSQL(s shape) string {
+	const (
+		k     = `array_position($1, job_id)`
+		event = `$1[k], $16[r], $17[r], $18[r], $19[r], $20[r], $21[r], $22[r], $23[r], $24[r], ms`
+	)
+	var with string
+	var passed []string
+	if s&(hasOpen|hasAny) != 0 {
+		with += `d AS (DELETE FROM {schema}.open_jobs WHERE job_id = ANY($14) AND step = $2[` + k + `] AND tag = $3[` + k + `]
+  RETURNING ` + k + ` AS k, greatest(commit_ms, (SELECT {now})) AS ms),
+`
+		passed = append(passed, `SELECT k, ms, $4[k] AS next FROM d`)
+	}
+	if s&(hasNew|hasAny) != 0 {
+		ms := `(SELECT {now})`
+		if s&hasAny != 0 {
+			ms = `CASE $2[k] WHEN 0 THEN ` + ms + ` ELSE (` + fmt.Sprintf(endedSQL, "$1[k]", "$2[k]", "$3[k]") + `) END`
+		}
+		with += `f AS (INSERT INTO {schema}.job_events ({event}) SELECT ` + event + `
+  FROM (SELECT k, $4[k] AS r, ` + ms + ` AS ms FROM (SELECT unnest($15) AS k) m OFFSET 0) m
+  WHERE ms IS NOT NULL ON CONFLICT DO NOTHING RETURNING ` + k + ` AS k, commit_ms AS ms),
+`
+		passed = append(passed, `SELECT k, ms, $4[k] + 1 AS next FROM f`)
+	}
+	with += `w AS (` + strings.Join(passed, " UNION ALL ") + `),
+e AS (INSERT INTO {schema}.job_events ({event}) SELECT ` + event + ` FROM (SELECT k, ms, generate_series(next, $5[k]) AS r FROM w) w)`
+	if s&goesOn != 0 {
+		with += `,
 i AS (INSERT INTO {schema}.open_jobs ({entry})
-  SELECT m.job, m.step, m.tag, w.ms, m.state, m.worker, m.target, m.reason,
-    coalesce(nullif(m.since, 0), w.ms), (SELECT ms FROM t) + nullif(m.wait, -1)
-  FROM m JOIN w ON w.job_id = m.job WHERE m.state <> 'ended')
-SELECT {server}, job_id, ms, NULL FROM w
-UNION ALL SELECT {server}, NULL, NULL, {barrier} WHERE NOT EXISTS (SELECT FROM w)`}
+  SELECT $1[k], $6[k], $7[k], ms, $8[k], $9[k], $10[k], $11[k], coalesce(nullif($12[k], 0), ms), (SELECT {now}) + nullif($13[k], -1)
+  FROM w WHERE $8[k] <> 'ended')`
+	}
+	return "WITH " + with + `
+SELECT {server}, k, ms, CASE WHEN k IS NULL THEN {barrier} END FROM (SELECT) one LEFT JOIN w ON true`
+}

@@ -81,6 +81,11 @@ func (p *params) texts(all []string) *params {
 	return p
 }
 
+func (p *params) int4s(all []int32) *params {
+	int4s(p, all, func(v int32) int32 { return v })
+	return p
+}
+
 // values returns the parameters one by one.
 func (p *params) values() [][]byte {
 	all, start := make([][]byte, len(p.ends)), 0

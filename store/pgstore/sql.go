@@ -14,7 +14,7 @@ import (
 type statement struct{ name, sql string }
 
 var parts = map[string]string{
-	"now": `(extract(epoch FROM statement_timestamp()) * 1000)::bigint`,
+	"now": `(date_part('epoch', statement_timestamp()) * 1000)::bigint`,
 
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,
 	"entry": `job_id, step, tag, commit_ms, state, worker, target, reason, since_ms, due_ms`,

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	callsLast = 5 * time.Second
+	callsLast = 3 * time.Second
 	callers   = 64 // of all processes together
 )
 

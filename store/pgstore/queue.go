@@ -1,0 +1,164 @@
+package pgstore
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/intentlog/intentlog/store"
+)
+
+// Group commit: each process writes on one connection, because a group costs little more
+// than one append. A caller that finds the connection idle commits by itself. Appends that
+// arrive meanwhile are queued, and one goroutine commits them together.
+const (
+	groupEvents = 256
+	groupBytes  = 8 << 20 // unless one append has more
+
+	gatherMembers = 32 // a larger group isn't worth a wait
+	maxGather     = 10 * time.Millisecond
+	maxMisses     = 10
+)
+
+// queue has the appends that wait for the writing connection.
+type queue struct {
+	mu      sync.Mutex
+	waiting []*pending
+	running bool          // a commit is in progress or about to start; if false, nothing waits
+	want    int           // length of waiting that ends a gather; zero if there is none
+	full    chan struct{} // closed at that length
+
+	// Owned by the goroutine that commits.
+	misses int // recent gathers that timed out
+	skip   int // groups to commit before the next gather
+}
+
+// do appends p, or waits until another goroutine has. It returns the results in p.
+func (s *Store) do(ctx context.Context, p *pending) (nowMS int64, err error) {
+	outcomes, err := s.outcomesOf(p.events)
+	if err != nil {
+		return 0, err
+	}
+	if _, aside := s.locked.Load(p.job); aside || len(outcomes) > 0 {
+		return s.doAside(ctx, p, outcomes)
+	}
+	q := &s.queue
+	q.mu.Lock()
+	if s.closed.Load() {
+		q.mu.Unlock()
+		return 0, store.ErrClosed
+	}
+	if !q.running {
+		q.running = true
+		s.busy.Add(1)
+		q.mu.Unlock()
+		ctx, cancel := context.WithTimeout(ctx, s.patience)
+		defer cancel()
+		s.commit(ctx, s.writer, []*pending{p})
+		s.handOver()
+		return p.nowMS, p.err
+	}
+	p.done = make(chan struct{})
+	if q.waiting = append(q.waiting, p); len(q.waiting) == q.want {
+		q.want = 0
+		close(q.full)
+	}
+	q.mu.Unlock()
+	select {
+	case <-p.done:
+		return p.nowMS, p.err
+	case <-ctx.Done():
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if i := slices.Index(q.waiting, p); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+	}
+	return 0, ctx.Err()
+}
+
+// handOver starts a goroutine for the queued appends, if there are any.
+func (s *Store) handOver() {
+	q := &s.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running = len(q.waiting) > 0; q.running {
+		s.busy.Go(s.commitQueue)
+	}
+	s.busy.Done()
+}
+
+// commitQueue commits groups until the queue is empty.
+func (s *Store) commitQueue() {
+	q := &s.queue
+	for group := q.take(); group != nil; group = q.take() {
+		begun := time.Now()
+		ctx, cancel := context.WithTimeout(context.Background(), s.patience)
+		s.commit(ctx, s.writer, group)
+		cancel()
+		full := q.expect(len(group))
+		for _, p := range group {
+			close(p.done)
+		}
+		q.gather(full, min(time.Since(begun)/2, maxGather))
+	}
+}
+
+// expect returns a channel that is closed after n more appends, or nil if the next group
+// should not wait for them.
+func (q *queue) expect(n int) <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	want := min(len(q.waiting)+n, gatherMembers)
+	if q.skip = max(q.skip-1, 0); q.skip > 0 || want <= max(len(q.waiting), 1) {
+		return nil
+	}
+	q.want, q.full = want, make(chan struct{})
+	return q.full
+}
+
+// gather gives the callers of the last group a moment to return with their next appends.
+// Otherwise busy callers split into small groups that take turns. If they don't return,
+// as with a slow service, it is tried less and less often.
+func (q *queue) gather(full <-chan struct{}, limit time.Duration) {
+	if full == nil {
+		runtime.Gosched()
+		return
+	}
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case <-full:
+		q.misses = max(q.misses-1, 0)
+	case <-timer.C:
+		q.skip, q.misses = 1<<q.misses, min(q.misses+1, maxMisses)
+	}
+}
+
+// take removes a group from the queue: each job once, in the order of the job IDs, in
+// which all groups lock their rows. It returns nil if the queue is empty.
+func (q *queue) take() []*pending {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.want = 0; len(q.waiting) == 0 {
+		q.running = false
+		return nil
+	}
+	n := min(len(q.waiting), groupEvents)
+	group, jobs := make([]*pending, 0, n), make(map[string]bool, n)
+	events, size := 0, 0
+	q.waiting = slices.DeleteFunc(q.waiting, func(p *pending) bool {
+		if events >= groupEvents || events > 0 && size+p.size > groupBytes || jobs[p.job] {
+			return false
+		}
+		jobs[p.job], events, size = true, events+len(p.events), size+p.size
+		p.events = slices.Clone(p.events) // the caller may return early
+		group = append(group, p)
+		return true
+	})
+	slices.SortFunc(group, func(a, b *pending) int { return strings.Compare(a.job, b.job) })
+	return group
+}
