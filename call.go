@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -120,7 +121,7 @@ func (c *sdkCall) note(err error) error {
 
 // choose returns the number of the request's action: that of an equal request if fn has
 // already made one, or else the next number.
-func (c *sdkCall) choose(svc *engine.Service, in intent.Intent) (n int, err error) {
+func (c *sdkCall) choose(svc *remote.Service, in intent.Intent) (n int, err error) {
 	for n = 1; c.parts[n] != nil; n++ {
 		p := c.parts[n]
 		held, open := errors.AsType[*HeldError](p.err)
@@ -140,7 +141,7 @@ func (c *sdkCall) choose(svc *engine.Service, in intent.Intent) (n int, err erro
 
 // recorded returns the number of a recorded action with the same request that fn has not
 // repeated yet, or 0 if there is none.
-func (c *sdkCall) recorded(ctx context.Context, svc *engine.Service, in intent.Intent) (int, error) {
+func (c *sdkCall) recorded(ctx context.Context, svc *remote.Service, in intent.Intent) (int, error) {
 	outs, _, err := c.w.actions(ctx, c.job)
 	for _, out := range outs {
 		name, n := ids.Whole(out.Request.Name)

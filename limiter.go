@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -82,10 +83,10 @@ func (p *limiter) enter(ctx context.Context, again bool) (leave func(decide.Resp
 		switch wait := turn.Delay(); {
 		case wait > longestTurn:
 			turn.Cancel()
-			err = &engine.PausedError{Reason: receipt.ReasonThrottled, After: wait}
+			err = &remote.PausedError{Reason: receipt.ReasonThrottled, After: wait}
 		case wait > 0:
 			waited = true
-			if err = sleep(ctx, wait); err != nil {
+			if err = backoff.Sleep(ctx, wait); err != nil {
 				turn.Cancel()
 			} else if p.pauses.Load() != pauses {
 				err = p.paused(again)
@@ -137,7 +138,7 @@ func (p *limiter) found(first chan struct{}) {
 	}
 }
 
-// paused returns an [engine.PausedError] during a pause. After the pause it lets one request
+// paused returns an [remote.PausedError] during a pause. After the pause it lets one request
 // pass, and pauses again until that request has completed.
 func (p *limiter) paused(again bool) error {
 	p.mu.Lock()
@@ -150,9 +151,9 @@ func (p *limiter) paused(again bool) error {
 		p.until = time.Now().Add(min(firstPause<<min(max(p.failed-failuresToPause, 0), 10), longestPause))
 		return nil
 	case p.throttled:
-		return &engine.PausedError{Reason: receipt.ReasonThrottled, After: wait}
+		return &remote.PausedError{Reason: receipt.ReasonThrottled, After: wait}
 	}
-	return &engine.PausedError{Reason: receipt.ReasonUnreachable, Next: wait}
+	return &remote.PausedError{Reason: receipt.ReasonUnreachable, Next: wait}
 }
 
 // leave ends a request and updates the pause by its result. pauses is their count when the
@@ -190,14 +191,5 @@ func (p *limiter) pause(d time.Duration) {
 		if d > time.Second && p.news != nil {
 			p.news()
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

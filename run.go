@@ -3,11 +3,11 @@ package intentlog
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -136,7 +136,7 @@ func (r *runner) rest(ctx context.Context, d time.Duration) {
 		if d == pollInterval { // many jobs may end at once: poll for all of them together
 			time.Sleep(time.Millisecond)
 		}
-	case <-time.After(d/2 + rand.N(d/2+1)):
+	case <-time.After(backoff.Jitter(d)):
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
-	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -82,8 +82,8 @@ type InDoubt uint8
 
 // The values of [InDoubt] that need no operator. The log records that the setting decided.
 const (
-	AtLeastOnce = InDoubt(engine.AtLeastOnce) // send the request once more, then abandon the action
-	AtMostOnce  = InDoubt(engine.AtMostOnce)  // abandon the action without another request
+	AtLeastOnce = InDoubt(remote.AtLeastOnce) // send the request once more, then abandon the action
+	AtMostOnce  = InDoubt(remote.AtMostOnce)  // abandon the action without another request
 )
 
 // Bearer returns an Auth function that sends a bearer token.
@@ -103,7 +103,7 @@ func BodyField(name, value string) func(*http.Request) error {
 
 // service is a checked [Target].
 type service struct {
-	*engine.Service
+	*remote.Service
 	web *httpcall.Service // nil if the target has Send
 }
 
@@ -118,10 +118,10 @@ func (t Target) service(name string) (*service, error) {
 		return nil, fmt.Errorf("target %q: %w", name, err)
 	}
 	c := t.Contract
-	s := &service{Service: &engine.Service{
+	s := &service{Service: &remote.Service{
 		Terms:      detail.Terms{KeyHeader: c.HTTP.KeyHeader, KeyTTL: c.KeyTTL, Margin: c.Margin, Replays: c.Replays, Settles: c.SettlesWithin},
 		Repeatable: c.Repeatable, Key: c.HTTP.Key, Check: c.HTTP.Check, Equivalent: t.Equivalent, Lookup: c.Lookup, Where: c.Where,
-		InDoubt: engine.InDoubt(t.InDoubt), MaxSends: t.MaxSends,
+		InDoubt: remote.InDoubt(t.InDoubt), MaxSends: t.MaxSends,
 	}}
 	if t.Send != nil {
 		timeout := cmp.Or(max(t.Timeout, 0), 30*time.Second)
@@ -200,8 +200,8 @@ func newServices(opts Options) (*services, error) {
 	return all, nil
 }
 
-// get implements [engine.Services].
-func (all *services) get(ctx context.Context, name string) (*engine.Service, error) {
+// get implements Services of [engine.Options].
+func (all *services) get(ctx context.Context, name string) (*remote.Service, error) {
 	s, err := all.service(ctx, name)
 	if err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ var Columns = [9]string{
 // hashed text has the columns in their order, with a line feed after each of the first eight.
 // SQL can compute the same value.
 func (e *Event) Checksum() int64 {
-	b := make([]byte, 0, 512+len(e.Detail))
+	b := make([]byte, 0, 1024) // on the stack
 	for _, s := range [...]string{e.JobID, e.EventID} {
 		b = append(append(b, s...), '\n')
 	}

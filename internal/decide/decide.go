@@ -1,6 +1,10 @@
 package decide
 
-import "github.com/intentlog/intentlog/receipt"
+import (
+	"time"
+
+	"github.com/intentlog/intentlog/receipt"
+)
 
 // Choice is the decision about an open action. The zero Choice is HoldUnknown.
 type Choice uint8
@@ -73,4 +77,35 @@ func Decide(e Evidence) (Choice, receipt.Reason) {
 		return HoldUnknown, receipt.ReasonInFlight // the effect may still appear
 	}
 	return HoldUnknown, receipt.ReasonUnsafeRetry
+}
+
+// WhyRetry returns the reason for a Retry that ends a hold, in words for the log.
+func (e Evidence) WhyRetry() string {
+	switch {
+	case e.Unsent:
+		return "no request was sent"
+	case e.Guarantee == Repeatable:
+		return "the contract declares the request repeatable"
+	case e.Reason == receipt.ReasonNoLookup:
+		return "the idempotency key is still valid"
+	}
+	return "lookup result: " + e.Find.String()
+}
+
+// Recheck returns the first and the longest wait between the checks of a held action. status is
+// that of the last response, or zero.
+func Recheck(reason receipt.Reason, status int) (first, longest time.Duration) {
+	switch reason {
+	case receipt.ReasonTransport, receipt.ReasonUnreachable, receipt.ReasonThrottled:
+		if status < 500 { // otherwise the service is reachable, but fails
+			return time.Second, 5 * time.Minute
+		}
+	case receipt.ReasonUnknownTarget:
+		return 5 * time.Second, 2 * time.Minute // another worker may have the target
+	case receipt.ReasonAuth:
+		return 30 * time.Second, 4 * time.Hour
+	case receipt.ReasonUnsafeRetry, receipt.ReasonKeyExpired:
+		return time.Minute, time.Hour
+	}
+	return time.Second, time.Hour
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/intentlog/intentlog/receipt"
@@ -139,4 +140,16 @@ func Send(ctx context.Context, send func(context.Context, receipt.Request) Respo
 		return Response{Reason: receipt.ReasonUnexpectedResponse, Err: fmt.Errorf("sender returned unknown %s", a.Result)}
 	}
 	return a
+}
+
+// Definite reports whether a response is a definite error for the caller. Some services return errors
+// with status 200.
+func Definite(status int, reason receipt.Reason) bool {
+	switch status {
+	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly:
+		return false
+	case http.StatusOK:
+		return reason == receipt.ReasonUnclearRefusal || reason == receipt.ReasonAuth || reason == receipt.ReasonThrottled
+	}
+	return status >= 300 && status < 500
 }

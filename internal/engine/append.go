@@ -10,9 +10,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -60,18 +62,31 @@ func (c *call) appendAs(ctx context.Context, claim detail.Claim, pause time.Dura
 	case index.Wait == history.Look:
 		index.Wait = c.Lease
 	}
-	asked := time.Now()
-	took, err := c.write(ctx, after, batch, index)
-	if err != nil {
+	if err := c.write(ctx, after, batch, index); err != nil {
 		return c.learn(ctx, batch[0].EventID, err)
 	}
-	c.j.Took(took.UnixMilli())
-	c.clock.now, c.clock.asked, c.clock.got = took, asked, time.Now()
-	c.fresh, c.whole, c.seen = true, true, c.j.Head
+	c.seen = c.j.Head
 	if c.Appended != nil {
-		c.Appended(c.job, c.j.Last, took)
+		c.Appended(c.job, c.j.Last, c.clock.now)
 	}
 	return nil
+}
+
+// write calls the store's Append. If that succeeds, the call knows the complete history.
+func (c *call) write(ctx context.Context, after store.Head, events []store.Event, index store.Index) (err error) {
+	if c.Trace != nil && len(events) > 0 {
+		var end func(error)
+		ctx, end = c.Trace(ctx, Step{Kind: "append", Events: len(events)})
+		defer func() { end(err) }()
+	}
+	defer remote.Recover("store", &err)
+	asked := time.Now()
+	now, err := c.store.Append(ctx, c.job, after, events, index)
+	if err == nil {
+		c.j.Took(now.UnixMilli())
+		c.fresh, c.whole, c.clock.now, c.clock.asked, c.clock.got = true, true, now, asked, time.Now()
+	}
+	return err
 }
 
 // apply gives the events their positions, and applies them to the known state of the job.
@@ -89,7 +104,7 @@ func (c *call) apply(events []event) (batch []store.Event, err error) {
 			JobID: c.job, EventID: ids.Event(c.job, attempt, c.id, step), Attempt: attempt, Step: step, Type: ev.typ,
 			ActionID: ev.action, PayloadDigest: ev.digest, EmittedAtMS: time.Now().UnixMilli(), Detail: ev.text,
 		}
-		if err := cmp.Or(err, c.j.ApplyOwn(&store.Record{CommitMS: history.NotYet, Event: batch[i]})); err != nil {
+		if err := cmp.Or(err, c.j.ApplyOwn(&store.Record{CommitMS: history.NotYet, Event: batch[i]}, ev.detail)); err != nil {
 			c.j = nil
 			return nil, err // the event would make the history unreadable
 		}
@@ -103,7 +118,7 @@ func (c *call) claim() detail.Claim {
 	claim := detail.Claim{Worker: c.Worker, Incarnation: c.Incarnation, Program: c.program}
 	claim.Unsent = c.ours() && c.sends == 0 && c.sent != c.j.Attempt
 	if a := c.j.Open(); a != nil && a.Bare() && a.ID == c.action && c.svc != nil {
-		claim.Terms = &c.req.Terms
+		claim.Terms = new(c.req.Terms)
 	}
 	return claim
 }
@@ -128,13 +143,13 @@ func (c *call) learn(ctx context.Context, first string, doubt error) error {
 				}
 			default:
 			}
-			_ = wait(ctx, jitter(min(minBackoff/10<<min(len(c.past), 10), time.Second))) // the log may be unavailable
+			_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, len(c.past))) // the log may be unavailable
 			return fmt.Errorf("%w, perhaps: %w", store.ErrConflict, doubt)
 		case lasting(err):
 			c.rename()
 			return err
 		}
-		if wait(ctx, jitter(pause)) != nil {
+		if backoff.Sleep(ctx, backoff.Jitter(pause)) != nil {
 			break
 		}
 	}
@@ -151,27 +166,19 @@ func (c *call) rename() { c.past, c.id = append(c.past, c.id), uuid.NewString() 
 
 // lasting reports whether a retry can't succeed.
 func lasting(err error) bool {
-	for _, final := range []error{
+	return slices.ContainsFunc([]error{
 		store.ErrClosed, store.ErrReadOnly, store.ErrTooLarge, store.ErrCorrupt, store.ErrLogRegressed, store.ErrForeign, store.ErrVersion,
 		ErrJobDeleted, detail.ErrMalformed, detail.ErrUnsupported,
-	} {
-		if errors.Is(err, final) {
-			return true
-		}
-	}
-	return false
+	}, func(final error) bool { return errors.Is(err, final) })
 }
 
 // check asks the store whether the history has changed since the call read it.
 func (c *call) check(ctx context.Context) error {
 	ctx, cancel := c.writing(ctx)
 	defer cancel()
-	asked := time.Now()
-	took, err := c.write(ctx, c.j.Head, nil, store.Index{})
-	if err != nil {
+	if err := c.write(ctx, c.j.Head, nil, store.Index{}); err != nil {
 		return c.learn(ctx, "", err) // only this call knows that it has sent nothing
 	}
-	c.fresh, c.whole, c.clock.now, c.clock.asked, c.clock.got = true, true, took, asked, time.Now()
 	return nil
 }
 

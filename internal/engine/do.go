@@ -5,11 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -22,6 +26,17 @@ var (
 	// ErrElsewhere reports that another running worker is processing the job.
 	ErrElsewhere = errors.New("another worker is processing the job")
 )
+
+// Request is a caller's request for an action. Its payload and headers must not be modified after
+// the call, because they may be sent again.
+type Request struct {
+	Name    string
+	Intent  intent.Intent
+	Also    http.Header // headers that are sent, but ignored when requests are compared
+	Missing []string    // names of headers that only the caller's own request has
+	Direct  bool        // the caller receives the service's responses, and retries itself
+	Wrong   error       // why the request can't be recorded; wraps [intent.ErrInvalid]
+}
 
 // Do performs one action of a job and returns its outcome. If the log already has the
 // outcome, Do returns it and sends nothing. An error means that the outcome could not be
@@ -40,12 +55,11 @@ func (e *Engine) Do(ctx context.Context, job string, want Request) (Outcome, err
 	}
 	defer unlock()
 	defer c.end()
-	defer func() {
-		if c.j != nil && c.j.Open() == nil && c.j.Conflicted() == nil { // other jobs are likely to change
-			c.cache.put(c.j)
-		}
-	}()
-	return c.do(ctx, &want)
+	out, err := c.do(ctx, &want)
+	if c.j != nil && c.j.Open() == nil && c.j.Conflicted() == nil { // other jobs are likely to change
+		c.cache.put(c.j)
+	}
+	return out, err
 }
 
 // do performs an action. Each iteration decides by the current state of the job, and then takes
@@ -63,21 +77,16 @@ func (c *call) do(ctx context.Context, want *Request) (Outcome, error) {
 		if err := c.read(ctx, wrong != nil); err != nil {
 			return Outcome{}, err
 		}
-		a, open, doubtful := c.j.Action(id), c.j.Open(), ""
+		a := c.j.Action(id)
 		if c.blind() && !c.whole && (a != nil || c.j.Finished) && c.check(ctx) != nil {
 			continue // the cached job has changed, or was deleted
 		}
 		if a != nil && !same { // recorded before this call, or by a concurrent one
-			if want.Wrong != nil {
-				return Outcome{}, fmt.Errorf("action %q: %w, which is %s; the new request is invalid: %v", id, ErrMismatch, a.Status, want.Wrong)
-			}
-			if err := svc.mismatch(a, want.Intent); err != nil {
+			if err := mismatch(svc, a, want); err != nil {
 				return Outcome{}, err
 			}
 			same = true
 		}
-		var err error
-		done := false
 		switch {
 		case a != nil && !a.Status.Open():
 			return c.outcome(a)
@@ -85,40 +94,63 @@ func (c *call) do(ctx context.Context, want *Request) (Outcome, error) {
 			return Outcome{}, fmt.Errorf("action %q: %w", id, wrong)
 		case a == nil && c.j.Finished:
 			return Outcome{}, fmt.Errorf("action %q: %w", id, ErrJobDone)
-		case open != nil: // no other action may be sent before this one has an outcome
-			doubtful = open.ID
-			done, err = c.settle(ctx, open)
-		case ctx.Err() != nil:
-			return Outcome{}, ctx.Err()
-		case !c.free():
-			err = c.await(ctx)
-		default:
+		}
+		open, done, err := c.step(ctx, func() (err error) {
 			if err = c.request(ctx, svc, want); errors.Is(err, intent.ErrInvalid) {
 				wrong, err = err, nil // only a complete history shows that nothing was recorded
 			}
 			same = err == nil && wrong == nil
-		}
-		if c.j != nil && doubtful != "" {
-			open = c.j.Action(doubtful)
-		}
+			return err
+		})
 		switch {
 		case errors.Is(err, store.ErrConflict):
 			same = false
 		case errors.Is(err, ErrElsewhere):
 			return c.elsewhere(id)
-		case err != nil && c.j != nil && open != nil && open.Status == history.Held:
+		case err != nil && open != nil && open.Status == history.Held:
 			out, _ := c.outcome(open) // the caller has left, but operators must hear of the hold
 			return out, fmt.Errorf("action %q: %w", id, err)
 		case err != nil:
 			return Outcome{}, fmt.Errorf("action %q: %w", id, err)
-		case done && (doubtful == id || open.Status.Open()):
+		case done && (open.ID == id || open.Status.Open()):
 			out, err := c.outcome(open)
-			if doubtful != id {
+			if open.ID != id {
 				out.Waiting = id
 			}
 			return out, err
 		}
 	}
+}
+
+// step takes one step toward write, which it calls once no action is open and no other worker is
+// processing the job. If the step was for an open action, it returns that action's new state, if
+// known, and whether the call is finished with it.
+func (c *call) step(ctx context.Context, write func() error) (a *history.Action, done bool, err error) {
+	switch open := c.j.Open(); {
+	case open != nil:
+		if done, err = c.settle(ctx, open); c.j != nil {
+			a = c.j.Action(open.ID)
+		}
+		return a, done, err
+	case ctx.Err() != nil:
+		return nil, false, ctx.Err()
+	case !c.free():
+		return nil, false, c.await(ctx)
+	}
+	return nil, false, write()
+}
+
+// mismatch returns an [ErrMismatch] with the first difference if the new request isn't equivalent
+// to the recorded one.
+func mismatch(svc *remote.Service, a *history.Action, want *Request) error {
+	if want.Wrong != nil {
+		return fmt.Errorf("action %q: %w, which is %s; the new request is invalid: %v", a.ID, ErrMismatch, a.Status, want.Wrong)
+	}
+	saved, err := a.Request()
+	if err != nil || svc.Same(saved.Intent, want.Intent) {
+		return err
+	}
+	return fmt.Errorf("action %q: %w: %s differs; the recorded request is %s", a.ID, ErrMismatch, detail.Same(saved.Intent, want.Intent), a.Status)
 }
 
 // read reads the job, unless its state is known. If whole is true, the result has every
@@ -170,12 +202,15 @@ func (c *call) read(ctx context.Context, whole bool) error {
 func (c *call) blind() bool { return c.waits && !c.program && c.seen.Events == 0 && !c.missed }
 
 // request records the request of the action.
-func (c *call) request(ctx context.Context, svc *Service, want *Request) error {
-	req, err := svc.prepare(ctx, c.Engine, c.job, want)
-	if err != nil {
-		return err
+func (c *call) request(ctx context.Context, svc *remote.Service, want *Request) error {
+	req := detail.Request{Intent: want.Intent, Also: want.Also, Terms: detail.Terms{Missing: want.Missing}}
+	if c.Traceparent != nil {
+		req.Trace = c.Traceparent(ctx)
 	}
-	detail, err := req.Encode()
+	if err := svc.Promise(c.job, &req); err != nil {
+		return fmt.Errorf("%w %q: %w", intent.ErrInvalid, req.Action, err)
+	}
+	text, err := req.Encode()
 	if err != nil {
 		return err
 	}
@@ -183,7 +218,7 @@ func (c *call) request(ctx context.Context, svc *Service, want *Request) error {
 		c.j, c.missed = nil, true // the job may have been created and deleted since
 		return fmt.Errorf("%w, possibly: the call took too long", store.ErrConflict)
 	}
-	err = c.append(ctx, event{typ: store.ActionRequested, action: req.Action, digest: intent.Digest(req.Payload), text: detail})
+	err = c.append(ctx, event{typ: store.ActionRequested, action: req.Action, digest: intent.Digest(req.Payload), text: text})
 	if err == nil {
 		c.settling, c.sent = settling{action: req.Action, svc: svc, req: req, terms: req.Terms, begun: time.Now()}, 0
 	}
@@ -200,21 +235,18 @@ func (c *call) await(ctx context.Context) error {
 		if passed(begun) > maxElsewhere {
 			return fmt.Errorf("job %q: %w", c.job, ErrElsewhere)
 		}
-		if err := wait(ctx, jitter(pause)); err != nil {
+		if err := backoff.Sleep(ctx, backoff.Jitter(pause)); err != nil {
 			return err
 		}
 		c.j, c.fresh = nil, false
-		if err := c.read(ctx, false); err != nil {
+		if err := c.read(ctx, false); err != nil || c.j.Events != events || c.free() {
 			return err
-		}
-		if c.j.Events != events || c.free() {
-			return nil
 		}
 	}
 }
 
 // service returns the target's service.
-func (c *call) service(ctx context.Context, target string) (svc *Service, err error) {
-	defer recovered("finding the target", &err)
+func (c *call) service(ctx context.Context, target string) (svc *remote.Service, err error) {
+	defer remote.Recover("finding the target", &err)
 	return c.Services(context.WithoutCancel(ctx), target)
 }

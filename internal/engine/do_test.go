@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -24,7 +25,7 @@ func TestDo(t *testing.T) {
 	for name, c := range map[string]struct {
 		terms          detail.Terms
 		lookup         bool
-		inDoubt        engine.InDoubt
+		inDoubt        remote.InDoubt
 		faults         []fault
 		status         history.Status
 		reason         receipt.Reason
@@ -44,14 +45,14 @@ func TestDo(t *testing.T) {
 		"unreachable_twice":                      {faults: []fault{unreachable, unreachable}, status: history.Confirmed, sends: 3, effects: 1},
 		"throttled":                              {faults: []fault{throttled, throttled}, status: history.Confirmed, sends: 3, effects: 1},
 		"unauthorized":                           {faults: []fault{unauthorized}, status: history.Held, reason: receipt.ReasonAuth, sends: 1},
-		"response_lost/at_least_once":            {inDoubt: engine.AtLeastOnce, faults: []fault{loseResponse}, status: history.Confirmed, sends: 2, effects: 2},
-		"responses_lost/at_least_once":           {inDoubt: engine.AtLeastOnce, faults: []fault{loseResponse, loseResponse}, status: history.Abandoned, reason: receipt.ReasonTransport, sends: 2, effects: 2},
-		"response_lost/at_most_once":             {inDoubt: engine.AtMostOnce, faults: []fault{loseResponse}, status: history.Abandoned, reason: receipt.ReasonTransport, sends: 1, effects: 1},
+		"response_lost/at_least_once":            {inDoubt: remote.AtLeastOnce, faults: []fault{loseResponse}, status: history.Confirmed, sends: 2, effects: 2},
+		"responses_lost/at_least_once":           {inDoubt: remote.AtLeastOnce, faults: []fault{loseResponse, loseResponse}, status: history.Abandoned, reason: receipt.ReasonTransport, sends: 2, effects: 2},
+		"response_lost/at_most_once":             {inDoubt: remote.AtMostOnce, faults: []fault{loseResponse}, status: history.Abandoned, reason: receipt.ReasonTransport, sends: 1, effects: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log, s := memstore.New(), &fakeService{keys: c.terms.KeyTTL > 0 || c.terms.Repeatable, fault: faults(c.faults...)}
-				svc := engine.Service{Terms: c.terms, InDoubt: c.inDoubt}
+				svc := remote.Service{Terms: c.terms, InDoubt: c.inDoubt}
 				svc.Terms.Repeatable = false
 				if c.terms.Repeatable {
 					svc.Repeatable = func(intent.Intent) bool { return true }
@@ -85,7 +86,7 @@ func TestDo_appends_twice(t *testing.T) {
 		}
 		return nil, nil
 	}})
-	_, err := engineOn(t, log, &fakeService{}, "w", engine.Service{}).Do(t.Context(), "order-1", charge)
+	_, err := engineOn(t, log, &fakeService{}, "w", remote.Service{}).Do(t.Context(), "order-1", charge)
 	require.NoError(t, err)
 	require.Equal(t, 2, appends)
 }
@@ -95,10 +96,10 @@ func TestDo_caller_leaves_before_request(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		log := memstore.NewWith(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) { leave(); return nil, nil }})
 		s := &fakeService{}
-		_, err := engineOn(t, log, s, "w", engine.Service{}).Do(ctx, "order-1", charge)
+		_, err := engineOn(t, log, s, "w", remote.Service{}).Do(ctx, "order-1", charge)
 		require.ErrorIs(t, err, context.Canceled)
 		require.Zero(t, s.sends)
-		out, err := engineOn(t, log, s, "other", engine.Service{}).Do(t.Context(), "order-1", charge)
+		out, err := engineOn(t, log, s, "other", remote.Service{}).Do(t.Context(), "order-1", charge)
 		require.NoError(t, err)
 		require.Equal(t, history.Confirmed, out.Action.Status, "nothing had left, and the log says so: %v", types(t, log, "order-1"))
 	})
@@ -107,7 +108,7 @@ func TestDo_caller_leaves_before_request(t *testing.T) {
 func TestResolve_retry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, s := memstore.New(), &fakeService{fault: faults(loseRequest, loseRequest)}
-		e := engineOn(t, log, s, "w", engine.Service{})
+		e := engineOn(t, log, s, "w", remote.Service{})
 		for want := 1; want <= 2; want++ {
 			out, err := e.Do(t.Context(), "order-1", charge)
 			require.NoError(t, err)
@@ -116,7 +117,10 @@ func TestResolve_retry(t *testing.T) {
 			require.NoError(t, e.Resolve(t.Context(), out.Action.Hold, detail.Retry, "ada", "not on the statement"))
 			require.ErrorIs(t, e.Resolve(t.Context(), out.Action.Hold, detail.Retry, "ada", "again"), engine.ErrNotHeld)
 		}
-		out, ok, err := e.Settle(t.Context(), "order-1", true)
+		ctx, open, err := e.Open(t.Context(), "order-1", true)
+		require.NoError(t, err)
+		out, ok, err := open.Settle(ctx)
+		open.End()
 		require.NoError(t, err)
 		require.True(t, ok)
 		require.Equal(t, history.Confirmed, out.Action.Status)
@@ -127,7 +131,7 @@ func TestResolve_retry(t *testing.T) {
 func TestDoBacksOffWhileInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lookups := 0
-		svc := engine.Service{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+		svc := remote.Service{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			lookups++
 			return nil, receipt.ErrInFlight
 		}}
@@ -140,7 +144,7 @@ func TestDoBacksOffWhileInFlight(t *testing.T) {
 
 func TestDoAfterDeletionElsewhere(t *testing.T) {
 	log, s := memstore.New(), &fakeService{}
-	e := engineOn(t, log, s, "w", engine.Service{})
+	e := engineOn(t, log, s, "w", remote.Service{})
 	for range 2 {
 		_, err := e.Do(t.Context(), "order-1", charge)
 		require.NoError(t, err)
@@ -152,7 +156,7 @@ func TestDoAfterDeletionElsewhere(t *testing.T) {
 func TestPlanBeforeRequestHasSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, s := memstore.New(), &fakeService{slow: time.Minute}
-		svc := engine.Service{Lookup: s.lookup, Terms: detail.Terms{Settles: time.Hour}}
+		svc := remote.Service{Lookup: s.lookup, Terms: detail.Terms{Settles: time.Hour}}
 		go engineOn(t, log, s, "first", svc).Do(t.Context(), "order-1", charge)
 		defer time.Sleep(time.Hour)
 		synctest.Wait()
@@ -166,7 +170,7 @@ func TestPlanBeforeRequestHasSettled(t *testing.T) {
 func TestDoClaimsBeforeRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, s := memstore.New(), &fakeService{keys: true, slow: time.Minute}
-		svc := engine.Service{Terms: detail.Terms{KeyTTL: 24 * time.Hour}}
+		svc := remote.Service{Terms: detail.Terms{KeyTTL: 24 * time.Hour}}
 		defer time.Sleep(time.Hour)
 		for _, worker := range []string{"first", "second"} {
 			go engineOn(t, log, s, worker, svc).Do(t.Context(), "order-1", charge)

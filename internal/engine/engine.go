@@ -26,6 +26,7 @@ import (
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/joblock"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -41,9 +42,9 @@ const (
 
 // Options configures an [Engine].
 type Options struct {
-	Worker      string // the worker's ID
-	Incarnation string // the ID of the worker's process
-	Services    Services
+	Worker      string                                                            // the worker's ID
+	Incarnation string                                                            // the ID of the worker's process
+	Services    func(ctx context.Context, target string) (*remote.Service, error) // must limit its own duration
 	// Ended reports whether another worker process has ended, so that its jobs may be taken
 	// over. A wrong result delays jobs; it never causes duplicates. If nil, all other processes
 	// count as ended.
@@ -59,6 +60,20 @@ type Options struct {
 	Traceparent func(context.Context) string          // returns the traceparent to record; may be nil
 	Appended    func(job, event string, at time.Time) // receives the end of each append; may be nil
 }
+
+// Step is one operation of the engine, for tracing.
+type Step struct {
+	Kind    string // "send", "lookup" or "append"; callers add others
+	Action  string
+	Target  string
+	Attempt int32
+	First   string // traceparent of the call that recorded the action
+	Events  int    // for append only
+}
+
+// Trace is called when a step begins. The step uses the returned context, and calls end when it is
+// done. Trace and end must not block or panic.
+type Trace func(ctx context.Context, s Step) (under context.Context, end func(error))
 
 // Engine processes the jobs of one log. It is safe for concurrent use.
 type Engine struct {

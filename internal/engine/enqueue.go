@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -32,7 +33,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 			return err
 		}
 		if a := c.j.Action(in.Action); a != nil {
-			return (*Service)(nil).mismatch(a, in)
+			return mismatch(nil, a, &Request{Intent: in})
 		}
 		err := c.add(ctx, in, detail)
 		if err == nil {
@@ -42,7 +43,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 			return err // the action may be recorded; a repeated call finds out
 		}
 		if c.whole { // another writer is active
-			_ = wait(ctx, c.backoff())
+			_ = backoff.Sleep(ctx, c.backoff())
 			c.tries++
 		}
 	}
@@ -63,7 +64,5 @@ func (c *call) add(ctx context.Context, in intent.Intent, detail string) error {
 	if err != nil {
 		return err
 	}
-	took, err := c.write(ctx, after, batch, c.j.Index())
-	c.j.Took(took.UnixMilli())
-	return err
+	return c.write(ctx, after, batch, c.j.Index())
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -27,7 +28,7 @@ type Outcome struct {
 func (c *call) outcome(a *history.Action) (Outcome, error) {
 	if r := c.last.Receipt; r != nil && c.action == a.ID && a.Status == history.Confirmed && !c.looked {
 		// The caller gets the complete response, not only the recorded part.
-		out := Outcome{Action: *a, Request: requestOf(c.job, c.j.Attempt, c.req), Receipt: r, Choice: decide.Retry}
+		out := Outcome{Action: *a, Request: remote.Request(c.job, c.j.Attempt, c.req), Receipt: r, Choice: decide.Retry}
 		out.Request.Sends = c.sends + 1
 		return out, nil
 	}
@@ -60,7 +61,7 @@ func Recorded(j *history.Job, a *history.Action) (out Outcome, err error) {
 	if err != nil {
 		return out, err
 	}
-	out.Request = requestOf(j.ID, j.Attempt, req)
+	out.Request = remote.Request(j.ID, j.Attempt, req)
 	if a.Status == history.Confirmed {
 		out.Choice = decide.Reconcile
 		if a.Receipt == "" {
@@ -78,17 +79,12 @@ func Recorded(j *history.Job, a *history.Action) (out Outcome, err error) {
 }
 
 // elsewhere returns the outcome of a call that timed out waiting for another worker.
-func (c *call) elsewhere(wanted string) (Outcome, error) {
-	out := Outcome{Worker: c.j.Claim.Worker}
+func (c *call) elsewhere(wanted string) (out Outcome, err error) {
 	if a := c.j.Open(); a != nil {
-		var err error
-		if out, err = c.outcome(a); err != nil {
-			return out, err
-		}
-		out.Worker = c.j.Claim.Worker
+		out, err = c.outcome(a)
 	}
-	if out.Action.ID != wanted {
+	if out.Worker = c.j.Claim.Worker; out.Action.ID != wanted {
 		out.Waiting = wanted
 	}
-	return out, nil
+	return out, err
 }

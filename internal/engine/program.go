@@ -61,12 +61,9 @@ func (p *Program) turn(ctx context.Context) (context.Context, func(), error) {
 // Ended returns that action's outcome.
 func (p *Program) Ended() (refusal *Outcome, over bool, err error) {
 	j := p.c.j
-	if !j.Finished || j.End.Action == "" {
-		return nil, j.Finished, nil
-	}
 	a := j.Action(j.End.Action)
 	if a == nil {
-		return nil, true, nil
+		return nil, j.Finished, nil
 	}
 	out, err := Recorded(j, a)
 	return &out, true, err
@@ -102,10 +99,10 @@ type OpenError struct{ Outcome Outcome }
 
 func (e *OpenError) Error() string { return fmt.Sprintf("action %q is open", e.Outcome.Action.ID) }
 
-// write appends events of the run, once no action is open and no other worker is processing the
+// write appends an event of the run, once no action is open and no other worker is processing the
 // job. Before that, it calls done with the current state, and returns if done returns true.
 // When ctx ends, write returns and continues in the background, so done may still be called.
-func (p *Program) write(ctx context.Context, done func(*history.Job) (bool, error), events func(*history.Job) []event) error {
+func (p *Program) write(ctx context.Context, ev event, done func(*history.Job) (bool, error)) error {
 	ctx, unlock, err := p.turn(ctx)
 	if err != nil {
 		return err
@@ -114,7 +111,7 @@ func (p *Program) write(ctx context.Context, done func(*history.Job) (bool, erro
 	go func() {
 		err := errors.New("call ended without a result") // by runtime.Goexit
 		defer func() { unlock(); result <- err }()
-		err = p.c.writeWhenFree(ctx, done, events)
+		err = p.c.writeWhenFree(ctx, ev, done)
 	}()
 	select {
 	case err := <-result:
@@ -124,7 +121,7 @@ func (p *Program) write(ctx context.Context, done func(*history.Job) (bool, erro
 	}
 }
 
-func (c *call) writeWhenFree(ctx context.Context, done func(*history.Job) (bool, error), events func(*history.Job) []event) (err error) {
+func (c *call) writeWhenFree(ctx context.Context, ev event, done func(*history.Job) (bool, error)) (err error) {
 	c.forget()
 	for {
 		if err := c.read(ctx, false); err != nil {
@@ -133,32 +130,21 @@ func (c *call) writeWhenFree(ctx context.Context, done func(*history.Job) (bool,
 		if over, err := done(c.j); over || err != nil {
 			return err
 		}
-		open := c.j.Open()
-		switch {
-		case open != nil:
-			id, settled := open.ID, false
-			if settled, err = c.settle(ctx, open); err == nil && settled {
-				if open = c.j.Action(id); open.Status.Open() {
-					out, err := c.outcome(open)
-					return errors.Join(err, &OpenError{out})
-				}
-			}
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case !c.free():
-			err = c.await(ctx)
-		default:
-			if err = c.append(ctx, events(c.j)...); err == nil {
-				return nil
-			}
-		}
+		written := false
+		open, settled, err := c.step(ctx, func() error {
+			written = true
+			return c.append(ctx, ev)
+		})
 		switch {
 		case errors.Is(err, store.ErrConflict):
 		case errors.Is(err, ErrElsewhere):
 			out, _ := c.elsewhere("")
 			return &OpenError{out}
-		case err != nil:
+		case err != nil || written:
 			return err
+		case settled && open.Status.Open():
+			out, err := c.outcome(open)
+			return errors.Join(err, &OpenError{out})
 		}
 	}
 }
@@ -169,18 +155,7 @@ func (p *Program) Computed(ctx context.Context, name string) ([]byte, bool, erro
 	if name == "" {
 		return nil, false, fmt.Errorf("%w: computation name is empty", intent.ErrInvalid)
 	}
-	var result []byte
-	var known bool
-	err := p.write(ctx, func(j *history.Job) (_ bool, err error) {
-		result, known, err = j.Result(name)
-		return known, errors.Join(err, finished(j, name, known))
-	}, func(*history.Job) []event {
-		return []event{{typ: store.ComputeStarted, detail: detail.Computation{Name: name}}}
-	})
-	if err != nil {
-		return nil, false, err
-	}
-	return result, known, nil
+	return p.compute(ctx, name, event{typ: store.ComputeStarted, detail: detail.Computation{Name: name}})
 }
 
 // Record records the result of a computation. If the log already has a result, Record returns
@@ -189,27 +164,27 @@ func (p *Program) Record(ctx context.Context, name string, result []byte) ([]byt
 	if len(result) > intent.MaxPayload {
 		return nil, fmt.Errorf("%w: result of computation %q has %d bytes, at most %d", intent.ErrInvalid, name, len(result), intent.MaxPayload)
 	}
-	first := result
-	err := p.write(ctx, func(j *history.Job) (bool, error) {
-		other, known, err := j.Result(name)
-		if known {
-			first = other
-		}
-		return known, errors.Join(err, finished(j, name, known))
-	}, func(j *history.Job) []event {
-		return []event{{typ: store.ComputeFinished, digest: intent.Digest(result), detail: detail.NewComputation(name, result)}}
-	})
-	if err != nil {
-		return nil, err
+	first, known, err := p.compute(ctx, name, event{typ: store.ComputeFinished, digest: intent.Digest(result), detail: detail.NewComputation(name, result)})
+	if known || err != nil {
+		return first, err
 	}
-	return first, nil
+	return result, nil
 }
 
-func finished(j *history.Job, computation string, known bool) error {
-	if j.Finished && !known {
-		return fmt.Errorf("computation %q: %w", computation, ErrJobDone)
+// compute returns the recorded result of a computation. If there is none, it appends ev.
+func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, bool, error) {
+	var result []byte
+	var known bool
+	err := p.write(ctx, ev, func(j *history.Job) (_ bool, err error) {
+		if result, known, err = j.Result(name); err == nil && !known && j.Finished {
+			err = fmt.Errorf("computation %q: %w", name, ErrJobDone)
+		}
+		return known, err
+	})
+	if err != nil {
+		return nil, false, err // the function above may still run
 	}
-	return nil
+	return result, known, nil
 }
 
 // Finish records that the job has finished. refusal is the rejected or abandoned action that the
@@ -220,7 +195,7 @@ func (p *Program) Finish(ctx context.Context, refusal string) error {
 	if refusal != "" {
 		last.detail = detail.End{Action: refusal}
 	}
-	return p.write(ctx, func(j *history.Job) (bool, error) { return j.Finished, nil }, func(*history.Job) []event { return []event{last} })
+	return p.write(ctx, last, func(j *history.Job) (bool, error) { return j.Finished, nil })
 }
 
 // Open returns the job's open action, by the last state that the run has read. If a call is still
@@ -250,16 +225,16 @@ func (p *Program) End(ctx context.Context) {
 	}
 	defer unlock()
 	c := p.c
-	release := func() error {
+	if !c.claimed {
+		return
+	}
+	err = c.persist(ctx, func() error {
 		if !c.ours() || c.j.Idle() {
 			return nil
 		}
 		return c.appendAs(ctx, detail.Claim{Program: true}, -1)
-	}
-	if !c.claimed {
-		return
-	}
-	if err := c.persist(ctx, release); err != nil && !errors.Is(err, ErrJobDeleted) {
+	})
+	if err != nil && !errors.Is(err, ErrJobDeleted) {
 		c.Logger.WarnContext(ctx, "job not released", "job", c.job, "error", err)
 	}
 }

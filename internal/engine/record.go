@@ -6,10 +6,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -29,10 +31,8 @@ func (c *call) confirm(ctx context.Context, a *history.Action, r *receipt.Receip
 		}
 		return c.append(ctx, events...)
 	})
-	if err == nil {
-		if a := c.j.Action(done.ID); a.Conflict != "" {
-			c.Logger.ErrorContext(ctx, "duplicate effect", "action", a.ID, "message", a.Conflict)
-		}
+	if err == nil && c.j.Action(done.ID).Conflict != "" {
+		c.Logger.ErrorContext(ctx, "duplicate effect", "action", done.ID, "message", c.j.Action(done.ID).Conflict)
 	}
 	if errors.Is(err, ErrJobDeleted) {
 		c.Logger.WarnContext(ctx, "deleted job took effect", "action", done.ID, "reference", r.Reference)
@@ -43,20 +43,20 @@ func (c *call) confirm(ctx context.Context, a *history.Action, r *receipt.Receip
 	return err
 }
 
-// errJudge reports that a rejection no longer determines the outcome, because another worker may
-// have sent the request since.
-var errJudge = errors.New("job has changed: decide again")
-
-// reject records that the service rejected the request permanently, without an effect.
-func (c *call) reject(ctx context.Context, a *history.Action) error {
+// reject records that the service rejected the request permanently, without an effect. done is
+// false if the rejection no longer determines the outcome, because another worker may have sent
+// the request since.
+func (c *call) reject(ctx context.Context, a *history.Action) (done bool, err error) {
 	id, sure := a.ID, c.replays(a) || c.found != nil // a lookup covers all requests
-	return c.persist(ctx, func() error {
+	err = c.persist(ctx, func() error {
 		a := c.j.Action(id)
-		if a == nil || !a.Status.Open() || !sure && c.doubt(a) {
-			return errJudge
+		if done = a != nil && a.Status.Open() && (sure || !c.doubt(a)); !done {
+			c.verdict = false
+			return nil
 		}
 		return c.append(ctx, c.about(a, store.ActionRejected, detail.NewHold(c.last.Reason, c.last.Message(), c.last.Reply)))
 	})
+	return done, err
 }
 
 // persist calls record until its append succeeds, however long the log is unavailable. It reads
@@ -78,12 +78,12 @@ func (c *call) persist(ctx context.Context, record func() error) error {
 		}
 		c.Logger.WarnContext(ctx, "log unavailable", "job", c.job, "error", err)
 		select {
-		case <-time.After(jitter(pause)):
+		case <-time.After(backoff.Jitter(pause)):
 		case <-c.Closing:
 			if pause == last {
 				return err
 			}
-			time.Sleep(jitter(pause))
+			time.Sleep(backoff.Jitter(pause))
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (c *call) persist(ctx context.Context, record func() error) error {
 // same reason, hold appends nothing, so that repeated checks don't grow the log. The exception is
 // a lookup that fails in a new way, for the first 20 holds.
 func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reason, message, from string) error {
-	manual := c.manual(a, reason) && (reason == receipt.ReasonConflict || c.svc.InDoubt == AskPerson)
+	manual := c.manual(a, reason) && (reason == receipt.ReasonConflict || c.svc.InDoubt == remote.AskPerson)
 	pause := c.again(a, reason)
 	held := a.Status == history.Held
 	news := from == "lookup" && a.Reason.From == from && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
@@ -100,17 +100,17 @@ func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reaso
 	refused := a.Reason.Reason == string(receipt.ReasonUnclearRefusal) || a.Reason.Reason == string(receipt.ReasonConflict)
 	if held && !news && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual ||
 		reason == receipt.ReasonNoLookup && a.Reason.Reason != string(receipt.ReasonUnknownTarget)) {
-		if !a.Reason.Manual {
-			ctx, cancel := c.writing(ctx)
-			defer cancel()
-			return c.store.Postpone(ctx, c.job, c.j.Events, pause)
+		if a.Reason.Manual {
+			return nil
 		}
-		return nil
+		ctx, cancel := c.writing(ctx)
+		defer cancel()
+		return c.store.Postpone(ctx, c.job, c.j.Events, pause)
 	}
 	h := detail.NewHold(reason, decide.Clip(message), c.last.Reply)
 	h.From, h.Manual, h.Doubt = from, manual, c.hidden
 	if c.svc != nil {
-		h.Where, h.KeyHeader = c.svc.where(c.requestOf(a)), c.svc.KeyHeader
+		h.Where, h.KeyHeader = c.svc.Locate(c.requestOf(a)), c.svc.KeyHeader
 	}
 	h.Unsent = !c.ours() || c.sent != c.j.Attempt
 	return c.appendAs(ctx, c.claim(), pause, c.about(a, store.HoldUnknown, h))
@@ -142,20 +142,7 @@ func (c *call) manual(a *history.Action, reason receipt.Reason) bool {
 // again returns the time until the next check of a held action. It grows with the number of holds
 // and with the age of the current one.
 func (c *call) again(a *history.Action, reason receipt.Reason) time.Duration {
-	first, most := time.Second, time.Hour
-	switch reason {
-	case receipt.ReasonTransport, receipt.ReasonUnreachable, receipt.ReasonThrottled:
-		most = 5 * time.Minute
-		if c.last.Reply.Code >= 500 { // the service is reachable, but fails
-			most = time.Hour
-		}
-	case receipt.ReasonUnknownTarget:
-		first, most = 5*time.Second, 2*time.Minute // another worker may have the target
-	case receipt.ReasonAuth:
-		first, most = 30*time.Second, 4*time.Hour
-	case receipt.ReasonUnsafeRetry, receipt.ReasonKeyExpired:
-		first = time.Minute
-	}
+	first, most := decide.Recheck(reason, c.last.Reply.Code)
 	pause := first << min(a.Holds, 20)
 	if a.Status == history.Held {
 		pause = max(pause, c.clock.latest().Sub(time.UnixMilli(a.HeldMS))/2)
@@ -166,17 +153,17 @@ func (c *call) again(a *history.Action, reason receipt.Reason) time.Duration {
 			pause = min(pause, max(left/2, first))
 		}
 	}
-	return max(jitter(pause), c.last.After)
+	return max(backoff.Jitter(pause), c.last.After)
 }
 
 // inDoubt holds an action, or applies the target's InDoubt if the outcome can't be determined. If
 // done is false, the request is sent once more.
 func (c *call) inDoubt(ctx context.Context, a *history.Action, reason receipt.Reason, message, from string) (done bool, err error) {
-	if c.svc.InDoubt == AskPerson || !c.manual(a, reason) || reason == receipt.ReasonConflict {
+	if c.svc.InDoubt == remote.AskPerson || !c.manual(a, reason) || reason == receipt.ReasonConflict {
 		return true, c.hold(ctx, a, reason, message, from)
 	}
 	r := detail.Resolution{Decision: detail.GiveUp, By: detail.BySetting, Reason: "InDoubt: AtMostOnce", Hold: a.Hold}
-	if c.svc.InDoubt == AtLeastOnce {
+	if c.svc.InDoubt == remote.AtLeastOnce {
 		r.Reason = "InDoubt: AtLeastOnce, after two requests"
 		if a.Settings == 0 && reason != receipt.ReasonUnclearRefusal {
 			r.Decision, r.Reason = detail.Retry, "InDoubt: AtLeastOnce"

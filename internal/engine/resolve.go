@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
@@ -15,16 +15,6 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
-
-// Settle resolves a job's open action: see [Open.Settle].
-func (e *Engine) Settle(ctx context.Context, job string, waits bool) (out Outcome, ok bool, err error) {
-	ctx, o, err := e.Open(ctx, job, waits)
-	if err != nil {
-		return out, false, err
-	}
-	defer o.End()
-	return o.Settle(ctx)
-}
 
 // Open resolves the open actions of a job, one at a time. It reads the history only once.
 type Open struct {
@@ -69,29 +59,24 @@ func (o *Open) Settle(ctx context.Context) (out Outcome, ok bool, err error) {
 		if err := c.read(ctx, false); err != nil {
 			return out, false, err
 		}
-		open := c.j.Open()
-		switch {
-		case open != nil && (id == "" || open.ID == id):
-		case id != "":
-			out, err = c.outcome(c.j.Action(id))
-			return out, true, err
-		case c.j.Conflicted() != nil:
-			out, err = c.outcome(c.j.Conflicted())
-			return out, true, err
-		default:
+		a := cmp.Or(c.j.Action(id), c.j.Open(), c.j.Conflicted())
+		if a == nil {
 			return out, false, nil
 		}
-		id = open.ID
-		done, err := c.settle(ctx, open)
+		done := !a.Status.Open()
+		if id = a.ID; !done {
+			a, done, err = c.step(ctx, nil)
+		}
 		switch {
 		case errors.Is(err, store.ErrConflict):
+			err = nil
 		case err != nil:
-			if c.j != nil && c.j.Action(id) != nil {
-				out, _ = c.outcome(c.j.Action(id))
+			if a != nil {
+				out, _ = c.outcome(a)
 			}
 			return out, true, fmt.Errorf("action %q: %w", id, err)
 		case done:
-			out, err = c.outcome(c.j.Action(id))
+			out, err = c.outcome(a)
 			return out, true, err
 		}
 	}
@@ -136,18 +121,15 @@ func (e *Engine) resolve(ctx context.Context, r detail.Resolution) error {
 func (e *Engine) ResolveAll(ctx context.Context, holds []string, decision, by, why string) []error {
 	const atOnce = 256
 	errs := make([]error, len(holds))
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(atOnce, len(holds)) {
-		wg.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(holds)); i = next.Add(1) - 1 {
-				if errs[i] = ctx.Err(); errs[i] == nil {
-					errs[i] = e.Resolve(ctx, holds[i], decision, by, why)
-				}
-			}
+	var g errgroup.Group
+	g.SetLimit(atOnce)
+	for i, hold := range holds {
+		g.Go(func() error {
+			errs[i] = e.Resolve(ctx, hold, decision, by, why)
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = g.Wait()
 	return errs
 }
 

@@ -3,12 +3,11 @@ package engine
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
-	"net/http"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -28,16 +27,13 @@ func (c *call) place(ctx context.Context, a *history.Action) (ok, done bool, err
 		return true, false, nil
 	}
 	leave, waited, err := c.svc.Enter(ctx, c.direct && a.Holds > 0)
-	c.leave = leave
-	if waited || err != nil {
-		c.fresh = false
-	}
+	c.leave, c.fresh = leave, c.fresh && !waited && err == nil
 	switch {
 	case ctx.Err() != nil:
 		return false, false, nil // the next step ends the call
 	case err != nil:
 		got := decide.Response{Result: decide.Unsent, Reason: receipt.ReasonUnreachable, Err: err}
-		if paused, ok := errors.AsType[*PausedError](err); ok {
+		if paused, ok := errors.AsType[*remote.PausedError](err); ok {
 			got.Reason, got.After = paused.Reason, paused.After
 		}
 		done, err = c.handle(ctx, a, got)
@@ -51,7 +47,7 @@ func (c *call) place(ctx context.Context, a *history.Action) (ok, done bool, err
 func (c *call) send(ctx context.Context, a *history.Action) (done bool, err error) {
 	r := c.requestOf(a)
 	before := c.sent
-	c.hidden = c.hidden || c.sends > 0 && !clear(c.last.Reply.Code, string(c.last.Reason))
+	c.hidden = c.hidden || c.sends > 0 && !decide.Definite(c.last.Reply.Code, c.last.Reason)
 	c.sent, c.fresh, c.found = c.j.Attempt, false, nil
 	under, end := c.trace(context.WithoutCancel(ctx), "send", &r)
 	head := c.j.Head
@@ -109,10 +105,7 @@ func (c *call) handle(ctx context.Context, a *history.Action, got decide.Respons
 		}
 		return false, nil
 	}
-	if c.exhausted() {
-		return false, nil
-	}
-	if !c.pause(ctx, max(got.After, c.backoff())) {
+	if !c.exhausted() && !c.pause(ctx, max(got.After, c.backoff())) {
 		return true, c.hold(ctx, a, got.Reason, got.Message(), "")
 	}
 	return false, nil
@@ -124,11 +117,7 @@ func (c *call) conclude(ctx context.Context, a *history.Action) (done bool, err 
 		return true, c.confirm(ctx, a, c.last.Receipt)
 	}
 	if !c.doubt(a) || c.replays(a) {
-		if err := c.reject(ctx, a); !errors.Is(err, errJudge) {
-			return true, err
-		}
-		c.verdict = false
-		return false, nil
+		return c.reject(ctx, a)
 	}
 	// The service rejected this request. An earlier one may have taken effect.
 	c.verdict = false
@@ -147,17 +136,10 @@ func (c *call) doubt(a *history.Action) bool {
 	return a.Sent || c.sends > 0 || a.Status == history.Requested && !c.ours()
 }
 
-// clear reports whether a response is a definite error for the caller. Some services return errors
-// with status 200.
-func clear(status int, reason string) bool {
-	switch status {
-	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly:
-		return false
-	case http.StatusOK:
-		return reason == string(receipt.ReasonUnclearRefusal) || reason == string(receipt.ReasonAuth) || reason == string(receipt.ReasonThrottled)
+// trace starts a step for the open action.
+func (c *call) trace(ctx context.Context, kind string, r *receipt.Request) (under context.Context, end func(error)) {
+	if c.Trace == nil {
+		return ctx, func(error) {}
 	}
-	return status >= 300 && status < 500
+	return c.Trace(ctx, Step{Kind: kind, Action: c.action, Target: r.Intent.Target, Attempt: r.Attempt, First: c.req.Trace})
 }
-
-// jitter returns a random duration between d/2 and d.
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -16,7 +18,7 @@ import (
 // settling is the state of a call for the open action.
 type settling struct {
 	action string
-	svc    *Service
+	svc    *remote.Service
 	req    detail.Request
 	terms  detail.Terms // the recorded terms, weakened by the current contract
 	bare   bool         // the log has no terms yet; req has the current ones
@@ -67,22 +69,14 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 		c.ask(ctx, a)
 		return false, nil
 	}
-	if c.found != nil {
-		switch {
-		case c.found.Kind == decide.Refusal:
-			c.last = decide.Response{Result: decide.Refused, Reason: receipt.ReasonUnclearRefusal, Err: c.found.Err}
-			if err := c.reject(ctx, a); !errors.Is(err, errJudge) {
-				return true, err
-			}
-			return false, nil
-		case c.found.Kind == decide.Working && c.pause(ctx, c.backoff()):
-			c.found = nil
-			c.tries++
-			return false, nil
-		}
-	}
 	choice, reason := decide.Decide(e)
 	switch {
+	case e.Find == decide.Refusal:
+		c.last = decide.Response{Result: decide.Refused, Reason: receipt.ReasonUnclearRefusal, Err: c.found.Err}
+		return c.reject(ctx, a)
+	case e.Find == decide.Working && c.pause(ctx, c.backoff()):
+		c.found, c.tries = nil, c.tries+1
+		return false, nil
 	case choice == decide.Reconcile:
 		c.looked = true
 		return true, c.confirm(ctx, a, c.found.Receipt)
@@ -104,7 +98,7 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 	switch {
 	case a.Status == history.Held:
 		return false, c.append(ctx, c.about(a, store.HoldResolved, detail.Resolution{
-			Decision: detail.Retry, By: detail.ByLookup, Reason: c.why(e), Hold: a.Hold,
+			Decision: detail.Retry, By: detail.ByLookup, Reason: e.WhyRetry(), Hold: a.Hold,
 		}))
 	case !c.mine() || a.Unclaimed() || a.Bare():
 		return false, c.append(ctx)
@@ -134,25 +128,14 @@ func (c *call) begin(ctx context.Context, a *history.Action) error {
 	if err != nil {
 		return err
 	}
-	if a.Bare() {
-		// The first request relies on the current contract.
-		if err := svc.promise(c.job, &req); err != nil {
+	if a.Bare() { // the first request relies on the current contract
+		if err := svc.Promise(c.job, &req); err != nil {
 			return err
 		}
 	}
-	c.svc, c.req, c.terms, c.bare = svc, req, req.Terms.Weaker(svc.Terms), a.Bare()
-	c.hidden = a.Sent && (a.Reason.Doubt || !clear(a.Reason.Code, a.Reason.Reason))
-	c.terms.Repeatable = req.Terms.Repeatable && svc.Repeatable != nil && svc.repeatable(req)
+	c.svc, c.req, c.terms, c.bare = svc, req, svc.TermsOf(req), a.Bare()
+	c.hidden = a.Sent && (a.Reason.Doubt || !decide.Definite(a.Reason.Code, receipt.Reason(a.Reason.Reason)))
 	return nil
-}
-
-func (s *Service) repeatable(req detail.Request) (yes bool) {
-	defer func() {
-		if recover() != nil {
-			yes = false
-		}
-	}()
-	return s.Repeatable(req.Intent)
 }
 
 // evidence returns the input of [decide.Decide].
@@ -240,7 +223,7 @@ func (c *call) ask(ctx context.Context, a *history.Action) {
 }
 
 func (c *call) requestOf(a *history.Action) receipt.Request {
-	r := requestOf(c.job, max(c.j.Attempt, 1), c.req)
+	r := remote.Request(c.job, max(c.j.Attempt, 1), c.req)
 	r.Sends, r.Repeated = c.sends, c.doubt(a)
 	if kept := c.terms.Kept(); kept > 0 && kept != receipt.Forever {
 		r.Deadline = time.Now().Add(kept - c.age(a))
@@ -248,37 +231,19 @@ func (c *call) requestOf(a *history.Action) receipt.Request {
 	return r
 }
 
-// why returns the reason for ending a hold, for the log.
-func (c *call) why(e decide.Evidence) string {
-	switch {
-	case e.Unsent:
-		return "no request was sent"
-	case e.Guarantee == decide.Repeatable:
-		return "the contract declares the request repeatable"
-	case c.found == nil || c.found.Reason == receipt.ReasonNoLookup:
-		return "the idempotency key is still valid"
-	}
-	return "lookup result: " + c.found.Kind.String()
-}
-
 // exhausted reports whether the call has reached MaxSends, or has a response that a retry wouldn't
 // change.
 func (c *call) exhausted() bool {
-	switch c.last.Reason {
-	case receipt.ReasonUnclearRefusal, receipt.ReasonAuth:
+	r := c.last.Reason
+	if r == receipt.ReasonUnclearRefusal || r == receipt.ReasonAuth || r == receipt.ReasonUnexpectedResponse && c.svc.Lookup == nil {
 		return c.sends > 0
-	case receipt.ReasonUnexpectedResponse:
-		if c.svc.Lookup == nil {
-			return c.sends > 0
-		}
 	}
 	return c.sends >= cmp.Or(max(c.svc.MaxSends, 0), 3)
 }
 
 // backoff returns the wait before the next attempt.
 func (c *call) backoff() time.Duration {
-	pause := minBackoff << min(c.sends+c.tries, 10)
-	return jitter(min(pause, maxBackoff))
+	return backoff.Exponential(minBackoff, maxBackoff, c.sends+c.tries)
 }
 
 // pause waits for d, and reports whether it did. It doesn't wait if the call may not, if the

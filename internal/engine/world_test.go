@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -98,14 +99,14 @@ func faults(all ...fault) func(int) fault {
 }
 
 // engineOn returns an engine for a new process of the worker.
-func engineOn(t testing.TB, log store.Store, s *fakeService, worker string, svc engine.Service, change ...func(*engine.Options)) *engine.Engine {
+func engineOn(t testing.TB, log store.Store, s *fakeService, worker string, svc remote.Service, change ...func(*engine.Options)) *engine.Engine {
 	t.Helper()
 	life, err := ids.NewOwner()
 	require.NoError(t, err)
 	svc.Send = s.send
 	opts := engine.Options{
 		Worker: worker, Incarnation: life, Closing: t.Context().Done(),
-		Services: func(context.Context, string) (*engine.Service, error) { return &svc, nil },
+		Services: func(context.Context, string) (*remote.Service, error) { return &svc, nil },
 	}
 	for _, c := range change {
 		c(&opts)

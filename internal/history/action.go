@@ -21,12 +21,7 @@ const (
 
 var statusNames = [...]string{"unrequested", "requested", "held", "confirmed", "rejected", "abandoned"}
 
-func (s Status) String() string {
-	if int(s) < len(statusNames) {
-		return statusNames[s]
-	}
-	return fmt.Sprintf("status(%d)", uint8(s))
-}
+func (s Status) String() string { return statusNames[s] }
 
 // Open reports whether the action still needs an outcome.
 func (s Status) Open() bool { return s == Requested || s == Held }
@@ -66,11 +61,10 @@ type Action struct {
 	Settings  int         // retries that the target's InDoubt allowed
 	Decisions int         // retries that an operator allowed
 
-	Receipt    string // detail of the first confirmation
-	Reconciled bool   // the receipt was found by a lookup
-	By         string // the operator or setting that decided the outcome; empty if the service did
-	Why        string // the reason for that decision
-	Reference  string // the service's ID for the effect, as the operator gave it
+	Receipt   string // detail of the first confirmation
+	By        string // the operator or setting that decided the outcome; empty if the service did
+	Why       string // the reason for that decision
+	Reference string // the service's ID for the effect, as the operator gave it
 
 	// Conflict describes contradictory evidence: a second receipt with another reference, or a
 	// receipt for a rejected action. The request may have taken effect twice, or despite the

@@ -2,12 +2,9 @@ package history
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"strings"
 	"unicode/utf8"
-	"unsafe"
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/detail"
@@ -16,22 +13,19 @@ import (
 )
 
 // Apply updates the job with its next event. After an error the Job must not be used.
-func (j *Job) Apply(r *store.Record) error { return j.add(r, false) }
+func (j *Job) Apply(r *store.Record) error { return j.add(r, false, nil) }
 
 // ApplyOwn is like [Job.Apply], but for an event that this process has just created. It skips
-// the checks of the event's content.
-func (j *Job) ApplyOwn(r *store.Record) error { return j.add(r, true) }
+// the checks of the event's content. decoded is the value of its detail, or nil.
+func (j *Job) ApplyOwn(r *store.Record, decoded any) error { return j.add(r, true, decoded) }
 
-func (j *Job) add(r *store.Record, own bool) error {
-	err := j.apply(r, own)
-	if err != nil {
+func (j *Job) add(r *store.Record, own bool, decoded any) error {
+	if err := j.apply(r, own, decoded); err != nil {
 		return fmt.Errorf("job %q, event %q: %w", r.JobID, r.EventID, err)
 	}
 	j.Events, j.Last, j.LastMS = r.Step, r.EventID, r.CommitMS
 	j.Size += 64 + len(r.Detail)
-	if j.FirstMS == 0 {
-		j.FirstMS = r.CommitMS
-	}
+	j.FirstMS = cmp.Or(j.FirstMS, r.CommitMS)
 	// Only the first open action may be sent. If it was recorded by Enqueue, it needs a new
 	// claim first: the call with the current claim doesn't know of it.
 	if a := j.Open(); a != nil && a.Unclaimed() && j.Claim.Worker != "" && (!a.queued || r.Type == store.Started) {
@@ -40,7 +34,7 @@ func (j *Job) add(r *store.Record, own bool) error {
 	return nil
 }
 
-func (j *Job) apply(r *store.Record, own bool) error {
+func (j *Job) apply(r *store.Record, own bool, decoded any) error {
 	e := &r.Event
 	call, err := j.place(e)
 	if err != nil {
@@ -48,7 +42,12 @@ func (j *Job) apply(r *store.Record, own bool) error {
 	}
 	switch e.Type {
 	case store.Started:
-		return j.claim(r, call)
+		c, ok := decoded.(detail.Claim)
+		if !ok {
+			c, err = detail.ParseClaim(e.Detail)
+		}
+		j.claim(r, call, c)
+		return err
 	case store.ActionRequested:
 		return j.request(r, call, own)
 	case store.ComputeStarted, store.ComputeFinished:
@@ -102,9 +101,7 @@ func (j *Job) apply(r *store.Record, own bool) error {
 
 // place checks that an event can follow the events before it, and returns the call in its ID.
 func (j *Job) place(e *store.Event) (call string, err error) {
-	if j.ID == "" {
-		j.ID = e.JobID
-	}
+	j.ID = cmp.Or(j.ID, e.JobID)
 	call, ok := ids.Owner(e.EventID, e.JobID, e.Attempt, e.Step)
 	switch {
 	case !known(e.Type):
@@ -134,11 +131,7 @@ func known(typ string) bool {
 
 // claim applies STARTED. If the previous call may have sent a request, the outcome of that
 // request is unknown from then on.
-func (j *Job) claim(r *store.Record, call string) error {
-	c, err := detail.ParseClaim(r.Detail)
-	if err != nil {
-		return err
-	}
+func (j *Job) claim(r *store.Record, call string, c detail.Claim) {
 	if a := j.Open(); a != nil && a.Status == Requested && j.Claim.Worker != "" && !a.next && !c.Unsent {
 		a.Sent, a.Free, a.QuietMS = true, false, r.CommitMS
 	}
@@ -150,7 +143,6 @@ func (j *Job) claim(r *store.Record, call string) error {
 		j.Omitted = append(j.Omitted, c.Omitted)
 	}
 	j.Program = j.Program || c.Program
-	return nil
 }
 
 // request applies ACTION_REQUESTED. The event belongs to the call with the claim, or to an
@@ -171,7 +163,7 @@ func (j *Job) request(r *store.Record, call string, own bool) error {
 		if err != nil {
 			return fmt.Errorf("%w: request: %w", detail.ErrMalformed, err)
 		}
-		if !isDigestOf(e.PayloadDigest, body) {
+		if intent.Digest([]byte(body)) != e.PayloadDigest {
 			return fmt.Errorf("%w: the payload does not match its digest", detail.ErrMalformed)
 		}
 	}
@@ -179,24 +171,12 @@ func (j *Job) request(r *store.Record, call string, own bool) error {
 		ID: e.ActionID, Status: Requested, Digest: e.PayloadDigest, Detail: e.Detail, RequestedMS: r.CommitMS, EmittedMS: e.EmittedAtMS,
 		next: true, queued: queued, bare: queued,
 	})
-	if n := len(j.Actions); j.byID != nil || n > manyActions {
-		if j.byID == nil {
-			j.byID = make(map[string]int, 2*n)
-			for i := range j.Actions {
-				j.byID[j.Actions[i].ID] = i
-			}
-		}
-		j.byID[e.ActionID] = n - 1
+	if n := len(j.Actions) - 2; n == 0 {
+		j.byID = map[string]int{j.Actions[0].ID: 0}
+	} else if n > 0 {
+		j.byID[j.Actions[n].ID] = n
 	}
 	return nil
-}
-
-// isDigestOf reports whether digest is that of payload. It avoids a copy of the payload.
-func isDigestOf(digest, payload string) bool {
-	sum := sha256.Sum256(unsafe.Slice(unsafe.StringData(payload), len(payload)))
-	var text [2 * sha256.Size]byte
-	hex.Encode(text[:], sum[:])
-	return string(text[:]) == digest
 }
 
 func (j *Job) compute(e *store.Event) error {
@@ -226,7 +206,6 @@ func (j *Job) compute(e *store.Event) error {
 // confirm applies a receipt. A second receipt may be for the same effect, as with RECONCILED
 // and ACTION_CONFIRMED, or for another one, which is a conflict.
 func (a *Action) confirm(r *store.Record) {
-	a.Reconciled = a.Reconciled || r.Type == store.Reconciled
 	switch {
 	case a.Receipt == "":
 		a.Receipt = r.Detail

@@ -23,11 +23,9 @@ func (j *Job) Index() store.Index {
 	x := store.Index{Worker: j.Claim.Worker, Wait: Look}
 	if a := j.Conflicted(); a != nil {
 		x.State, x.Wait, x.Target, x.Reason, x.Since = store.Held, store.Never, a.Target(), string(receipt.ReasonDuplicateEffect), since(a.RequestedMS)
-		switch open := j.Open(); {
-		case open == nil || open.Status == Held && open.Reason.Manual:
-		case open.Unclaimed():
+		if open := j.Open(); open != nil && open.Unclaimed() {
 			x.Wait = 0
-		default:
+		} else if open != nil && (open.Status != Held || !open.Reason.Manual) {
 			x.Wait = Look
 		}
 		return x

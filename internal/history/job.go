@@ -34,17 +34,15 @@ type Job struct {
 
 	settled  int            // number of leading actions that have an outcome
 	conflict string         // the ID of an action with a Conflict
-	byID     map[string]int // index in Actions; nil if there are few
+	byID     map[string]int // index in Actions, of all but the last
 }
-
-const manyActions = 16
 
 // NotYet is the commit time of an event that is applied before it is stored. See [Job.Took].
 const NotYet = -1
 
 // Took sets the commit time of the events that were applied with [NotYet].
 func (j *Job) Took(ms int64) {
-	times := []*int64{&j.FirstMS, &j.LastMS}
+	times := append(make([]*int64, 0, 32), &j.FirstMS, &j.LastMS)
 	for _, i := range [...]int{j.settled - 1, j.settled, len(j.Actions) - 1} {
 		if i >= 0 && i < len(j.Actions) {
 			a := &j.Actions[i]
@@ -82,16 +80,11 @@ func (j *Job) Open() *Action {
 
 // Action returns the action with the given ID, or nil.
 func (j *Job) Action(id string) *Action {
-	if j.byID != nil {
-		if i, ok := j.byID[id]; ok {
-			return &j.Actions[i]
-		}
-		return nil
+	if n := len(j.Actions); n > 0 && j.Actions[n-1].ID == id {
+		return &j.Actions[n-1]
 	}
-	for i := len(j.Actions) - 1; i >= 0; i-- {
-		if j.Actions[i].ID == id {
-			return &j.Actions[i]
-		}
+	if i, ok := j.byID[id]; ok {
+		return &j.Actions[i]
 	}
 	return nil
 }
@@ -113,12 +106,7 @@ func (j *Job) Over() bool {
 }
 
 // Conflicted returns an action with contradictory evidence, or nil. See Action.Conflict.
-func (j *Job) Conflicted() *Action {
-	if j.conflict == "" {
-		return nil
-	}
-	return j.Action(j.conflict)
-}
+func (j *Job) Conflicted() *Action { return j.Action(j.conflict) }
 
 // Result returns the recorded result of a computation, and whether there is one.
 func (j *Job) Result(name string) (result []byte, known bool, err error) {

@@ -142,8 +142,8 @@ func groupParams(a *params, group []*pending) *params {
 	texts(a, rows, func(r row) string { return r.ActionID })
 	texts(a, rows, func(r row) string { return r.PayloadDigest })
 	int8s(a, rows, func(r row) int64 { return r.EmittedAtMS })
-	byteas(a, rows, func(r row) string { return r.Detail })
 	int8s(a, rows, func(r row) int64 { return r.sum })
+	byteas(a, rows, func(r row) string { return r.Detail }) // last, so that pgx copies it once
 	return a
 }
 

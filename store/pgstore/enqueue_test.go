@@ -140,7 +140,7 @@ func TestEnqueue_existingJob(t *testing.T) {
 				e.Detail = `{"name":"price"}`
 			}
 			batch = append(batch, e)
-			require.NoError(t, j.ApplyOwn(&store.Record{CommitMS: 1, Event: e}))
+			require.NoError(t, j.ApplyOwn(&store.Record{CommitMS: 1, Event: e}, nil))
 		}
 		_, err := st.Append(t.Context(), name, store.Head{}, batch, j.Index())
 		require.NoError(t, err)

@@ -40,7 +40,7 @@ func guardOf(after store.Head, events []store.Event) guard {
 // tagOf returns what stands for an event ID in open_jobs. tagSQL is the same for
 // l.event_id.
 func tagOf(eventID string) int64 {
-	sum := sha256.Sum256([]byte(eventID))
+	sum := sha256.Sum256(append(make([]byte, 0, 256), eventID...))
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
@@ -122,7 +122,7 @@ var together = func() (all [goesOn << 1]*statement) {
 func groupSQL(s shape) string {
 	const (
 		k     = `array_position($1, job_id)`
-		event = `$1[k], $16[r], $17[r], $18[r], $19[r], $20[r], $21[r], $22[r], $23[r], $24[r], ms`
+		event = `$1[k], $16[r], $17[r], $18[r], $19[r], $20[r], $21[r], $22[r], $24[r], $23[r], ms`
 	)
 	var with string
 	var passed []string

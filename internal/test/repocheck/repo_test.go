@@ -135,14 +135,14 @@ func conventional(name string) bool {
 // order lists the packages that programs are built from, from the ground up. Each may import
 // those above it, and no others. "" is the root package.
 var order = []string{
-	"internal/ids", "internal/headers", "internal/httpcall/wire",
+	"internal/ids", "internal/backoff", "internal/headers", "internal/httpcall/wire",
 
 	"intent", "receipt", "receipt/provider", "store",
 	"internal/decide", "internal/detail", "internal/history", "internal/httpcall", "receipt/receipttest",
 
 	"store/storetest", "store/memstore", "store/sqlitestore", "store/pgstore", "store/flussstore", "store/sealed", "store/projection",
 
-	"internal/joblock", "internal/engine", "recovery", "internal/control",
+	"internal/joblock", "internal/remote", "internal/engine", "recovery", "internal/control",
 	"",
 	"intent/intenttest", "internal/explain", "recovery/console",
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -21,8 +22,8 @@ import (
 
 // worker returns an engine that considers all other workers expired.
 func worker(log store.Store, name string, find func(), send func() decide.Response) *engine.Engine {
-	svc := &engine.Service{Send: func(context.Context, receipt.Request) decide.Response { return send() }}
-	return engine.New(log, engine.Options{Worker: name, Incarnation: name, Services: func(context.Context, string) (*engine.Service, error) {
+	svc := &remote.Service{Send: func(context.Context, receipt.Request) decide.Response { return send() }}
+	return engine.New(log, engine.Options{Worker: name, Incarnation: name, Services: func(context.Context, string) (*remote.Service, error) {
 		find()
 		return svc, nil
 	}})

@@ -10,7 +10,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
-	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -22,7 +22,7 @@ type contract struct {
 	repeatable bool
 	lookup     bool
 	settles    time.Duration
-	inDoubt    engine.InDoubt
+	inDoubt    remote.InDoubt
 }
 
 // contracts has one contract for each reason to retry.
@@ -35,15 +35,15 @@ var contracts = []contract{
 	{name: "keys_and_lookup", keyTTL: 10 * time.Minute, lookup: true},
 	{name: "settles", lookup: true, settles: 20 * time.Second},
 	{name: "repeatable", repeatable: true},
-	{name: "at_least_once", inDoubt: engine.AtLeastOnce},
-	{name: "at_most_once", inDoubt: engine.AtMostOnce},
+	{name: "at_least_once", inDoubt: remote.AtLeastOnce},
+	{name: "at_most_once", inDoubt: remote.AtMostOnce},
 }
 
 // autoResolves reports whether every action eventually ends without an operator. The
 // refusal of a retry proves nothing about the first request, unless the service replays
 // responses.
 func (c contract) autoResolves() bool {
-	return c.replays || c.settles > 0 || c.inDoubt != engine.AskPerson
+	return c.replays || c.settles > 0 || c.inDoubt != remote.AskPerson
 }
 
 // service is the simulated service. Its ledger counts the effects.
@@ -140,8 +140,8 @@ func (s *service) find(_ context.Context, r receipt.Request) (*receipt.Receipt, 
 }
 
 // target returns the service's configuration for the engine.
-func (s *service) target(depart func(receipt.Request)) *engine.Service {
-	svc := &engine.Service{
+func (s *service) target(depart func(receipt.Request)) *remote.Service {
+	svc := &remote.Service{
 		Terms: detail.Terms{KeyTTL: s.keyTTL, Replays: s.replays, Settles: s.settles}, InDoubt: s.inDoubt,
 		Send: func(ctx context.Context, r receipt.Request) decide.Response {
 			depart(r)

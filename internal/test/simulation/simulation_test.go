@@ -76,7 +76,7 @@ func (p *process) call(job string) {
 	case 3, 4:
 		p.program(ctx, job)
 	case 5, 6:
-		if out, ok, err := p.Settle(ctx, job, false); ok && err == nil {
+		if out, ok, err := settle(ctx, p.Engine, job, false); ok && err == nil {
 			p.checkOutcome(out)
 		}
 	default:

@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -66,7 +67,7 @@ func (w *world) process(worker string, dies bool) *process {
 	svc := w.target(p.checkSend)
 	p.Engine = engine.New(p.log, engine.Options{
 		Worker: worker, Incarnation: life, Closing: w.over,
-		Services: func(context.Context, string) (*engine.Service, error) {
+		Services: func(context.Context, string) (*remote.Service, error) {
 			if w.chance(20) { // the process freezes before it has read the job
 				time.Sleep(w.upTo(5 * time.Minute))
 			}
@@ -217,7 +218,7 @@ func (w *world) recoverAll() {
 			return
 		}
 		for _, e := range open {
-			out, ok, err := p.Settle(w.Context(), e.Job, true)
+			out, ok, err := settle(w.Context(), p.Engine, e.Job, true)
 			require.NoError(w, err)
 			switch {
 			case !ok:
@@ -279,4 +280,14 @@ func (w *world) logHistories() {
 		}
 		return nil
 	})
+}
+
+// settle resolves a job's first open action.
+func settle(ctx context.Context, e *engine.Engine, job string, waits bool) (out engine.Outcome, ok bool, err error) {
+	ctx, open, err := e.Open(ctx, job, waits)
+	if err != nil {
+		return out, false, err
+	}
+	defer open.End()
+	return open.Settle(ctx)
 }

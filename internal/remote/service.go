@@ -1,4 +1,6 @@
-package engine
+// Package remote describes another service to the engine: its guarantees, and the user's
+// functions that reach it. The methods of a [Service] recover from panics in these functions.
+package remote
 
 import (
 	"cmp"
@@ -11,13 +13,9 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
-
-// Services returns the service of a target. It must limit its own duration.
-type Services func(ctx context.Context, target string) (*Service, error)
 
 // Service is the engine's view of a target.
 type Service struct {
@@ -64,36 +62,10 @@ const (
 	AtMostOnce          // abandon the action
 )
 
-// Request is a caller's request for an action. Its payload and headers must not be modified after
-// the call, because they may be sent again.
-type Request struct {
-	Name    string
-	Intent  intent.Intent
-	Also    http.Header // headers that are sent, but ignored when requests are compared
-	Missing []string    // names of headers that only the caller's own request has
-	Direct  bool        // the caller receives the service's responses, and retries itself
-	Wrong   error       // why the request can't be recorded; wraps [intent.ErrInvalid]
-}
-
-// prepare returns the request to record, or an error if it is invalid.
-func (s *Service) prepare(ctx context.Context, e *Engine, job string, want *Request) (req detail.Request, err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("%w %q: %w", intent.ErrInvalid, want.Intent.Action, err)
-		}
-	}()
-	req = detail.Request{Intent: want.Intent, Also: want.Also}
-	req.Terms.Missing = want.Missing
-	if e.Traceparent != nil {
-		req.Trace = e.Traceparent(ctx)
-	}
-	return req, s.promise(job, &req)
-}
-
-// promise sets the terms of a request that was not sent yet. It returns an error if the service
+// Promise sets the terms of a request that was not sent yet. It returns an error if the service
 // would reject the request.
-func (s *Service) promise(job string, req *detail.Request) (err error) {
-	defer recovered("Contract.HTTP.Key or Check", &err)
+func (s *Service) Promise(job string, req *detail.Request) (err error) {
+	defer Recover("Contract.HTTP.Key or Check", &err)
 	missing := req.Terms.Missing
 	req.Terms = s.Terms
 	req.Terms.Missing = missing
@@ -108,40 +80,29 @@ func (s *Service) promise(job string, req *detail.Request) (err error) {
 		}
 	}
 	if s.Check != nil {
-		return s.Check(requestOf(job, 1, *req))
+		return s.Check(Request(job, 1, *req))
 	}
 	return nil
 }
 
-// mismatch returns an [ErrMismatch] with the first difference if the new request isn't equivalent
-// to the recorded one.
-func (s *Service) mismatch(a *history.Action, now intent.Intent) error {
-	saved, err := a.Request()
-	if err != nil {
-		return err
-	}
-	if s.Same(saved.Intent, now) {
-		return nil
-	}
-	return fmt.Errorf("action %q: %w: %s differs; the recorded request is %s", a.ID, ErrMismatch, detail.Same(saved.Intent, now), a.Status)
-}
-
-// Same reports whether two intents are equal, or equivalent by Service.Equivalent.
+// Same reports whether two intents are equal, or equivalent by Service.Equivalent. s may be nil.
 func (s *Service) Same(saved, now intent.Intent) bool {
-	return detail.Same(saved, now) == "" || s.equivalent(saved, now)
+	defer func() { _ = recover() }()
+	return detail.Same(saved, now) == "" || s != nil && s.Equivalent != nil && s.Equivalent(saved, now)
 }
 
-func (s *Service) equivalent(saved, now intent.Intent) (same bool) {
-	defer func() {
-		if recover() != nil {
-			same = false
-		}
-	}()
-	return s != nil && s.Equivalent != nil && s.Equivalent(saved, now)
+// TermsOf returns the guarantees that hold for a recorded request: its own, weakened by the
+// current contract.
+func (s *Service) TermsOf(req detail.Request) (t detail.Terms) {
+	t = req.Terms.Weaker(s.Terms)
+	t.Repeatable = false
+	defer func() { _ = recover() }()
+	t.Repeatable = req.Terms.Repeatable && s.Repeatable != nil && s.Repeatable(req.Intent)
+	return t
 }
 
-// where returns the contract's Where for a request.
-func (s *Service) where(r receipt.Request) (where string) {
+// Locate returns the result of Service.Where, unless it is too long for the log.
+func (s *Service) Locate(r receipt.Request) (where string) {
 	defer func() {
 		if recover() != nil || len(where) > 1000 {
 			where = ""
@@ -153,8 +114,8 @@ func (s *Service) where(r receipt.Request) (where string) {
 	return s.Where(r)
 }
 
-// requestOf converts a recorded request for Send and Lookup.
-func requestOf(job string, attempt int32, req detail.Request) receipt.Request {
+// Request converts a recorded request for Send and Lookup.
+func Request(job string, attempt int32, req detail.Request) receipt.Request {
 	name, _ := ids.Name(job, req.Action)
 	r := receipt.Request{Job: job, Name: name, Key: cmp.Or(req.Terms.Key, req.Action), Intent: req.Intent, Attempt: attempt}
 	if len(req.Also) > 0 {
@@ -167,22 +128,10 @@ func requestOf(job string, attempt int32, req detail.Request) receipt.Request {
 	return r
 }
 
-// recovered converts a panic in user code to an error. It has only the type of the panic value,
-// which may contain a payload.
-func recovered(who string, err *error) {
+// Recover, if deferred, converts a panic in user code to an error. The error has only the type of
+// the panic value, which may contain a payload.
+func Recover(who string, err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("%s panicked (%T)", who, p)
-	}
-}
-
-// wait waits for d. If ctx ends first, it returns the error of ctx.
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
