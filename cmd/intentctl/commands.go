@@ -72,7 +72,7 @@ func commands() []*command {
 			examples: []string{"intentctl trace invoice-20817"}, run: trace,
 		},
 		{
-			name: "find", args: "[TEXT]", what: "find jobs by any text: a customer, an amount, who decided", most: 1,
+			name: "find", args: "[TEXT]", what: "find jobs by any text: a customer, an amount, who decided", most: many,
 			examples: []string{"intentctl find nordwind", "intentctl find -decided 12h"},
 			flags: func(c *call, fs *flag.FlagSet) {
 				fs.Var(&c.since, "decided", "only what a person has decided within this time, such as 12h")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"slices"
 
 	"github.com/intentlog/intentlog"
@@ -18,41 +17,40 @@ import (
 
 // chosen returns the held requests that a command is about: those of the named jobs,
 // or those that the flags choose.
-func (c *call) chosen(ctx context.Context, log store.Store) (all []explain.Held, err error) {
+func (c *call) chosen(ctx context.Context, log store.Store) (all explain.Selection, err error) {
 	switch filtered := c.target != "" || c.reason != "" || c.job != "" || c.older > 0; {
 	case filtered == (len(c.args) > 0):
-		return nil, misuse("which requests? Either name jobs, or use -target, -reason, -job or -older")
+		return all, misuse("which requests? Either name jobs, or use -target, -reason, -job or -older")
 	case !filtered:
 		return c.named(ctx, log)
 	}
 	q, err := c.query()
 	if err == nil {
-		all, _, err = q.Holds(ctx, log, math.MaxInt64)
+		all, _, err = q.Select(ctx, log, math.MaxInt64)
 	}
-	if err != nil || len(all) > 0 {
+	if err != nil || len(all.Holds) > 0 {
 		return all, err
 	}
 	o, err := explain.Look(ctx, log)
 	if err != nil {
-		return nil, err
+		return all, err
 	}
-	return nil, cmp.Or(c.checkTarget(ctx, log, o), errors.New("no request that can be decided matches. Nothing was done"))
+	return all, cmp.Or(c.checkTarget(ctx, log, o), errors.New("no request that can be decided matches. Nothing was done"))
 }
 
 // named returns the held requests of the jobs in the arguments.
-func (c *call) named(ctx context.Context, log store.Store) (all []explain.Held, err error) {
-	for some := range slices.Chunk(c.args, 500) {
+func (c *call) named(ctx context.Context, log store.Store) (all explain.Selection, err error) {
+	for some := range slices.Chunk(c.args, 200) {
 		for i, s := range explain.FindAll(ctx, log, some...) {
-			h, ok := s.Held()
+			ok := all.Add(s.Case())
 			switch {
 			case s.Err != nil:
-				return nil, s.Err
+				return all, s.Err
 			case !ok && s.Case() != nil:
-				return nil, fmt.Errorf("no decision is possible about %q: see intentctl trace. Nothing was done", some[i])
+				return all, fmt.Errorf("no decision is possible about %q: see intentctl trace. Nothing was done", some[i])
 			case !ok, some[i] != s.Job && some[i] != s.Open().ID: // another action of the job may be
-				return nil, fmt.Errorf("%q is not on hold. Nothing was done", some[i])
+				return all, fmt.Errorf("%q is not on hold. Nothing was done", some[i])
 			}
-			all = append(all, h)
 		}
 	}
 	return all, nil
@@ -76,15 +74,15 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 		if err != nil {
 			return err
 		}
-		n := len(all)
+		n := len(all.Holds)
 		if r == intentlog.Retry {
-			c.warn(all)
+			c.warn(all.Risks)
 		}
 		// Of what flags have chosen, the user has to say the number: nothing else shows
 		// that both mean the same.
 		switch {
 		case len(c.args) == 0 && c.count == 0:
-			fmt.Fprintf(c.out, "%s, such as %s.\nNothing was done. To decide about all of them, add: -count %d\n", explain.Count(n, "request", "requests"), all[0].Job, n)
+			fmt.Fprintf(c.out, "%s, such as %s.\nNothing was done. To decide about all of them, add: -count %d\n", explain.Count(n, "request", "requests"), all.Job(0), n)
 			return nil
 		case c.count != 0 && c.count != n:
 			return fmt.Errorf("%s on hold now, and not %s. Nothing was done", explain.Count(n, "request is", "requests are"), explain.Number(c.count))
@@ -100,33 +98,30 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 
 // record saves a decision about each hold. Whatever comes between, it ends with the
 // sum.
-func (c *call) record(ctx context.Context, d *desk, all []explain.Held, r intentlog.Resolution) error {
+func (c *call) record(ctx context.Context, d *desk, all explain.Selection, r intentlog.Resolution) error {
 	const atOnce = 1000
 	// A batch that has begun is finished. Otherwise the sum would miss decisions that
 	// a worker still records.
 	batch := context.WithoutCancel(ctx)
-	sum := &explain.Saved{Of: len(all)}
-	for at := 0; at < len(all) && ctx.Err() == nil; at += atOnce {
-		var ids []string
-		for _, h := range all[at:min(at+atOnce, len(all))] {
-			ids = append(ids, h.ID)
-		}
+	sum := &explain.Saved{Of: len(all.Holds)}
+	for at := 0; at < len(all.Holds) && ctx.Err() == nil; at += atOnce {
+		ids := all.Holds[at:min(at+atOnce, len(all.Holds))]
 		if c.reference != "" {
 			sum.Add([]error{d.Confirm(batch, ids[0], c.reference, c.by, c.why)})
 		} else {
 			sum.Add(d.ResolveAll(batch, ids, r, c.by, c.why))
 		}
-		c.progress(at+len(ids), len(all))
+		c.progress(at+len(ids), len(all.Holds))
 	}
 	if ctx.Err() != nil {
-		c.progress(len(all), len(all))
+		c.progress(len(all.Holds), len(all.Holds))
 		fmt.Fprint(c.out, "Interrupted: ")
 	}
 	fmt.Fprintln(c.out, sum.String()+".")
 	for _, l := range sum.Lines() {
 		fmt.Fprintf(c.out, "%8s  %s. %s\n", explain.Number(l.N), l.What, l.Then)
 	}
-	if sum.Saved < len(all) {
+	if sum.Saved < len(all.Holds) {
 		return status(failed)
 	}
 	if ctx.Err() == nil {
@@ -136,28 +131,8 @@ func (c *call) record(ctx context.Context, d *desk, all []explain.Held, r intent
 }
 
 // warn says where a retry can make an effect happen twice.
-func (c *call) warn(all []explain.Held) {
-	risks := map[string]int{}
-	for _, h := range all {
-		risks[h.Risk]++
-	}
-	delete(risks, "")
+func (c *call) warn(risks map[string]int) {
 	for _, risk := range slices.Sorted(maps.Keys(risks)) {
 		fmt.Fprintf(c.out, "%s can happen twice. %s\n", explain.Count(risks[risk], "request", "requests"), risk)
-	}
-}
-
-// progress shows on a terminal how far the work is.
-func (c *call) progress(at, of int) {
-	f, ok := c.err.(*os.File)
-	if !ok {
-		return
-	}
-	if info, err := f.Stat(); err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return
-	}
-	fmt.Fprintf(f, "\r\x1b[K%s of %s", explain.Number(at), explain.Number(of))
-	if at >= of {
-		fmt.Fprint(f, "\r\x1b[K")
 	}
 }

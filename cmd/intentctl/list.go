@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -18,6 +18,9 @@ var states = []string{store.Active.String(), store.Held.String(), store.Waiting.
 // query is what the flags choose.
 func (c *call) query() (q explain.Query, err error) {
 	q = explain.Query{Target: c.target, Reason: c.reason, Job: c.job}
+	if c.largest && (c.csv || c.json) {
+		return q, misuse("an export is ordered by age: leave out -largest")
+	}
 	if c.older > 0 {
 		q.Before = time.Now().Add(-time.Duration(c.older))
 	}
@@ -125,7 +128,8 @@ func (c *call) printEntries(ctx context.Context, log store.Store, q explain.Quer
 	entries, err := q.Entries(ctx, log, few+1)
 	stories := explain.ReadAll(ctx, log, explain.JobsOf(entries[:min(few, len(entries))])...)
 	if c.largest && err == nil {
-		stories, _, err = q.Largest(ctx, log, few, math.MaxInt64)
+		stories, err = q.Largest(ctx, log, few, func(n int) { c.statusLine(explain.Number(n) + " amounts compared") })
+		c.statusLine("")
 	}
 	if err != nil {
 		return 0, err
@@ -154,11 +158,9 @@ func (c *call) printRow(w *tabwriter.Writer, s *explain.Story) {
 
 func search(ctx context.Context, c *call) (err error) {
 	s := explain.Search{Hide: c.hide, Ended: !c.open, Limit: few, Time: time.Minute}
-	if c.json || c.csv { // an export is complete
-		s.Limit, s.Time = math.MaxInt, math.MaxInt64
-	}
+	s.Progress = func(n int, _ []*explain.Story) { c.statusLine(explain.Number(n) + " jobs searched") }
 	if len(c.args) > 0 {
-		s.Text = c.args[0]
+		s.Text = strings.TrimSpace(strings.Join(c.args, " "))
 	}
 	if c.since > 0 {
 		s.Decided = time.Now().Add(-time.Duration(c.since))
@@ -171,9 +173,12 @@ func search(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	found, err := s.Run(ctx, log)
 	if c.json || c.csv {
-		return errors.Join(err, explain.Export(c.out, c.json, c.hide, found.Each))
+		return explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Story) error) error { return s.Each(ctx, log, fn) })
+	}
+	found, err := s.Run(ctx, log)
+	if c.statusLine(""); err != nil && (found.Searched == 0 || ctx.Err() != nil) {
+		return err
 	}
 	w := tabwriter.NewWriter(c.out, 0, 4, 2, ' ', 0)
 	for _, j := range found.Jobs {
@@ -181,6 +186,9 @@ func search(ctx context.Context, c *call) (err error) {
 		if d := j.Decision(); d != nil {
 			fmt.Fprintf(w, "  \t%s\n", d)
 		}
+	}
+	for _, b := range found.Bulk {
+		fmt.Fprintf(w, "%s requests: %s\n", explain.Number(b.N), b.Decision)
 	}
 	fmt.Fprintln(w, s.Summary(found))
 	return errors.Join(err, w.Flush())

@@ -17,6 +17,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/signal"
 	"strings"
@@ -170,6 +171,9 @@ func (a *age) Set(s string) error {
 		s, unit = days+"h", 24
 	}
 	d, err := time.ParseDuration(s)
+	if err != nil || d < 0 || d > math.MaxInt64/unit { // a negative age would turn the filter off
+		return errors.New("want an age such as 2h or 3d")
+	}
 	*a = age(d * unit)
-	return err
+	return nil
 }

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/internal/explain"
 )
 
 // print writes a document as JSON in which nothing can move the cursor of a terminal
@@ -35,4 +38,22 @@ func (c *call) print(doc any) error {
 	}
 	_, err := c.out.Write(out.Bytes())
 	return err
+}
+
+// progress shows on a terminal how much of the work is done.
+func (c *call) progress(at, of int) {
+	if at >= of {
+		c.statusLine("")
+	} else {
+		c.statusLine(explain.Number(at) + " of " + explain.Number(of))
+	}
+}
+
+// statusLine replaces the current line of a terminal. It prints nothing to a file or a pipe.
+func (c *call) statusLine(text string) {
+	if f, ok := c.err.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
+			fmt.Fprint(f, "\r\x1b[K", text)
+		}
+	}
 }

@@ -24,9 +24,9 @@ func recoverHeld(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	var jobs []string
-	for _, h := range all {
-		if !h.Manual || len(c.args) > 0 {
-			jobs = append(jobs, h.Job)
+	for i, manual := range all.Manual {
+		if !manual || len(c.args) > 0 {
+			jobs = append(jobs, all.Job(i))
 		}
 	}
 	if len(c.args) > 0 {
@@ -37,7 +37,7 @@ func recoverHeld(ctx context.Context, c *call) (err error) {
 		c.printSettled(ctx, d, jobs)
 		return err
 	}
-	if n := len(all) - len(jobs); n > 0 {
+	if n := len(all.Holds) - len(jobs); n > 0 {
 		fmt.Fprintf(c.out, "%8s  Not asked. They need a decision.\n", explain.Number(n))
 	}
 	checked, err := c.check(ctx, d, jobs)

@@ -29,7 +29,9 @@ func serve(ctx context.Context, c *call) (err error) {
 	key := rand.Text()
 	handler := console.Handler(d, &console.Options{User: func(*http.Request) string { return c.by }, HidePayloads: c.hide, Name: c.name()})
 	s := &http.Server{Handler: locked(handler, key), ReadHeaderTimeout: 10 * time.Second}
+	drained := make(chan struct{})
 	go func() {
+		defer close(drained)
 		<-ctx.Done()
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 		defer cancel()
@@ -42,12 +44,13 @@ func serve(ctx context.Context, c *call) (err error) {
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
+	<-drained // a decision that is being saved needs the log
 	return nil
 }
 
 // locked lets a browser in that once had the key in its address.
 func locked(next http.Handler, key string) http.Handler {
-	const cookie = "intentctl"
+	cookie := "intentctl-" + rand.Text()[:6] // a browser shares cookies among all ports of a host
 	same := func(s string) bool { return subtle.ConstantTimeCompare([]byte(s), []byte(key)) == 1 }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if same(r.URL.Query().Get("key")) {

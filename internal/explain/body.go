@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"math"
 	"mime"
 	"net/url"
 	"slices"
@@ -32,10 +33,8 @@ func Fields(in intent.Intent) []Field {
 	if !utf8.Valid(in.Payload) || !bytes.HasPrefix(bytes.TrimSpace(in.Payload), []byte("{")) || !json.Valid(in.Payload) {
 		return nil
 	}
-	dec := json.NewDecoder(bytes.NewReader(in.Payload))
-	dec.UseNumber()
-	var all []Field
-	jsonFields(dec, "", &all)
+	all := make([]Field, 0, 8)
+	jsonFields(string(in.Payload), "", &all)
 	return all
 }
 
@@ -54,42 +53,66 @@ func formFields(body string) (all []Field) {
 	return all
 }
 
-// jsonFields reads one value. Members of inner objects and arrays have names with
-// dots.
-func jsonFields(dec *json.Decoder, name string, all *[]Field) {
-	tok, err := dec.Token()
-	if err != nil || len(*all) >= mostFields {
-		return
-	}
-	below := func(member string) string { return strings.TrimPrefix(name+"."+member, ".") }
-	switch tok := tok.(type) {
-	case json.Delim:
-		for i := 1; dec.More() && len(*all) < mostFields; i++ {
-			member := strconv.Itoa(i)
-			if tok == '{' {
-				key, err := dec.Token()
-				if err != nil {
-					return
-				}
-				member, _ = key.(string)
-			}
-			jsonFields(dec, below(member), all)
+// jsonFields adds the fields of the first value in text, which must be valid JSON, and returns
+// the rest. Nested values have names with dots. With a json.Decoder, this took a quarter of the
+// time to sort by amount.
+func jsonFields(text, name string, all *[]Field) (rest string) {
+	token, rest := jsonToken(text)
+	if token != "{" && token != "[" {
+		if token != "null" {
+			*all = append(*all, Field{Line(name, 80), Line(unquote(token), mostValue)})
 		}
-		dec.Token()
-	case string:
-		*all = append(*all, Field{Line(name, 80), Line(tok, mostValue)})
-	case json.Number:
-		*all = append(*all, Field{Line(name, 80), Line(tok.String(), mostValue)})
-	case bool:
-		*all = append(*all, Field{Line(name, 80), strconv.FormatBool(tok)})
+		return rest
 	}
+	if name != "" {
+		name = Line(name, 80) + "."
+	}
+	for i := 1; len(*all) < mostFields; i++ {
+		switch next, after := jsonToken(rest); {
+		case next == "}" || next == "]":
+			return after
+		case token == "{":
+			rest = jsonFields(after, name+unquote(next), all)
+		default:
+			rest = jsonFields(rest, name+strconv.Itoa(i), all)
+		}
+	}
+	return ""
+}
+
+// jsonToken cuts the next token from the rest of a valid JSON object. It skips separators.
+func jsonToken(text string) (token, rest string) {
+	text = strings.TrimLeft(text, ",: \t\r\n")
+	end := 1
+	switch text[0] {
+	case '{', '}', '[', ']':
+	case '"':
+		for ; text[end] != '"'; end++ {
+			if text[end] == '\\' {
+				end++
+			}
+		}
+		end++
+	default:
+		end = strings.IndexAny(text, ",}] \t\r\n")
+	}
+	return text[:end], text[end:]
+}
+
+func unquote(token string) string {
+	if !strings.Contains(token, `\`) {
+		return strings.Trim(token, `"`)
+	}
+	var text string
+	_ = json.Unmarshal([]byte(token), &text) // the token is valid
+	return text
 }
 
 // telling are parts of names, in the order in which people look for their values.
 var telling = []string{"amount", "total", "price", "name", "beneficiary", "customer", "recipient", "email", "to", "reference", "invoice", "number", "subject"}
 
-// parties are those that name a person or a company.
-var parties = telling[3:9]
+// money are the words for an amount, and parties those for a person or a company.
+var money, parties = telling[:3], telling[3:9]
 
 // rank returns the index of the first word that is part of the field's name, or len(words).
 func (f Field) rank(words []string) int {
@@ -119,17 +142,23 @@ func Telling(fields []Field, n int) []Field {
 	return all[:min(n, len(all))]
 }
 
-// Amount returns the first value that is a sum of money by its name, and its
-// currency.
+// Amount returns the amount of a request and its currency, judging by the names of its fields.
+// It prefers "amount" to "fee_amount", and "total" to "items.1.amount".
 func Amount(fields []Field) (amount float64, text, currency string) {
+	best := math.MaxInt
 	for _, f := range fields {
-		switch name := strings.ToLower(f.Name); {
-		case text == "" && (strings.Contains(name, "amount") || strings.Contains(name, "total") || strings.Contains(name, "price")):
-			if v, err := strconv.ParseFloat(f.Value, 64); err == nil {
-				amount, text = v, f.Value
-			}
-		case currency == "" && strings.Contains(name, "currency"):
-			currency = f.Value
+		name := strings.ToLower(f.Name)
+		if strings.Contains(name, "currency") {
+			currency = cmp.Or(currency, f.Value)
+			continue
+		}
+		word := slices.IndexFunc(money, func(word string) bool { return strings.Contains(name, word) })
+		if word < 0 {
+			continue
+		}
+		rank := len(money)*strings.Index(name, money[word]) + word
+		if v, err := strconv.ParseFloat(f.Value, 64); err == nil && rank < best && !math.IsNaN(v) && !math.IsInf(v, 0) {
+			best, amount, text = rank, v, f.Value
 		}
 	}
 	return amount, text, currency

@@ -95,7 +95,7 @@ func (c *Checked) Lines(of int) (lines []Tally) {
 
 // Settled counts the jobs whose requests all have an outcome.
 func Settled(ctx context.Context, log store.Store, jobs []string) (n int) {
-	for some := range slices.Chunk(jobs, 500) {
+	for some := range slices.Chunk(jobs, batch) {
 		for _, s := range ReadAll(ctx, log, some...) {
 			if s.Err == nil && s.Open() == nil {
 				n++

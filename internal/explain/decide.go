@@ -4,44 +4,57 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
-// Held is a request on hold, as a decision about many needs it.
-type Held struct {
-	Job, ID string
-	Risk    string // how a retry can happen twice; empty: it cannot
-	Manual  bool   // no worker can end the hold
+// Selection is the holds that a decision is about. It is compact, because there may be
+// hundreds of thousands.
+type Selection struct {
+	Holds  []string       // their IDs
+	Manual []bool         // for each hold, whether only an operator can resolve it
+	Risks  map[string]int // how a retry can take effect twice, and for how many holds
 }
 
-// Held returns what is held in the job. ok is false if nothing can be decided about
-// it.
-func (s *Story) Held() (h Held, ok bool) {
-	c := s.Case()
+// Add selects a hold. It reports false if c is nil or allows no decision.
+func (s *Selection) Add(c *Case) bool {
 	if c == nil || c.ID == "" {
-		return h, false
+		return false
 	}
-	return Held{Job: s.Job, ID: c.ID, Risk: c.Risk, Manual: c.Check == ""}, true
+	// The ID may share memory with its event.
+	s.Holds, s.Manual = append(s.Holds, strings.Clone(c.ID)), append(s.Manual, c.Check == "")
+	if s.Risks == nil {
+		s.Risks = map[string]int{}
+	}
+	if c.Risk != "" {
+		s.Risks[c.Risk]++
+	}
+	return true
 }
 
-// Holds returns what a query chooses and can be decided about, and how many it
-// chooses. It passes over what was held after the given time of the log, in Unix ms.
-func (q Query) Holds(ctx context.Context, log store.Store, until int64) (all []Held, chosen int, err error) {
+// Job returns the job of the ith hold.
+func (s *Selection) Job(i int) string {
+	job, _ := ids.Job(s.Holds[i])
+	return job
+}
+
+// Select returns the matching holds that allow a decision, and the number of all matching
+// holds. It skips holds that began after until, in Unix milliseconds by the log's clock.
+func (q Query) Select(ctx context.Context, log store.Store, until int64) (all Selection, matches int, err error) {
+	q.After = store.Entry{}
 	err = q.Each(ctx, log, func(s *Story) error {
-		if c := s.Case(); c == nil || c.Since.UnixMilli() > until {
-			return nil
-		}
-		chosen++
-		if h, ok := s.Held(); ok {
-			all = append(all, h)
+		if c := s.Case(); c != nil && c.Since.UnixMilli() <= until {
+			matches++
+			all.Add(c)
 		}
 		return nil
 	})
-	return all, chosen, err
+	return all, matches, err
 }
 
 // Saved is what came of one decision about many holds.
@@ -101,28 +114,31 @@ func (s *Story) Decision() *Decision {
 	if s.decided != nil || s.Last() == nil {
 		return s.decided
 	}
-	for _, d := range slices.Backward(s.decisions()) {
-		if d.action == s.Last().ID {
+	for i := range slices.Backward(s.Records) {
+		if d := decisionOf(&s.Records[i]); d != nil && d.action == s.Last().ID {
 			return d
 		}
 	}
 	return nil
 }
 
-func (s *Story) decisions() (all []*Decision) {
-	for i := range s.Records {
-		if r := &s.Records[i]; r.Type == store.HoldResolved {
-			d := &Decision{At: time.UnixMilli(r.CommitMS).UTC(), action: r.ActionID}
-			if detail.Decode(r.Detail, &d.Resolution) == nil && d.By != detail.ByLookup && d.By != detail.BySetting {
-				all = append(all, d)
-			}
-		}
+// decisionOf returns the operator's decision that r records, or nil.
+func decisionOf(r *store.Record) *Decision {
+	if r.Type != store.HoldResolved {
+		return nil
 	}
-	return all
+	d := &Decision{At: time.UnixMilli(r.CommitMS).UTC(), action: r.ActionID}
+	if detail.Decode(r.Detail, &d.Resolution) != nil || d.By == detail.ByLookup || d.By == detail.BySetting {
+		return nil
+	}
+	return d
 }
 
 // String says who decided what, when and why.
 func (d *Decision) String() string {
-	verb := map[string]string{detail.Confirm: "confirmed it", detail.Reject: "rejected it", detail.Retry: "allowed a retry"}[d.Decision]
-	return Line(d.By, 100) + " " + verb + ", " + d.At.Format("2 January 15:04 UTC") + ": “" + Line(d.Reason, 200) + "”"
+	verb := map[string]string{detail.Confirm: "Marked as done", detail.Reject: "Canceled", detail.Retry: "Retry allowed"}[d.Decision]
+	return verb + " by " + Line(d.By, 100) + ", " + d.At.Format("2 January 15:04 UTC") + ": “" + Line(d.Reason, 200) + "”"
 }
+
+// IfWrong says how to repair the decision.
+func (d *Decision) IfWrong() string { return IfWrong(d.Decision, "the service") }

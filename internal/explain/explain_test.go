@@ -126,19 +126,24 @@ func TestQuery(t *testing.T) {
 		n := 0
 		require.NoError(t, q.Each(t.Context(), log, func(*explain.Story) error { n++; return nil }))
 		require.Equal(t, len(entries), n)
+		n, err = q.Count(t.Context(), log)
+		require.NoError(t, err)
+		require.Equal(t, len(entries), n)
+		page, err := q.Page(t.Context(), log, o, 7)
+		require.NoError(t, err)
+		require.Equal(t, explain.JobsOf(entries[:min(7, n)]), explain.JobsOf(page))
 	}
-	top, compared, err := explain.Query{Target: "bank"}.Largest(t.Context(), log, 3, time.Minute)
+	top, err := explain.Query{Target: "bank"}.Largest(t.Context(), log, 3, func(int) {})
 	require.NoError(t, err)
-	require.Equal(t, 600, compared)
-	var last float64 = 1 << 30
+	require.Len(t, top, 3)
+	var amounts []float64
 	for _, s := range top {
 		req, err := s.Last().Request()
 		require.NoError(t, err)
 		amount, _, _ := explain.Amount(explain.Fields(req.Intent))
-		require.LessOrEqual(t, amount, last)
-		last = amount
+		amounts = append(amounts, amount)
 	}
-	require.Greater(t, last, 3900.)
+	require.Equal(t, []float64{4030.10, 4025.65, 4020.20}, amounts)
 }
 
 func TestFind(t *testing.T) {
@@ -185,5 +190,5 @@ func TestSearch(t *testing.T) {
 	require.Equal(t, 1, find(explain.Search{Text: "voice-595", Hide: true}).Matches)
 	found := find(explain.Search{Text: "ferrand", Time: 1})
 	require.False(t, found.Whole)
-	require.Less(t, found.Looked, 600)
+	require.Less(t, found.Searched, 600)
 }

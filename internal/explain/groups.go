@@ -2,10 +2,12 @@ package explain
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -137,4 +139,25 @@ func (o *Overview) Rest() string {
 		text += ", and " + Count(o.Waiting, "waits", "wait") + " for the next call of the program"
 	}
 	return text + "."
+}
+
+// Targets looks for a service in up to 2,000 jobs of the log, open or not. If it is not
+// there, Targets returns those that are.
+func Targets(ctx context.Context, log store.Store, want string) (others []string, found bool, err error) {
+	left := 2000
+	err = log.Scan(ctx, true, func(h store.History) error {
+		for i := range h.Records {
+			if target := detail.Target(h.Records[i].Detail); target != "" && !slices.Contains(others, target) {
+				others = append(others, target)
+			}
+		}
+		if found, left = slices.Contains(others, want), left-1; found || left == 0 {
+			return errEnough
+		}
+		return nil
+	})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	return others, found, err
 }

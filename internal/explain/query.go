@@ -3,10 +3,13 @@ package explain
 import (
 	"cmp"
 	"context"
-	"errors"
+	"math"
 	"slices"
+	"sort"
+	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -22,50 +25,69 @@ type Query struct {
 }
 
 func (q Query) filter() store.Filter {
-	f := store.Filter{States: q.States, Target: q.Target, Reason: q.Reason, Contains: q.Job, After: q.After, Limit: 1000}
+	f := store.Filter{States: q.States, Target: q.Target, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
+	f.Manual = q.Auto != nil && !*q.Auto && automatic(q.Reason, false)
 	if f.States == nil {
 		f.States = []store.State{store.Held}
 	}
 	return f
 }
 
-func (q Query) holds(e *store.Entry) bool {
-	return q.Auto == nil || *q.Auto == (wordsOf(receipt.Reason(e.Reason), e.Due.IsZero()).who == Worker)
+// automatic reports whether a worker may resolve a hold without an operator.
+func automatic(reason string, manual bool) bool {
+	return wordsOf(receipt.Reason(reason), manual).who == Worker
 }
 
-// Entries returns at most limit entries that a query chooses, the oldest request
-// first.
+// Entries returns at most limit entries that match the query, the oldest request first.
 func (q Query) Entries(ctx context.Context, log store.Store, limit int) (all []store.Entry, err error) {
-	err = q.walk(ctx, log, min(limit, 2000), func(e store.Entry) bool {
-		all = append(all, e)
-		return len(all) < limit
-	})
-	return all, err
-}
-
-// walk calls fn for the entries that a query chooses, until fn returns false.
-func (q Query) walk(ctx context.Context, log store.Store, first int, fn func(store.Entry) bool) error {
 	f := q.filter()
-	for f.Limit = first; ; f.Limit = 5000 {
+	for f.Limit = limit; ; f.Limit = 1000 {
 		page, err := log.List(ctx, f)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, e := range page {
-			if !q.Before.IsZero() && e.Since.After(q.Before) || q.holds(&e) && !fn(e) {
-				return nil
+			if q.Auto == nil || *q.Auto == automatic(e.Reason, e.Due.IsZero()) {
+				all = append(all, e)
 			}
 		}
-		if len(page) < f.Limit {
-			return nil
+		if len(all) >= limit || len(page) < f.Limit {
+			return all[:min(limit, len(all))], nil
 		}
 		f.After = page[len(page)-1]
 	}
 }
 
-// Count returns how many jobs a query chooses.
+// Page is like [Query.Entries] for holds. A store can't filter by Auto, so Page lists each
+// reason in o separately. Otherwise a few matches among many holds would take long to find.
+func (q Query) Page(ctx context.Context, log store.Store, o *Overview, limit int) (all []store.Entry, err error) {
+	if q.Auto == nil {
+		return q.Entries(ctx, log, limit)
+	}
+	reasons := map[string]bool{}
+	for _, g := range q.Groups(o) {
+		reasons[string(g.Reason)] = true
+	}
+	for q.Reason = range reasons {
+		some, err := q.Entries(ctx, log, limit)
+		if err != nil || q.Reason == "" { // the empty reason selects all
+			return some, err
+		}
+		all = append(all, some...)
+	}
+	slices.SortFunc(all, func(a, b store.Entry) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Job, b.Job)) })
+	return all[:min(limit, len(all))], nil
+}
+
+// Count returns how many jobs match the query, on all pages.
 func (q Query) Count(ctx context.Context, log store.Store) (n int, err error) {
-	err = q.walk(ctx, log, 5000, func(store.Entry) bool { n++; return true })
+	q.After = store.Entry{}
+	groups, err := log.Count(ctx, q.filter())
+	for _, g := range groups {
+		if q.Auto == nil || *q.Auto == automatic(g.Reason, g.Manual) {
+			n += g.Jobs
+		}
+	}
 	return n, err
 }
 
@@ -76,50 +98,73 @@ func (q Query) Groups(o *Overview) []*Group {
 	})
 }
 
-// Each calls fn for every job that a query chooses.
+// Each calls fn for every job that matches the query, the oldest request first.
 func (q Query) Each(ctx context.Context, log store.Store, fn func(*Story) error) error {
-	for {
-		entries, err := q.Entries(ctx, log, 500)
-		if err != nil || len(entries) == 0 {
-			return err
+	return q.each(ctx, log, func(*store.History) bool { return true }, fn)
+}
+
+// each is like Each, but skips the histories that are not wanted. It reads ahead while fn runs.
+func (q Query) each(ctx context.Context, log store.Store, wanted func(*store.History) bool, fn func(*Story) error) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	var ahead []chan []viewed
+	for more := true; more || len(ahead) > 0; ahead = ahead[1:] {
+		for more && len(ahead) < 2 {
+			entries, err := q.Entries(ctx, log, batch)
+			if err != nil {
+				return err
+			}
+			if more = len(entries) == batch; more {
+				q.After = entries[batch-1]
+			}
+			read := make(chan []viewed, 1)
+			wg.Go(func() { read <- viewAll(ctx, log, JobsOf(entries)) })
+			ahead = append(ahead, read)
 		}
-		for _, s := range ReadAll(ctx, log, JobsOf(entries)...) {
-			if errors.Is(s.Err, ErrNoJob) { // deleted since
+		for _, v := range <-ahead[0] {
+			if v.err == nil && (v.Events == 0 || !wanted(&v.History)) { // without events, it was deleted since
 				continue
 			}
+			s := v.tell()
 			if s.unread {
 				return s.Err
 			}
-			if err := errors.Join(ctx.Err(), fn(s)); err != nil {
+			if err := fn(s); err != nil {
 				return err
 			}
 		}
-		q.After = entries[len(entries)-1]
 	}
+	return nil
 }
 
-// Largest returns the n requests with the largest amounts. It compares as many as it
-// can in the given time, the oldest first, and tells how many these were.
-func (q Query) Largest(ctx context.Context, log store.Store, n int, most time.Duration) (top []*Story, compared int, err error) {
-	enough, begun, amounts := errors.New("the time is over"), time.Now(), map[*Story]float64{}
-	err = q.Each(ctx, log, func(s *Story) error {
+// Largest returns the n matching requests with the largest amounts. The index has no amounts,
+// so it reads every match. It calls progress with the number of jobs that it has read.
+func (q Query) Largest(ctx context.Context, log store.Store, n int, progress func(int)) (top []*Story, err error) {
+	var amounts []float64
+	read := 0
+	q.After = store.Entry{}
+	err = q.each(ctx, log, func(h *store.History) bool {
+		if read++; read%progressEvery == 0 {
+			progress(read)
+		}
+		return len(top) < n || slices.ContainsFunc(h.Records, func(r store.Record) bool {
+			return r.Type == store.ActionRequested && amountOf(r.ActionID, r.Detail) > amounts[n-1]
+		})
+	}, func(s *Story) error {
+		amount := 0.0
 		if a := s.Last(); a != nil {
-			req, _ := a.Request()
-			amounts[s], _, _ = Amount(Fields(req.Intent))
+			amount = amountOf(a.ID, a.Detail)
 		}
-		at, _ := slices.BinarySearchFunc(top, amounts[s], func(o *Story, amount float64) int { return cmp.Compare(amount, amounts[o]) })
-		top = slices.Insert(top, at, s)
-		if len(top) > n {
-			delete(amounts, top[n])
-			top = top[:n]
-		}
-		if compared++; time.Since(begun) > most {
-			return enough
-		}
+		at, keep := sort.Search(len(top), func(i int) bool { return amounts[i] < amount }), min(len(top)+1, n)
+		top, amounts = slices.Insert(top, at, s)[:keep], slices.Insert(amounts, at, amount)[:keep]
 		return nil
 	})
-	if errors.Is(err, enough) {
-		err = nil
-	}
-	return top, compared, err
+	return top, err
+}
+
+// amountOf returns the size of the amount in a recorded request. A large refund is large too.
+func amountOf(action, request string) float64 {
+	req, _ := detail.ParseRequest(action, request) // a damaged request has no amount
+	amount, _, _ := Amount(Fields(req.Intent))
+	return math.Abs(amount)
 }

@@ -1,198 +1,246 @@
 package explain
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"html"
-	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/store"
 )
 
-// Search looks for jobs in the whole log. Zero fields choose all open jobs.
+// progressEvery is how many jobs are read between two reports of progress.
+const progressEvery = 2000
+
+// Search looks for jobs in the whole log. The zero Search matches all open jobs.
 type Search struct {
 	Text    string    // in a job ID, an action ID, a request, a response or a decision, in any case
-	Hide    bool      // look into no request and no response
-	Ended   bool      // also jobs that are over
+	Hide    bool      // whether to ignore requests and responses
+	Ended   bool      // whether to include jobs that have ended
 	Decided time.Time // if set, the results are the decisions of operators since then
 
-	Limit int           // how many to return
-	Time  time.Duration // after which the search ends, whatever it has seen
+	// The remaining fields apply only to [Search.Run].
+	Limit    int                                // maximum number of results
+	Time     time.Duration                      // after which the search ends, even if it is incomplete
+	Progress func(searched int, first []*Story) // if not nil, gets each of the first few results once
 }
 
-// Found is what a search has found.
+// Found is the result of a search.
 type Found struct {
-	Jobs    []*Story
-	Matches int  // how many there were, with those beyond the limit
-	Looked  int  // at so many jobs
-	Whole   bool // which were all
+	Jobs     []*Story // the latest first
+	Bulk     []*Bulk  // decisions of which Jobs has only a few
+	Matches  int      // including those beyond the limit
+	Searched int      // number of jobs
+	Whole    bool     // whether the search is complete
 }
 
-// Each calls fn for every result.
-func (f *Found) Each(fn func(*Story) error) error {
-	for _, s := range f.Jobs {
-		if err := fn(s); err != nil {
-			return err
+// Bulk is the same decision about many requests.
+type Bulk struct {
+	*Decision
+	N int
+}
+
+// hit is a result whose history is not interpreted yet.
+type hit struct {
+	history  store.History // only Job is set if the history has not been read
+	action   string        // empty for the whole job
+	decision *Decision
+	ms       int64
+}
+
+func (h *hit) focus(s *Story) *Story {
+	if s.decided = h.decision; h.decision != nil || s.Open() == nil {
+		s.about = s.Facts.Action(h.action)
+	}
+	return s
+}
+
+// Each calls fn for every result, without keeping them in memory.
+func (s Search) Each(ctx context.Context, log store.Store, fn func(*Story) error) error {
+	return s.scan(ctx, log, func(h store.History) error {
+		for _, one := range s.hits(h) {
+			if err := fn(one.focus(Tell(h))); err != nil {
+				return err
+			}
 		}
+		return nil
+	})
+}
+
+// Run returns the latest results. Even after an error, it returns what it has found.
+func (s Search) Run(ctx context.Context, log store.Store) (*Found, error) {
+	c := &collector{search: &s, begun: time.Now(), bulk: map[[3]string]*Bulk{}}
+	var err error
+	if b, ok := s.index(log); ok && s.Text == "" {
+		err = s.scanDecisions(ctx, b, func(job string, d *Decision) error {
+			return c.add(hit{store.History{Job: job}, d.action, d, d.At.UnixMilli()})
+		})
+	} else {
+		err = s.scan(ctx, log, func(h store.History) error { return c.add(s.hits(h)...) })
+	}
+	if c.Whole = err == nil; errors.Is(err, errEnough) {
+		err = nil
+	}
+	c.trim()
+	var jobs []string
+	for _, h := range c.hits {
+		jobs = append(jobs, h.history.Job)
+	}
+	for i, story := range ReadAll(ctx, log, jobs...) {
+		c.Jobs = append(c.Jobs, c.hits[i].focus(story))
+	}
+	slices.SortFunc(c.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
+	return &c.Found, err
+}
+
+// index returns the log's index of decisions, if it has one and the search can use it.
+func (s *Search) index(log store.Store) (store.Browser, bool) {
+	b, ok := log.(store.Browser)
+	return b, ok && s.Ended && !s.Decided.IsZero()
+}
+
+func (s *Search) scanDecisions(ctx context.Context, b store.Browser, fn func(job string, d *Decision) error) error {
+	return b.ScanResolved(ctx, s.Decided, func(r store.Record) error {
+		if isSealed(&r) {
+			return ErrSealed
+		}
+		if d := decisionOf(&r); d != nil {
+			return fn(r.JobID, d)
+		}
+		return nil
+	})
+}
+
+// scan calls fn for each job that may match.
+func (s *Search) scan(ctx context.Context, log store.Store, fn func(store.History) error) error {
+	s.Text = strings.ToLower(strings.TrimSpace(s.Text))
+	b, ok := s.index(log)
+	if !ok {
+		return log.Scan(ctx, s.Ended, func(h store.History) error {
+			if len(h.Records) > 0 && isSealed(&h.Records[0]) {
+				return ErrSealed
+			}
+			return fn(h)
+		})
+	}
+	var jobs []string
+	unread := s.scanDecisions(ctx, b, func(job string, _ *Decision) error {
+		jobs = append(jobs, strings.Clone(job)) // it may share memory with its event
+		return nil
+	})
+	slices.Sort(jobs)
+	for some := range slices.Chunk(slices.Compact(jobs), batch) {
+		for _, v := range viewAll(ctx, log, some) {
+			if v.err != nil {
+				unread = v.err
+			} else if err := fn(v.History); err != nil {
+				return err
+			}
+		}
+	}
+	return unread
+}
+
+// hits returns the results in one job.
+func (s *Search) hits(h store.History) (all []hit) {
+	whole, actions := s.match(&h)
+	switch {
+	case len(h.Records) == 0 || !whole && len(actions) == 0:
+		return nil
+	case s.Decided.IsZero():
+		return []hit{{h, cmp.Or(actions...), nil, h.Records[len(h.Records)-1].CommitMS}}
+	}
+	for i := range h.Records {
+		if d := decisionOf(&h.Records[i]); d != nil && !d.At.Before(s.Decided) && (whole || slices.Contains(actions, d.action)) {
+			all = append(all, hit{h, d.action, d, d.At.UnixMilli()})
+		}
+	}
+	return all
+}
+
+// collector keeps the latest results of a search.
+type collector struct {
+	Found
+	search *Search
+	begun  time.Time
+	hits   []hit
+	first  []*Story // not reported yet
+	bulk   map[[3]string]*Bulk
+}
+
+// add takes the results in one job.
+func (c *collector) add(hits ...hit) error {
+	const first = 20
+	if c.Searched%64 == 0 && time.Since(c.begun) > c.search.Time {
+		return errEnough
+	}
+	for _, h := range hits {
+		if c.Matches++; c.Matches <= first && h.history.Events > 0 {
+			c.first = append(c.first, h.focus(Tell(h.history)))
+		}
+		if h.history.Records = nil; !c.fold(h.decision) {
+			c.hits = append(c.hits, h)
+		}
+	}
+	if len(c.hits)/4 > c.search.Limit {
+		c.trim()
+	}
+	if c.Searched++; c.Searched%progressEvery == 0 && c.search.Progress != nil {
+		c.search.Progress(c.Searched, c.first)
+		c.first = nil
 	}
 	return nil
 }
 
-// Summary says what a search has found, and how far it came.
+// fold reports whether d is only counted. One decision about 8,000 requests must not hide all
+// others. A search for its text shows its requests.
+func (c *collector) fold(d *Decision) bool {
+	const shown = 3
+	if d == nil || c.search.Text != "" {
+		return false
+	}
+	key := [3]string{d.By, d.Decision, d.Reason}
+	b := c.bulk[key]
+	if b == nil {
+		b = &Bulk{Decision: d}
+		c.bulk[key] = b
+	}
+	if b.N++; b.N == shown+1 {
+		c.Bulk = append(c.Bulk, b)
+	}
+	if d.At.After(b.At) {
+		b.Decision = d
+	}
+	return b.N > shown
+}
+
+func (c *collector) trim() {
+	slices.SortFunc(c.hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.ms, a.ms), cmp.Compare(a.history.Job, b.history.Job)) })
+	c.hits = c.hits[:min(len(c.hits), c.search.Limit)]
+}
+
+// Summary says what a search has found, and how far it got.
 func (s Search) Summary(f *Found) string {
 	text := Count(f.Matches, "job", "jobs") + " found"
 	if !s.Decided.IsZero() {
 		text = Count(f.Matches, "decision", "decisions") + " found"
 	}
 	if len(f.Jobs) < f.Matches {
-		text += ", the latest " + Number(len(f.Jobs)) + " are shown"
+		text += ", " + Number(len(f.Jobs)) + " shown"
 	}
 	switch {
+	case !f.Whole && s.Ended && s.Decided.IsZero():
+		return text + ". The search stopped after " + Count(f.Searched, "job", "jobs") + ", so there may be more. Searching only open jobs is faster."
 	case !f.Whole:
-		return text + ". The search ended after " + Count(f.Looked, "job", "jobs") + ", so there may be more."
+		return text + ". The search stopped after " + Count(f.Searched, "job", "jobs") + ", so there may be more."
 	case !s.Ended:
-		return text + ". The search saw only the open jobs."
+		return text + ". The search covered only open jobs."
 	case s.Hide && s.Text != "":
-		return text + ". The search saw all jobs, but no bodies."
+		return text + ". The search covered all jobs, but no bodies."
+	case !s.Decided.IsZero():
+		return text + " since " + Clock(s.Decided, time.Now()) + "."
 	}
-	return text + ". The search saw the whole log."
-}
-
-// Run searches. The result says how far it came.
-func (s Search) Run(ctx context.Context, log store.Store) (*Found, error) {
-	enough := errors.New("the time is over")
-	begun, f := time.Now(), &Found{}
-	s.Text = strings.ToLower(strings.TrimSpace(s.Text))
-	type hit struct {
-		*Story
-		at time.Time
-	}
-	var hits []hit
-	sorted := func() {
-		slices.SortStableFunc(hits, func(a, b hit) int { return b.at.Compare(a.at) })
-		hits = hits[:min(len(hits), s.Limit)]
-	}
-	err := log.Scan(ctx, s.Ended, func(h store.History) error {
-		if f.Looked%64 == 0 && time.Since(begun) > s.Time {
-			return enough
-		}
-		f.Looked++
-		if len(h.Records) > 0 && strings.HasPrefix(h.Records[0].Detail, "sealed/") {
-			return ErrSealed
-		}
-		if !s.Decided.IsZero() && !slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.Type == store.HoldResolved }) {
-			return nil
-		}
-		whole, actions := s.match(&h)
-		if !whole && len(actions) == 0 {
-			return nil
-		}
-		story := Tell(h)
-		if s.Decided.IsZero() {
-			if !whole && story.Open() == nil {
-				story.about = story.Facts.Action(actions[0])
-			}
-			f.Matches, hits = f.Matches+1, append(hits, hit{story, time.UnixMilli(story.Facts.LastMS)})
-		}
-		for _, d := range story.decisions() {
-			if !s.Decided.IsZero() && !d.At.Before(s.Decided) && (whole || slices.Contains(actions, d.action)) {
-				one := *story
-				one.about, one.decided = story.Facts.Action(d.action), d
-				f.Matches, hits = f.Matches+1, append(hits, hit{&one, d.At})
-			}
-		}
-		if len(hits)/4 > s.Limit {
-			sorted()
-		}
-		return nil
-	})
-	sorted()
-	for _, h := range hits {
-		f.Jobs = append(f.Jobs, h.Story)
-	}
-	if f.Whole = err == nil; errors.Is(err, enough) {
-		err = nil
-	}
-	return f, err
-}
-
-// Targets looks for a service in up to 2,000 jobs of the log, open or not. If it is not
-// there, Targets returns those that are.
-func Targets(ctx context.Context, log store.Store, want string) (others []string, found bool, err error) {
-	enough, left := errors.New("enough"), 2000
-	err = log.Scan(ctx, true, func(h store.History) error {
-		for i := range h.Records {
-			if target := detail.Target(h.Records[i].Detail); target != "" && !slices.Contains(others, target) {
-				others = append(others, target)
-			}
-		}
-		if found, left = slices.Contains(others, want), left-1; found || left == 0 {
-			return enough
-		}
-		return nil
-	})
-	if errors.Is(err, enough) {
-		err = nil
-	}
-	return others, found, err
-}
-
-// match reports whether the text is in the job's ID, or else returns the actions that have it.
-func (s *Search) match(h *store.History) (whole bool, actions []string) {
-	if s.in(h.Job) {
-		return true, nil
-	}
-	for i := range h.Records {
-		if e := &h.Records[i].Event; s.in(e.ActionID) || s.inEvent(e) {
-			actions = append(actions, e.ActionID)
-		}
-	}
-	return false, actions
-}
-
-// inEvent leaves out the log's own IDs and digests, in which "ada" or "1799" occur by chance.
-func (s *Search) inEvent(e *store.Event) bool {
-	switch {
-	case e.Type == store.HoldResolved:
-		var r detail.Resolution
-		return s.in(e.Detail) && detail.Decode(e.Detail, &r) == nil && s.in(r.By+"\n"+r.Reason+"\n"+r.Reference)
-	case s.Hide || e.Type == store.Started:
-		return false
-	case e.Type == store.ActionRequested:
-		route, _, _ := strings.Cut(e.Detail, "\n")
-		body, _ := detail.Body(e.Detail) // a damaged request has none
-		return s.in(route) || s.in(body)
-	}
-	return s.in(strings.Replace(e.Detail, e.PayloadDigest, "", 1))
-}
-
-// escapes matches the ways in which JSON, forms and XML write a character.
-var escapes = regexp.MustCompile(`(\\u[[:xdigit:]]{4}|\\["/\\])+|%[[:xdigit:]]{2}|&#?\w+;`)
-
-// in reports whether text has the search's text, literally or with escapes.
-func (s *Search) in(text string) bool {
-	if strings.Contains(strings.ToLower(text), s.Text) {
-		return true
-	}
-	if !strings.ContainsAny(text, `\%&+`) {
-		return false
-	}
-	text = escapes.ReplaceAllStringFunc(text, func(escape string) (plain string) {
-		switch escape[0] { // the pattern matches only valid escapes
-		case '%':
-			plain, _ = url.PathUnescape(escape)
-		case '&':
-			plain = html.UnescapeString(escape)
-		default:
-			_ = json.Unmarshal([]byte(`"`+escape+`"`), &plain)
-		}
-		return plain
-	})
-	return strings.Contains(strings.ReplaceAll(strings.ToLower(text), "+", " "), strings.ReplaceAll(s.Text, "+", " "))
+	return text + ". The search covered the whole log."
 }

@@ -1,22 +1,11 @@
 package explain
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
-
-// ErrNoJob reports that the log has no event of a job.
-var ErrNoJob = errors.New("the log does not know this job")
 
 // State is where something stands, in a word that people know.
 type State string
@@ -63,82 +52,6 @@ type Story struct {
 	unread  bool            // Err is from the store, and says nothing about the job
 	about   *history.Action // the action that a search has found; nil for the whole job
 	decided *Decision       // the decision that it has found
-}
-
-// ErrSealed reports a log that cannot be read without its keys: see store/sealed.
-var ErrSealed = errors.New("this log is sealed, and its keys are missing")
-
-// Tell reads a history.
-func Tell(h store.History) *Story {
-	j, err := history.Read(&h)
-	if err != nil && len(h.Records) > 0 && strings.HasPrefix(h.Records[0].Detail, "sealed/") {
-		err = ErrSealed
-	}
-	return &Story{History: h, Facts: j, Err: err}
-}
-
-// Read reads a job from the log.
-func Read(ctx context.Context, log store.Store, job string) (*Story, error) {
-	if err := ids.Check("job ID", job, ids.Max); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNoJob, err)
-	}
-	h, err := log.View(ctx, job)
-	if err != nil {
-		return nil, err
-	}
-	if h.Events == 0 {
-		return nil, fmt.Errorf("%w: %q", ErrNoJob, job)
-	}
-	if s := Tell(h); !errors.Is(s.Err, ErrSealed) {
-		return s, nil
-	}
-	return nil, ErrSealed
-}
-
-// Find reads the job that an operator names: by its ID, or by the ID of one of its
-// actions, which logs and alerts show.
-func Find(ctx context.Context, log store.Store, id string) (*Story, error) {
-	s, err := Read(ctx, log, id)
-	slash := strings.LastIndexByte(id, '/')
-	if !errors.Is(err, ErrNoJob) || slash < 0 {
-		return s, err
-	}
-	s, other := Read(ctx, log, id[:slash])
-	switch {
-	case other != nil && !errors.Is(other, ErrNoJob):
-		return nil, other
-	case other == nil && slices.ContainsFunc(s.Facts.Actions, func(a history.Action) bool { return a.ID == id }):
-		return s, nil
-	}
-	return nil, err
-}
-
-// ReadAll reads jobs, many at once. One that cannot be read has an Err.
-func ReadAll(ctx context.Context, log store.Store, jobs ...string) []*Story {
-	return readAll(ctx, log, Read, jobs)
-}
-
-// FindAll finds jobs as [Find] does, many at once. One that cannot be read has an Err.
-func FindAll(ctx context.Context, log store.Store, ids ...string) []*Story {
-	return readAll(ctx, log, Find, ids)
-}
-
-func readAll(ctx context.Context, log store.Store, read func(context.Context, store.Store, string) (*Story, error), jobs []string) []*Story {
-	all := make([]*Story, len(jobs))
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(8, len(jobs)) { // stores keep about as many connections
-		wg.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(jobs)); i = next.Add(1) - 1 {
-				var err error
-				if all[i], err = read(ctx, log, jobs[i]); err != nil {
-					all[i] = &Story{History: store.History{Job: jobs[i]}, Facts: &history.Job{ID: jobs[i]}, Err: err, unread: !errors.Is(err, store.ErrCorrupt)}
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return all
 }
 
 // Open returns the action that the job waits for, or of which the evidence

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/explain"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -62,11 +61,7 @@ func (p *page) plan(w http.ResponseWriter, r *http.Request) {
 // that it has no room for.
 func (p *page) chosen(r *http.Request, f form) (jobs []string, total int, err error) {
 	if f.Scope != "all" {
-		for _, hold := range f.Holds {
-			job, _ := ids.Job(hold)
-			jobs = append(jobs, job)
-		}
-		return jobs, len(jobs), nil
+		return f.jobs(), len(f.Holds), nil
 	}
 	q, err := queryOf(r)
 	if err != nil {

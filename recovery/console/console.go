@@ -70,12 +70,13 @@ type page struct {
 	worker  Worker
 	log     store.Store
 	views   map[string]*template.Template
-	version string // of the static files
+	version string        // of the static files
+	reading chan struct{} // has a value for each long read
 }
 
 // Handler returns the page of a worker.
 func Handler(w Worker, opts *Options) http.Handler {
-	p := &page{worker: w, log: w.Log(), views: map[string]*template.Template{}}
+	p := &page{worker: w, log: w.Log(), views: map[string]*template.Template{}, reading: make(chan struct{}, 2)}
 	if opts != nil {
 		p.Options = *opts
 	}

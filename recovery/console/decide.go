@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,7 +15,6 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/store"
 )
 
 // form is what a person has filled in, and what is wrong with it. What was typed is
@@ -24,7 +24,7 @@ type form struct {
 
 	Holds        []string // the ticked ones
 	Field, Error string   // which field is wrong, and how
-	Risk         string   // of a retry, found beyond the rows of the page
+	Risks        []string // of a retry, including those beyond the rows of the page
 	Notice       string   // what has just been done
 }
 
@@ -62,10 +62,42 @@ func (f *form) check() {
 	}
 }
 
+// jobs returns the jobs of the selected holds.
+func (f *form) jobs() (jobs []string) {
+	for _, hold := range f.Holds {
+		job, _ := ids.Job(hold)
+		jobs = append(jobs, job)
+	}
+	return jobs
+}
+
+// checkWarned refuses a retry with a risk that the form did not show. The request may be on
+// another page, or its key may have expired while the page was open.
+func (f *form) checkWarned(r *http.Request, risks map[string]int) {
+	unseen := 0
+	for risk, n := range risks {
+		if f.Risks = append(f.Risks, risk); !strings.Contains(r.FormValue("warned"), risk) {
+			unseen += n
+		}
+	}
+	if unseen > 0 && f.Decision == string(intentlog.Retry) {
+		f.Field, f.Error = "decision", "Nothing was done. "+explain.Count(unseen, "request", "requests")+" can happen twice. Read the new warning, then save again."
+	}
+}
+
 // decide records a decision about one hold, or about many.
 func (p *page) decide(w http.ResponseWriter, r *http.Request) {
 	f := formOf(r)
 	f.check()
+	if f.Error == "" && f.Scope != "all" && f.Decision == string(intentlog.Retry) {
+		var selected explain.Selection
+		for _, s := range explain.ReadAll(r.Context(), p.log, f.jobs()...) {
+			if c := s.Case(); c != nil && slices.Contains(f.Holds, c.ID) {
+				selected.Add(c)
+			}
+		}
+		f.checkWarned(r, selected.Risks)
+	}
 	if f.Scope == "" {
 		p.decideOne(w, r, f)
 		return
@@ -102,22 +134,14 @@ func (p *page) pickAll(r *http.Request, f *form) error {
 	}
 	shown, _ := strconv.Atoi(r.FormValue("shown"))
 	until, _ := strconv.ParseInt(r.FormValue("until"), 10, 64)
-	q.After = store.Entry{}
-	all, there, err := q.Holds(r.Context(), p.log, until)
+	all, there, err := q.Select(r.Context(), p.log, until)
 	if f.Holds = nil; there != shown {
 		f.Field, f.Count, f.Error = "count", "", fmt.Sprintf("Nothing was done. You saw %s, and %s of them are on hold now. Look at the list again.",
 			explain.Count(shown, "request", "requests"), explain.Number(there))
 		return err
 	}
-	risky := 0
-	for _, h := range all {
-		if f.Holds = append(f.Holds, h.ID); h.Risk != "" {
-			risky, f.Risk = risky+1, h.Risk
-		}
-	}
-	if risky > 0 && f.Decision == string(intentlog.Retry) && r.FormValue("warned") == "" {
-		f.Holds, f.Field = nil, "decision"
-		f.Error = "Nothing was done. " + explain.Number(risky) + " of these requests can happen twice. Read the warning, then save again."
+	if f.checkWarned(r, all.Risks); f.Error == "" {
+		f.Holds = all.Holds
 	}
 	return err
 }
@@ -147,10 +171,11 @@ func (p *page) decideMany(w http.ResponseWriter, r *http.Request, f form) {
 }
 
 func (p *page) decideOne(w http.ResponseWriter, r *http.Request, f form) {
-	job := ""
-	if len(f.Holds) == 1 {
-		job, _ = ids.Job(f.Holds[0])
+	if len(f.Holds) != 1 {
+		p.sorry(w, r, http.StatusBadRequest, "Nothing was done", "The form must name one request.")
+		return
 	}
+	job := f.jobs()[0]
 	if f.Error != "" {
 		p.job(w, r, http.StatusUnprocessableEntity, job, f)
 		return

@@ -2,7 +2,7 @@ package console
 
 import (
 	"cmp"
-	"math"
+	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -10,60 +10,51 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// findPage is the search.
+// findPage is the search. It shows its progress and the first results while it runs.
 type findPage struct {
 	frame
-	Text, Decided, Where, Summary string
+	Text, Decided, Where string
+	Link                 string             // to this search
+	Search               iter.Seq[progress] // runs the search, and then sets the fields below
 
-	Rows   []row
-	Link   string // to this search
-	Longer bool   // more time would help
+	Summary, Error string
+	Rows           []row
+	Bulk           []*explain.Bulk
 }
 
 func (p *page) find(w http.ResponseWriter, r *http.Request) {
-	v := findPage{frame: p.frame(r, "find", "Find"), Text: strings.TrimSpace(r.FormValue("text")), Decided: r.FormValue("decided"), Where: r.FormValue("where")}
-	since, err := time.ParseDuration(cmp.Or(v.Decided, "0"))
-	if err != nil {
+	v := &findPage{frame: p.frame(r, "find", "Find"), Text: strings.TrimSpace(r.FormValue("text")), Decided: r.FormValue("decided"), Where: r.FormValue("where")}
+	s := explain.Search{Text: v.Text, Hide: p.HidePayloads, Ended: v.Where != "open", Limit: pageRows, Time: time.Minute}
+	switch since, err := time.ParseDuration(cmp.Or(v.Decided, "0")); {
+	case err != nil || since < 0:
 		p.failed(w, r, badAddress("An age is written like 12h."))
 		return
-	}
-	if since > 0 {
-		v.At, v.Title = "decided", "Decisions"
-	}
-	if v.Text == "" && since == 0 {
+	case since > 0:
+		v.At, v.Title, s.Decided = "decided", "Decisions", time.Now().Add(-since)
+	case v.Text == "":
 		p.show(w, r, http.StatusOK, "find", v)
 		return
 	}
-	if s, err := explain.Find(r.Context(), p.log, v.Text); err == nil && since == 0 {
-		follow(w, jobLink(s.Job))
+	if r.FormValue("as") != "" {
+		p.download(w, r, strings.ToLower(v.Title), s.Each)
 		return
 	}
-	most := 5 * time.Second
-	if r.FormValue("longer") != "" {
-		most = time.Minute
-	}
-	s := explain.Search{Text: v.Text, Hide: p.HidePayloads, Ended: v.Where != "open", Limit: pageRows, Time: most}
-	if since > 0 {
-		s.Decided = time.Now().Add(-since)
-	}
-	export := r.FormValue("as") != ""
-	if export { // it is complete, or fails
-		s.Limit, s.Time = math.MaxInt, math.MaxInt64
-	}
-	found, err := s.Run(r.Context(), p.log)
-	switch {
-	case err != nil && (export || found.Looked == 0):
-		p.failed(w, r, err)
-		return
-	case export:
-		p.download(w, r, "found", found.Each)
+	if job, err := explain.Find(r.Context(), p.log, v.Text); err == nil && s.Decided.IsZero() {
+		follow(w, jobLink(job.Job))
 		return
 	}
-	v.Rows, v.Summary, v.Link = p.rows(found.Jobs), s.Summary(found), "find?"+r.URL.Query().Encode()
-	if v.Longer = !found.Whole && err == nil && most < time.Minute; err != nil {
-		v.Summary += " Some jobs cannot be read: " + explain.Line(err.Error(), 300)
-	}
-	p.show(w, r, http.StatusOK, "find", v)
+	v.Link = "find?" + r.URL.Query().Encode()
+	v.Search = p.reporting(w, r, func(report func(progress)) {
+		s.Progress = func(n int, first []*explain.Story) { report(progress{n, p.rows(first)}) }
+		found, err := s.Run(r.Context(), p.log)
+		if err != nil {
+			v.Error = "The search is incomplete: " + explain.Line(err.Error(), 300)
+		}
+		if err == nil || found.Searched > 0 {
+			v.Rows, v.Bulk, v.Summary = p.rows(found.Jobs), found.Bulk, s.Summary(found)
+		}
+	})
+	p.stream(w, r, "find", v)
 }
 
 // Spans are what the form offers.

@@ -3,13 +3,13 @@ package console
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/store"
@@ -32,9 +32,12 @@ type listPage struct {
 	Targets               []string
 	Reasons               []string
 	CanCheck, Amount      bool
-	Warned                bool   // the form says that a retry can happen twice
 	After                 string // where this page starts
 	Total                 int    // holds in the whole log
+	HidePayloads          bool
+
+	Compare iter.Seq[progress] // sorts by amount, and then sets Rows or Error
+	Error   string
 }
 
 func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) {
@@ -42,23 +45,19 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 	if !ok {
 		return
 	}
-	v := listPage{frame: p.frame(r, "overview", ""), Query: valuesOf(q), Form: f, Amount: r.FormValue("order") == "amount", After: r.FormValue("after")}
+	v := &listPage{frame: p.frame(r, "overview", ""), Query: valuesOf(q), Form: f, After: r.FormValue("after"), HidePayloads: p.HidePayloads}
+	v.Amount = r.FormValue("order") == "amount" && !p.HidePayloads
 	for _, name := range []string{"older", "order"} {
 		if value := r.FormValue(name); value != "" {
 			v.Query.Set(name, value)
 		}
 	}
 	v.count(q, o)
-	stories, err := v.read(r.Context(), p.log, q)
+	stories, err := v.read(r.Context(), p.log, q, o)
 	if err != nil {
 		p.failed(w, r, err)
 		return
 	}
-	v.Rows = p.rows(stories)
-	for i := range v.Rows {
-		v.Rows[i].Ticked = slices.Contains(f.Holds, v.Rows[i].Hold)
-	}
-	v.decisions(stories)
 	v.Title = explain.Count(v.Count, "request", "requests") + " on hold"
 	switch {
 	case v.Count == 0:
@@ -66,33 +65,45 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 	case v.Service != "":
 		v.Title = v.Service + ": " + v.Title
 	}
-	p.show(w, r, status, "list", v)
+	if !v.Amount {
+		v.fill(stories, p.rows(stories))
+		p.show(w, r, status, "list", v)
+		return
+	}
+	v.Compare = p.reporting(w, r, func(report func(progress)) {
+		stories, err := q.Largest(r.Context(), p.log, pageRows, func(n int) { report(progress{N: n}) })
+		if err != nil {
+			v.Error = "The amounts cannot be read: " + explain.Line(err.Error(), 300)
+			return
+		}
+		v.More = ""
+		v.fill(stories, p.rows(stories))
+	})
+	p.stream(w, r, "list", v)
 }
 
-// read returns the jobs of this page.
-func (v *listPage) read(ctx context.Context, log store.Store, q explain.Query) (stories []*explain.Story, err error) {
-	all := q
-	all.After = store.Entry{}
-	if q.Job != "" || !q.Before.IsZero() { // the groups do not tell
-		if v.Count, err = all.Count(ctx, log); err != nil {
-			return nil, err
-		}
+// read returns the jobs of this page, ordered by age.
+func (v *listPage) read(ctx context.Context, log store.Store, q explain.Query, o *explain.Overview) (stories []*explain.Story, err error) {
+	entries, err := q.Page(ctx, log, o, pageRows+1)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(entries) <= pageRows && v.After == "":
+		v.Count = len(entries)
+	case q.Job != "" || !q.Before.IsZero(): // the groups are not filtered by these
+		v.Count, err = q.Count(ctx, log)
 	}
-	if v.Amount {
-		stories, compared, err := all.Largest(ctx, log, pageRows, 10*time.Second)
-		if compared < v.Count {
-			v.Notice = "These are the largest of the oldest " + explain.Number(compared) + "."
-		}
-		return stories, err
-	}
-	entries, err := q.Entries(ctx, log, pageRows+1)
 	if len(entries) > pageRows {
 		entries = entries[:pageRows]
 		last, next := entries[pageRows-1], maps.Clone(v.Query)
 		next.Set("after", strconv.FormatInt(last.Since.UnixMilli(), 10)+"/"+last.Job)
 		v.More = "list?" + next.Encode()
 	}
-	return explain.ReadAll(ctx, log, explain.JobsOf(entries)...), err
+	stories = explain.ReadAll(ctx, log, explain.JobsOf(entries)...)
+	for _, s := range stories {
+		v.Until = max(v.Until, s.Now.UnixMilli())
+	}
+	return stories, err
 }
 
 // count sums up the groups that the query chooses. If it is one, the page says what
@@ -115,12 +126,12 @@ func (v *listPage) count(q explain.Query, o *explain.Overview) {
 	}
 }
 
-// decisions finds out what can be decided about all. It names every risk of a retry that
-// it sees, and never calls a retry safe: it sees only one page.
-func (v *listPage) decisions(stories []*explain.Story) {
-	risks, offered := []string{v.Form.Risk}, 0
-	for _, s := range stories {
-		v.Until = max(v.Until, s.Now.UnixMilli())
+// fill sets the rows and the decisions that the form offers. It names every risk of a retry
+// that it sees. It never calls a retry safe, because it sees only one page.
+func (v *listPage) fill(stories []*explain.Story, rows []row) {
+	risks, offered := v.Form.Risks, 0
+	for i, s := range stories {
+		rows[i].Selected = slices.Contains(v.Form.Holds, rows[i].Hold)
 		if c := s.Case(); c != nil {
 			v.CanCheck = v.CanCheck || c.Check != ""
 			risks, offered = append(risks, c.Risk), max(offered, len(c.Choices))
@@ -128,16 +139,16 @@ func (v *listPage) decisions(stories []*explain.Story) {
 	}
 	slices.Sort(risks)
 	risk := strings.TrimSpace(strings.Join(slices.Compact(risks), " "))
-	v.Choices, v.Warned = explain.Choices(cmp.Or(v.Service, "the service"), "", risk)[:offered], risk != ""
+	v.Rows, v.Choices = rows, explain.Choices(cmp.Or(v.Service, "the service"), "", risk)[:offered]
 }
 
 // Ages are what the filter offers.
-func (listPage) Ages() [][2]string {
+func (*listPage) Ages() [][2]string {
 	return [][2]string{{"1h0m0s", "An hour"}, {"24h0m0s", "A day"}, {"168h0m0s", "A week"}}
 }
 
 // Export is where the whole list is in a format.
-func (v listPage) Export(format string) string {
+func (v *listPage) Export(format string) string {
 	q := maps.Clone(v.Query)
 	q.Set("as", format)
 	return "export?" + q.Encode()

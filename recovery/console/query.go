@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -10,20 +11,23 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
 )
 
 // queryOf reads a query from the address or a form.
 func queryOf(r *http.Request) (q explain.Query, err error) {
 	q = explain.Query{Target: r.FormValue("target"), Reason: r.FormValue("reason"), Job: strings.TrimSpace(r.FormValue("job"))}
-	if auto := r.FormValue("auto"); auto != "" {
+	if auto := r.FormValue("auto"); auto == "0" || auto == "1" {
 		q.Auto = new(auto == "1")
+	} else if auto != "" {
+		return q, badAddress("The parameter auto must be 0 or 1.")
 	}
 	before, older := r.FormValue("before"), r.FormValue("older")
 	if ms, err := strconv.ParseInt(before, 10, 64); err == nil { // what was an hour old when the page was made
 		q.Before = time.UnixMilli(ms)
 	} else if age, err := time.ParseDuration(older); err == nil {
 		q.Before = time.Now().Add(-age)
-	} else if older != "" {
+	} else if older != "" || before != "" {
 		return q, badAddress("An age is written like 24h.")
 	}
 	if since, job, ok := strings.Cut(r.FormValue("after"), "/"); ok {
@@ -79,19 +83,29 @@ func (p *page) look(w http.ResponseWriter, r *http.Request) (q explain.Query, o 
 
 func (p *page) export(w http.ResponseWriter, r *http.Request) {
 	if q, _, ok := p.look(w, r); ok {
-		p.download(w, r, "on-hold", func(fn func(*explain.Story) error) error { return q.Each(r.Context(), p.log, fn) })
+		p.download(w, r, "on-hold", q.Each)
 	}
 }
 
 // download sends jobs as a file, in the format that the parameter "as" names.
-func (p *page) download(w http.ResponseWriter, r *http.Request, name string, each func(func(*explain.Story) error) error) {
+func (p *page) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.Store, func(*explain.Story) error) error) {
 	format, kind := "csv", "text/csv; charset=utf-8"
 	if r.FormValue("as") == "json" {
 		format, kind = "json", "application/json"
 	}
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+"."+format+`"`)
-	if err := explain.Export(w, format == "json", p.HidePayloads, each); err != nil {
+	defer p.acquire(r.Context())()
+	rows := 0
+	err := explain.Export(w, format == "json", p.HidePayloads, func(write func(*explain.Story) error) error {
+		return each(r.Context(), p.log, func(s *explain.Story) error {
+			if rows++; rows%1000 == 1 {
+				flush(w)
+			}
+			return write(s)
+		})
+	})
+	if err != nil {
 		p.Logger.WarnContext(r.Context(), "export cut off", "error", err)
 		panic(http.ErrAbortHandler) // a file that ends early must not look whole
 	}

@@ -74,9 +74,9 @@ func (p *page) failed(w http.ResponseWriter, r *http.Request, err error) {
 type row struct {
 	Link, Title, Amount, Route, Job, Age, Hold string
 
-	State   explain.State
-	Ticked  bool
-	Decided *explain.Decision
+	State    explain.State
+	Selected bool
+	Decided  *explain.Decision
 }
 
 func (p *page) rows(stories []*explain.Story) (all []row) {

@@ -15,7 +15,7 @@ const selectResolved = `SELECT * FROM job_events WHERE event_type = 'HOLD_RESOLV
 func (s *Store) ViewAll(ctx context.Context, jobs []string) (all []store.History, err error) {
 	defer wrap(&err, "load %d jobs", len(jobs))
 	all = make([]store.History, len(jobs))
-	return all, s.view(ctx, func(c *conn) (err error) {
+	return all, s.viewJobs(ctx, func(c *conn) (err error) {
 		for i := 0; i < len(jobs) && err == nil; i++ {
 			e := s.find(c, jobs[i], idle, ended, active)
 			all[i], err = c.history(&e)

@@ -96,21 +96,26 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 // View implements [store.Store].
 func (s *Store) View(ctx context.Context, job string) (h store.History, err error) {
 	defer wrap(&err, "load job %q", job)
-	select { // opening another connection takes ten times as long as reading a job
-	case s.viewing <- struct{}{}:
-	case <-ctx.Done():
-		return h, ctx.Err()
-	}
-	defer func() {
-		<-s.viewing
-		s.dropReaders()
-	}()
-	err = s.view(ctx, func(c *conn) error {
+	err = s.viewJobs(ctx, func(c *conn) error {
 		e := s.find(c, job, active, idle, ended)
 		h, err = c.history(&e)
 		return err
 	})
 	return h, err
+}
+
+// viewJobs is like view, but waits for a connection of the pool.
+func (s *Store) viewJobs(ctx context.Context, fn func(*conn) error) error {
+	select { // opening another connection takes ten times as long as reading a job
+	case s.viewing <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() {
+		<-s.viewing
+		s.dropReaders()
+	}()
+	return s.view(ctx, fn)
 }
 
 // find returns the row of a job. If the log has lost rows, not finding it is an error.

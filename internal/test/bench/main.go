@@ -42,6 +42,7 @@ var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []str
 	"fluss-calls": flussCalls, "fluss-start": flussStart,
 	// Child processes of the commands above.
 	"call-one": callOne, "start-one": startOne, "fluss-call-one": flussCallOne, "fluss-start-one": flussStartOne,
+	"operator-one": operatorOne,
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {

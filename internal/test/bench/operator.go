@@ -1,24 +1,29 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"math"
 	"net/http"
-	"net/http/httptest"
+	"net/http/cookiejar"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
+	"runtime"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
-	"github.com/intentlog/intentlog/recovery/console"
-	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
-	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 // night is an operator at a log with many holds: with intentctl as a user starts it,
@@ -32,6 +37,7 @@ type night struct {
 // operator measures how long an operator waits.
 func operator(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
 	n := fs.Int("holds", 100_000, "requests on hold")
+	only := fs.String("store", "", "sqlite or postgres; defaults to both")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -53,84 +59,126 @@ func operator(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (
 	if err := pgstore.Migrate(ctx, url, nil); err != nil {
 		return err
 	}
-	for _, b := range []struct {
-		night
-		open func() (store.Store, error)
-	}{
-		{night{"sqlite", file, tool, r}, func() (store.Store, error) { return sqlitestore.Open(ctx, file, nil) }},
-		{night{"postgres", url, tool, r}, func() (store.Store, error) { return pgstore.Open(ctx, url, nil) }},
-	} {
-		if err := b.run(ctx, b.open, *n); err != nil {
+	for _, b := range []night{{"sqlite", file, tool, r}, {"postgres", url, tool, r}} {
+		if *only != "" && *only != b.store {
+			continue
+		}
+		if err := b.run(ctx, *n); err != nil {
 			return fmt.Errorf("%s: %w", b.store, err)
 		}
 	}
 	return nil
 }
 
-func (b *night) run(ctx context.Context, open func() (store.Store, error), n int) error {
-	const many, rounds = 8000, 5
-	log, err := open()
+// cost is what one command or page takes.
+type cost struct {
+	Store string  `json:"store"`
+	Work  string  `json:"work"`
+	MS    float64 `json:"ms"`
+	First float64 `json:"first_ms,omitempty"` // until a page starts to show
+	MB    float64 `json:"mb"`                 // peak resident size of intentctl, on Linux
+}
+
+func (b *night) run(ctx context.Context, n int) error {
+	log, err := openLog(ctx, b.log)
 	if err == nil {
-		err = errors.Join(holds.Fill(ctx, log, n), b.page(ctx, log, rounds), log.Close())
+		err = errors.Join(holds.Fill(ctx, log, n), log.Close())
 	}
 	if err != nil {
 		return err
 	}
-	decide := []string{"confirm", "-by", "ada", "-why", "on the statement"}
-	for i := range min(many, n/5) {
-		decide = append(decide, fmt.Sprintf("invoice-%d", 5*i))
+	const confirm = "confirm -by ada -why statement"
+	bulk := []string{confirm}
+	for i := range min(8000, n/5) {
+		bulk = append(bulk, fmt.Sprint("invoice-", 5*i))
 	}
-	return errors.Join(
-		b.command(ctx, "list", rounds, "list"),
-		b.command(ctx, "trace", rounds, "trace", "notice-1"),
-		b.command(ctx, "bulk8000", 1, decide...),
-	)
-}
-
-// page asks for the first page.
-func (b *night) page(ctx context.Context, log store.Store, rounds int) error {
-	w, err := intentlog.Open(ctx, log, nil)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	page, times := console.Handler(w, nil), []float64(nil)
-	for range rounds {
-		begun, answer := time.Now(), httptest.NewRecorder()
-		page.ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
-		if answer.Code != http.StatusOK {
-			return fmt.Errorf("the page: %s", answer.Body)
+	for _, w := range []struct {
+		work   string
+		rounds int
+		what   string // the arguments of a command, or the path of a page
+	}{
+		{"list", 5, "list"},
+		{"trace", 5, "trace notice-1"},
+		{"page", 5, "/"},
+		{"page_group", 5, "/list?target=bank&reason=unsafe_retry&auto=0"},
+		{"page_age", 5, "/list?older=1h"},
+		{"page_id", 5, "/list?job=20817"},
+		// These three read every job.
+		{"search", 1, "/find?text=ferrand"},
+		{"largest", 1, "/list?order=amount"},
+		{"export", 1, "/export?as=csv"},
+		{"decide", 1, confirm + " notice-1"},
+		{"bulk8000", 1, strings.Join(bulk, " ")},
+		{"page_decisions", 5, "/find?decided=72h"},
+	} {
+		var times, firsts []float64
+		peak := 0.0
+		for range w.rounds {
+			var c cost
+			if strings.HasPrefix(w.what, "/") {
+				c, err = b.page(ctx, w.what)
+			} else {
+				err = child(ctx, &c, append([]string{"operator-one", b.tool, "-log", b.log}, strings.Fields(w.what)...)...)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", w.work, err)
+			}
+			times, firsts, peak = append(times, c.MS), append(firsts, c.First), max(peak, c.MB)
 		}
-		times = append(times, ms(begun))
+		c := cost{b.store, w.work, median(times), median(firsts), math.Round(peak)}
+		b.r.print(c, "%-9s %-15s %8.1f ms %4.0f MB", c.Store, c.Work, c.MS, c.MB)
 	}
-	b.print("page", times)
 	return nil
 }
 
-// command runs the tool.
-func (b *night) command(ctx context.Context, work string, rounds int, args ...string) error {
-	var times []float64
-	for range rounds {
-		cmd := exec.CommandContext(ctx, b.tool, args...)
-		cmd.Env = append(os.Environ(), "INTENTLOG_LOG="+b.log)
+// page requests a page from a new intentctl serve.
+func (b *night) page(ctx context.Context, path string) (c cost, err error) {
+	cmd := exec.CommandContext(ctx, b.tool, "-log", b.log, "serve", "-by", "ada")
+	out, err := cmd.StdoutPipe()
+	if err = cmp.Or(err, cmd.Start()); err != nil {
+		return c, err
+	}
+	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	var signIn string
+	if _, err := fmt.Fscanln(out, &signIn); err != nil {
+		return c, err
+	}
+	base, _, _ := strings.Cut(signIn, "/?")
+	jar, _ := cookiejar.New(nil) // it never fails
+	for _, url := range []string{signIn, base + path} {
 		begun := time.Now()
-		out, err := cmd.CombinedOutput()
-		if code := cmd.ProcessState.ExitCode(); code != 0 && code != 3 { // something is on hold
-			return fmt.Errorf("%s: %w: %s", work, err, out)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return c, err
 		}
-		times = append(times, ms(begun))
+		res, err := (&http.Client{Jar: jar}).Do(req)
+		if err != nil {
+			return c, err
+		}
+		c.First = ms(begun)
+		body, err := io.ReadAll(res.Body)
+		res.Body.Close()
+		if c.MS = ms(begun); err != nil || res.StatusCode != http.StatusOK || bytes.Contains(body, []byte(`role="alert"`)) {
+			return c, errors.Join(err, fmt.Errorf("%s: %.2000s", res.Status, body))
+		}
 	}
-	b.print(work, times)
-	return nil
+	c.MB = peakMBOf(strconv.Itoa(cmd.Process.Pid))
+	return c, nil
+}
+
+// operatorOne runs a command and prints its cost. It is a small process of its own, because
+// Linux counts the parent's memory toward the peak of a child.
+func operatorOne(ctx context.Context, _ *flag.FlagSet, args []string, r *report) error {
+	cmd, begun := exec.CommandContext(ctx, args[0], args[1:]...), time.Now()
+	out, err := cmd.CombinedOutput()
+	c := cost{MS: ms(begun)}
+	if code := cmd.ProcessState.ExitCode(); code != 0 && code != 3 { // 3: requests are on hold
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	if runtime.GOOS == "linux" { // not every system has the field
+		c.MB = float64(reflect.ValueOf(cmd.ProcessState.SysUsage()).Elem().FieldByName("Maxrss").Int()) / 1024
+	}
+	return json.NewEncoder(r.out).Encode(c)
 }
 
 func ms(begun time.Time) float64 { return float64(time.Since(begun).Microseconds()) / 1000 }
-
-func (b *night) print(work string, times []float64) {
-	line := struct {
-		Store string  `json:"store"`
-		Work  string  `json:"work"`
-		MS    float64 `json:"ms"`
-	}{b.store, work, median(times)}
-	b.r.print(line, "%-9s %-9s %9.1f ms", line.Store, line.Work, line.MS)
-}

@@ -190,8 +190,10 @@ func startOne(ctx context.Context, fs *flag.FlagSet, args []string, r *report) e
 
 // peakMB is the largest resident size that this process had, on Linux. Getrusage would count
 // what the parent had when it started us.
-func peakMB() float64 {
-	text, _ := os.ReadFile("/proc/self/status")
+func peakMB() float64 { return peakMBOf("self") }
+
+func peakMBOf(pid string) float64 {
+	text, _ := os.ReadFile("/proc/" + pid + "/status")
 	_, rest, _ := strings.Cut(string(text), "VmHWM:")
 	size, _, _ := strings.Cut(rest, "kB")
 	kb, _ := strconv.ParseFloat(strings.TrimSpace(size), 64)

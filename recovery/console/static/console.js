@@ -32,7 +32,12 @@ function count() {
 if (all) {
   all.closest("label").hidden = false;
   all.addEventListener("change", () => boxes.forEach((box) => { box.checked = all.checked; }));
-  document.addEventListener("change", count);
+  document.addEventListener("change", (event) => {
+    // Clearing one box must not leave "all" in force.
+    const scope = document.querySelector("[name=scope][value=ticked]");
+    if (scope && event.target.type === "checkbox") scope.checked = true;
+    count();
+  });
   count();
 }
 

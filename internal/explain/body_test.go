@@ -1,0 +1,47 @@
+package explain_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/explain"
+)
+
+const nested = ` { "to" : "A \"}\" \u0026 B\\", "none":null, "lines":[{"price":"NaN"},[],{},-1.50e2 ,true],"}":"null","total":7.10}`
+
+func TestFields(t *testing.T) {
+	fields := explain.Fields(intent.Intent{Payload: []byte(nested)})
+	var got []string
+	for _, f := range fields {
+		got = append(got, f.Name+"="+f.Value)
+	}
+	require.Equal(t, []string{`to=A "}" & B\`, "lines.1.price=NaN", "lines.4=-1.50e2", "lines.5=true", "}=null", "total=7.10"}, got)
+	_, amount, _ := explain.Amount(fields)
+	require.Equal(t, "7.10", amount)
+}
+
+func TestAmount(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"items":[{"amount":1}],"total":90}`:           "90",
+		`{"application_fee_amount":1,"amount":90}`:      "90",
+		`{"price":1,"total_cents":90}`:                  "90",
+		`{"amount":{"currency":"EUR","value":"90.00"}}`: "90.00",
+		`{"count":1}`: "",
+	} {
+		_, got, _ := explain.Amount(explain.Fields(intent.Intent{Payload: []byte(body)}))
+		require.Equal(t, want, got, body)
+	}
+}
+
+func FuzzFields(f *testing.F) {
+	f.Add([]byte(nested))
+	f.Add([]byte(`{"a":[[` + strings.Repeat("1,", 50) + `1]],"b":2}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		for _, field := range explain.Fields(intent.Intent{Payload: body}) {
+			require.Equal(t, explain.Plain(field.Name+field.Value), field.Name+field.Value)
+		}
+	})
+}
