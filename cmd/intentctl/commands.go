@@ -39,13 +39,13 @@ func commands() []*command {
 	decide := func(name, what, more string, r intentlog.Resolution) *command {
 		return &command{
 			name: name, args: "[JOB...]", what: what, most: many,
-			more:     more + "\nYou cannot undo this. Of requests that flags choose, you see first how many there are.",
+			more:     more + "\nYou cannot undo this. With a filter, the command first shows how many requests match.",
 			examples: []string{"intentctl " + name + ` invoice-20817 -by ada -why "on the statement of 17 December"`, "intentctl " + name + " -target mail -reason no_lookup"},
 			flags: func(c *call, fs *flag.FlagSet) {
 				choose(c, fs)
-				fs.IntVar(&c.count, "count", 0, "how many requests you mean, if flags choose them")
-				fs.StringVar(&c.by, "by", "", "your name; it stands in the log")
-				fs.StringVar(&c.why, "why", "", "what you saw, and where; it stands in the log")
+				fs.IntVar(&c.count, "count", 0, "the number of requests that the filter must match")
+				fs.StringVar(&c.by, "by", "", "your name; it is recorded in the log")
+				fs.StringVar(&c.why, "why", "", "what you saw, and where; it is recorded in the log")
 				if r == intentlog.Confirm {
 					fs.StringVar(&c.reference, "reference", "", "the service's ID for the effect, such as ch_1; the program gets it in the receipt")
 				}
@@ -56,18 +56,18 @@ func commands() []*command {
 	return []*command{
 		{
 			name: "list", what: "show what is on hold, and why",
-			more:     "The exit status is 3 while a request is on hold, or waits in vain for a worker.",
+			more:     "The exit status is 3 while a request is on hold, or no worker is processing it.",
 			examples: []string{"intentctl list", "intentctl list -target bank -csv > bank.csv", "intentctl list -state waiting"},
 			flags: func(c *call, fs *flag.FlagSet) {
 				choose(c, fs)
 				fs.StringVar(&c.state, "state", "", "held, active or waiting; defaults to held")
-				fs.BoolVar(&c.largest, "largest", false, "show the largest amounts first; this reads every chosen request")
+				fs.BoolVar(&c.largest, "largest", false, "show the largest amounts first; this reads every matching request")
 				fs.BoolVar(&c.csv, "csv", false, "print all as CSV, with amounts and names")
 			},
 			run: list,
 		},
 		{
-			name: "trace", args: "JOB", what: "tell what happened in a job, and what can be done", least: 1, most: 1,
+			name: "trace", args: "JOB", what: "show what happened in a job, and what can be done", least: 1, most: 1,
 			more:     "The ID of a request, as logs and alerts show it, stands for its job: invoice-20817/payout.",
 			examples: []string{"intentctl trace invoice-20817"}, run: trace,
 		},
@@ -75,22 +75,22 @@ func commands() []*command {
 			name: "find", args: "[TEXT]", what: "find jobs by any text: a customer, an amount, who decided", most: many,
 			examples: []string{"intentctl find nordwind", "intentctl find -decided 12h"},
 			flags: func(c *call, fs *flag.FlagSet) {
-				fs.Var(&c.since, "decided", "only what a person has decided within this time, such as 12h")
+				fs.Var(&c.since, "decided", "only decisions of operators within this time, such as 12h")
 				fs.BoolVar(&c.open, "open", false, "only open jobs, which is quicker")
 				fs.BoolVar(&c.csv, "csv", false, "print CSV")
 			},
 			run: search,
 		},
 		decide("confirm", "record that held requests took effect",
-			"Nothing is sent, and the jobs go on.\nIf it did not happen after all, do it by hand: it is never sent again.", intentlog.Confirm),
+			"Nothing is sent, and the jobs continue.\nIf it did not happen after all, do it by hand: it is never sent again.", intentlog.Confirm),
 		decide("reject", "record that held requests did not take effect, and cancel them",
-			"Nothing is sent, and the jobs go on without it.\nIf it happened after all, undo it at the service.", intentlog.Reject),
+			"Nothing is sent, and the jobs continue without it.\nIf it happened after all, undo it at the service.", intentlog.Reject),
 		decide("retry", "record that held requests did not take effect, and send them again",
 			"A worker sends the same request once more. If the service does not detect duplicates, it can happen twice.\nThen undo one of the two at the service.", intentlog.Retry),
 		{
 			name: "recover", args: "[JOB...]", what: "check held requests with their services", most: many,
 			more: "Where a service has a record, the request is marked as done. Where a retry is safe, it is sent again.\n" +
-				"Of requests that flags choose, you see first what would be done.",
+				"With a filter, the command first shows what it would do.",
 			examples: []string{"intentctl recover order-1700", "intentctl recover -target payments"},
 			flags: func(c *call, fs *flag.FlagSet) {
 				choose(c, fs)
@@ -101,11 +101,11 @@ func commands() []*command {
 		},
 		{
 			name: "serve", what: "show the page for this log in a browser",
-			more:     "Open the address that it prints. Only who has the key in it gets in.",
+			more:     "Open the address that it prints. It contains the key that grants access.",
 			examples: []string{"intentctl serve", "intentctl serve -addr 127.0.0.1:8080 -by ada"},
 			flags: func(c *call, fs *flag.FlagSet) {
 				fs.StringVar(&c.addr, "addr", "127.0.0.1:0", "where to listen")
-				fs.StringVar(&c.by, "by", "", "your name, to decide; without it you can only look")
+				fs.StringVar(&c.by, "by", "", "your name, for decisions; without it the page is read-only")
 			},
 			run: serve,
 		},
@@ -115,8 +115,8 @@ func commands() []*command {
 			examples: []string{"intentctl verify"}, run: verify,
 		},
 		{
-			name: "reindex", what: "build the index of open jobs again, from the events",
-			more:     "Of a log in a file, stop the service first.",
+			name: "reindex", what: "rebuild the index of open jobs from the events",
+			more:     "If the log is a file, stop the service first.",
 			examples: []string{"intentctl reindex"}, run: reindex,
 		},
 		{
@@ -137,7 +137,7 @@ func commands() []*command {
 		},
 		{
 			name: "backup", args: "FILE", what: "copy a log in a file while its service runs", least: 1, most: 1,
-			more:     "A plain copy of the file misses what was written last. A service that goes on with an older copy can repeat effects.",
+			more:     "A plain copy of the file misses what was written last. A service that continues from an older copy can repeat effects.",
 			examples: []string{"intentctl backup /backup/intents-2026-12-17.db"}, run: backup,
 		},
 		migrateCommand(),

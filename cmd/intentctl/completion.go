@@ -37,7 +37,7 @@ func completion(ctx context.Context, c *call) error {
 	return nil
 }
 
-// candidates are what can stand in the place of the last word.
+// candidates returns the completions of the last word.
 func (c *call) candidates(ctx context.Context, words []string) (all []string, err error) {
 	switch before := words[max(0, len(words)-2)]; before {
 	case "-log", "-keys", "-by", "-why", "-job", "-older", "-count", "-reference", "-plan", "-decided":

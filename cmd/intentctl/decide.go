@@ -62,7 +62,7 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 		if c.reference != "" && len(c.args) != 1 {
 			return misuse("a reference belongs to one request: name one job")
 		}
-		d, err := c.desk(ctx, len(c.args) > 0 || c.count > 0)
+		d, err := c.session(ctx, len(c.args) > 0 || c.count > 0)
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 		if r == intentlog.Retry {
 			c.warn(all.Risks)
 		}
-		// Of what flags have chosen, the user has to say the number: nothing else shows
+		// With a filter, the operator must repeat the count. Nothing else shows
 		// that both mean the same.
 		switch {
 		case len(c.args) == 0 && c.count == 0:
@@ -87,7 +87,7 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 		case c.count != 0 && c.count != n:
 			return fmt.Errorf("%s on hold now, and not %s. Nothing was done", explain.Count(n, "request is", "requests are"), explain.Number(c.count))
 		case c.by == "" || c.why == "":
-			return misuse(`who decides, and why? Add: -by ada -why "on the statement"`)
+			return misuse(`a decision needs a name and a reason. Add: -by ada -why "on the statement"`)
 		}
 		if err := (detail.Resolution{By: c.by, Reason: c.why, Reference: c.reference}).Check(); err != nil {
 			return misuse(err.Error())
@@ -96,9 +96,9 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 	}
 }
 
-// record saves a decision about each hold. Whatever comes between, it ends with the
+// record saves a decision about each hold. Even if it is interrupted, it prints the
 // sum.
-func (c *call) record(ctx context.Context, d *desk, all explain.Selection, r intentlog.Resolution) error {
+func (c *call) record(ctx context.Context, d *session, all explain.Selection, r intentlog.Resolution) error {
 	const atOnce = 1000
 	// A batch that has begun is finished. Otherwise the sum would miss decisions that
 	// a worker still records.

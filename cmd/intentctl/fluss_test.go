@@ -55,7 +55,7 @@ func TestFluss(t *testing.T) {
 	}
 	before := events()
 	require.Contains(t, ctl(openHold, "list"), "1 request needs a decision")
-	require.Contains(t, ctl(fine, "trace", "one"), "Bank did not respond")
+	require.Contains(t, ctl(fine, "trace", "one"), "Bank gave no clear response")
 	ctl(fine, "verify")
 	require.Contains(t, ctl(fine, "reindex"), "jobs: 1.")
 	require.Equal(t, before, events())

@@ -47,7 +47,7 @@ func (c *call) checkTarget(ctx context.Context, log store.Store, o *explain.Over
 	if found || err != nil {
 		return err
 	}
-	return misuse(fmt.Sprintf("no open request is for a service %q%s", c.target, explain.Nearest(c.target, append(targets, o.Targets...))))
+	return misuse(fmt.Sprintf("no open job has the target %q%s", c.target, explain.Nearest(c.target, append(targets, o.Targets...))))
 }
 
 // few is how many jobs are printed at most.

@@ -1,12 +1,12 @@
 // Command intentctl is the operator's tool: it shows what a log holds, tells what
-// happened in a job, and records what a person decides about it.
+// happened in a job, and records what an operator decides about it.
 //
 //	export INTENTLOG_LOG=intents.db
 //	intentctl list
 //	intentctl trace invoice-20817
 //	intentctl confirm invoice-20817 -by ada -why "on the statement"
 //
-// It works while the service runs. Of a log in a file, it reaches the running worker
+// It works while the service runs. If the log is a file, it reaches the running worker
 // by a socket beside the file. Commands that only look write nothing to the log. For
 // the others see intentctl help.
 package main
@@ -89,7 +89,7 @@ func run(ctx context.Context, args []string, env func(string) string, out, errs 
 	return failed
 }
 
-// run finds the command and its flags, which may stand before and behind it.
+// run finds the command and its flags, which may come before or after it.
 func (c *call) run(ctx context.Context, args []string) error {
 	rest, err := parse(c.flags("intentctl", nil), args, true)
 	switch {

@@ -32,7 +32,7 @@ func (c *call) isPostgres() bool {
 // embedded reports whether the log is a file.
 func (c *call) embedded() bool { return !strings.Contains(c.log, "://") && !c.isPostgres() }
 
-// openLog opens the log. It never creates one. Of a file, another process may be the
+// openLog opens the log. It never creates one. If it is a file, another process may be the
 // writer.
 func (c *call) openLog(ctx context.Context, write bool) (st store.Store, err error) {
 	scheme, _, _ := strings.Cut(c.log, "://")
@@ -40,7 +40,7 @@ func (c *call) openLog(ctx context.Context, write bool) (st store.Store, err err
 	case c.isPostgres():
 		st, err = pgstore.Open(ctx, c.log, &pgstore.Options{Schema: c.schema})
 	case c.embedded():
-		st, err = sqlitestore.Open(ctx, c.log, &sqlitestore.Options{MustExist: true, ReadOnly: !write})
+		st, err = sqlitestore.Open(ctx, c.log, &sqlitestore.Options{MustExist: true, ReadOnly: !write, CacheSize: 1 << 20})
 	case scheme == "fluss":
 		st, err = c.openFluss(ctx, flussstore.Options{})
 	default:

@@ -35,7 +35,7 @@ type proxyTarget struct {
 	Base      string            `json:"base"`     // defaults to the contract's
 	Headers   map[string]string `json:"headers"`  // credentials, such as "Authorization": "Bearer ${STRIPE_KEY}"
 	Basic     string            `json:"basic"`    // or USER:PASSWORD
-	InDoubt   string            `json:"in_doubt"` // at_least_once or at_most_once; empty: a person decides
+	InDoubt   string            `json:"in_doubt"` // at_least_once or at_most_once; empty: an operator decides
 	Parallel  int               `json:"parallel"`
 	PerSecond float64           `json:"per_second"`
 

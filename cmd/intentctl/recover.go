@@ -14,7 +14,7 @@ import (
 // recoverHeld has held requests checked with their services. Of those that flags
 // choose, it does what the check has shown, and no more.
 func recoverHeld(ctx context.Context, c *call) (err error) {
-	d, err := c.desk(ctx, false)
+	d, err := c.session(ctx, false)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func recoverHeld(ctx context.Context, c *call) (err error) {
 		for _, one := range decisions {
 			fmt.Fprintf(c.out, "%s  %s\n", one.Job, explain.Recovered(one))
 		}
-		c.printSettled(ctx, d, jobs)
+		c.printResolved(ctx, d, jobs)
 		return err
 	}
 	if n := len(all.Holds) - len(jobs); n > 0 {
@@ -50,13 +50,13 @@ func recoverHeld(ctx context.Context, c *call) (err error) {
 		c.progress(at, len(jobs))
 		err = cmp.Or(err, ctx.Err())
 	}
-	c.printSettled(ctx, d, jobs)
+	c.printResolved(ctx, d, jobs)
 	return err
 }
 
 // check prints what a worker would do about the jobs. It returns that if the user has
 // agreed to it, and nil otherwise.
-func (c *call) check(ctx context.Context, d *desk, jobs []string) (checked *explain.Checked, err error) {
+func (c *call) check(ctx context.Context, d *session, jobs []string) (checked *explain.Checked, err error) {
 	checked = &explain.Checked{}
 	for checked.At < len(jobs) && err == nil {
 		err = checked.Check(ctx, d, jobs)
@@ -90,11 +90,11 @@ func (c *call) check(ctx context.Context, d *desk, jobs []string) (checked *expl
 	return nil, nil
 }
 
-// printSettled tells how many of the jobs have an outcome now.
-func (c *call) printSettled(ctx context.Context, d *desk, jobs []string) {
-	n := explain.Settled(context.WithoutCancel(ctx), d.log, jobs)
+// printResolved tells how many of the jobs have an outcome now.
+func (c *call) printResolved(ctx context.Context, d *session, jobs []string) {
+	n := explain.Resolved(context.WithoutCancel(ctx), d.log, jobs)
 	c.progress(len(jobs), len(jobs))
-	fmt.Fprintf(c.out, "%s of %s settled.", explain.Number(n), explain.Count(len(jobs), "request", "requests"))
+	fmt.Fprintf(c.out, "%s of %s resolved.", explain.Number(n), explain.Count(len(jobs), "request", "requests"))
 	if n < len(jobs) {
 		fmt.Fprint(c.out, " A running worker checks the others, unless they need a decision.")
 	}

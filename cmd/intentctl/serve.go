@@ -15,9 +15,9 @@ import (
 
 // serve shows the page until it is interrupted. Other people on this machine can
 // connect to a port too, and other sites can make a browser do so: the page opens
-// only to who has the key in the address that is printed.
+// only with the key in the printed address.
 func serve(ctx context.Context, c *call) (err error) {
-	d, err := c.desk(ctx, false)
+	d, err := c.session(ctx, false)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func serve(ctx context.Context, c *call) (err error) {
 	}()
 	fmt.Fprintf(c.out, "http://%s/?key=%s\n", l.Addr(), key)
 	if c.by == "" {
-		fmt.Fprintln(c.err, "You can look. To decide too, start it with -by and your name.")
+		fmt.Fprintln(c.err, "The page is read-only. To make decisions, add -by and your name.")
 	}
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err

@@ -91,8 +91,8 @@ func TestPostgres(t *testing.T) {
 	require.ErrorIs(t, err, intentlog.ErrNoEffect)
 	require.EqualValues(t, 4, sent.Load(), "three first requests, and the one that a person allowed")
 	require.Eventually(t, func() bool { return strings.Contains(ctl(fine, "trace", "two"), "two: Done") }, time.Minute, 50*time.Millisecond)
-	require.Contains(t, ctl(fine, "find", "-decided", "1h"), "ada allowed a retry")
-	require.Contains(t, ctl(fine, "delete", "two", "-yes"), "The log has nothing of it any more.")
+	require.Contains(t, ctl(fine, "find", "-decided", "1h"), "Retry allowed by ada")
+	require.Contains(t, ctl(fine, "delete", "two", "-yes"), "The job is no longer in the log.")
 	require.Equal(t, ctl(fine, "help", "delete"), ctl(fine, "help", "forget"))
 	ctl(fine, "verify")
 

@@ -21,6 +21,9 @@ func trace(ctx context.Context, c *call) (err error) {
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
 	s, err := explain.Find(ctx, log, c.args[0])
+	if errors.Is(err, explain.ErrNoJob) {
+		return fmt.Errorf("%w: to search for part of an ID, use intentctl find", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -89,9 +92,9 @@ func (c *call) explain(s *explain.Story, k *explain.Case) {
 	fmt.Fprintln(c.out)
 }
 
-// clues tells where a person can find out what happened.
+// clues tells where an operator can find out what happened.
 func (c *call) clues(k *explain.Case) {
-	fmt.Fprintf(c.out, "\nLook in the records of %s\n", k.Service)
+	fmt.Fprintf(c.out, "\nCheck the records of %s\n", k.Service)
 	if where := k.Clues.Words + k.Clues.Link; where != "" {
 		fmt.Fprintf(c.out, "  %s\n", where)
 	}
@@ -124,13 +127,13 @@ func (c *call) request(action, text, indent string) {
 	}
 }
 
-// document is a story for programs: every event, as the log has it.
+// document is a story for programs: every event as recorded, but without credentials in URLs.
 func (c *call) document(s *explain.Story) any {
 	events := []map[string]any{}
 	for _, r := range s.Records {
 		e := map[string]any{
 			"step": r.Step, "committed": time.UnixMilli(r.CommitMS).UTC(), "event_id": r.EventID, "type": r.Type,
-			"action_id": r.ActionID, "payload_digest": r.PayloadDigest, "detail": r.Detail,
+			"action_id": r.ActionID, "payload_digest": r.PayloadDigest, "detail": explain.Redact(r.Detail),
 		}
 		if c.hide && r.Type != store.Started && r.Type != store.HoldResolved {
 			delete(e, "detail")

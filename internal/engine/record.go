@@ -95,7 +95,7 @@ func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reaso
 	manual := c.manual(a, reason) && (reason == receipt.ReasonConflict || c.svc.InDoubt == remote.AskPerson)
 	pause := c.again(a, reason)
 	held := a.Status == history.Held
-	news := from == "lookup" && a.Reason.From == from && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
+	news := from == "lookup" && (a.Reason.From == from || message != "") && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
 	// A worker without the target must not replace a reason that forbids retries.
 	refused := a.Reason.Reason == string(receipt.ReasonUnclearRefusal) || a.Reason.Reason == string(receipt.ReasonConflict)
 	if held && !news && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual ||

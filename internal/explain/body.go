@@ -19,8 +19,8 @@ import (
 type Field struct{ Name, Value string }
 
 const (
-	mostFields = 40
-	mostValue  = 300 // characters
+	maxFields = 40
+	maxValue  = 300 // characters
 )
 
 // Fields returns the values of a JSON object or a form, in order. There are none if
@@ -46,8 +46,8 @@ func formFields(body string) (all []Field) {
 		if err1 != nil || err2 != nil {
 			return nil
 		}
-		if n != "" && len(all) < mostFields {
-			all = append(all, Field{Line(n, 80), Line(v, mostValue)})
+		if n != "" && len(all) < maxFields {
+			all = append(all, Field{Line(n, 80), Line(v, maxValue)})
 		}
 	}
 	return all
@@ -60,14 +60,14 @@ func jsonFields(text, name string, all *[]Field) (rest string) {
 	token, rest := jsonToken(text)
 	if token != "{" && token != "[" {
 		if token != "null" {
-			*all = append(*all, Field{Line(name, 80), Line(unquote(token), mostValue)})
+			*all = append(*all, Field{Line(name, 80), Line(unquote(token), maxValue)})
 		}
 		return rest
 	}
 	if name != "" {
 		name = Line(name, 80) + "."
 	}
-	for i := 1; len(*all) < mostFields; i++ {
+	for i := 1; len(*all) < maxFields; i++ {
 		switch next, after := jsonToken(rest); {
 		case next == "}" || next == "]":
 			return after
@@ -181,7 +181,7 @@ func Title(in intent.Intent, hide bool) string {
 	return Line(string(in.Payload), 80)
 }
 
-// Route is how a request begins.
+// Route returns the method and path of a request.
 func Route(in intent.Intent) string {
 	if in.Method == "" && in.Path == "" {
 		return "a request"

@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Case is a held request, and what a person must know to decide about it.
+// Case is a held request, and what an operator must know to decide about it.
 type Case struct {
 	ID          string // of the hold; empty: no decision is possible
 	Service     string
@@ -29,7 +30,7 @@ type Case struct {
 	Choices     []Choice
 }
 
-// Clues are what a person can search the service's own records by.
+// Clues are what an operator can search the service's own records by.
 type Clues struct {
 	Words, Link string  // where to look, by the contract: a sentence, or a URL
 	Key         string  // the key as the service has seen it; empty: it has not
@@ -38,7 +39,7 @@ type Clues struct {
 	Fields      []Field // of the body
 }
 
-// Choice is a decision that a person can make.
+// Choice is a decision that an operator can make.
 type Choice struct {
 	Value, Label, Button string
 	Effect               string // what follows
@@ -75,7 +76,7 @@ func (s *Story) Case() *Case {
 
 // explain says what is known, and what each decision leads to.
 func (c *Case) explain(s *Story, a *history.Action) {
-	saved := "The request was saved " + Clock(time.UnixMilli(a.EmittedMS), s.Now) + "."
+	saved := Clock(time.UnixMilli(a.EmittedMS), s.Now) + ": The request was saved."
 	switch {
 	case s.sent(a.ID):
 		c.Why = append(c.Why, saved+" Then it was sent.")
@@ -129,9 +130,9 @@ func (c *Case) explain(s *Story, a *history.Action) {
 // Choices returns the three decisions, the retry last.
 func Choices(service, safe, risk string) []Choice {
 	all := []Choice{
-		{Value: detail.Confirm, Label: "It happened", Button: "Mark as done", Effect: "Nothing is sent, and the job goes on."},
-		{Value: detail.Reject, Label: "It did not happen. Cancel it", Button: "Cancel it", Effect: "It is never sent. The job goes on without it."},
-		{Value: detail.Retry, Label: "It did not happen. Send it again", Button: "Send again", Effect: "A worker sends the same request once more.", Safe: safe, Risk: risk},
+		{Value: detail.Confirm, Label: "It happened", Button: "Mark as done", Effect: "Nothing is sent, and the job continues."},
+		{Value: detail.Reject, Label: "It did not happen. Cancel it", Button: "Cancel it", Effect: "It is never sent, and the job continues."},
+		{Value: detail.Retry, Label: "It did not happen. Send it again", Button: "Send again", Effect: "A worker repeats the same request.", Safe: safe, Risk: risk},
 	}
 	for i := range all {
 		all[i].IfWrong = IfWrong(all[i].Value, service)
@@ -163,8 +164,10 @@ func (s *Story) sent(action string) bool {
 	return false
 }
 
-// cluesOf returns what a person can look for. The action's ID is no clue where the
-// service has never seen it: who searches for it finds nothing, and takes that for a
+var password = regexp.MustCompile(`(?i)pass(w|$)|pwd|secret|api.?key|access.?token`)
+
+// cluesOf returns what an operator can look for. The action's ID is no clue where the
+// service has never seen it: an operator would find nothing, and take that as
 // proof.
 func cluesOf(a *history.Action, req *detail.Request) (c Clues) {
 	key := cmp.Or(req.Terms.Key, a.ID)
@@ -181,7 +184,8 @@ func cluesOf(a *history.Action, req *detail.Request) (c Clues) {
 	}
 	c.Words = Line(a.Reason.Where, 1000)
 	if u, err := url.Parse(a.Reason.Where); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" {
-		c.Words, c.Link = "", u.String()
+		// A parameter such as "key" stays. It may be what the link searches for.
+		c.Words, c.Link = "", redact(u.String(), func(name, _ string) bool { return password.MatchString(name) })
 	}
 	c.Fields = Telling(Fields(req.Intent), 8)
 	return c

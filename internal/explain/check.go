@@ -1,12 +1,13 @@
 package explain
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -20,7 +21,7 @@ type Recoverer interface {
 
 // Checked is what a check of held requests with their services has found.
 type Checked struct {
-	At            int      // so many jobs were given to the worker
+	At            int      // number of jobs passed to the worker
 	Found, Safe   []string // the jobs that it would mark as done, and those that it would send again
 	Unclear, Gone int
 }
@@ -37,7 +38,7 @@ type Tally struct {
 // atOnce is how many checks begin together.
 const atOnce = 64
 
-// Check has some more of the jobs checked: as many as begin together.
+// Check checks the next batch of jobs.
 func (c *Checked) Check(ctx context.Context, w Recoverer, jobs []string) error {
 	some := jobs[c.At:min(c.At+atOnce, len(jobs))]
 	all, err := w.Plan(ctx, some...)
@@ -93,8 +94,8 @@ func (c *Checked) Lines(of int) (lines []Tally) {
 	return lines
 }
 
-// Settled counts the jobs whose requests all have an outcome.
-func Settled(ctx context.Context, log store.Store, jobs []string) (n int) {
+// Resolved counts the jobs whose requests all have an outcome.
+func Resolved(ctx context.Context, log store.Store, jobs []string) (n int) {
 	for some := range slices.Chunk(jobs, batch) {
 		for _, s := range ReadAll(ctx, log, some...) {
 			if s.Err == nil && s.Open() == nil {
@@ -105,7 +106,7 @@ func Settled(ctx context.Context, log store.Store, jobs []string) (n int) {
 	return n
 }
 
-// Recovered tells what came of a worker's check of one request.
+// Recovered tells the result of a worker's check of one request.
 func Recovered(d recovery.Decision) string {
 	switch {
 	case d.Kind == recovery.Reconcile && d.Err == nil:
@@ -115,10 +116,11 @@ func Recovered(d recovery.Decision) string {
 	case d.Reason == "" && d.Err != nil:
 		return Line(d.Err.Error(), 300) + "."
 	}
-	return "It is still on hold: " + Line(cmp.Or(d.Message, string(d.Reason)), 300) + "."
+	title := strings.TrimSuffix(named(wordsOf(d.Reason, false).title, d.Intent.Target), ".")
+	return "It is still on hold. " + title + seen(&detail.Hold{Message: d.Message}) + "."
 }
 
-// Audit is what a whole log was found to hold.
+// Audit summarizes a whole log.
 type Audit struct {
 	Events, Open, Held, Ended int
 	Old                       int // ended before the given time

@@ -57,7 +57,7 @@ func (q Query) Select(ctx context.Context, log store.Store, until int64) (all Se
 	return all, matches, err
 }
 
-// Saved is what came of one decision about many holds.
+// Saved is the result of one decision about many holds.
 type Saved struct {
 	Of, Saved int
 	Late      int   // no longer on hold
@@ -65,7 +65,7 @@ type Saved struct {
 	Err       error // why they failed
 }
 
-// Add takes in what came of some of them.
+// Add counts the results of a batch.
 func (s *Saved) Add(errs []error) {
 	for _, err := range errs {
 		switch {
@@ -91,7 +91,7 @@ func (s *Saved) String() string {
 	return text
 }
 
-// Lines tell about those that were not saved.
+// Lines describes the decisions that were not saved.
 func (s *Saved) Lines() (lines []Tally) {
 	if s.Late > 0 {
 		lines = append(lines, Tally{s.Late, "No longer on hold", "Nothing was done about them."})

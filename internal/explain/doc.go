@@ -1,7 +1,6 @@
-// Package explain says in plain words what a log knows, to the person who must
-// decide what no worker can: what is held and why, what happened in a job, and what
-// each decision leads to. The operator's page and intentctl both speak from here.
+// Package explain describes a log in plain words, for the console and intentctl: what is held
+// and why, what happened in a job, and what each decision leads to.
 //
-// Lists and counts come from the index of a store, one job's [Story] from its
-// events. The words claim no more than these do.
+// Lists and counts come from the store's index. A job's [Story] comes from its events, and
+// claims no more than they show.
 package explain

@@ -24,7 +24,7 @@ type Overview struct {
 	Stalls []Stall
 }
 
-// Stall tells of requests that wait for a worker in vain.
+// Stall describes requests that no worker is processing.
 type Stall struct{ Target, Text string }
 
 // Group is what is held at one service for one reason.
@@ -33,7 +33,7 @@ type Group struct {
 	Reason receipt.Reason
 	Who    Who
 	Jobs   int
-	Oldest time.Time // when the log took the oldest request
+	Oldest time.Time // when the oldest request was recorded
 	manual bool
 }
 
@@ -112,7 +112,7 @@ func (o *Overview) findStalls(ctx context.Context, log store.Store, all []store.
 		wait := Count(c.Jobs, "request", "requests") + " to " + Service(c.Target)
 		// A worker holds the first few requests to an unknown target, and leaves the others.
 		if c.State == store.Active && len(Query{Target: c.Target, Reason: string(receipt.ReasonUnknownTarget)}.Groups(o)) > 0 {
-			o.Stalls = append(o.Stalls, Stall{c.Target, wait + " cannot be sent: the service is missing in the settings of the program."})
+			o.Stalls = append(o.Stalls, Stall{c.Target, wait + " cannot be sent: the service is not configured in the program."})
 			continue
 		}
 		if time.Since(c.Oldest) <= late {
@@ -132,7 +132,7 @@ func (o *Overview) findStalls(ctx context.Context, log store.Store, all []store.
 	return nil
 }
 
-// Rest tells of the open jobs that are not held.
+// Rest describes the open jobs that are not held.
 func (o *Overview) Rest() string {
 	text := Count(o.Active, "job is", "jobs are") + " in progress"
 	if o.Waiting > 0 {

@@ -14,13 +14,13 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Query chooses open jobs. Zero fields choose all that are held.
+// Query selects open jobs. The zero Query selects all holds.
 type Query struct {
 	States         []store.State // nil: held
 	Target, Reason string
 	Auto           *bool       // whether the worker may end the hold by itself; nil: both
 	Job            string      // a part of the job ID
-	Before         time.Time   // only requests that the log took before; zero: all
+	Before         time.Time   // if set, only requests recorded up to then
 	After          store.Entry // the last entry before
 }
 

@@ -29,7 +29,7 @@ type Search struct {
 
 // Found is the result of a search.
 type Found struct {
-	Jobs     []*Story // the latest first
+	Jobs     []*Story // holds first, then the latest
 	Bulk     []*Bulk  // decisions of which Jobs has only a few
 	Matches  int      // including those beyond the limit
 	Searched int      // number of jobs
@@ -47,7 +47,8 @@ type hit struct {
 	history  store.History // only Job is set if the history has not been read
 	action   string        // empty for the whole job
 	decision *Decision
-	ms       int64
+	ms       int64 // time of the decision, or of the last request
+	held     bool
 }
 
 func (h *hit) focus(s *Story) *Story {
@@ -75,7 +76,7 @@ func (s Search) Run(ctx context.Context, log store.Store) (*Found, error) {
 	var err error
 	if b, ok := s.index(log); ok && s.Text == "" {
 		err = s.scanDecisions(ctx, b, func(job string, d *Decision) error {
-			return c.add(hit{store.History{Job: job}, d.action, d, d.At.UnixMilli()})
+			return c.add(hit{store.History{Job: job}, d.action, d, d.At.UnixMilli(), false})
 		})
 	} else {
 		err = s.scan(ctx, log, func(h store.History) error { return c.add(s.hits(h)...) })
@@ -150,11 +151,20 @@ func (s *Search) hits(h store.History) (all []hit) {
 	case len(h.Records) == 0 || !whole && len(actions) == 0:
 		return nil
 	case s.Decided.IsZero():
-		return []hit{{h, cmp.Or(actions...), nil, h.Records[len(h.Records)-1].CommitMS}}
+		one := hit{history: h, action: cmp.Or(actions...)}
+		for i := range h.Records {
+			switch r := &h.Records[i]; {
+			case r.Type == store.ActionRequested:
+				one.ms = r.EmittedAtMS
+			case r.ActionID != "":
+				one.held = r.Type == store.HoldUnknown
+			}
+		}
+		return []hit{one}
 	}
 	for i := range h.Records {
 		if d := decisionOf(&h.Records[i]); d != nil && !d.At.Before(s.Decided) && (whole || slices.Contains(actions, d.action)) {
-			all = append(all, hit{h, d.action, d, d.At.UnixMilli()})
+			all = append(all, hit{h, d.action, d, d.At.UnixMilli(), false})
 		}
 	}
 	return all
@@ -217,7 +227,15 @@ func (c *collector) fold(d *Decision) bool {
 }
 
 func (c *collector) trim() {
-	slices.SortFunc(c.hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.ms, a.ms), cmp.Compare(a.history.Job, b.history.Job)) })
+	slices.SortFunc(c.hits, func(a, b hit) int {
+		switch {
+		case a.held == b.held:
+			return cmp.Or(cmp.Compare(b.ms, a.ms), cmp.Compare(a.history.Job, b.history.Job))
+		case a.held:
+			return -1
+		}
+		return 1
+	})
 	c.hits = c.hits[:min(len(c.hits), c.search.Limit)]
 }
 

@@ -68,9 +68,9 @@ func (t *teller) tell(r *store.Record) (steps []Step) {
 			process += " · " + Line(t.Claim.Incarnation, 8)
 		}
 		if process != "" && process != t.worker {
-			text := "Another process went on with the job."
+			text := "Another process continued the job."
 			if t.worker == "" {
-				text = "The job began."
+				text = "A worker started the job."
 			}
 			steps = append(steps, Step{Worker: Plain(process), Text: text})
 			t.worker = process

@@ -186,3 +186,28 @@ func TestEachLogUnavailable(t *testing.T) {
 	require.NoError(t, holds.Fill(t.Context(), log, 1))
 	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(*explain.Story) error { return nil }), io.ErrClosedPipe)
 }
+
+// A lookup's first failure is news, even if the hold keeps its reason.
+func TestCaseFirstLookup(t *testing.T) {
+	log, bank := memstore.New(), intentlog.Target{Send: lose, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}}
+	w := open(t, log, bank)
+	hold(t, w, "pay", nil)
+	require.NoError(t, w.Close())
+	bank.Contract = receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, errors.New("status 503") }}
+	w = open(t, log, bank)
+	_, err := w.Recover(t.Context(), "j")
+	require.NoError(t, err)
+	require.Contains(t, read(t, w).Case().Why[1], "Asked Bank: status 503")
+}
+
+// A customer's later jobs must not push the held one off the page.
+func TestSearchHoldsFirst(t *testing.T) {
+	log := memstore.New()
+	require.NoError(t, holds.Fill(t.Context(), log, 1))
+	w := open(t, log, intentlog.Target{Send: lose})
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", []byte("Nordwind")), intentlog.Confirm, "ada", "there"))
+	found, err := explain.Search{Text: "nordwind", Ended: true, Limit: 1, Time: time.Hour}.Run(t.Context(), log)
+	require.NoError(t, err)
+	require.Equal(t, 2, found.Matches)
+	require.Equal(t, "invoice-0", found.Jobs[0].Job)
+}

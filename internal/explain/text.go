@@ -2,11 +2,14 @@ package explain
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/internal/headers"
 )
 
 // Service is a target as people name it: bank is Bank.
@@ -18,9 +21,36 @@ func Service(target string) string {
 	return string(unicode.ToUpper(r)) + target[n:]
 }
 
-// Plain makes foreign text safe to look at: what cannot be seen, or turns the
-// direction of the text around it, stands there as an escape.
+var (
+	urlQuery     = regexp.MustCompile(`\?[^\s"<>]+`)
+	urlParameter = regexp.MustCompile(`([?&;]|\\u0026)([\w.%-]+)=((?:[^&?\\]|\\+/)+)`) // also in JSON and HTML
+	urlPassword  = regexp.MustCompile(`(://[^\s:/@"]*:)[^\s/@"]+@`)
+)
+
+// Redact hides the credentials in the URLs of a text. Error pages often repeat the request's URL.
+func Redact(text string) string { return redact(text, headers.SecretParameter) }
+
+func redact(text string, secret func(name, value string) bool) string {
+	if strings.Contains(text, "://") {
+		text = urlPassword.ReplaceAllString(text, "${1}xxxxx@")
+	}
+	if !strings.Contains(text, "?") {
+		return text
+	}
+	return urlQuery.ReplaceAllStringFunc(text, func(query string) string {
+		return urlParameter.ReplaceAllStringFunc(query, func(pair string) string {
+			if m := urlParameter.FindStringSubmatch(pair); secret(m[2], m[3]) {
+				return m[1] + m[2] + "=xxxxx"
+			}
+			return pair
+		})
+	})
+}
+
+// Plain makes untrusted text safe to display. It hides credentials in URLs, and escapes
+// characters that are invisible or change the direction of the text.
 func Plain(s string) string {
+	s = Redact(s)
 	if !strings.ContainsFunc(s, hidden) && utf8.ValidString(s) {
 		return s
 	}
@@ -47,7 +77,7 @@ func hidden(r rune) bool {
 
 // Line is Plain, cut to about n characters.
 func Line(s string, n int) string {
-	cut := false
+	s, cut := Redact(s), false // a URL that is cut off is not recognized
 	for i, count := 0, 0; i < len(s); count++ {
 		if count == n {
 			s, cut = s[:i], true
@@ -62,7 +92,7 @@ func Line(s string, n int) string {
 	return s
 }
 
-// Age tells how long ago something was, as people do.
+// Age formats a duration, such as "2 h 5 min".
 func Age(d time.Duration) string {
 	switch d = d.Truncate(time.Second); {
 	case d < time.Second:
@@ -77,7 +107,7 @@ func Age(d time.Duration) string {
 	return strings.TrimSuffix(fmt.Sprintf("%d d %d h", d/(24*time.Hour), d%(24*time.Hour)/time.Hour), " 0 h")
 }
 
-// Clock tells a moment in UTC, with the day if it is not that of now.
+// Clock formats a time in UTC, with the date unless it is today.
 func Clock(t, now time.Time) string {
 	t, now = t.UTC(), now.UTC()
 	switch {
@@ -112,7 +142,7 @@ func Number(n int) string {
 func Nearest(name string, names []string) string {
 	best, least := "", 1+len(name)/3
 	for _, other := range names {
-		if d := distance(name, other); d <= least {
+		if d := distance(strings.ToLower(name), strings.ToLower(other)); d <= least {
 			best, least = other, d-1
 		}
 	}

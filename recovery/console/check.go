@@ -13,7 +13,7 @@ import (
 
 const (
 	checkTime = 20 * time.Second // after which no other check begins
-	mostJobs  = 10_000           // that one form can name
+	maxJobs   = 10_000           // that one form can name
 )
 
 // plan asks the services about held requests, and shows what a worker would do about
@@ -71,12 +71,12 @@ func (p *page) chosen(r *http.Request, f form) (jobs []string, total int, err er
 	if total, err = q.Count(r.Context(), p.log); err != nil {
 		return nil, 0, err
 	}
-	entries, err := q.Entries(r.Context(), p.log, mostJobs)
+	entries, err := q.Entries(r.Context(), p.log, maxJobs)
 	// No worker has a way to ask about a job without a due time.
 	return explain.JobsOf(slices.DeleteFunc(entries, func(e store.Entry) bool { return e.Due.IsZero() })), total, err
 }
 
-// recover has a worker settle the jobs that a form names, and no others.
+// recover has a worker resolve the jobs that a form names, and no others.
 func (p *page) recover(w http.ResponseWriter, r *http.Request) {
 	shown := &explain.Checked{Found: r.Form["found"], Safe: r.Form["safe"]}
 	jobs, ctx := slices.Concat(shown.Found, shown.Safe), context.WithoutCancel(r.Context())
@@ -89,8 +89,8 @@ func (p *page) recover(w http.ResponseWriter, r *http.Request) {
 		return to
 	}
 	t.End = func() result {
-		held := len(jobs) - explain.Settled(ctx, p.log, jobs)
-		res := result{Title: explain.Number(len(jobs)-held) + " of " + explain.Count(len(jobs), "request", "requests") + " settled"}
+		held := len(jobs) - explain.Resolved(ctx, p.log, jobs)
+		res := result{Title: explain.Number(len(jobs)-held) + " of " + explain.Count(len(jobs), "request", "requests") + " resolved"}
 		if held > 0 {
 			res.Text = explain.Count(held, "is", "are") + " still open. A running worker checks again, unless a decision is needed."
 		}
@@ -102,7 +102,7 @@ func (p *page) recover(w http.ResponseWriter, r *http.Request) {
 	p.run(w, r, t)
 }
 
-// checkOne has a worker settle one job now.
+// checkOne has a worker resolve one job now.
 func (p *page) checkOne(w http.ResponseWriter, r *http.Request) {
 	job := r.FormValue("job")
 	const later = "A running worker checks it, if it is still on hold. Reload the page to see what it found."

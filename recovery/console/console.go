@@ -1,17 +1,16 @@
-// Package console is the page on which an operator decides about held requests:
-// those of which no service says whether their effect exists.
+// Package console is the web page on which an operator decides about held requests, whose
+// outcome is unknown.
 //
 //	http.Handle("/holds/", http.StripPrefix("/holds", console.Handler(w, &console.Options{User: signedIn})))
 //
 // Mount it in the program that runs the worker, behind the program's own sign-in,
 // since it shows payloads and its buttons cause effects. Its path must end with a
-// slash. The worker goes on meanwhile, and learns of each decision at once.
+// slash. The worker keeps running, and sees each decision immediately.
 //
-// All who are signed in can look. Those for whom [Options.User] has a name can
-// have services checked and can decide; the name stands in the log with each
-// decision.
+// Every user can view the page. Users for whom [Options.User] returns a name can also run
+// checks and make decisions. The log records the name with each decision.
 //
-// The page works without JavaScript, and refuses forms of other sites.
+// The page works without JavaScript, and rejects cross-site forms.
 package console
 
 import (
@@ -34,7 +33,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Worker is what the page needs. An *intentlog.Worker has it.
+// Worker is what the page needs. *intentlog.Worker implements it.
 type Worker interface {
 	Log() store.Store
 	// Plan returns an errors.ErrUnsupported if it cannot reach a worker. Recover then
@@ -47,12 +46,12 @@ type Worker interface {
 
 // Options are the options of [Handler]; nil and zero mean the defaults.
 type Options struct {
-	// User returns the name of the person who is signed in, or nothing for one who may
-	// only look. If nil, all may only look.
+	// User returns the name of the signed-in user, or an empty string for read-only access.
+	// If nil, the page is read-only for all users.
 	User func(*http.Request) string
 	// HidePayloads keeps the bodies of requests and responses off the page.
 	HidePayloads bool
-	// Name is what people call the program, such as billing.
+	// Name is shown at the top of each page, such as "billing". Defaults to "Requests".
 	Name   string
 	Logger *slog.Logger // if nil, nothing is logged
 }
@@ -150,13 +149,13 @@ func (p *page) user(r *http.Request) string {
 	return p.User(r)
 }
 
-// signed lets only people through who may decide.
+// signed admits only users who may decide.
 func (p *page) signed(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, 16<<20)
 		switch err := r.ParseForm(); {
 		case p.user(r) == "":
-			p.sorry(w, r, http.StatusForbidden, "Nothing was done", "You can look here, but not decide.")
+			p.sorry(w, r, http.StatusForbidden, "Nothing was done", "You have read-only access.")
 		case err != nil:
 			p.sorry(w, r, http.StatusBadRequest, "Nothing was done", "The form could not be read.")
 		default:

@@ -35,30 +35,30 @@ import (
 
 // The browser's tests are in a module of their own: see the folder browser.
 
-// desk is a log without a worker. Its functions may be replaced.
-type desk struct {
+// fakeWorker is a log without a worker. Its functions may be replaced.
+type fakeWorker struct {
 	log       store.Store
 	plan      func(jobs []string) ([]recovery.Decision, error)
 	resolve   func(holds []string) []error
 	recovered []string
 }
 
-func (d *desk) Log() store.Store { return d.log }
+func (d *fakeWorker) Log() store.Store { return d.log }
 
-func (d *desk) Plan(_ context.Context, jobs ...string) ([]recovery.Decision, error) {
+func (d *fakeWorker) Plan(_ context.Context, jobs ...string) ([]recovery.Decision, error) {
 	return d.plan(jobs)
 }
 
-func (d *desk) Recover(_ context.Context, jobs ...string) ([]recovery.Decision, error) {
+func (d *fakeWorker) Recover(_ context.Context, jobs ...string) ([]recovery.Decision, error) {
 	d.recovered = append(d.recovered, jobs...)
 	return nil, nil
 }
 
-func (d *desk) Confirm(context.Context, string, string, string, string) error {
+func (d *fakeWorker) Confirm(context.Context, string, string, string, string) error {
 	return errors.ErrUnsupported
 }
 
-func (d *desk) ResolveAll(ctx context.Context, holds []string, r intentlog.Resolution, by, why string) []error {
+func (d *fakeWorker) ResolveAll(ctx context.Context, holds []string, r intentlog.Resolution, by, why string) []error {
 	if d.resolve != nil {
 		return d.resolve(holds)
 	}
@@ -78,10 +78,10 @@ func ask(t *testing.T, w console.Worker, path string, form url.Values) (int, str
 	return answer.Code, answer.Body.String()
 }
 
-func filled(t *testing.T, n int) *desk {
+func filled(t *testing.T, n int) *fakeWorker {
 	log := memstore.New()
 	require.NoError(t, holds.Fill(t.Context(), log, n))
-	return &desk{log: log}
+	return &fakeWorker{log: log}
 }
 
 // all is a form about all 20 holds of the bank.
@@ -156,7 +156,7 @@ func TestDamagedLog(t *testing.T) {
 	status, page := ask(t, w, "/", nil)
 	require.Equal(t, http.StatusOK, status)
 	require.Contains(t, page, "2 requests need a decision")
-	for job, want := range map[string]string{"twice": "second", "damaged": "A developer must look."} {
+	for job, want := range map[string]string{"twice": "second", "damaged": "A developer must investigate."} {
 		status, page = ask(t, w, "/job?id="+job, nil)
 		require.Equal(t, http.StatusOK, status, job)
 		require.Contains(t, page, want)
@@ -231,4 +231,26 @@ func TestOtherSites(t *testing.T) {
 	s, err := explain.Read(t.Context(), d.log, "invoice-0")
 	require.NoError(t, err)
 	require.Equal(t, explain.Done, s.State())
+}
+
+func TestPasswordsInURLs(t *testing.T) {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, "cannot POST "+html.EscapeString(r.URL.String()), http.StatusInternalServerError)
+	}))
+	defer service.Close()
+	const link = "https://ada:swordfish@sms.example/?key=j-7&password=swordfish"
+	w, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{Targets: intentlog.Targets{"sms": {
+		Base: service.URL + "?user=ada&password=swordfish", Contract: receipt.Contract{Where: func(receipt.Request) string { return link }},
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+	_, err = w.Do(t.Context(), "j", "send", intent.POST("sms", "/send", map[string]string{"callback": link}))
+	require.Error(t, err)
+	for _, c := range [][2]string{
+		{"/job?id=j", "cannot POST /send?"}, {"/job?id=j", "?key=j-7"}, {"/", "callback"}, {"/export", "callback"}, {"/find?text=swordf", "0 jobs found"},
+	} {
+		_, page := ask(t, w, c[0], nil)
+		require.Contains(t, page, c[1])
+		require.NotContains(t, page, "swordfish", c[0])
+	}
 }

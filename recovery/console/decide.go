@@ -17,12 +17,12 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// form is what a person has filled in, and what is wrong with it. What was typed is
+// form is what the operator has filled in, and what is wrong with it. What was typed is
 // never lost.
 type form struct {
 	Decision, Why, Reference, Scope, Count string
 
-	Holds        []string // the ticked ones
+	Holds        []string // the selected ones
 	Field, Error string   // which field is wrong, and how
 	Risks        []string // of a retry, including those beyond the rows of the page
 	Notice       string   // what has just been done
@@ -48,7 +48,7 @@ func (f *form) check() {
 	wrong := func(field, text string) { f.Field, f.Error = field, "Nothing was done. "+text }
 	switch d := intentlog.Resolution(f.Decision); {
 	case len(f.Holds) == 0 && f.Scope != "all":
-		wrong("scope", "Tick at least one request, or choose all.")
+		wrong("scope", "Select at least one request, or choose all.")
 	case d != intentlog.Confirm && d != intentlog.Reject && d != intentlog.Retry:
 		wrong("decision", "Choose what happened.")
 	case f.Reference != "" && (d != intentlog.Confirm || f.Scope != ""):
@@ -188,11 +188,11 @@ func (p *page) decideOne(w http.ResponseWriter, r *http.Request, f form) {
 	}
 	switch {
 	case errors.Is(err, engine.ErrNotHeld):
-		f.Field, f.Error = "decision", "Nothing was done. The log has news since you opened this page. Read it, then save again."
+		f.Field, f.Error = "decision", "Nothing was done. This hold has changed since you opened the page. Review it, then save again."
 		p.job(w, r, http.StatusConflict, job, f)
 		return
 	case err != nil:
-		f.Field, f.Error = "decision", "Perhaps this was not saved. Reload the page before you repeat it. "+explain.Line(err.Error(), 300)
+		f.Field, f.Error = "decision", "The decision may not have been saved. Reload the page before you repeat it. "+explain.Line(err.Error(), 300)
 		p.job(w, r, http.StatusServiceUnavailable, job, f)
 		return
 	case f.Decision == string(intentlog.Retry): // any worker carries it out; this one can do so now
@@ -201,15 +201,15 @@ func (p *page) decideOne(w http.ResponseWriter, r *http.Request, f form) {
 	follow(w, jobLink(job)+"&saved=1")
 }
 
-// patiently returns what fn has to say, or else if that takes longer than a person
-// waits. What has begun goes on.
-func patiently(r *http.Request, or string, fn func(context.Context) string) string {
+// patiently returns the result of fn. After ten seconds it returns fallback instead, and fn
+// keeps running.
+func patiently(r *http.Request, fallback string, fn func(context.Context) string) string {
 	done, ctx := make(chan string, 1), context.WithoutCancel(r.Context())
 	go func() { done <- fn(ctx) }()
 	select {
 	case said := <-done:
 		return said
 	case <-time.After(10 * time.Second):
-		return or
+		return fallback
 	}
 }

@@ -105,8 +105,8 @@ func TestDecideSecondPage(t *testing.T) {
 	_, page := ask(t, d, "/list", nil)
 	_, page = ask(t, d, "/"+regexp.MustCompile(`list\?after=[^"]+`).FindString(page), nil)
 	hold := regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(page)[1]
-	_, page = ask(t, d, "/decide", formOf(page, "scope", "ticked", "hold", hold))
-	require.Contains(t, page, `"Tick invoice-100" checked`, "an error keeps the page and its ticks")
+	_, page = ask(t, d, "/decide", formOf(page, "scope", "selected", "hold", hold))
+	require.Contains(t, page, `"Select invoice-100" checked`, "an error keeps the page and its selection")
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
 	require.Contains(t, page, "110 decisions saved</h1>")
 }
@@ -120,7 +120,7 @@ func TestRecoverResultChanged(t *testing.T) {
 	_, page := ask(t, d, "/plan", all(nil))
 	kind = recovery.Retry
 	_, page = ask(t, d, "/recover", formOf(page))
-	require.Contains(t, page, "0 of 1 request settled")
+	require.Contains(t, page, "0 of 1 request resolved")
 	require.Empty(t, d.recovered)
 }
 
@@ -164,9 +164,9 @@ func TestListForm(t *testing.T) {
 	require.Contains(t, page, "41 decisions saved</h1>")
 	_, page = ask(t, d, "/list?target=bank", nil)
 	require.Contains(t, page, "Bank: 19 requests on hold")
-	status, page := ask(t, d, "/plan", url.Values{"scope": {"ticked"}, "target": {"bank"}})
+	status, page := ask(t, d, "/plan", url.Values{"scope": {"selected"}, "target": {"bank"}})
 	require.Equal(t, http.StatusUnprocessableEntity, status)
-	require.Contains(t, page, "Tick at least one request")
+	require.Contains(t, page, "Select at least one request")
 }
 
 // A check that takes too long says what it has not asked.
@@ -192,4 +192,23 @@ func TestPlanInTime(t *testing.T) {
 	d.plan = func([]string) ([]recovery.Decision, error) { return nil, errors.ErrUnsupported }
 	_, body := ask(t, d, "/plan", all(nil))
 	require.Contains(t, body, "Have 20 requests checked")
+}
+
+func TestDecideKeyExpiredMeanwhile(t *testing.T) {
+	for path, scope := range map[string]string{"/job?id=j": "", "/list": "selected"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, hold := losing(t)
+			hold("cards", "j", "pay")
+			hold("bank", "other", "pay") // its warning is not about cards
+			_, page := ask(t, w, path, nil)
+			id := regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(page)[1]
+			time.Sleep(25 * time.Hour)
+			retry := []string{"decision", "retry", "scope", scope, "hold", id, "count", "1"}
+			status, page := ask(t, w, "/decide", formOf(page, retry...))
+			require.Equal(t, http.StatusUnprocessableEntity, status)
+			require.Contains(t, page, "may have forgotten the first request")
+			status, _ = ask(t, w, "/decide", formOf(page, retry...))
+			require.Less(t, status, http.StatusBadRequest)
+		})
+	}
 }

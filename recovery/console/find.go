@@ -58,6 +58,6 @@ func (p *page) find(w http.ResponseWriter, r *http.Request) {
 }
 
 // Spans are what the form offers.
-func (findPage) Spans() [][2]string {
-	return [][2]string{{"12h", "Last 12 hours"}, {"72h", "Last 3 days"}, {"720h", "Last 30 days"}}
+func (v *findPage) Spans() [][2]string {
+	return including(v.Decided, [][2]string{{"12h", "Last 12 hours"}, {"72h", "Last 3 days"}, {"720h", "Last 30 days"}})
 }

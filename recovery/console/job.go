@@ -70,7 +70,7 @@ func (p *page) job(w http.ResponseWriter, r *http.Request, status int, id string
 	}
 	switch c := v.Case; {
 	case c == nil:
-		if f.Error != "" { // it was settled meanwhile
+		if f.Error != "" { // it was resolved meanwhile
 			v.Notice = "Nothing was done: this is no longer on hold."
 			if status == http.StatusServiceUnavailable { // perhaps by this decision
 				v.Notice = "Saving reported an error, but this is no longer on hold. See below what the log has."
@@ -132,7 +132,7 @@ func body(b []byte) (text, how string) {
 		lines[i] = strings.Join(cells, "\t")
 	}
 	if text = strings.Join(lines, "\n"); text != string(b) {
-		return text, how + ". What cannot be seen is written as \\x00 or \\u202e."
+		return text, how + ". Invisible characters appear as \\x00 or \\u202e, and credentials in URLs as xxxxx."
 	}
 	return text, how + ", exactly as saved."
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/store"
@@ -41,6 +42,11 @@ type listPage struct {
 }
 
 func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) {
+	var count func() (int, error)
+	if q, err := queryOf(r); err == nil && (q.Job != "" || !q.Before.IsZero()) { // the groups are not filtered by these
+		count = sync.OnceValues(func() (int, error) { return q.Count(r.Context(), p.log) })
+		go func() { _, _ = count() }() // it takes as long as counting the groups
+	}
 	q, o, ok := p.look(w, r)
 	if !ok {
 		return
@@ -54,6 +60,9 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 	}
 	v.count(q, o)
 	stories, err := v.read(r.Context(), p.log, q, o)
+	if err == nil && count != nil {
+		v.Count, err = count()
+	}
 	if err != nil {
 		p.failed(w, r, err)
 		return
@@ -85,14 +94,6 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 // read returns the jobs of this page, ordered by age.
 func (v *listPage) read(ctx context.Context, log store.Store, q explain.Query, o *explain.Overview) (stories []*explain.Story, err error) {
 	entries, err := q.Page(ctx, log, o, pageRows+1)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(entries) <= pageRows && v.After == "":
-		v.Count = len(entries)
-	case q.Job != "" || !q.Before.IsZero(): // the groups are not filtered by these
-		v.Count, err = q.Count(ctx, log)
-	}
 	if len(entries) > pageRows {
 		entries = entries[:pageRows]
 		last, next := entries[pageRows-1], maps.Clone(v.Query)
@@ -143,8 +144,16 @@ func (v *listPage) fill(stories []*explain.Story, rows []row) {
 }
 
 // Ages are what the filter offers.
-func (*listPage) Ages() [][2]string {
-	return [][2]string{{"1h0m0s", "An hour"}, {"24h0m0s", "A day"}, {"168h0m0s", "A week"}}
+func (v *listPage) Ages() [][2]string {
+	return including(v.Query.Get("older"), [][2]string{{"1h", "An hour"}, {"24h", "A day"}, {"168h", "A week"}})
+}
+
+// including adds a value from the address to a menu, so that the form shows the filter in use.
+func including(value string, menu [][2]string) [][2]string {
+	if value == "" || slices.ContainsFunc(menu, func(item [2]string) bool { return item[0] == value }) {
+		return menu
+	}
+	return append(menu, [2]string{value, value})
 }
 
 // Export is where the whole list is in a format.

@@ -73,7 +73,7 @@ func (p *page) look(w http.ResponseWriter, r *http.Request) (q explain.Query, o 
 	case q.Reason != "" && !slices.Contains(explain.Reasons(), q.Reason):
 		p.failed(w, r, badAddress(fmt.Sprintf("There is no reason %.80q%s.", q.Reason, explain.Nearest(q.Reason, explain.Reasons()))))
 	case q.Target != "" && !slices.Contains(o.Targets, q.Target):
-		p.sorry(w, r, http.StatusNotFound, "This service is not among the open jobs", fmt.Sprintf("No open job is for %.80q%s. In the whole log, %s on hold.",
+		p.sorry(w, r, http.StatusNotFound, "This service is not among the open jobs", fmt.Sprintf("No open job has the target %.80q%s. In the whole log, %s on hold.",
 			q.Target, explain.Nearest(q.Target, o.Targets), explain.Count(o.Needing+o.Resolving, "request is", "requests are")))
 	default:
 		return q, o, true

@@ -59,11 +59,11 @@ func (b badAddress) Error() string { return string(b) }
 // failed says why a page has no content.
 func (p *page) failed(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.As(err, new(badAddress)) {
-		p.sorry(w, r, http.StatusBadRequest, "This address is wrong", err.Error())
+		p.sorry(w, r, http.StatusBadRequest, "This address is invalid", err.Error())
 		return
 	}
 	if errors.Is(err, explain.ErrNoJob) {
-		p.sorry(w, r, http.StatusNotFound, "The log does not know this job", "The ID must be complete; “Find” also takes a part of it. A job that ended long ago may have been deleted.")
+		p.sorry(w, r, http.StatusNotFound, "Job not found", "The ID must be complete; “Find” also takes a part of it. A job that ended long ago may have been deleted.")
 		return
 	}
 	p.Logger.WarnContext(r.Context(), "log unavailable", "error", err)
@@ -72,7 +72,7 @@ func (p *page) failed(w http.ResponseWriter, r *http.Request, err error) {
 
 // row is one job in a list.
 type row struct {
-	Link, Title, Amount, Route, Job, Age, Hold string
+	Link, Title, Amount, Route, Service, Job, Age, Hold string
 
 	State    explain.State
 	Selected bool
@@ -87,14 +87,14 @@ func (p *page) rows(stories []*explain.Story) (all []row) {
 		}
 		if a := s.Last(); a != nil {
 			req, _ := a.Request() // it was read when the history was
-			out.Title, out.Route = explain.Title(req.Intent, p.HidePayloads), explain.Route(req.Intent)+" to "+explain.Service(req.Target)
+			out.Title, out.Route, out.Service = explain.Title(req.Intent, p.HidePayloads), explain.Route(req.Intent), explain.Service(req.Target)
 			if fields := explain.Fields(req.Intent); !p.HidePayloads {
 				_, amount, currency := explain.Amount(fields)
 				out.Title, out.Amount = cmp.Or(explain.Line(explain.Party(fields), 80), out.Title), explain.Line(strings.TrimSpace(amount+" "+currency), 20)
 			}
 		}
 		if s.Err != nil {
-			out.Route = explain.Line(s.Err.Error(), 200)
+			out.Route, out.Service = explain.Line(s.Err.Error(), 200), ""
 		}
 		all = append(all, out)
 	}

@@ -19,7 +19,7 @@ type task struct {
 	flush func()
 }
 
-// result says what came of a task.
+// result says the result of a task.
 type result struct {
 	Title, Text string
 	Lines       []explain.Tally
@@ -40,7 +40,7 @@ func (t *task) Steps() iter.Seq[string] {
 	}
 }
 
-// Result is asked for behind the steps.
+// Result is called after the steps.
 func (t *task) Result() result { return t.End() }
 
 // run shows a task. The task continues if the browser disconnects.

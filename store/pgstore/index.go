@@ -28,12 +28,12 @@ WHERE job_id = $1 AND step = $2 RETURNING {server}`}
 	listSQL = &statement{"list", `SELECT {server}, ` + entrySQL + filterSQL + ` ORDER BY since_ms, job_id LIMIT $10`}
 
 	countSQL = &statement{"count", `SELECT {server}, state, target, reason, due_ms IS NULL, count(*), min(since_ms)` + filterSQL + `
-GROUP BY state, target, reason, due_ms IS NULL ORDER BY 2, 3, 4, 5`}
+GROUP BY state, target, reason, due_ms IS NULL`}
 
-	// A count reads most of the table, which is slow through an index. A plan for the given
-	// values also drops the conditions that are not in use.
+	// A count reads most of the table, which is slow through an index or with a sort. A plan
+	// for the given values also drops the conditions that are not in use.
 	wholeTable = &statement{"whole_table", `SELECT set_config('enable_seqscan', 'on', true), set_config('enable_indexscan', 'off', true),
-  set_config('plan_cache_mode', 'force_custom_plan', true)`}
+  set_config('enable_sort', 'off', true), set_config('plan_cache_mode', 'force_custom_plan', true)`}
 )
 
 // Due implements [store.Store].

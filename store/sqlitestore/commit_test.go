@@ -243,7 +243,7 @@ func TestQueryPlans(t *testing.T) {
 	s := openLog(t)
 	require.NoError(t, s.view(t.Context(), func(c *conn) error {
 		for sql, index := range map[string]string{
-			selectList: "COVERING INDEX open_jobs_since", selectGroups: "COVERING INDEX open_jobs_since",
+			selectList: "COVERING INDEX open_jobs_since", selectGroups: "COVERING INDEX open_jobs_held",
 			selectDue: "COVERING INDEX open_jobs_due", selectResolved: "INDEX job_events_resolved",
 		} {
 			plan := ""
@@ -251,6 +251,7 @@ func TestQueryPlans(t *testing.T) {
 				plan += r.text(3) + "\n"
 			}
 			require.Contains(t, plan, "USING "+index)
+			require.NotContains(t, plan, "B-TREE FOR GROUP BY")
 		}
 		return nil
 	}))

@@ -57,6 +57,8 @@ const (
 	indexSince = `CREATE INDEX open_jobs_since ON open_jobs (since_ms, job_id, state, target, reason, worker, due_ms) WHERE idle = 1`
 	indexDue   = `CREATE INDEX open_jobs_due ON open_jobs (due_ms, target) WHERE idle = 1`
 
+	// Only holds and their resolutions have entries in these.
+	indexHeld     = `CREATE INDEX open_jobs_held ON open_jobs (state, target, reason, due_ms IS NULL, since_ms, due_ms) WHERE state = 1`
 	indexResolved = `CREATE INDEX job_events_resolved ON job_events (commit_ms) WHERE event_type = 'HOLD_RESOLVED'`
 
 	createLog = `CREATE TABLE log (

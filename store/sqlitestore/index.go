@@ -4,52 +4,60 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"math"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
 )
 
-// These queries select jobs first, idle ones from an index, and then fetch their rows.
+// selectList and selectDue select jobs first, idle ones from an index, and then fetch their rows.
 const (
-	selectList = `SELECT o.* FROM (SELECT idle, job_id, since_ms FROM open_jobs WHERE idle = 0` + filter + `
-  UNION ALL SELECT idle, job_id, since_ms FROM open_jobs INDEXED BY open_jobs_since WHERE idle = 1` + filter + `
-  ORDER BY since_ms, job_id LIMIT ?10) CROSS JOIN open_jobs o USING (idle, job_id) ORDER BY o.since_ms, o.job_id`
-	filter = ` AND (since_ms, job_id) > (?1, ?2) AND since_ms <= ?9 AND ?3 >> state & 1 AND (?4 = '' OR target = ?4) AND (?5 = '' OR reason = ?5)
-  AND (?6 = '' OR worker = ?6) AND (?7 = 0 OR due_ms IS NULL) AND (?8 = '' OR instr(job_id, ?8) > 0)`
+	selectList = `SELECT o.* FROM (SELECT idle, job_id, since_ms FROM open_jobs WHERE idle = 0 /*filter*/
+  UNION ALL SELECT idle, job_id, since_ms FROM open_jobs INDEXED BY open_jobs_since WHERE idle = 1 /*filter*/
+  ORDER BY since_ms, job_id LIMIT ?) CROSS JOIN open_jobs o USING (idle, job_id) ORDER BY o.since_ms, o.job_id`
 
 	selectDue = `SELECT o.* FROM (SELECT idle, job_id, due_ms FROM open_jobs WHERE idle = 0` + ready + `
   UNION ALL SELECT idle, job_id, due_ms FROM open_jobs INDEXED BY open_jobs_due WHERE idle = 1` + ready + `
   ORDER BY due_ms LIMIT ?3) CROSS JOIN open_jobs o USING (idle, job_id) ORDER BY o.due_ms`
 	ready = ` AND due_ms <= ?1 AND target NOT IN (SELECT value FROM json_each(?2))`
 
-	selectGroups = `SELECT state, due_ms IS NULL, target, reason, since_ms FROM open_jobs WHERE idle = 0` + filter + `
-  UNION ALL SELECT state, due_ms IS NULL, target, reason, since_ms FROM open_jobs INDEXED BY open_jobs_since WHERE idle = 1` + filter
+	// Holds are counted in the order of their index. Count adds up the other jobs, which is
+	// faster than sorting them.
+	selectGroups = `SELECT state, due_ms IS NULL, target, reason, min(since_ms), count(*) FROM open_jobs INDEXED BY open_jobs_held
+    WHERE state = 1 /*filter*/ GROUP BY target, reason, due_ms IS NULL
+  UNION ALL SELECT state, due_ms IS NULL, target, reason, since_ms, 1 FROM open_jobs WHERE idle = 0 /*filter*/
+  UNION ALL SELECT state, due_ms IS NULL, target, reason, since_ms, 1 FROM open_jobs INDEXED BY open_jobs_since
+    WHERE idle = 1 AND state <> 1 /*filter*/`
 )
 
-// filterArgs returns the parameters of the SQL in filter.
-func filterArgs(f *store.Filter) []any {
-	states, manual, until := int64(0), int64(0), int64(math.MaxInt64)
+// filtered runs a query with the conditions of f. It leaves out unused conditions, because
+// SQLite would evaluate them for each row.
+func (c *conn) filtered(sql string, f *store.Filter, more ...any) *rows {
+	conditions, args, states := "", []any{}, int64(0)
+	and := func(used bool, condition string, values ...any) {
+		if used {
+			conditions, args = conditions+" AND "+condition, append(args, values...)
+		}
+	}
 	for _, state := range f.States {
 		states |= 1 << state
 	}
-	if len(f.States) == 0 {
-		states = -1
-	}
-	if f.Manual {
-		manual = 1
-	}
-	if !f.Until.IsZero() {
-		until = f.Until.UnixMilli()
-	}
-	return []any{f.After.Since.UnixMilli(), f.After.Job, states, f.Target, f.Reason, f.Worker, manual, f.Contains, until}
+	and(f.Contains != "", "instr(job_id, :part) > 0", f.Contains)
+	and(f.Target != "", "target = :target", f.Target)
+	and(f.Reason != "", "reason = :reason", f.Reason)
+	and(f.Worker != "", "worker = :worker", f.Worker)
+	and(f.Manual, "due_ms IS NULL")
+	and(states != 0, ":states >> state & 1", states)
+	and(!f.Until.IsZero(), "since_ms <= :until", f.Until.UnixMilli())
+	and(!f.After.Since.IsZero(), "(since_ms, job_id) > (:since, :job)", f.After.Since.UnixMilli(), f.After.Job)
+	return c.query(strings.ReplaceAll(sql, "/*filter*/", conditions), append(args, more...)...)
 }
 
 // List implements [store.Store].
 func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, err error) {
 	defer wrap(&err, "list open jobs")
 	err = s.view(ctx, func(c *conn) error {
-		for r := c.query(selectList, append(filterArgs(&f), int64(cmp.Or(f.Limit, 100)))...); r.next(); {
+		for r := c.filtered(selectList, &f, int64(cmp.Or(f.Limit, 100))); r.next(); {
 			page = append(page, r.entry(idle).Entry)
 		}
 		return nil
@@ -66,14 +74,14 @@ func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group
 			target, reason string
 		}
 		known := map[key]int{}
-		for r := c.query(selectGroups, filterArgs(&f)...); r.next(); {
+		for r := c.filtered(selectGroups, &f); r.next(); {
 			k, since := key{r.int(0), r.int(1), r.text(2), r.text(3)}, time.UnixMilli(r.int(4))
 			i, ok := known[k]
 			if !ok {
 				i, known[k] = len(groups), len(groups)
 				groups = append(groups, store.Group{State: store.State(k.state), Target: k.target, Reason: k.reason, Manual: k.manual != 0, Oldest: since})
 			}
-			groups[i].Jobs++
+			groups[i].Jobs += int(r.int(5))
 			if since.Before(groups[i].Oldest) {
 				groups[i].Oldest = since
 			}

@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,7 +106,7 @@ func (s *Store) connect(pragmas ...string) (err error) {
 	if sqlite3.Xsqlite3_db_readonly(c.tls, c.db, 0) != 0 {
 		return &os.PathError{Op: "open for writing", Path: s.files.db, Err: os.ErrPermission}
 	}
-	for _, sql := range append(pragmas, "PRAGMA synchronous=FULL", "PRAGMA cache_size=-8192",
+	for _, sql := range append(pragmas, "PRAGMA synchronous=FULL", fmt.Sprint("PRAGMA cache_size=", -cmp.Or(s.opts.CacheSize, 8<<20)>>10),
 		"PRAGMA wal_autocheckpoint=0", // automatic checkpoints hide their errors
 		"PRAGMA secure_delete=ON",     // overwrite deleted data
 	) {
@@ -209,7 +210,8 @@ func (s *Store) create() error {
 	for _, sql := range []string{
 		fmt.Sprintf("PRAGMA page_size=%d", pageSize), "PRAGMA synchronous=EXTRA", "BEGIN",
 		fmt.Sprintf("PRAGMA application_id=%d", applicationID), fmt.Sprintf("PRAGMA user_version=%d", formatVersion),
-		createEnded, createEvents, createLog, createOpen, indexSince, indexDue, indexResolved, "INSERT INTO log VALUES ('', 0, 0, 0, 0, 0)",
+		createEnded, createEvents, createLog, createOpen, indexSince, indexDue, indexHeld, indexResolved,
+		"INSERT INTO log VALUES ('', 0, 0, 0, 0, 0)",
 	} {
 		c.run(sql)
 	}

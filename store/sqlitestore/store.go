@@ -27,6 +27,9 @@ type Options struct {
 	// it. Methods that write return [store.ErrReadOnly].
 	ReadOnly bool
 
+	// CacheSize is the size of the writer's page cache, in bytes. Defaults to 8 MiB.
+	CacheSize int
+
 	// Logger receives warnings and errors that no call returns. If nil, they are
 	// discarded.
 	Logger *slog.Logger

@@ -1,5 +1,5 @@
 // Package browser tries the operator's page in a real Chromium. It is a module of
-// its own, so that nobody who uses intentlog gets a browser's driver with it:
+// its own, so that users of intentlog don't depend on a browser driver:
 //
 //	cd recovery/console/browser && go test -artifacts -outputdir /tmp .
 //
@@ -98,6 +98,7 @@ func TestLooks(t *testing.T) {
 			look("job", page+"job?id=invoice-5")
 			look("job-key", page+"job?id=parcel-3")
 			look("found", page+"find?text=ferrand")
+			look("largest", page+"list?order=amount")
 			look("filtered", page+"list?target=mail&job=notice-2")
 		}
 	}
@@ -117,7 +118,7 @@ func TestLooks(t *testing.T) {
 	look("hostile-bytes", page+"job?id=bytes")
 	require.Contains(t, eval[string](t, ctx, `document.querySelector(".body").textContent`), `\x00`)
 
-	// The same ears hear of a page that breaks the policy.
+	// The listener does report a page that breaks the policy.
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](`document.body.insertAdjacentHTML("beforeend", "<p style='color:red'>x</p>")`))
 	require.Eventually(t, func() bool {
 		return slices.ContainsFunc(said.take(), func(s string) bool { return strings.Contains(s, "Content Security Policy") })

@@ -213,7 +213,7 @@ func (w *world) testCheck(t *testing.T) {
 	picture(t, w.ctx, "checked")
 	w.set("b3")
 	submit(t, w.ctx, ".main-button")
-	require.Contains(t, w.text(t), "1 of 1 request settled")
+	require.Contains(t, w.text(t), "1 of 1 request resolved")
 	require.NotContains(t, w.held(t), "b2")
 	require.Contains(t, w.held(t), "b3")
 }
@@ -223,7 +223,7 @@ func (w *world) testGroups(t *testing.T) {
 	w.group(t, "Mail", "cannot be asked")
 	require.Contains(t, w.text(t), "Mail: 2 requests on hold")
 	do(t, w.ctx, chromedp.Click(chromedp.CSS("[data-all]")))
-	require.Contains(t, w.text(t), "Only those that I tick (2)")
+	require.Contains(t, w.text(t), "Only the selected ones (2)")
 	do(t, w.ctx, chromedp.Click(chromedp.CSS("[value=all]")), chromedp.Click(chromedp.CSS("[value=reject]")),
 		chromedp.SendKeys(chromedp.CSS("textarea"), "the mail server was off"), chromedp.SendKeys(chromedp.CSS("[name=count]"), "3"))
 	require.EqualValues(t, http.StatusUnprocessableEntity, submit(t, w.ctx, "[data-save]"), "a number that was not counted")
@@ -261,7 +261,7 @@ func (w *world) testStale(t *testing.T) {
 func (w *world) testFind(t *testing.T) {
 	do(t, w.ctx, chromedp.Navigate(w.page+"find"), chromedp.SendKeys(chromedp.CSS("[name=text]"), "ferrand"))
 	submit(t, w.ctx, ".filter button")
-	require.Contains(t, w.text(t), "9 jobs found. The search saw the whole log.")
+	require.Contains(t, w.text(t), "9 jobs found. The search covered the whole log.")
 	do(t, w.ctx, chromedp.Navigate(w.page+"find?decided=12h"))
 	require.Contains(t, w.text(t), "ada")
 	require.Contains(t, w.text(t), "“the mail server was off”")

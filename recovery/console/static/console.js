@@ -1,4 +1,4 @@
-// Everything works without this file. It adds copying, ticking all, and the arrow keys.
+// Everything works without this file. It adds copying, selecting all, and the arrow keys.
 "use strict";
 
 for (const button of document.querySelectorAll("[data-copy]")) {
@@ -21,20 +21,20 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
-// Ticks: one box for all on the page, and a counter.
+// Selection: one box for all on the page, and a counter.
 const boxes = [...document.querySelectorAll("[name=hold]:enabled")].filter((box) => box.type === "checkbox");
 const all = document.querySelector("[data-all]");
 function count() {
-  const ticked = boxes.filter((box) => box.checked).length;
-  for (const counter of document.querySelectorAll("[data-ticked]")) counter.textContent = `(${ticked})`;
-  if (all) all.checked = ticked === boxes.length;
+  const selected = boxes.filter((box) => box.checked).length;
+  for (const counter of document.querySelectorAll("[data-selected]")) counter.textContent = `(${selected})`;
+  if (all) all.checked = selected === boxes.length;
 }
 if (all) {
   all.closest("label").hidden = false;
   all.addEventListener("change", () => boxes.forEach((box) => { box.checked = all.checked; }));
   document.addEventListener("change", (event) => {
     // Clearing one box must not leave "all" in force.
-    const scope = document.querySelector("[name=scope][value=ticked]");
+    const scope = document.querySelector("[name=scope][value=selected]");
     if (scope && event.target.type === "checkbox") scope.checked = true;
     count();
   });

@@ -83,7 +83,7 @@ func expire(ctx context.Context, c *call) (err error) {
 }
 
 func deleteJobs(ctx context.Context, c *call) (err error) {
-	d, err := c.desk(ctx, c.yes)
+	d, err := c.session(ctx, c.yes)
 	if err != nil {
 		return err
 	}
@@ -107,9 +107,9 @@ func deleteJobs(ctx context.Context, c *call) (err error) {
 		h, unread := d.log.View(ctx, job)
 		switch {
 		case events[i] == 0:
-			fmt.Fprintf(c.out, "%s  The log has nothing of it.\n", explain.Plain(job))
+			fmt.Fprintf(c.out, "%s  The job is not in the log.\n", explain.Plain(job))
 		case h.Events == 0 && unread == nil:
-			fmt.Fprintf(c.out, "%s  %s deleted. The log has nothing of it any more.\n", explain.Plain(job), explain.Count(int(events[i]), "event was", "events were"))
+			fmt.Fprintf(c.out, "%s  %s deleted. The job is no longer in the log.\n", explain.Plain(job), explain.Count(int(events[i]), "event was", "events were"))
 		default:
 			fmt.Fprintf(c.out, "%s  %s.\n", explain.Plain(job), explain.Count(int(events[i]), "event", "events"))
 		}
@@ -127,7 +127,7 @@ func backup(ctx context.Context, c *call) error {
 	if err := sqlitestore.Backup(ctx, c.log, c.args[0]); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.out, "%s is a whole copy.\n", explain.Plain(c.args[0]))
+	fmt.Fprintf(c.out, "%s is a complete copy.\n", explain.Plain(c.args[0]))
 	return nil
 }
 

@@ -14,18 +14,18 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// desk is a log with those who can act on it: the living worker of a log in a file,
+// session is a log and the means to change it: the running worker of a log in a file,
 // or an engine without services. It is a console.Worker.
-type desk struct {
+type session struct {
 	log      store.Store
 	call     *call
 	writable bool // log is open for writing
 }
 
-// desk opens the log. With write, it does so for writing unless a living worker has
+// session opens the log. With write, it does so for writing unless a running worker has
 // a file open: reading is quicker then too.
-func (c *call) desk(ctx context.Context, write bool) (d *desk, err error) {
-	d = &desk{call: c, writable: !c.embedded()}
+func (c *call) session(ctx context.Context, write bool) (d *session, err error) {
+	d = &session{call: c, writable: !c.embedded()}
 	if write && c.embedded() {
 		worker, none := control.Dial(c.log)
 		if d.writable = errors.Is(none, control.ErrNoWorker); none == nil {
@@ -39,10 +39,10 @@ func (c *call) desk(ctx context.Context, write bool) (d *desk, err error) {
 }
 
 // Log returns the log.
-func (d *desk) Log() store.Store { return d.log }
+func (d *session) Log() store.Store { return d.log }
 
-// act has the living worker do something, or does it on the log.
-func (d *desk) act(ctx context.Context, ask func(*control.Client) error, do func(store.Store) error) error {
+// act has the running worker do something, or does it on the log.
+func (d *session) act(ctx context.Context, ask func(*control.Client) error, do func(store.Store) error) error {
 	if d.writable {
 		return do(d.log)
 	}
@@ -51,15 +51,15 @@ func (d *desk) act(ctx context.Context, ask func(*control.Client) error, do func
 		defer worker.Close()
 		return ask(worker)
 	}
-	alone, err := d.call.desk(ctx, true) // and no longer than needed: a service may want to start
+	alone, err := d.call.session(ctx, true) // and no longer than needed: a service may want to start
 	if err != nil {
 		return err
 	}
 	return errors.Join(do(alone.log), alone.log.Close())
 }
 
-// Plan asks the living worker.
-func (d *desk) Plan(ctx context.Context, jobs ...string) (all []recovery.Decision, err error) {
+// Plan asks the running worker.
+func (d *session) Plan(ctx context.Context, jobs ...string) (all []recovery.Decision, err error) {
 	if !d.call.embedded() {
 		return nil, fmt.Errorf("only a worker can ask other services: %w", errors.ErrUnsupported)
 	}
@@ -71,9 +71,9 @@ func (d *desk) Plan(ctx context.Context, jobs ...string) (all []recovery.Decisio
 	return worker.Plan(ctx, jobs...)
 }
 
-// Recover asks the living worker. Without one that it can reach, it leaves the jobs
+// Recover asks the running worker. Without one that it can reach, it leaves the jobs
 // to whichever worker looks at the log next.
-func (d *desk) Recover(ctx context.Context, jobs ...string) (all []recovery.Decision, err error) {
+func (d *session) Recover(ctx context.Context, jobs ...string) (all []recovery.Decision, err error) {
 	err = d.act(ctx, func(worker *control.Client) error {
 		all, err = worker.Recover(ctx, jobs...)
 		return err
@@ -94,7 +94,7 @@ func (d *desk) Recover(ctx context.Context, jobs ...string) (all []recovery.Deci
 }
 
 // ResolveAll records a decision about many holds.
-func (d *desk) ResolveAll(ctx context.Context, holds []string, r intentlog.Resolution, by, why string) (errs []error) {
+func (d *session) ResolveAll(ctx context.Context, holds []string, r intentlog.Resolution, by, why string) (errs []error) {
 	err := d.act(ctx, func(worker *control.Client) error {
 		errs = worker.ResolveAll(ctx, holds, string(r), by, why)
 		return nil
@@ -109,7 +109,7 @@ func (d *desk) ResolveAll(ctx context.Context, holds []string, r intentlog.Resol
 }
 
 // Confirm records that a held request took effect, with the service's ID for the effect.
-func (d *desk) Confirm(ctx context.Context, hold, reference, by, why string) error {
+func (d *session) Confirm(ctx context.Context, hold, reference, by, why string) error {
 	return d.act(ctx, func(worker *control.Client) error {
 		return worker.Confirm(ctx, hold, reference, by, why)
 	}, func(log store.Store) error {
