@@ -65,7 +65,7 @@ func (w *Worker) Call(ctx context.Context, job, name string, fn func(context.Con
 // Call performs one action of the job with an SDK, like [Worker.Call]. If the name has
 // already been used for a successful call in this run, Call returns [ErrActionReused].
 func (j *Job) Call(ctx context.Context, name string, fn func(context.Context) error) error {
-	return j.w.Call(context.WithValue(ctx, startRun{j.w, j.id}, j), j.id, name, fn)
+	return j.w.Call(context.WithValue(ctx, jobKey{j.w, j.id}, j), j.id, name, fn)
 }
 
 type callKey struct{}
@@ -75,7 +75,7 @@ type sdkCall struct {
 	w         *Worker
 	job, name string
 	over      atomic.Bool
-	asked     atomic.Bool                   // fn has made a request, with or without an effect
+	requested atomic.Bool                   // fn has made a request, with or without an effect
 	stream    atomic.Pointer[httpcall.Live] // the last response that fn reads while it arrives
 	last      atomic.Pointer[error]         // of the last request with an effect; nil: it succeeded
 
@@ -87,12 +87,12 @@ type sdkCall struct {
 
 // part is one request of an [sdkCall], with its own action.
 type part struct {
-	intent   intent.Intent
-	told     bool  // the client has received a successful response
-	missing  bool  // and its body isn't in the log
-	login    bool  // the request was a login, without an effect
-	refusals int   // error responses that the client has received
-	err      error // outcome of the last attempt
+	intent    intent.Intent
+	delivered bool  // the client has received a successful response
+	missing   bool  // and its body isn't in the log
+	login     bool  // the request was a login, without an effect
+	refusals  int   // error responses that the client has received
+	err       error // outcome of the last attempt
 }
 
 // begin waits until no other request of the call is in progress.
@@ -126,13 +126,13 @@ func (c *sdkCall) choose(svc *remote.Service, in intent.Intent) (n int, err erro
 		p := c.parts[n]
 		held, open := errors.AsType[*HeldError](p.err)
 		switch same := svc.Same(p.intent, in); {
-		case same && p.told:
+		case same && p.delivered:
 			return 0, fmt.Errorf("action %q: %w", ids.Action(c.job, ids.Part(c.name, n)), ErrActionReused)
 		case same:
 			return n, nil
 		case open: // this may be the same effect, encoded differently
 			return 0, &HeldError{Hold: held.Hold, Waiting: ids.Action(c.job, ids.Part(c.name, n+1))}
-		case p.err != nil && !errors.Is(p.err, ErrNoEffect), p.err == nil && !p.told && !p.login:
+		case p.err != nil && !errors.Is(p.err, ErrNoEffect), p.err == nil && !p.delivered && !p.login:
 			return n, nil // the engine compares it with the recorded request
 		}
 	}
@@ -154,7 +154,7 @@ func (c *sdkCall) recorded(ctx context.Context, svc *remote.Service, in intent.I
 
 // perform sends a request as an action, and returns the response for the client.
 func (c *sdkCall) perform(req *http.Request, svc *service, want engine.Request) (*http.Response, error) {
-	const patience = 200 * time.Millisecond
+	const maxRefusals = 200 * time.Millisecond
 	for met := -1; ; {
 		if err := c.begin(req.Context()); err != nil {
 			return nil, err
@@ -183,7 +183,7 @@ func (c *sdkCall) perform(req *http.Request, svc *service, want engine.Request) 
 		// Concurrent requests of fn arrive in any order. Let the others go first, as
 		// long as new ones arrive.
 		met = now
-		time.Sleep(patience)
+		time.Sleep(maxRefusals)
 	}
 }
 
@@ -214,9 +214,9 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		} else {
 			p.intent = want.Intent // an earlier one was not recorded
 		}
-		p.told = p.told || err == nil && ctx.Err() == nil && !httpcall.StreamFailed(ctx, id)
+		p.delivered = p.delivered || err == nil && ctx.Err() == nil && !httpcall.StreamFailed(ctx, id)
 		end.status = out.Action.Status
-		if kept, reported := told(out, r, err); reported && (err == nil || p.refusals < patience) {
+		if kept, reported := recordedResponse(out, r, err); reported && (err == nil || p.refusals < maxRefusals) {
 			end.kept, err = kept, nil
 			p.refusals++
 		}
@@ -253,7 +253,7 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		return resp, nil
 	case resp == nil:
 		resp = rebuilt(req, end.kept, end.status)
-		_, p.missing = resp.Body.(notKept)
+		_, p.missing = resp.Body.(missingBody)
 	}
 	resp.Header.Set(OutcomeHeader, end.status.String())
 	return resp, nil

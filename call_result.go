@@ -17,7 +17,7 @@ import (
 // result combines the error of fn with the recorded outcome.
 func (c *sdkCall) result(ctx context.Context, err error) error {
 	if open := c.stream.Load(); open != nil {
-		open.Detach() // nobody may ever read the rest
+		open.Detach() // the caller may never read the rest
 	}
 	if err == nil { // a goroutine of fn may still have a request in progress
 		if err := c.begin(ctx); err != nil {
@@ -31,7 +31,7 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 		}
 	}
 	defer c.end()
-	if !c.asked.Load() {
+	if !c.requested.Load() {
 		c.w.logger.WarnContext(ctx, "call made no request with Worker.Client", "action", ids.Action(c.job, c.name))
 	}
 	var known error // outcome of the last request
@@ -66,7 +66,7 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 // Otherwise the requests before it would pass for the whole call.
 func (c *sdkCall) omit(ctx context.Context) {
 	n := 1
-	for c.parts[n] != nil && (c.parts[n].told || c.parts[n].login) {
+	for c.parts[n] != nil && (c.parts[n].delivered || c.parts[n].login) {
 		n++
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)

@@ -162,8 +162,8 @@ type noEffect struct{ error }
 func (e noEffect) Unwrap() error        { return e.error }
 func (e noEffect) Is(target error) bool { return target == ErrNoEffect }
 
-// unasked reports that the log has no such action. It matches [receipt.ErrAbsent].
-type unasked struct{ action string }
+// notInLog reports that the log has no such action. It matches [receipt.ErrAbsent].
+type notInLog struct{ action string }
 
-func (e *unasked) Error() string        { return fmt.Sprintf("action %q is not in the log", e.action) }
-func (e *unasked) Is(target error) bool { return target == receipt.ErrAbsent }
+func (e *notInLog) Error() string        { return fmt.Sprintf("action %q is not in the log", e.action) }
+func (e *notInLog) Is(target error) bool { return target == receipt.ErrAbsent }

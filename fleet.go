@@ -21,8 +21,8 @@ import (
 type fleetNote map[string]int64
 
 const (
-	maxNoted = 100             // targets in a note
-	inUse    = 2 * time.Minute // how long a target counts as used after a request
+	maxNoteTargets = 100             // targets in a note
+	inUse          = 2 * time.Minute // how long a target counts as used after a request
 )
 
 // usage is how the other workers use a target.
@@ -37,7 +37,7 @@ func (all *services) note() string {
 	defer all.mu.Unlock()
 	note := fleetNote{}
 	for name, p := range all.limiters {
-		if left, used := p.noted(); used {
+		if left, used := p.remainingPause(); used {
 			note[name] = left.Milliseconds()
 		}
 	}
@@ -47,15 +47,15 @@ func (all *services) note() string {
 	longest := slices.SortedFunc(maps.Keys(note), func(a, b string) int {
 		return cmp.Or(cmp.Compare(note[b], note[a]), cmp.Compare(a, b))
 	})
-	for _, name := range longest[min(len(longest), maxNoted):] {
+	for _, name := range longest[min(len(longest), maxNoteTargets):] {
 		delete(note, name)
 	}
 	text, _ := json.Marshal(note) // strings and numbers always encode
 	return string(text)
 }
 
-// heard applies the notes of the other running workers.
-func (all *services) heard(others []store.Incarnation) {
+// applyNotes applies the notes of the other running workers.
+func (all *services) applyNotes(others []store.Incarnation) {
 	fleet := map[string]usage{}
 	for _, other := range others {
 		var note fleetNote
@@ -79,20 +79,20 @@ func (all *services) heard(others []store.Incarnation) {
 	}
 }
 
-// resting returns the targets that are paused for more than a second.
-func (all *services) resting() (names []string) {
+// pausedTargets returns the targets that are paused for more than a second.
+func (all *services) pausedTargets() (names []string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for name, p := range all.limiters {
-		if left, _ := p.noted(); left > time.Second && len(names) < 1000 {
+		if left, _ := p.remainingPause(); left > time.Second && len(names) < 1000 {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// noted returns the target's remaining pause, and whether to publish it in the note.
-func (p *limiter) noted() (left time.Duration, used bool) {
+// remainingPause returns the target's remaining pause, and whether to publish it in the note.
+func (p *limiter) remainingPause() (left time.Duration, used bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.throttled || p.failed >= failuresToPause {

@@ -37,12 +37,12 @@ func holdOf(out engine.Outcome) Hold {
 			h.Deadline = time.UnixMilli(a.SendableMS).Add(kept)
 		}
 	}
-	h.AutoResolves = resolvesItself(h.Reason) && !a.Reason.Manual
+	h.AutoResolves = autoResolves(h.Reason) && !a.Reason.Manual
 	return h
 }
 
-// resolvesItself reports whether a hold for this reason may resolve without an operator.
-func resolvesItself(r receipt.Reason) bool {
+// autoResolves reports whether a hold for this reason may resolve without an operator.
+func autoResolves(r receipt.Reason) bool {
 	switch r {
 	case receipt.ReasonTransport, receipt.ReasonThrottled, receipt.ReasonUnreachable, receipt.ReasonInFlight:
 		return true
@@ -50,36 +50,36 @@ func resolvesItself(r receipt.Reason) bool {
 	return false
 }
 
-// notice tracks what OnHold was told about a held action. Successive holds of an action,
+// notice tracks the notifications about a held action. Successive holds of an action,
 // for different reasons, share one notice until an operator resolves one of them.
 type notice struct {
-	job       string
-	action    string    // empty until the hold was read
-	hold      string    // ID of the last hold that was logged
-	decisions int       // retries that operators requested
-	since     time.Time // when the action was held
-	auto      bool      // may resolve automatically
-	lasts     bool      // reported as a hold that may resolve automatically
-	person    bool      // reported as a hold that needs an operator
+	job            string
+	action         string    // empty until the hold was read
+	hold           string    // ID of the last hold that was logged
+	decisions      int       // retries that operators requested
+	since          time.Time // when the action was held
+	auto           bool      // may resolve automatically
+	notifiedAuto   bool      // reported as a hold that may resolve automatically
+	notifiedManual bool      // reported as a hold that needs an operator
 }
 
 // holds tracks the holds that this worker reports to OnHold.
 type holds struct {
-	mu      sync.Mutex
-	notices map[string]*notice // by job, which has at most one open action
-	broken  map[string]*Hold   // jobs whose events can't be read
-	untold  []*Hold            // those in broken that OnHold was not told about
-	told    bool               // there is an OnHold
+	mu       sync.Mutex
+	notices  map[string]*notice // by job, which has at most one open action
+	broken   map[string]*Hold   // jobs whose events can't be read
+	pending  []*Hold            // those in broken that were not reported to OnHold yet
+	notifies bool               // there is an OnHold
 }
 
 // maxLogged limits the notices if they only serve to log each hold once.
 const maxLogged = 10_000
 
 // note records a hold, and reports whether it is a new one.
-func (h *holds) note(n notice) (news bool) {
+func (h *holds) note(n notice) (isNew bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.notices == nil || !h.told && len(h.notices) >= maxLogged {
+	if h.notices == nil || !h.notifies && len(h.notices) >= maxLogged {
 		h.notices = map[string]*notice{}
 	}
 	old := h.notices[n.job]
@@ -87,13 +87,13 @@ func (h *holds) note(n notice) (news bool) {
 		h.notices[n.job] = &n
 		return true
 	}
-	news = old.hold != n.hold
+	isNew = old.hold != n.hold
 	old.hold, old.auto = cmp.Or(n.hold, old.hold), n.auto
-	return news
+	return isNew
 }
 
-// settled removes a hold that has ended.
-func (h *holds) settled(job string) {
+// remove removes a hold that has ended.
+func (h *holds) remove(job string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.notices, job)
@@ -110,7 +110,7 @@ func (h *holds) corrupt(job string, hold Hold) bool {
 		h.broken = map[string]*Hold{}
 	}
 	h.broken[job] = &hold
-	h.untold = append(h.untold, &hold)
+	h.pending = append(h.pending, &hold)
 	return true
 }
 
@@ -134,8 +134,8 @@ func (w *Worker) noteHold(ctx context.Context, out engine.Outcome) {
 // notify calls OnHold with groups of holds, until ctx ends. While holds keep arriving, the
 // interval grows, so that a service outage causes few alerts.
 func (w *Worker) notify(ctx context.Context) {
-	const first, most, patience, group = time.Second, 5 * time.Minute, time.Minute, 1000
-	living := map[string]bool{}
+	const first, most, grace, group = time.Second, 5 * time.Minute, time.Minute, 1000
+	running := map[string]bool{}
 	w.inherit(ctx, store.Filter{})
 	for next, listed := first, time.Now(); ; {
 		select {
@@ -143,19 +143,18 @@ func (w *Worker) notify(ctx context.Context) {
 			return
 		case <-time.After(next):
 		}
-		now := w.heartbeat.living()
-		for worker := range living {
+		now := w.heartbeat.Running()
+		for worker := range running {
 			if !now[worker] {
 				w.inherit(ctx, store.Filter{Worker: worker})
 			}
 		}
-		living = now
-		if time.Since(listed) > most { // Run never looks at these, and a call may have missed one
+		running = now
+		if time.Since(listed) > most {
 			listed = time.Now()
-			w.inherit(ctx, store.Filter{Manual: true})
-			w.prune(ctx)
+			w.refreshNotices(ctx)
 		}
-		all, reported := w.news(ctx, patience, group)
+		all, reported := w.dueHolds(ctx, grace, group)
 		if len(all) == 0 {
 			next = max(first, next/2)
 			continue
@@ -171,23 +170,40 @@ func (w *Worker) notify(ctx context.Context) {
 // process.
 func (w *Worker) inherit(ctx context.Context, f store.Filter) {
 	f.States = []store.State{store.Held}
-	err := w.list(ctx, f, func(e store.Entry) {
-		if e.Worker == "" || !w.heartbeat.alive(e.Worker) {
-			w.holds.note(notice{job: e.Job, since: e.Since, auto: !e.Due.IsZero() && resolvesItself(receipt.Reason(e.Reason))})
-		}
-	})
-	if err != nil && ctx.Err() == nil {
-		w.logger.WarnContext(ctx, "listing holds failed", "error", err)
+	w.listHolds(ctx, f, w.adopt)
+}
+
+// adopt queues a held job for OnHold, unless another running worker reports it.
+func (w *Worker) adopt(e store.Entry) {
+	if e.Worker == "" || !w.heartbeat.Alive(e.Worker) {
+		w.holds.note(notice{job: e.Job, since: e.Since, auto: !e.Due.IsZero() && autoResolves(receipt.Reason(e.Reason))})
 	}
 }
 
-// prune removes the notices of jobs that operators or other workers have resolved.
-func (w *Worker) prune(ctx context.Context) {
+// listHolds is like list, but logs an error, and reports whether the list was complete.
+func (w *Worker) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
+	f.Limit = 1000
+	err := w.list(ctx, f, fn)
+	if err != nil && ctx.Err() == nil {
+		w.logger.WarnContext(ctx, "listing holds failed", "error", err)
+	}
+	return err == nil
+}
+
+// refreshNotices removes the notices of jobs that operators or other workers have resolved. It
+// adds the holds that need an operator, because Run never revisits one that a call has missed.
+func (w *Worker) refreshNotices(ctx context.Context) {
 	w.holds.mu.Lock()
 	ended := maps.Clone(w.holds.notices)
 	w.holds.mu.Unlock()
-	open := store.Filter{States: []store.State{store.Active, store.Held}, Limit: 1000}
-	if len(ended) == 0 || w.list(ctx, open, func(e store.Entry) { delete(ended, e.Job) }) != nil {
+	open := store.Filter{States: []store.State{store.Active, store.Held}, Manual: len(ended) == 0}
+	complete := w.listHolds(ctx, open, func(e store.Entry) {
+		delete(ended, e.Job)
+		if e.State == store.Held && e.Due.IsZero() {
+			w.adopt(e)
+		}
+	})
+	if !complete {
 		return
 	}
 	w.holds.mu.Lock()
@@ -195,22 +211,22 @@ func (w *Worker) prune(ctx context.Context) {
 	maps.DeleteFunc(w.holds.notices, func(job string, n *notice) bool { return ended[job] == n })
 }
 
-// news returns at most most holds to report: those that need an operator, and those that have
-// not resolved automatically within patience. The caller calls reported once OnHold has them.
-func (w *Worker) news(ctx context.Context, patience time.Duration, most int) (all []Hold, reported func()) {
+// dueHolds returns at most most holds to report: those that need an operator, and those that have
+// not resolved automatically within grace. The caller calls reported once OnHold has them.
+func (w *Worker) dueHolds(ctx context.Context, grace time.Duration, most int) (all []Hold, reported func()) {
 	var due []*notice
 	w.holds.mu.Lock()
 	for _, n := range w.holds.notices {
-		if !n.person && (!n.auto || !n.lasts && time.Since(n.since) >= patience) && len(due) < most {
+		if !n.notifiedManual && (!n.auto || !n.notifiedAuto && time.Since(n.since) >= grace) && len(due) < most {
 			due = append(due, n)
 		}
 	}
-	broken := len(w.holds.untold)
-	for _, h := range w.holds.untold {
+	broken := len(w.holds.pending)
+	for _, h := range w.holds.pending {
 		all = append(all, *h)
 	}
 	w.holds.mu.Unlock()
-	var heard []func()
+	var marks []func()
 	for _, n := range due {
 		now, err := w.holdsOf(ctx, n.job)
 		if err != nil {
@@ -228,9 +244,9 @@ func (w *Worker) news(ctx context.Context, patience time.Duration, most int) (al
 				delete(w.holds.notices, n.job)
 			}
 		case h.AutoResolves:
-			heard = append(heard, func() { n.lasts = true })
+			marks = append(marks, func() { n.notifiedAuto = true })
 		default:
-			heard = append(heard, func() { n.person = true })
+			marks = append(marks, func() { n.notifiedManual = true })
 		}
 		w.holds.mu.Unlock()
 		if held {
@@ -243,20 +259,34 @@ func (w *Worker) news(ctx context.Context, patience time.Duration, most int) (al
 	return all, func() {
 		w.holds.mu.Lock()
 		defer w.holds.mu.Unlock()
-		w.holds.untold = w.holds.untold[broken:]
-		for _, hear := range heard {
-			hear()
+		w.holds.pending = w.holds.pending[broken:]
+		for _, mark := range marks {
+			mark()
 		}
 	}
 }
 
 // callOnHold calls OnHold, and reports whether it returned before ctx ended.
 func (w *Worker) callOnHold(ctx context.Context, all []Hold) (reported bool) {
-	defer func() {
-		if p := recover(); p != nil {
-			w.logger.ErrorContext(ctx, "OnHold panicked", "panic", p)
-		}
+	returned := make(chan bool, 1)
+	go func() {
+		defer close(returned)
+		defer func() {
+			if p := recover(); p != nil {
+				w.logger.ErrorContext(ctx, "OnHold panicked", "panic", p)
+			}
+		}()
+		w.opts.OnHold(ctx, all)
+		returned <- ctx.Err() == nil
 	}()
-	w.opts.OnHold(ctx, all)
-	return ctx.Err() == nil
+	select {
+	case reported = <-returned:
+		return reported
+	case <-ctx.Done():
+	}
+	select {
+	case <-returned:
+	case <-time.After(time.Second): // OnHold may be in Close, which waits for Run
+	}
+	return false
 }

@@ -25,8 +25,8 @@ type Job struct {
 	done sync.Map    // names of the actions that took effect in this run
 }
 
-// startRun is the context key of a *Job. Runs of different jobs may be nested.
-type startRun struct {
+// jobKey is the context key of a *Job. Runs of different jobs may be nested.
+type jobKey struct {
 	w   *Worker
 	job string
 }
@@ -35,7 +35,7 @@ type computing struct{} // context key set within the function of Compute
 
 // runOf returns the run of the job that ctx belongs to, or nil.
 func runOf(ctx context.Context, w *Worker, job string) *Job {
-	j, _ := ctx.Value(startRun{w, job}).(*Job)
+	j, _ := ctx.Value(jobKey{w, job}).(*Job)
 	return j
 }
 
@@ -57,7 +57,7 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 	if err != nil {
 		return err
 	}
-	w.heartbeat.wake(ctx)
+	w.heartbeat.Wake(ctx)
 	under, run, err := w.engine.Begin(ctx, job)
 	if err != nil {
 		leave()
@@ -88,7 +88,7 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 
 func (j *Job) call(ctx context.Context, fn func(context.Context, *Job) error) error {
 	defer j.over.Store(true) // goroutines that fn started can't use the job any more
-	return fn(context.WithValue(ctx, startRun{j.w, j.id}, j), j)
+	return fn(context.WithValue(ctx, jobKey{j.w, j.id}, j), j)
 }
 
 // finish records that the job has finished, if err allows it, and returns the result of
@@ -154,7 +154,7 @@ func (j *Job) check(ctx context.Context) error {
 // for an effect in this run, Do returns [ErrActionReused]. That catches loops that would
 // otherwise skip effects silently.
 func (j *Job) Do(ctx context.Context, name string, in intent.Intent) (*receipt.Receipt, error) {
-	return j.w.do(context.WithValue(ctx, startRun{j.w, j.id}, j), j.id, wanted(name, in), nil)
+	return j.w.do(context.WithValue(ctx, jobKey{j.w, j.id}, j), j.id, wanted(name, in), nil)
 }
 
 func (j *Job) perform(ctx context.Context, want engine.Request) (out engine.Outcome, err error) {

@@ -35,7 +35,7 @@ type limiter struct {
 	pauses    atomic.Int64  // counts when a pause began or grew; may be read without mu
 	reserved  int           // slots withheld for other workers
 	reserve   int           // slots to withhold for them
-	news      func()        // called when a long pause begins; may be nil
+	onPause   func()        // called when a long pause begins; may be nil
 }
 
 // The limiter pauses after failuresToPause failures. Each further failure doubles the pause.
@@ -70,7 +70,7 @@ func newLimiter(t Target) *limiter {
 // the log may have changed. again exempts a caller that follows the service's own retry
 // delay from the pause.
 func (p *limiter) enter(ctx context.Context, again bool) (leave func(decide.Response), waited bool, err error) {
-	waited = p.follow(ctx)
+	waited = p.awaitFirst(ctx)
 	if !p.slots.TryAcquire(1) {
 		waited = true
 		if err := p.slots.Acquire(ctx, 1); err != nil {
@@ -100,9 +100,9 @@ func (p *limiter) enter(ctx context.Context, again bool) (leave func(decide.Resp
 	return func(a decide.Response) { p.leave(a, pauses) }, waited, nil
 }
 
-// follow makes the other requests wait for the result of the first one, for at most a second.
+// awaitFirst makes the other requests wait for the result of the first one, for at most a second.
 // If the service is unavailable, they need not be sent.
-func (p *limiter) follow(ctx context.Context) (waited bool) {
+func (p *limiter) awaitFirst(ctx context.Context) (waited bool) {
 	p.mu.Lock()
 	first := p.first
 	if p.used = time.Now(); first == nil {
@@ -124,13 +124,13 @@ func (p *limiter) follow(ctx context.Context) (waited bool) {
 	case <-limited.Done():
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.found(first) // a slow service: let all requests pass
+		p.releaseFirst(first) // a slow service: let all requests pass
 	}
 	return true
 }
 
-// found releases the requests that wait for the first one. The caller holds mu.
-func (p *limiter) found(first chan struct{}) {
+// releaseFirst releases the requests that wait for the first one. The caller holds mu.
+func (p *limiter) releaseFirst(first chan struct{}) {
 	select {
 	case <-first:
 	default:
@@ -167,7 +167,7 @@ func (p *limiter) leave(a decide.Response, pauses int64) {
 		p.slots.Release(1)
 	}
 	if p.first != nil {
-		p.found(p.first)
+		p.releaseFirst(p.first)
 	}
 	switch {
 	case a.Result == decide.Unsent && a.Err == nil: // no request was sent
@@ -188,8 +188,8 @@ func (p *limiter) pause(d time.Duration) {
 	if until := time.Now().Add(d); !p.throttled || until.After(p.until) {
 		p.throttled, p.until = true, until
 		p.pauses.Add(1)
-		if d > time.Second && p.news != nil {
-			p.news()
+		if d > time.Second && p.onPause != nil {
+			p.onPause()
 		}
 	}
 }

@@ -25,9 +25,10 @@ type decision = recovery.Decision
 //
 // Recover returns a decision for each action that was open, and for each action that may
 // have taken effect twice. Decision.Err is the action's outcome, as from [Worker.Do]. If ctx
-// ends early, the outcomes recorded so far are kept.
+// ends early, Recover returns the decisions so far and the error of ctx. Requests and lookups
+// in flight still complete, and their outcomes are recorded.
 func (w *Worker) Recover(ctx context.Context, jobs ...string) ([]recovery.Decision, error) {
-	return w.each(ctx, "recover", jobs, func(job string, seen func(decision)) { w.settle(ctx, job, len(jobs) > 0, seen) })
+	return w.each(ctx, "recover", jobs, func(job string, seen func(decision)) { w.recoverJob(ctx, job, len(jobs) > 0, seen) })
 }
 
 // Plan returns what [Worker.Recover] would do now. It calls the services' lookups, but sends
@@ -50,8 +51,9 @@ func (w *Worker) Plan(ctx context.Context, jobs ...string) ([]recovery.Decision,
 	})
 }
 
-// each calls fn concurrently for the given jobs, or for all open jobs.
-func (w *Worker) each(ctx context.Context, what string, jobs []string, fn func(job string, seen func(decision))) (all []decision, err error) {
+// each calls fn concurrently for the given jobs, or for all open jobs. When ctx ends, it leaves
+// slow jobs to finish in the background.
+func (w *Worker) each(ctx context.Context, what string, jobs []string, fn func(job string, seen func(decision))) ([]decision, error) {
 	const atOnce = 64
 	leave, err := w.enter()
 	if err != nil {
@@ -59,6 +61,7 @@ func (w *Worker) each(ctx context.Context, what string, jobs []string, fn func(j
 	}
 	defer leave()
 	var mu sync.Mutex
+	var decided []decision
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, atOnce)
 	begin := func(job string) {
@@ -71,24 +74,47 @@ func (w *Worker) each(ctx context.Context, what string, jobs []string, fn func(j
 			fn(job, func(d decision) {
 				mu.Lock()
 				defer mu.Unlock()
-				all = append(all, d)
+				decided = append(decided, d)
 			})
 		})
 	}
-	for _, job := range jobs {
-		begin(job)
-	}
-	if len(jobs) == 0 {
-		err = w.list(ctx, store.Filter{States: []store.State{store.Active, store.Held}}, func(e store.Entry) { begin(e.Job) })
-	}
-	wg.Wait()
-	if err != nil {
+	jobs = slices.Clone(jobs) // the caller may reuse it once ctx has ended
+	err = w.await(ctx, func() error {
+		defer wg.Wait()
+		if len(jobs) == 0 {
+			return w.list(ctx, store.Filter{States: []store.State{store.Active, store.Held}}, func(e store.Entry) { begin(e.Job) })
+		}
+		for _, job := range jobs {
+			begin(job)
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
+	mu.Lock()
+	all := slices.Clone(decided)
+	mu.Unlock()
 	slices.SortFunc(all, func(a, b decision) int {
 		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Intent.Action, b.Intent.Action))
 	})
 	return all, ctx.Err()
+}
+
+// await runs fn in the background, and returns its error, or nil if ctx ends first. Close waits
+// for fn. The caller must have called enter.
+func (w *Worker) await(ctx context.Context, fn func() error) error {
+	done := make(chan error, 1)
+	w.calls.Go(func() {
+		defer close(done) // also after runtime.Goexit
+		done <- fn()
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return nil
+	}
 }
 
 // list calls fn for every entry of the index that matches the filter.
@@ -114,7 +140,7 @@ func (w *Worker) Unfinished(ctx context.Context) (jobs []string, err error) {
 	}
 	defer leave()
 	err = w.list(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
-		if !w.engine.Running(e.Job) && (e.Worker == "" || !w.heartbeat.alive(e.Worker)) {
+		if !w.engine.Running(e.Job) && (e.Worker == "" || !w.heartbeat.Alive(e.Worker)) {
 			jobs = append(jobs, e.Job)
 		}
 	})
@@ -175,14 +201,14 @@ func decisionOf(out engine.Outcome, err error) decision {
 	return d
 }
 
-// settle resolves the job's open actions in order, until one stays open. It calls seen with
+// recoverJob resolves the job's open actions in order, until one stays open. It calls seen with
 // the decision about each. If waits is false, it skips a job that is in use.
-func (w *Worker) settle(ctx context.Context, job string, waits bool, seen func(decision)) {
-	w.settleWhile(ctx, job, waits, func(string) bool { return true }, seen)
+func (w *Worker) recoverJob(ctx context.Context, job string, waits bool, seen func(decision)) {
+	w.recoverWhile(ctx, job, waits, func(string) bool { return true }, seen)
 }
 
-// settleWhile is like settle, but stops before a further action whose target next refuses.
-func (w *Worker) settleWhile(ctx context.Context, job string, waits bool, next func(target string) bool, seen func(decision)) {
+// recoverWhile is like recoverJob, but stops before a further action whose target next refuses.
+func (w *Worker) recoverWhile(ctx context.Context, job string, waits bool, next func(target string) bool, seen func(decision)) {
 	ctx, open, err := w.engine.Open(ctx, job, waits)
 	switch {
 	case errors.Is(err, engine.ErrElsewhere):
@@ -193,12 +219,12 @@ func (w *Worker) settleWhile(ctx context.Context, job string, waits bool, next f
 	}
 	defer open.End()
 	for more := true; more; more = more && ctx.Err() == nil && !w.isClosed() {
-		more = w.settleNext(ctx, job, open, seen) && next(open.Target())
+		more = w.recoverNext(ctx, job, open, seen) && next(open.Target())
 	}
 }
 
-// settleNext resolves the first open action, and reports whether there may be another.
-func (w *Worker) settleNext(ctx context.Context, job string, open *engine.Open, seen func(decision)) (more bool) {
+// recoverNext resolves the first open action, and reports whether there may be another.
+func (w *Worker) recoverNext(ctx context.Context, job string, open *engine.Open, seen func(decision)) (more bool) {
 	ctx, end := w.beginStep(ctx, Step{Kind: "recover", Action: job})
 	out, ok, err := open.Settle(ctx)
 	if errors.Is(err, engine.ErrElsewhere) || err == nil && !ok {

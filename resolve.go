@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/intentlog/intentlog/internal/control"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
 )
 
 // Resolution is an operator's decision about a hold.
@@ -22,7 +24,8 @@ const (
 
 // Resolve records an operator's decision about the hold with the given ID, and carries it
 // out. by is the operator's name and why the reason; both are required. If the hold has
-// ended, Resolve does nothing and returns [ErrNotHeld].
+// ended, Resolve does nothing and returns [ErrNotHeld]. If ctx ends after a [Retry] was
+// recorded, [Worker.Run] carries it out.
 func (w *Worker) Resolve(ctx context.Context, hold string, r Resolution, by, why string) error {
 	leave, err := w.enter()
 	if err != nil {
@@ -36,14 +39,18 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r Resolution, by, why
 		return err
 	}
 	w.logger.InfoContext(ctx, "hold resolved", "hold", hold, "decision", string(r), "by", by)
-	if job, _ := ids.Job(hold); r == Retry {
-		w.settle(ctx, job, true, func(d decision) {
+	if r != Retry {
+		return nil
+	}
+	return w.await(ctx, func() (err error) {
+		job, _ := ids.Job(hold)
+		w.recoverJob(ctx, job, true, func(d decision) {
 			if d.Intent.Action == "" {
 				err = d.Err
 			}
 		})
-	}
-	return err
+		return err
+	})
 }
 
 // Confirm is like [Worker.Resolve] with [Confirm], and also records the service's ID for the
@@ -86,4 +93,28 @@ func (r Resolution) check() error {
 		return fmt.Errorf("unknown resolution %q: use %q, %q or %q", string(r), Confirm, Reject, Retry)
 	}
 	return nil
+}
+
+// inFile is a log in a local file, such as one of sqlitestore.
+type inFile interface {
+	store.Store
+	Path() string
+}
+
+// serveTool serves intentctl until ctx ends: see [Worker.Run].
+func (w *Worker) serveTool(ctx context.Context) {
+	log, ok := w.log.(inFile)
+	if !ok || log.Path() == "" {
+		return
+	}
+	err := control.Serve(ctx, log.Path(), control.Worker{
+		Plan: w.Plan, Recover: w.Recover, Confirm: w.Confirm,
+		ResolveAll: func(ctx context.Context, holds []string, decision, by, why string) []error {
+			return w.ResolveAll(ctx, holds, Resolution(decision), by, why)
+		},
+		DeleteJobs: w.DeleteJobs,
+	}, w.logger)
+	if err != nil {
+		w.logger.WarnContext(ctx, "intentctl socket unavailable", "error", err)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -50,7 +51,7 @@ func (w *Worker) Run(ctx context.Context) error {
 			return ErrClosed
 		}
 		if !more {
-			r.rest(ctx, pollInterval)
+			r.wait(ctx, pollInterval)
 		}
 	}
 	return ctx.Err()
@@ -91,7 +92,7 @@ func (p pause) longer() pause {
 // round starts recovering the jobs that are due, and reports whether there may be more.
 func (r *runner) round(ctx context.Context) (more bool) {
 	r.mu.Lock()
-	free, skip := perRound-r.all, r.services.resting()
+	free, skip := perRound-r.all, r.services.pausedTargets()
 	most := r.most()
 	for target, n := range r.busy {
 		if n >= most {
@@ -105,7 +106,7 @@ func (r *runner) round(ctx context.Context) (more bool) {
 	}
 	r.mu.Unlock()
 	if free <= 0 {
-		r.rest(ctx, pollInterval)
+		r.wait(ctx, pollInterval)
 		return true
 	}
 	limit := min(free, most)
@@ -126,8 +127,8 @@ func (r *runner) round(ctx context.Context) (more bool) {
 	return len(due) == limit
 }
 
-// rest waits until a job is done, or for d.
-func (r *runner) rest(ctx context.Context, d time.Duration) {
+// wait waits until a job is done, or for d.
+func (r *runner) wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-r.closing:
@@ -158,7 +159,7 @@ func (r *runner) begin(ctx context.Context, entry store.Entry) {
 			}
 		}()
 		next := func(target string) bool { return r.move(&entry, target) }
-		r.settleWhile(ctx, entry.Job, false, next, func(d decision) {
+		r.recoverWhile(ctx, entry.Job, false, next, func(d decision) {
 			if d.Reason != receipt.ReasonUnknownTarget {
 				return
 			}
@@ -222,10 +223,47 @@ func (r *runner) resume(ctx context.Context) {
 			jobs.Go(func() {
 				defer func() { <-slots }()
 				if !r.engine.Busy(entry.Job) {
-					r.settle(ctx, entry.Job, false, func(decision) {})
+					r.recoverJob(ctx, entry.Job, false, func(decision) {})
 				}
 			})
 		}
 		filter.After = page[len(page)-1]
+	}
+}
+
+// Enqueue records an action for [Worker.Run] to perform, and returns without waiting for
+// its outcome. Run starts it within about a second, in this process or another. To wait for
+// the receipt, call [Worker.Do] with the same arguments.
+//
+// The actions of a job run one at a time, in the order in which they were enqueued. If one
+// is rejected, the next still runs.
+//
+// Enqueueing the same request again has no effect and returns nil. A different request
+// under the same name returns [ErrMismatch]. After any other error the action may have been
+// recorded; call Enqueue again.
+//
+// With Fluss, Enqueue waits while a request of the job is in flight.
+//
+// With PostgreSQL, pgstore.Enqueue returns a query that does the same within the caller's
+// transaction.
+func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {
+	leave, err := w.enter()
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if err := w.engine.Enqueue(ctx, job, name, in); err != nil {
+		return err
+	}
+	w.Wake()
+	return nil
+}
+
+// Wake makes [Worker.Run] look for enqueued actions now, instead of within a second. Call it
+// after the commit of a transaction that used pgstore.Enqueue.
+func (w *Worker) Wake() {
+	select {
+	case w.added <- struct{}{}:
+	default: // a wake-up is already pending
 	}
 }

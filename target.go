@@ -169,7 +169,7 @@ type services struct {
 	find  func(ctx context.Context, target string) (Target, error)
 	byURL func(ctx context.Context, u *url.URL) (target string, err error)
 
-	news chan struct{} // receives a value when a long pause begins
+	onPause chan struct{} // receives a value when a long pause begins
 
 	// mu guards the fields below. Both are keyed by target name.
 	mu       sync.Mutex
@@ -178,7 +178,7 @@ type services struct {
 }
 
 func newServices(opts Options) (*services, error) {
-	all := &services{named: map[string]*service{}, find: opts.FindTarget, byURL: opts.TargetOf, limiters: map[string]*limiter{}, news: make(chan struct{}, 1)}
+	all := &services{named: map[string]*service{}, find: opts.FindTarget, byURL: opts.TargetOf, limiters: map[string]*limiter{}, onPause: make(chan struct{}, 1)}
 	bases := map[string]string{}
 	for name, t := range opts.Targets {
 		s, err := t.service(name)
@@ -257,9 +257,9 @@ func (all *services) limiterOf(name string, t Target) *limiter {
 	p := all.limiters[name]
 	if p == nil || p.of != boundsOf(t) {
 		p = newLimiter(t)
-		p.news = func() {
+		p.onPause = func() {
 			select {
-			case all.news <- struct{}{}:
+			case all.onPause <- struct{}{}:
 			default:
 			}
 		}

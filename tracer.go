@@ -66,7 +66,7 @@ func (w *Worker) beginStep(ctx context.Context, s Step) (under context.Context, 
 
 func (w *Worker) step(ctx context.Context, s Step) (under context.Context, finish func(Step, error)) {
 	started := make(chan context.Context, 1)
-	w.guard.call(func() { started <- w.opts.Tracer.Start(ctx, s) })
+	w.guard.Call(func() { started <- w.opts.Tracer.Start(ctx, s) })
 	select {
 	case under = <-started:
 	default:
@@ -75,7 +75,7 @@ func (w *Worker) step(ctx context.Context, s Step) (under context.Context, finis
 	if under == nil {
 		under = ctx
 	}
-	return under, func(s Step, err error) { w.guard.call(func() { w.opts.Tracer.End(under, s, err) }) }
+	return under, func(s Step, err error) { w.guard.Call(func() { w.opts.Tracer.End(under, s, err) }) }
 }
 
 // traces connects the Tracer to the engine.
@@ -85,7 +85,7 @@ func (w *Worker) traces(opts *engine.Options) {
 	}
 	opts.Traceparent = func(ctx context.Context) string {
 		parent := make(chan string, 1)
-		w.guard.call(func() { parent <- w.opts.Tracer.Traceparent(ctx) })
+		w.guard.Call(func() { parent <- w.opts.Tracer.Traceparent(ctx) })
 		select {
 		case text := <-parent:
 			return text
@@ -107,7 +107,7 @@ func (w *Worker) conclude(ctx context.Context, out engine.Outcome, err error, en
 	if out.Action.Status == history.Held {
 		w.noteHold(ctx, out)
 	} else if out.Action.ID != "" && !out.Action.Status.Open() {
-		w.holds.settled(out.Request.Job)
+		w.holds.remove(out.Request.Job)
 	}
 	return r, err
 }

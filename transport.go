@@ -31,9 +31,9 @@ const OutcomeHeader = "Intentlog-Outcome"
 // body, and [Worker.Call] returns it if the client fails.
 var ErrBodyNotStored = errors.New("request took effect, but its response body was not stored")
 
-// patience limits the error responses that an SDK receives for one request. Most SDKs stop
+// maxRefusals limits the error responses that an SDK receives for one request. Most SDKs stop
 // retrying earlier. Others would retry forever, and get the same response from the log.
-const patience = 12
+const maxRefusals = 12
 
 // Client returns an HTTP client that makes the requests of an existing SDK durable. Pass
 // the client to the SDK, and call the SDK within [Worker.Call]:
@@ -110,7 +110,7 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	call, _ := ctx.Value(callKey{}).(*sdkCall)
 	if call != nil {
-		call.asked.Store(true)
+		call.requested.Store(true)
 	}
 	target, path, svc, err := t.w.services.at(ctx, req.URL)
 	switch {
@@ -172,9 +172,9 @@ func (b valuesContext) Value(key any) any {
 	return b.more.Value(key)
 }
 
-// told returns the recorded response, and reports whether the client may receive it. It may
+// recordedResponse returns the recorded response, and reports whether the client may receive it. It may
 // not if the response would misrepresent the outcome.
-func told(out engine.Outcome, r *receipt.Receipt, err error) (kept receipt.Response, ok bool) {
+func recordedResponse(out engine.Outcome, r *receipt.Receipt, err error) (kept receipt.Response, ok bool) {
 	kept = out.Response
 	rejected, no := errors.AsType[*RejectedError](err)
 	switch {
@@ -223,15 +223,15 @@ func rebuilt(req *http.Request, a receipt.Response, status history.Status) *http
 		if status == history.Confirmed {
 			reason = ErrBodyNotStored
 		}
-		resp.ContentLength, resp.Body = -1, notKept{reason}
+		resp.ContentLength, resp.Body = -1, missingBody{reason}
 	}
 	return resp
 }
 
-type notKept struct{ error }
+type missingBody struct{ error }
 
-func (n notKept) Read([]byte) (int, error) { return 0, n.error }
-func (n notKept) Close() error             { return nil }
+func (n missingBody) Read([]byte) (int, error) { return 0, n.error }
+func (n missingBody) Close() error             { return nil }
 
 // at returns the target of a URL: the one in Options.Targets with the longest matching base,
 // or else the one that Options.FindTarget returns.

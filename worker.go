@@ -14,6 +14,8 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/guard"
+	"github.com/intentlog/intentlog/internal/heartbeat"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
@@ -58,6 +60,7 @@ type Options struct {
 	// automatically after a minute. While new holds keep arriving, they are reported
 	// in groups, up to 5 minutes apart. Each hold is reported once, and again after a
 	// restart or if it later needs a decision. If OnHold panics, it is called again.
+	// When Run stops, it cancels the context and waits at most a second for OnHold.
 	// If nil, holds are only logged.
 	OnHold func(context.Context, []Hold)
 	// Bookmark is the result of [Worker.Bookmark] in an earlier process. With it,
@@ -76,9 +79,9 @@ type Worker struct {
 	log       store.Store
 	engine    *engine.Engine
 	services  *services
-	guard     *guard
+	guard     *guard.Guard
 	logger    *slog.Logger
-	heartbeat heartbeat
+	heartbeat *heartbeat.Heartbeat
 	holds     holds
 	bookmark  bookmark
 
@@ -101,16 +104,16 @@ func Open(ctx context.Context, log store.Store, opts *Options) (*Worker, error) 
 	}
 	named := w.opts.WorkerID != "" || os.Getenv("POD_NAME") != ""
 	if w.opts.WorkerID == "" {
-		w.opts.WorkerID = nameOfThisHost()
+		w.opts.WorkerID = defaultWorkerID()
 	}
 	if w.opts.TakeoverAfter <= 0 {
 		w.opts.TakeoverAfter = time.Minute
 	}
-	w.holds.told = w.opts.OnHold != nil
-	w.guard = newGuard()
-	w.logger = w.guard.logger(w.opts.Logger)
+	w.holds.notifies = w.opts.OnHold != nil
+	w.guard = guard.New()
+	w.logger = w.guard.Logger(w.opts.Logger)
 	if err := w.open(ctx, named); err != nil {
-		w.guard.close()
+		w.guard.Close()
 		return nil, fmt.Errorf("open worker %q: %w", w.opts.WorkerID, err)
 	}
 	return w, nil
@@ -130,12 +133,12 @@ func (w *Worker) open(ctx context.Context, named bool) (err error) {
 	if me.ID, err = ids.NewOwner(); err != nil {
 		return err
 	}
-	w.heartbeat = heartbeat{
-		log: w.log, me: me, named: named, expiry: w.opts.TakeoverAfter, logger: w.logger, gone: map[string]bool{},
-		note: w.services.note, heard: w.services.heard, soon: w.services.news,
+	w.heartbeat = &heartbeat.Heartbeat{
+		Log: w.log, Me: me, Named: named, Expiry: w.opts.TakeoverAfter, Logger: w.logger,
+		Note: w.services.note, OnOthers: w.services.applyNotes, Soon: w.services.onPause,
 	}
 	opts := engine.Options{
-		Worker: me.Worker, Incarnation: me.ID, Services: w.services.get, Ended: w.heartbeat.ended, Lease: w.opts.TakeoverAfter,
+		Worker: me.Worker, Incarnation: me.ID, Services: w.services.get, Ended: w.heartbeat.Ended, Lease: w.opts.TakeoverAfter,
 		Closing: w.closing, Logger: w.logger, Appended: w.bookmark.add,
 	}
 	w.traces(&opts)
@@ -143,15 +146,15 @@ func (w *Worker) open(ctx context.Context, named bool) (err error) {
 	if err := w.bookmark.restore(ctx, w.log, w.opts.Bookmark); err != nil {
 		return err
 	}
-	if err := w.heartbeat.beat(ctx, false); err != nil { // must precede the first claim of a job
+	if err := w.heartbeat.Beat(ctx, false); err != nil { // must precede the first claim of a job
 		return err
 	}
-	w.beating.Go(func() { w.heartbeat.run(context.WithoutCancel(ctx), w.idle, w.engine.Release) })
+	w.beating.Go(func() { w.heartbeat.Run(context.WithoutCancel(ctx), w.idle, w.engine.Release) })
 	return nil
 }
 
-// nameOfThisHost returns the name of the pod or the host, as a valid worker ID.
-func nameOfThisHost() string {
+// defaultWorkerID returns the name of the pod or the host, as a valid worker ID.
+func defaultWorkerID() string {
 	name := os.Getenv("POD_NAME")
 	if name == "" {
 		name, _ = os.Hostname()
@@ -173,6 +176,9 @@ func (w *Worker) Log() store.Store { return w.log }
 
 // Close stops [Worker.Run] and waits until the requests in flight have completed and
 // their outcomes are recorded. After that, [Worker.Do] returns [ErrClosed].
+//
+// Close also waits for the functions of [Worker.Job], and for those of a [Target] that are
+// handling a request. Such a function must not wait for Close: use go w.Close() there.
 func (w *Worker) Close() error {
 	w.mu.Lock()
 	first := !w.isClosed()
@@ -186,10 +192,10 @@ func (w *Worker) Close() error {
 	}
 	close(w.idle)
 	w.beating.Wait()
-	w.guard.close()
+	w.guard.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	_ = w.heartbeat.beat(ctx, true) // lets other workers take over before TakeoverAfter
+	_ = w.heartbeat.Beat(ctx, true) // lets other workers take over before TakeoverAfter
 	return nil
 }
 
@@ -249,7 +255,7 @@ func (w *Worker) do(ctx context.Context, job string, want engine.Request, seen f
 		do = func(ctx context.Context) (engine.Outcome, error) { return j.perform(ctx, want) }
 	}
 	return w.detached(ctx, ids.Action(job, want.Name), func(ctx context.Context) (*receipt.Receipt, error) {
-		w.heartbeat.wake(ctx)
+		w.heartbeat.Wake(ctx)
 		under, end := w.beginStep(ctx, Step{Kind: "do", Action: ids.Action(job, want.Name), Target: want.Intent.Target})
 		out, err := do(under)
 		r, err := w.conclude(under, out, err, end)

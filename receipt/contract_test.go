@@ -16,7 +16,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-func TestCheck_contradictions(t *testing.T) {
+func TestCheckContradictions(t *testing.T) {
 	lookup := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
 	for name, c := range map[string]receipt.Contract{
 		"negative KeyTTL":                  {KeyTTL: -1},
@@ -39,7 +39,7 @@ func TestCheck_contradictions(t *testing.T) {
 	for name, c := range map[string]receipt.Contract{
 		"the zero contract promises nothing": {},
 		"keys":                               {KeyTTL: 24 * time.Hour, Margin: time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{400, 402, 404, 422}}},
-		"keys for ever":                      {KeyTTL: receipt.Forever},
+		"keys forever":                       {KeyTTL: receipt.Forever},
 		"all reasons at once":                {KeyTTL: time.Hour, SettlesWithin: time.Minute, Lookup: lookup, HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}}},
 		"409 where there are no keys":        {HTTP: receipt.HTTP{FinalStatuses: []int{409}}},
 	} {
@@ -48,7 +48,7 @@ func TestCheck_contradictions(t *testing.T) {
 }
 
 // The service would treat the second action as a repetition of the first.
-func TestCheck_collidingKeys(t *testing.T) {
+func TestCheckCollidingKeys(t *testing.T) {
 	replace := func(old, with string) func(string) string {
 		return func(action string) string { return strings.ReplaceAll(action, old, with) }
 	}
@@ -83,7 +83,7 @@ func TestHashKey(t *testing.T) {
 	require.Panics(t, func() { receipt.HashKey(secret[:15]) })
 }
 
-func TestRequest_get(t *testing.T) {
+func TestRequestGet(t *testing.T) {
 	r := receipt.Request{}
 	_, err := r.Get(t.Context(), "/payouts")
 	require.ErrorContains(t, err, "worker")
@@ -95,7 +95,7 @@ func TestRequest_get(t *testing.T) {
 	require.Equal(t, "/payouts", string(a.Body))
 }
 
-func TestReason_asError(t *testing.T) {
+func TestReasonAsError(t *testing.T) {
 	err := fmt.Errorf("ask the bank: %w", receipt.ReasonAuth)
 	require.ErrorIs(t, err, receipt.ReasonAuth)
 	reason, ok := errors.AsType[receipt.Reason](err)

@@ -65,13 +65,13 @@ type HTTP struct {
 	IsQuery func(intent.Intent) bool
 }
 
-func (h HTTP) check(keepsKeys bool) error {
+func (h HTTP) check(hasKeyTTL bool) error {
 	for _, code := range h.FinalStatuses {
 		unproven := []int{
 			http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired, http.StatusRequestTimeout,
 			http.StatusTooEarly, http.StatusTooManyRequests,
 		}
-		if code < 400 || code > 499 || slices.Contains(unproven, code) || keepsKeys && code == http.StatusConflict {
+		if code < 400 || code > 499 || slices.Contains(unproven, code) || hasKeyTTL && code == http.StatusConflict {
 			return fmt.Errorf("HTTP.FinalStatuses: status %d doesn't prove that a request had no effect", code)
 		}
 	}

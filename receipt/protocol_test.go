@@ -61,7 +61,7 @@ func service(t *testing.T, status int, contentType, body string, asked *int) (*h
 }
 
 // Each row is a server's response to a lookup, with the outcome that it proves.
-func TestProtocol_lookup(t *testing.T) {
+func TestProtocolLookup(t *testing.T) {
 	for name, row := range map[string]struct {
 		status      int
 		contentType string
@@ -126,7 +126,7 @@ func TestProtocol_lookup(t *testing.T) {
 }
 
 // Each row is a response to the request itself.
-func TestProtocol_response(t *testing.T) {
+func TestProtocolResponse(t *testing.T) {
 	for _, row := range []struct {
 		status int
 		body   string
@@ -159,7 +159,7 @@ func TestProtocol_response(t *testing.T) {
 	}
 }
 
-func TestProtocol_unknownOutcome(t *testing.T) {
+func TestProtocolUnknownOutcome(t *testing.T) {
 	w := httptest.NewRecorder()
 	receipt.Respond(w, "job/1", nil, errors.New("the database is down"))
 	require.Equal(t, 503, w.Code)

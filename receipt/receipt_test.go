@@ -13,7 +13,7 @@ import (
 )
 
 // A receipt can be the result of a computation. Printing it omits the body.
-func TestReceipt_JSON(t *testing.T) {
+func TestReceiptJSON(t *testing.T) {
 	r := receipt.Receipt{
 		Key: "order-1/charge", Digest: "d", Reference: "ch_1", By: "ada",
 		Response: receipt.Response{Code: 201, Header: http.Header{"Request-Id": {"1"}}, Body: []byte("secret\x00")},

@@ -15,15 +15,14 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
+// maxLookups limits the concurrent lookups.
+const maxLookups = 8
+
 // Options configures [Recover]. Zero fields select the defaults.
 type Options struct {
-	// Jobs limits the decisions to these job IDs. Defaults to all jobs.
-	Jobs []string
 	// Audit also looks up confirmed actions, and returns a HoldUnknown for each one that the
 	// lookup doesn't find. Defaults to open actions only.
 	Audit bool
-	// Parallel limits the concurrent lookups. Defaults to 8.
-	Parallel int
 	// Timeout limits each lookup. Defaults to 10 seconds.
 	Timeout time.Duration
 }
@@ -43,25 +42,20 @@ func Recover(ctx context.Context, log store.Store, lookup receipt.Lookup, opts *
 	if opts != nil {
 		r.Options = *opts
 	}
-	if r.Parallel <= 0 {
-		r.Parallel = 8
-	}
 	if r.Timeout <= 0 {
 		r.Timeout = 10 * time.Second
 	}
 	r.begun = time.Now()
 	var all []subject
 	err := log.Scan(ctx, r.Audit, func(h store.History) error {
-		if len(r.Jobs) == 0 || slices.Contains(r.Jobs, h.Job) {
-			all = append(all, r.subjects(&h)...)
-		}
+		all = append(all, r.subjects(&h)...)
 		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 	decisions := make([]*Decision, len(all))
-	slots := make(chan struct{}, r.Parallel)
+	slots := make(chan struct{}, maxLookups)
 	var wg sync.WaitGroup
 	for i, s := range all {
 		slots <- struct{}{}

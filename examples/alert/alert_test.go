@@ -44,7 +44,7 @@ func TestPostAfterRestart(t *testing.T) {
 		require.NoError(t, err)
 		defer log.Close()
 		var w *intentlog.Worker
-		told := make(chan int, 10)
+		notified := make(chan int, 10)
 		w, err = intentlog.Open(t.Context(), log, &intentlog.Options{
 			WorkerID: "shop",
 			Targets: intentlog.Targets{
@@ -54,7 +54,7 @@ func TestPostAfterRestart(t *testing.T) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second) // it need not wait for Slack
 				defer cancel()
 				alert.Post(ctx, w, "https://shop.example/holds/", holds)
-				told <- len(holds)
+				notified <- len(holds)
 			},
 		})
 		require.NoError(t, err)
@@ -63,7 +63,7 @@ func TestPostAfterRestart(t *testing.T) {
 		defer stop()
 		go func() { _ = w.Run(ctx) }()
 		work(w)
-		require.Positive(t, <-told)
+		require.Positive(t, <-notified)
 		if until != nil {
 			message = <-until
 		}

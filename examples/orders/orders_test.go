@@ -49,7 +49,7 @@ in the end: 20 charges, 20 mails
 `, out.String())
 }
 
-func TestRun_noDatabase(t *testing.T) {
+func TestRunNoDatabase(t *testing.T) {
 	t.Setenv("DATABASE_URL", "")
 	require.ErrorContains(t, run(t.Context(), nil, nil), "docker run")
 }
@@ -57,7 +57,7 @@ func TestRun_noDatabase(t *testing.T) {
 // Two replicas are killed in turn, at random times and during requests, while orders
 // arrive. The services count effects by order and not by key, so that a second key
 // would show.
-func TestServe_replicasKilled(t *testing.T) {
+func TestServeReplicasKilled(t *testing.T) {
 	testenv.Long(t)
 	server := pgtest.Run(t, nil)
 	database := server.URL("postgres")

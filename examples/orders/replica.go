@@ -60,13 +60,13 @@ func (r *replica) order(ctx context.Context, o order) error {
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(req)
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusAccepted {
-		return fmt.Errorf("order %s: %s", o.ID, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusAccepted {
+		return fmt.Errorf("order %s: %s", o.ID, resp.Status)
 	}
 	return nil
 }

@@ -210,8 +210,8 @@ func (s *Service) payload(saved []byte, live *Live) []byte {
 // signed reports whether a signature covers headers of the request, such as its date.
 // Azure and others use "SharedKey account:signature"; webhooks use a separate header.
 func signed(h http.Header) bool {
-	scheme, proof, _ := strings.Cut(strings.ToLower(h.Get("Authorization")), " ")
-	if scheme == "signature" || strings.Contains(proof, "signedheaders=") || strings.Contains(proof, ":") {
+	scheme, credentials, _ := strings.Cut(strings.ToLower(h.Get("Authorization")), " ")
+	if scheme == "signature" || strings.Contains(credentials, "signedheaders=") || strings.Contains(credentials, ":") {
 		return true
 	}
 	for name := range h {

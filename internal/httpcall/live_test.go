@@ -20,9 +20,9 @@ import (
 
 // client saves and sends requests as a worker does, and records the results.
 type client struct {
-	s       *httpcall.Service
-	answers []decide.Response
-	err     error // the worker's own failure, if any
+	s         *httpcall.Service
+	responses []decide.Response
+	err       error // the worker's own failure, if any
 }
 
 var errHeld = errors.New("held")
@@ -47,7 +47,7 @@ func (c *client) RoundTrip(req *http.Request) (*http.Response, error) {
 	done := make(chan decide.Response, 1)
 	go func() {
 		a := decide.Send(context.WithoutCancel(live.Context()), c.s.Send, r)
-		c.answers = append(c.answers, a)
+		c.responses = append(c.responses, a)
 		live.End(c.err)
 		done <- a
 	}()
@@ -72,7 +72,7 @@ func (c *client) post(t *testing.T, body string, header ...string) (*http.Respon
 	return c.RoundTrip(req)
 }
 
-func TestLive_response(t *testing.T) {
+func TestLiveResponse(t *testing.T) {
 	c := &client{s: serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Trailer", "X-Sum")
 		w.Header().Set("Set-Cookie", "a=b")
@@ -91,7 +91,7 @@ func TestLive_response(t *testing.T) {
 	require.Equal(t, "HTTP/1.1", resp.Proto)
 }
 
-func TestLive_signedRequest(t *testing.T) {
+func TestLiveSignedRequest(t *testing.T) {
 	var got *http.Request
 	c := &client{s: serve(t, httpcall.Service{}, func(_ http.ResponseWriter, r *http.Request) { got = r })}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, c.s.Base+"/bucket/key?x-id=PutObject&token=t", strings.NewReader("data"))
@@ -115,7 +115,7 @@ func TestLive_signedRequest(t *testing.T) {
 }
 
 // The first request was never sent. The next call has a new signature and a new time.
-func TestLive_signedTime(t *testing.T) {
+func TestLiveSignedTime(t *testing.T) {
 	for _, row := range []struct{ header, value, covered, want string }{
 		{"Authorization", "SharedKey account:c2ln", "X-Ms-Date", "now"},
 		{"Webhook-Signature", "v1,c2ln", "Webhook-Timestamp", "now"},
@@ -135,7 +135,7 @@ func TestLive_signedTime(t *testing.T) {
 	}
 }
 
-func TestLive_encodedResponse(t *testing.T) {
+func TestLiveEncodedResponse(t *testing.T) {
 	var z bytes.Buffer
 	w := gzip.NewWriter(&z)
 	_, _ = io.WriteString(w, `{"id":1}`)
@@ -149,11 +149,11 @@ func TestLive_encodedResponse(t *testing.T) {
 	body, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Equal(t, z.Bytes(), body)
-	require.Equal(t, `{"id":1}`, string(c.answers[0].Receipt.Body), "the log can be read")
-	require.Empty(t, c.answers[0].Receipt.Header.Get("Content-Encoding"))
+	require.Equal(t, `{"id":1}`, string(c.responses[0].Receipt.Body), "the log can be read")
+	require.Empty(t, c.responses[0].Receipt.Header.Get("Content-Encoding"))
 }
 
-func TestLive_longResponse(t *testing.T) {
+func TestLiveLongResponse(t *testing.T) {
 	long := strings.Repeat("0123456789abcdef", 1<<16)
 	c := &client{s: serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, long) })}
 	resp, err := c.post(t, "")
@@ -161,10 +161,10 @@ func TestLive_longResponse(t *testing.T) {
 	body, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Equal(t, long, string(body))
-	require.Len(t, c.answers, 1)
-	require.Equal(t, decide.Accepted, c.answers[0].Result)
-	require.Empty(t, c.answers[0].Receipt.Body)
-	require.Equal(t, "1048576", c.answers[0].Receipt.Header.Get("Content-Length"))
+	require.Len(t, c.responses, 1)
+	require.Equal(t, decide.Accepted, c.responses[0].Result)
+	require.Empty(t, c.responses[0].Receipt.Body)
+	require.Equal(t, "1048576", c.responses[0].Receipt.Header.Get("Content-Length"))
 }
 
 // plain is a transport that buffers each response, as a logging transport does.
@@ -181,7 +181,7 @@ func (p plain) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-func TestLive_longResponseBuffered(t *testing.T) {
+func TestLiveLongResponseBuffered(t *testing.T) {
 	long := strings.Repeat("0123456789abcdef", 1<<16)
 	c := &client{s: serve(t, httpcall.Service{Transport: plain{http.DefaultTransport}}, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, long)
@@ -191,7 +191,7 @@ func TestLive_longResponseBuffered(t *testing.T) {
 	body, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Equal(t, len(long), len(body))
-	require.Equal(t, "1048576", c.answers[0].Receipt.Header.Get("Content-Length"))
+	require.Equal(t, "1048576", c.responses[0].Receipt.Header.Get("Content-Length"))
 }
 
 // cut is a body that returns an error once, together with its last bytes.
@@ -212,7 +212,7 @@ func (c *cut) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: 200, ProtoMajor: 2, Header: http.Header{}, Body: io.NopCloser(c), Request: r}, nil
 }
 
-func TestLive_longResponseCut(t *testing.T) {
+func TestLiveLongResponseCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &client{s: service(t, httpcall.Service{Base: "http://pay.test", MaxResponse: 100, Transport: &cut{101}})}
 		resp, err := c.post(t, "")
@@ -221,7 +221,7 @@ func TestLive_longResponseCut(t *testing.T) {
 		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 		require.Len(t, body, 101)
 		require.NoError(t, resp.Body.Close())
-		require.Equal(t, decide.Lost, c.answers[0].Result)
+		require.Equal(t, decide.Lost, c.responses[0].Result)
 	})
 }
 
@@ -237,7 +237,7 @@ func events(next chan struct{}, last string) http.HandlerFunc {
 	}
 }
 
-func TestStream_events(t *testing.T) {
+func TestStreamEvents(t *testing.T) {
 	next := make(chan struct{})
 	c := &client{s: serve(t, httpcall.Service{}, events(next, "data: 3\n\n"))}
 	resp, err := c.post(t, "")
@@ -247,16 +247,16 @@ func TestStream_events(t *testing.T) {
 		_, err := io.ReadFull(resp.Body, got)
 		require.NoError(t, err)
 		require.Equal(t, want, string(got))
-		require.Empty(t, c.answers, "nothing is recorded before the end")
+		require.Empty(t, c.responses, "nothing is recorded before the end")
 		next <- struct{}{}
 	}
 	_, err = resp.Body.Read(make([]byte, 1))
 	require.Equal(t, io.EOF, err)
-	require.Equal(t, decide.Accepted, c.answers[0].Result)
-	require.Equal(t, "data: 1\n\ndata: 2\n\ndata: 3\n\n", string(c.answers[0].Receipt.Body))
+	require.Equal(t, decide.Accepted, c.responses[0].Result)
+	require.Equal(t, "data: 1\n\ndata: 2\n\ndata: 3\n\n", string(c.responses[0].Receipt.Body))
 }
 
-func TestStream_firstRead(t *testing.T) {
+func TestStreamFirstRead(t *testing.T) {
 	c := &client{s: serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "data: 1\n\n")
@@ -269,7 +269,7 @@ func TestStream_firstRead(t *testing.T) {
 	require.Equal(t, 9, n)
 }
 
-func TestStream_broken(t *testing.T) {
+func TestStreamBroken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &client{s: bubble(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/event-stream")
@@ -283,11 +283,11 @@ func TestStream_broken(t *testing.T) {
 		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 		require.Equal(t, "data: 1\n\n", string(body))
 		require.NoError(t, resp.Body.Close())
-		require.Equal(t, decide.Lost, c.answers[0].Result)
+		require.Equal(t, decide.Lost, c.responses[0].Result)
 	})
 }
 
-func TestStream_recordedBeforeEOF(t *testing.T) {
+func TestStreamRecordedBeforeEOF(t *testing.T) {
 	c := &client{err: errors.New("the log is full"), s: serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 	})}
@@ -297,7 +297,7 @@ func TestStream_recordedBeforeEOF(t *testing.T) {
 	require.ErrorIs(t, err, c.err)
 }
 
-func TestStream_lastEvent(t *testing.T) {
+func TestStreamLastEvent(t *testing.T) {
 	for name, row := range map[string]struct {
 		end, last string
 		result    decide.Result
@@ -323,13 +323,13 @@ func TestStream_lastEvent(t *testing.T) {
 				_, err = io.ReadAll(resp.Body)
 				require.Equal(t, row.result == decide.Accepted, err == nil, "%v", err)
 				require.NoError(t, resp.Body.Close())
-				require.Equal(t, row.result, c.answers[0].Result)
+				require.Equal(t, row.result, c.responses[0].Result)
 			})
 		})
 	}
 }
 
-func TestStream_closedEarly(t *testing.T) {
+func TestStreamClosedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		next := make(chan struct{}, 3)
 		c := &client{s: bubble(t, httpcall.Service{}, events(next, "data: 3\n\n"))}
@@ -339,19 +339,19 @@ func TestStream_closedEarly(t *testing.T) {
 		next <- struct{}{}
 		next <- struct{}{} // the rest arrives in time
 		require.NoError(t, resp.Body.Close())
-		require.Equal(t, decide.Accepted, c.answers[0].Result)
+		require.Equal(t, decide.Accepted, c.responses[0].Result)
 
 		c = &client{s: c.s}
 		resp, err = c.post(t, "")
 		require.NoError(t, err)
 		require.NoError(t, resp.Body.Close())
-		require.Equal(t, decide.Lost, c.answers[0].Result, "the rest of the stream is unknown")
+		require.Equal(t, decide.Lost, c.responses[0].Result, "the rest of the stream is unknown")
 		close(next)
 	})
 }
 
 // Closing a browser cancels the handler's context. The request still takes effect.
-func TestStream_canceled(t *testing.T) {
+func TestStreamCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		next := make(chan struct{})
 		s := bubble(t, httpcall.Service{}, events(next, "data: 3\n\n"))
@@ -367,17 +367,17 @@ func TestStream_canceled(t *testing.T) {
 		_, err = io.ReadAll(resp.Body)
 		require.ErrorIs(t, err, context.Canceled)
 		require.NoError(t, resp.Body.Close())
-		require.Empty(t, c.answers)
+		require.Empty(t, c.responses)
 		for range 3 {
 			next <- struct{}{}
 		}
 		synctest.Wait()
-		require.Equal(t, decide.Accepted, c.answers[0].Result)
-		require.Equal(t, "data: 1\n\ndata: 2\n\ndata: 3\n\n", string(c.answers[0].Receipt.Body))
+		require.Equal(t, decide.Accepted, c.responses[0].Result)
+		require.Equal(t, "data: 1\n\ndata: 2\n\ndata: 3\n\n", string(c.responses[0].Receipt.Body))
 	})
 }
 
-func TestStream_idleAndClosed(t *testing.T) {
+func TestStreamIdleAndClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		next := make(chan struct{})
 		defer close(next)
@@ -387,12 +387,12 @@ func TestStream_idleAndClosed(t *testing.T) {
 		_, err = io.ReadFull(resp.Body, make([]byte, len("data: 1\n\n")))
 		require.NoError(t, err)
 		require.NoError(t, resp.Body.Close())
-		require.Len(t, c.answers, 1)
-		require.Equal(t, decide.Lost, c.answers[0].Result)
+		require.Len(t, c.responses, 1)
+		require.Equal(t, decide.Lost, c.responses[0].Result)
 	})
 }
 
-func TestSend_RPCErrors(t *testing.T) {
+func TestSendRPCErrors(t *testing.T) {
 	frame := func(flags byte, text string) string {
 		return string([]byte{flags, 0, 0, 0, byte(len(text))}) + text
 	}
@@ -425,7 +425,7 @@ func TestSend_RPCErrors(t *testing.T) {
 	}
 }
 
-func TestLive_otherAction(t *testing.T) {
+func TestLiveOtherAction(t *testing.T) {
 	var got []string
 	s := serve(t, httpcall.Service{}, func(_ http.ResponseWriter, r *http.Request) { got = append(got, r.Header.Get("X-Own")) })
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.Base, nil)

@@ -50,7 +50,7 @@ func TestIsLogin(t *testing.T) {
 }
 
 // A response with more than a token may report a real effect.
-func TestSend_tokenResponse(t *testing.T) {
+func TestSendTokenResponse(t *testing.T) {
 	const expiring = `{"token":"x","expires_at":"2026-01-01T00:00:00Z"}`
 	for body, login := range map[string]bool{
 		expiring + " from /auth/app":   true,

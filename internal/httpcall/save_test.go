@@ -65,7 +65,7 @@ func TestBelow(t *testing.T) {
 	}
 }
 
-func TestCheck_invalidBase(t *testing.T) {
+func TestCheckInvalidBase(t *testing.T) {
 	for _, base := range []string{"", "api.example", "ftp://api.example", "https://", "https://u:hidden@api.example", "https://api.example#hidden", "https://hidden\x7f"} {
 		err := (&httpcall.Service{Base: base}).Check()
 		require.Error(t, err, base)
@@ -73,7 +73,7 @@ func TestCheck_invalidBase(t *testing.T) {
 	}
 }
 
-func TestSave_headers(t *testing.T) {
+func TestSaveHeaders(t *testing.T) {
 	s := service(t, httpcall.Service{HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}}})
 	saved, err := s.Save(request(t, "amount=1",
 		"Content-Type", "application/x-www-form-urlencoded", "Stripe-Account", "acct_1", // significant
@@ -99,7 +99,7 @@ func TestSave_headers(t *testing.T) {
 	require.Empty(t, saved.Terms.Missing, "Auth adds them")
 }
 
-func TestSave_secretInQuery(t *testing.T) {
+func TestSaveSecretInQuery(t *testing.T) {
 	s := service(t, httpcall.Service{})
 	saved, err := s.Save(request(t, ""), "hooks", "/x?a=1&token=secret&b=%20")
 	require.NoError(t, err)
@@ -111,7 +111,7 @@ func TestSave_secretInQuery(t *testing.T) {
 }
 
 // Signed URLs that differ only in their timestamps are the same request.
-func TestSave_signedURL(t *testing.T) {
+func TestSaveSignedURL(t *testing.T) {
 	s := service(t, httpcall.Service{})
 	for path, want := range map[string]string{
 		"/orders/1.json?se=2026-01-01T00%3A00%3A00Z&sig=secret&sp=w&sv=2025":                          "/orders/1.json?sp=w&sv=2025",
@@ -125,7 +125,7 @@ func TestSave_signedURL(t *testing.T) {
 	}
 }
 
-func TestSave_bodyLengths(t *testing.T) {
+func TestSaveBodyLengths(t *testing.T) {
 	s := service(t, httpcall.Service{MaxBody: 8})
 	for name, row := range map[string]struct {
 		length int64
@@ -152,7 +152,7 @@ func TestSave_bodyLengths(t *testing.T) {
 	}
 }
 
-func TestSave_secretInBody(t *testing.T) {
+func TestSaveSecretInBody(t *testing.T) {
 	s := service(t, httpcall.Service{HTTP: receipt.HTTP{SecretFields: []string{"token"}}, Auth: func(*http.Request) error { return nil }})
 	for _, row := range []struct{ media, body, want string }{
 		{"application/x-www-form-urlencoded", "channel=C1&token=xoxb&text=a%20b", "channel=C1&text=a%20b"},

@@ -76,7 +76,7 @@ func (l pipes) Accept() (net.Conn, error) {
 func (pipes) Close() error   { return nil }
 func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-func TestSend_statuses(t *testing.T) {
+func TestSendStatuses(t *testing.T) {
 	final := receipt.HTTP{FinalStatuses: []int{402}}
 	exists := receipt.HTTP{ParseResponse: func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
 		if a.Code == 409 {
@@ -143,7 +143,7 @@ func TestSend_statuses(t *testing.T) {
 	}
 }
 
-func TestSend_errorMessages(t *testing.T) {
+func TestSendErrorMessages(t *testing.T) {
 	for body, words := range map[string]string{
 		`{"error":{"type":"card_error","message":"Your card was declined."}}`:                                               "Your card was declined.",
 		`{"message":"Validation Failed","errors":[{"message":"x"}]}`:                                                        "Validation Failed",
@@ -170,7 +170,7 @@ func TestSend_errorMessages(t *testing.T) {
 	}
 }
 
-func TestSend_request(t *testing.T) {
+func TestSendRequest(t *testing.T) {
 	var got http.Header
 	var body []byte
 	s := serve(t, httpcall.Service{
@@ -188,7 +188,7 @@ func TestSend_request(t *testing.T) {
 	require.Equal(t, `{"amount":1}`, string(body))
 }
 
-func TestSend_unsent(t *testing.T) {
+func TestSendUnsent(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
@@ -214,7 +214,7 @@ func TestSend_unsent(t *testing.T) {
 	require.Equal(t, decide.Unsent, service(t, httpcall.Service{}).Send(ended, savedRequest()).Result)
 }
 
-func TestSend_responseLost(t *testing.T) {
+func TestSendResponseLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := bubble(t, httpcall.Service{Timeout: 50 * time.Millisecond}, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -265,7 +265,7 @@ func (s slow) Read([]byte) (int, error) {
 	}
 }
 
-func TestSend_idleTimeout(t *testing.T) {
+func TestSendIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := service(t, httpcall.Service{Timeout: 30 * time.Second, Transport: slow{}})
 		a := s.Send(t.Context(), savedRequest())
@@ -275,7 +275,7 @@ func TestSend_idleTimeout(t *testing.T) {
 	})
 }
 
-func TestSend_longResponse(t *testing.T) {
+func TestSendLongResponse(t *testing.T) {
 	long := strings.Repeat("x", 300<<10)
 	s := serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Message-Id", "m1")
@@ -295,7 +295,7 @@ func TestSend_longResponse(t *testing.T) {
 
 // AWS and Azure report some errors only in a header. A failed Lambda function returns
 // 200 with such a header, and an Azure operation can fail after it was accepted.
-func TestSend_keptHeaders(t *testing.T) {
+func TestSendKeptHeaders(t *testing.T) {
 	for name, status := range map[string]int{
 		"X-Amzn-Errortype": 400, "X-Ms-Error-Code": 404, "X-Amz-Function-Error": 200, "Azure-Asyncoperation": 201, "Operation-Location": 202,
 	} {
@@ -312,8 +312,8 @@ func TestSend_keptHeaders(t *testing.T) {
 	}
 }
 
-func TestSend_responseWithoutLength(t *testing.T) {
-	answer := func(body string) http.HandlerFunc {
+func TestSendResponseWithoutLength(t *testing.T) {
+	respond := func(body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			c, _, _ := http.NewResponseController(w).Hijack()
@@ -321,15 +321,15 @@ func TestSend_responseWithoutLength(t *testing.T) {
 			_ = c.Close()
 		}
 	}
-	a := serve(t, httpcall.Service{}, answer("id=1")).Send(t.Context(), savedRequest())
+	a := serve(t, httpcall.Service{}, respond("id=1")).Send(t.Context(), savedRequest())
 	require.Equal(t, decide.Accepted, a.Result, "headers suffice")
 
 	judged := receipt.HTTP{ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
 		return &receipt.Receipt{Reference: "1"}, nil
 	}}
-	a = serve(t, httpcall.Service{HTTP: judged}, answer(`{"ok":`)).Send(t.Context(), savedRequest())
+	a = serve(t, httpcall.Service{HTTP: judged}, respond(`{"ok":`)).Send(t.Context(), savedRequest())
 	require.Equal(t, decide.Lost, a.Result, "a parsed body may be truncated")
-	a = serve(t, httpcall.Service{HTTP: judged}, answer(`{"ok":true}`)).Send(t.Context(), savedRequest())
+	a = serve(t, httpcall.Service{HTTP: judged}, respond(`{"ok":true}`)).Send(t.Context(), savedRequest())
 	require.Equal(t, decide.Accepted, a.Result, "complete JSON")
 	require.Equal(t, "1", a.Receipt.Reference)
 	require.Equal(t, `{"ok":true}`, string(a.Receipt.Body))
@@ -361,7 +361,7 @@ func TestGet(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestSend_parseResponseFails(t *testing.T) {
+func TestSendParseResponseFails(t *testing.T) {
 	for name, fail := range map[string]func(context.Context){
 		"never_returns": func(ctx context.Context) { <-ctx.Done() },
 		"panics":        func(context.Context) { panic("bug") },

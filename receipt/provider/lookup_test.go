@@ -24,7 +24,7 @@ func TestLookup(t *testing.T) {
 		body     string
 		asks     string // the expected URL; empty if there is no lookup
 		status   int
-		answer   string
+		response string
 		kind     decide.Kind
 		found    string // reference
 		sdk      string // the body that an SDK reads
@@ -117,7 +117,7 @@ func TestLookup(t *testing.T) {
 				asked = r.URL.RequestURI()
 				w.Header().Set("Etag", `"9a"`)
 				w.WriteHeader(row.status)
-				_, _ = io.WriteString(w, row.answer)
+				_, _ = io.WriteString(w, row.response)
 			}))
 			defer srv.Close()
 			c := contracts[row.contract]
@@ -136,7 +136,7 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-func TestLookup_stripeKeyValid(t *testing.T) {
+func TestLookupStripeKeyValid(t *testing.T) {
 	in := intent.POST("t", "/v1/payment_intents", []byte("metadata[order]=order-1%2Fcharge"))
 	r := receipt.Request{Key: action, Intent: in, Deadline: time.Now().Add(time.Minute)}
 	f := decide.Ask(t.Context(), contracts["stripe"].Lookup, r)
@@ -144,7 +144,7 @@ func TestLookup_stripeKeyValid(t *testing.T) {
 }
 
 // As aws-sdk-go-v2 writes an object over TLS.
-func TestLookup_s3Chunks(t *testing.T) {
+func TestLookupS3Chunks(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello world") }))
 	defer srv.Close()
 	s := &httpcall.Service{Base: srv.URL}

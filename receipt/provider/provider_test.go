@@ -29,7 +29,7 @@ var contracts = map[string]receipt.Contract{
 	"pagerduty": provider.PagerDuty(), "influxdb": provider.InfluxDB(), "kubernetes": provider.Kubernetes(),
 }
 
-func TestContracts_valid(t *testing.T) {
+func TestContractsValid(t *testing.T) {
 	for name, c := range contracts {
 		require.NoError(t, c.Check(), name)
 		if c.HTTP.Base != "" {
@@ -166,7 +166,7 @@ func TestParseResponse(t *testing.T) {
 	}
 }
 
-func TestCheck_invalidKeys(t *testing.T) {
+func TestCheckInvalidKeys(t *testing.T) {
 	with := func(key, body string) receipt.Request {
 		return receipt.Request{Key: key, Intent: intent.POST("t", "/", []byte(body))}
 	}
@@ -192,7 +192,7 @@ func TestIsQuery(t *testing.T) {
 }
 
 // The key was used before: by a program with another log, or by a job that was deleted.
-func TestParseResponse_stripeReplayed(t *testing.T) {
+func TestParseResponseStripeReplayed(t *testing.T) {
 	stored := receipt.Response{Code: 200, Header: http.Header{"Idempotent-Replayed": {"true"}}, Body: []byte(`{"id":"pi_1"}`)}
 	read := contracts["stripe"].HTTP.ParseResponse
 	_, err := read(receipt.Request{}, stored)

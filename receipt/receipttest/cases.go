@@ -59,27 +59,27 @@ func concurrent(p *probe) (verdict Verdict, seen string) {
 	for range p.opts.Rounds {
 		made := p.count()
 		r := p.fresh()
-		answers := make([]decide.Response, p.opts.Parallel)
+		responses := make([]decide.Response, p.opts.Parallel)
 		start := make(chan struct{})
 		var wg sync.WaitGroup
-		for i := range answers {
+		for i := range responses {
 			wg.Go(func() {
 				<-start
-				answers[i] = p.try(r)
+				responses[i] = p.try(r)
 			})
 		}
 		close(start)
 		wg.Wait()
 		again := p.accept(r)
 		if n := made(); p.wrong(n, 1) {
-			return Broken, fmt.Sprintf("%d effects after %d concurrent requests", n, len(answers))
+			return Broken, fmt.Sprintf("%d effects after %d concurrent requests", n, len(responses))
 		}
-		for _, a := range answers {
+		for _, a := range responses {
 			if a.Result == decide.Accepted && differ(a.Receipt, again.Receipt) {
 				return Broken, fmt.Sprintf("two receipts for one key: %q and %q", a.Receipt.Reference, again.Receipt.Reference)
 			}
 		}
-		verdict, seen = p.replayed(again, fmt.Sprintf("1 effect after %d concurrent requests, %d times", len(answers), p.opts.Rounds))
+		verdict, seen = p.replayed(again, fmt.Sprintf("1 effect after %d concurrent requests, %d times", len(responses), p.opts.Rounds))
 		if verdict == Broken {
 			return verdict, seen
 		}
@@ -126,8 +126,8 @@ func crash(p *probe) (Verdict, string) {
 	}
 	made := p.count()
 	r := p.fresh()
-	var answer decide.Response
-	if err := p.svc.Crash(p.ctx, func() { answer = p.try(r) }); err != nil {
+	var response decide.Response
+	if err := p.svc.Crash(p.ctx, func() { response = p.try(r) }); err != nil {
 		p.fail(fmt.Errorf("crash: %w", err))
 		return NotProbed, ""
 	}
@@ -145,7 +145,7 @@ func crash(p *probe) (Verdict, string) {
 	if n := made(); p.wrong(n, 1) {
 		return Broken, fmt.Sprintf("%d effects after the crash and a retry", n)
 	}
-	return p.replayed(again, fmt.Sprintf("%d effect after the crash (request %s), 1 after the retry", survived, answer.Result))
+	return p.replayed(again, fmt.Sprintf("%d effect after the crash (request %s), 1 after the retry", survived, response.Result))
 }
 
 // expiry tests that a key is kept for the contract's KeyTTL.

@@ -74,14 +74,14 @@ func install(t *testing.T) (*installation, receipttest.Service) {
 	return in, svc
 }
 
-func TestProbe_fakeService(t *testing.T) {
+func TestProbeFakeService(t *testing.T) {
 	_, svc := install(t)
 	report := receipttest.Run(t, svc)
 	require.Equal(t, receipt.Forever, report.KeyTTL)
 	require.True(t, report.Lookup)
 }
 
-func TestProbe_fakeServiceWithFaults(t *testing.T) {
+func TestProbeFakeServiceWithFaults(t *testing.T) {
 	for fault, broken := range map[fakeservice.Fault]string{
 		fakeservice.Unavailable:        receipttest.AfterCommit,
 		fakeservice.ProxyNotFound:      receipttest.UnknownKey,

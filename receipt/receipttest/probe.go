@@ -133,13 +133,14 @@ func (p *probe) try(r receipt.Request) decide.Response {
 	return decide.Send(ctx, p.send, r)
 }
 
-// accept retries a request until it has a definite outcome, at most Options.Tries times.
+// accept retries a request until it has a definite outcome, at most five times.
 func (p *probe) accept(r receipt.Request) (a decide.Response) {
+	const maxTries = 5
 	wait := p.opts.Backoff
 	for try := 1; ; try++ {
 		a = p.try(r)
 		unsettled := a.Result == decide.InFlight || a.Result == decide.Lost || a.Result == decide.Unsent
-		if !unsettled || try == p.opts.Tries || p.ctx.Err() != nil {
+		if !unsettled || try == maxTries || p.ctx.Err() != nil {
 			return a
 		}
 		t := time.NewTimer(wait)

@@ -21,7 +21,7 @@ const (
 // quick has short waits.
 var quick = &receipttest.Options{Backoff: time.Millisecond, Rounds: 2, Parallel: 4}
 
-func TestProbe_honestService(t *testing.T) {
+func TestProbeHonestService(t *testing.T) {
 	report := receipttest.Run(t, newService(honest).serve(t))
 	require.Equal(t, bound, report.KeyTTL)
 	require.Equal(t, bound, report.Possible)
@@ -32,13 +32,13 @@ func TestProbe_honestService(t *testing.T) {
 	}
 }
 
-func TestProbe_handler(t *testing.T) {
+func TestProbeHandler(t *testing.T) {
 	s := newService(honest)
 	report := receipttest.Run(t, s.describe("http://service.test", s))
 	require.Equal(t, bound, report.KeyTTL)
 }
 
-func TestProbe_brokenServices(t *testing.T) {
+func TestProbeBrokenServices(t *testing.T) {
 	for _, row := range []struct {
 		violation violation
 		broken    string // the case that must detect it
@@ -75,7 +75,7 @@ func TestProbe_brokenServices(t *testing.T) {
 	}
 }
 
-func TestProbe_duplicateWithoutReceipt(t *testing.T) {
+func TestProbeDuplicateWithoutReceipt(t *testing.T) {
 	svc := newService(neverReplays).serve(t)
 	report, err := receipttest.Probe(t.Context(), svc, quick)
 	require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestProbe_duplicateWithoutReceipt(t *testing.T) {
 	require.Equal(t, none, report.KeyTTL)
 }
 
-func TestProbe_noWitness(t *testing.T) {
+func TestProbeNoWitness(t *testing.T) {
 	for name, row := range map[string]struct {
 		without  func(*receipttest.Service)
 		contract time.Duration
@@ -124,7 +124,7 @@ func TestProbe_noWitness(t *testing.T) {
 	}
 }
 
-func TestProbe_keysNeverExpire(t *testing.T) {
+func TestProbeKeysNeverExpire(t *testing.T) {
 	svc := newService(honest).serve(t)
 	svc.Contract.KeyTTL = receipt.Forever
 	report, err := receipttest.Probe(t.Context(), svc, quick)
@@ -137,7 +137,7 @@ func TestProbe_keysNeverExpire(t *testing.T) {
 	require.Equal(t, receipt.Forever, report.KeyTTL)
 }
 
-func TestProbe_impossible(t *testing.T) {
+func TestProbeImpossible(t *testing.T) {
 	svc := newService(honest).serve(t)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -165,7 +165,7 @@ func TestProbe_impossible(t *testing.T) {
 	}
 }
 
-func TestProbe_crash(t *testing.T) {
+func TestProbeCrash(t *testing.T) {
 	for violation, seen := range map[violation]string{
 		effectFirst:  "the effect survived the crash, but its receipt did not",
 		receiptFirst: "the receipt survived the crash, but its effect did not",

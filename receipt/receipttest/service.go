@@ -54,7 +54,6 @@ type Held interface {
 // Options configures [Probe]. Zero fields select the defaults.
 type Options struct {
 	Timeout  time.Duration // of one request or lookup; defaults to 10 s
-	Tries    int           // maximum attempts for a request; defaults to 5
 	Backoff  time.Duration // wait before the second attempt, then doubling; defaults to 20 ms
 	Parallel int           // concurrent requests; defaults to 8
 	Rounds   int           // repetitions of cases that depend on timing; defaults to 4
@@ -67,9 +66,6 @@ func (o *Options) withDefaults() Options {
 	}
 	if out.Timeout <= 0 {
 		out.Timeout = 10 * time.Second
-	}
-	if out.Tries <= 0 {
-		out.Tries = 5
 	}
 	if out.Backoff <= 0 {
 		out.Backoff = 20 * time.Millisecond

@@ -20,7 +20,8 @@ func due(now time.Time, wait time.Duration) time.Time {
 
 // entries returns the matching entries of the index, sorted by order.
 func (l *log) entries(choose func(*store.Entry) bool, order func(a, b store.Entry) int) (chosen []store.Entry) {
-	for _, e := range l.open {
+	var e store.Entry // escapes, so allocate it once
+	for _, e = range l.open {
 		if choose(&e) {
 			chosen = append(chosen, e)
 		}

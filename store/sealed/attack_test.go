@@ -153,12 +153,12 @@ func TestLoadTruncated(t *testing.T) {
 // alteringStore is a store that returns altered histories.
 type alteringStore struct {
 	store.Store
-	answer func(store.History) store.History
+	alter func(store.History) store.History
 }
 
 func (l alteringStore) Load(ctx context.Context, job string) (store.History, error) {
 	h, err := l.Store.Load(ctx, job)
-	return l.answer(h), err
+	return l.alter(h), err
 }
 
 func TestLoadIncompleteOrWrongJob(t *testing.T) {
@@ -166,11 +166,11 @@ func TestLoadIncompleteOrWrongJob(t *testing.T) {
 	add(t, wrap(t, inner, ring, nil), ended, history("a")...)
 	other, err := inner.Load(t.Context(), "a")
 	require.NoError(t, err)
-	for job, answer := range map[string]func(store.History) store.History{
+	for job, alter := range map[string]func(store.History) store.History{
 		"a": func(h store.History) store.History { h.Records = h.Records[:2]; return h },
 		"b": func(store.History) store.History { return other },
 	} {
-		_, err := wrap(t, alteringStore{inner, answer}, ring, nil).Load(t.Context(), job)
+		_, err := wrap(t, alteringStore{inner, alter}, ring, nil).Load(t.Context(), job)
 		require.ErrorIs(t, err, sealed.ErrUntrusted, job)
 	}
 	inner = memstore.NewWith(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {

@@ -15,9 +15,9 @@ var lifecycleCases = []testCase{
 	{"heartbeat/other_incarnations", "Heartbeat returns the other processes that have not ended.", func(l *log) {
 		open, lastSeen := map[string]store.Incarnation{}, map[string]time.Time{}
 		for _, id := range []string{"1", "2", "1", "3", "-2", "1", "3", "-1", "3", "-4", "3"} {
-			me := store.Incarnation{Worker: "worker", ID: "life" + id} // the same worker ID, by mistake
+			me := store.Incarnation{Worker: "worker", ID: "incarnation" + id} // the same worker ID, by mistake
 			if id[0] == '-' {
-				me.ID, me.Closed = "life"+id[1:], true
+				me.ID, me.Closed = "incarnation"+id[1:], true
 			}
 			asked := time.Now()
 			others := get(l.st.Heartbeat(l.ctx, me))

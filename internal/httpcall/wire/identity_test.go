@@ -41,7 +41,7 @@ func (l login) RoundTrip(r *http.Request) (resp *http.Response, err error) {
 	return resp, nil
 }
 
-func TestSending_innerRequests(t *testing.T) {
+func TestSendingInnerRequests(t *testing.T) {
 	for name, row := range map[string]struct {
 		http2           bool
 		key             bool
@@ -99,7 +99,7 @@ func TestSending_innerRequests(t *testing.T) {
 	}
 }
 
-func TestSending_loginFails(t *testing.T) {
+func TestSendingLoginFails(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
 		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 		srv.EnableHTTP2 = http2

@@ -61,7 +61,7 @@ type fault struct {
 	run      func(w *world) (http.RoundTripper, *http.Request)
 }
 
-func TestSending_faults(t *testing.T) {
+func TestSendingFaults(t *testing.T) {
 	rows := append(append(append(connectFaults(), http1Faults()...), http1Responses()...), http2Faults()...)
 	require.GreaterOrEqual(t, len(rows), 40)
 	names := map[string]bool{}

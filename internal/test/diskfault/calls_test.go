@@ -27,11 +27,11 @@ type fault struct {
 
 var faults = []fault{
 	{"EIO", Fault{Errno: syscall.EIO}, false},
-	{"EIO for ever", Fault{Errno: syscall.EIO}, true},
+	{"EIO forever", Fault{Errno: syscall.EIO}, true},
 	{"done, then EIO", Fault{Errno: syscall.EIO, Done: true}, false},
 	{"torn, then EIO", Fault{Errno: syscall.EIO, Torn: true}, false},
 	{"ENOSPC", Fault{Errno: syscall.ENOSPC}, false},
-	{"ENOSPC for ever", Fault{Errno: syscall.ENOSPC}, true},
+	{"ENOSPC forever", Fault{Errno: syscall.ENOSPC}, true},
 	{"killed", Fault{Kill: true}, false},
 }
 
@@ -47,7 +47,9 @@ func TestEveryOperationFails(t *testing.T) {
 	if !*long {
 		step = 9
 	}
-	for _, left := range []bool{false, true} {
+	killed := newFixture(t)
+	killed.killWriter(t)
+	for _, left := range []*fixture{nil, killed} {
 		for turn := range faults {
 			if turn > 0 && !*long {
 				break
@@ -62,7 +64,7 @@ func TestEveryOperationFails(t *testing.T) {
 				count++
 				unknown += open
 				if err != nil {
-					t.Errorf("%s at operation %d (%s of %s), left=%t: %v", f.name, n, op.Call, filepath.Base(op.Path), left, err)
+					t.Errorf("%s at operation %d (%s of %s), left=%t: %v", f.name, n, op.Call, filepath.Base(op.Path), left != nil, err)
 				}
 			}
 			require.Positive(t, unknown, "faults hit appends too")
@@ -73,12 +75,13 @@ func TestEveryOperationFails(t *testing.T) {
 }
 
 // runWithFault runs a writer with a fault at its n-th operation and verifies the log. It
-// returns that operation, or the zero Op if the writer exited before it.
-func runWithFault(t *testing.T, left bool, n int, f fault) (at Op, open int, err error) {
+// returns that operation, or the zero Op if the writer exited before it. If left is not nil,
+// the writer starts with a copy of its files.
+func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, open int, err error) {
 	s := newFixture(t)
 	first := 0
-	if left {
-		s.killWriter(t)
+	if left != nil {
+		require.NoError(t, sh("cp", "-a", left.dir, left.report, filepath.Dir(s.dir)))
 		first = 2
 	}
 	s.runWriter(t, first, 3, func(op Op) Fault {

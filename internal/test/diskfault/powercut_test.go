@@ -83,7 +83,7 @@ func TestPowerCutWithoutSync(t *testing.T) {
 	testenv.Feature(t, testenv.Root, mountable)
 	s := newFixture(t)
 	d := newDisk(t, s)
-	s.runWriter(t, 0, 1, pass)
+	s.runWriter(t, 0, 1, nil)
 	var seen error
 	s.runWriter(t, 1, 3, func(op Op) Fault {
 		r, err := readReport(s.report)
@@ -99,18 +99,17 @@ func TestPowerCutWithoutSync(t *testing.T) {
 // File systems of several sizes fill up and get space again. No acknowledged append is
 // lost.
 func TestDiskFull(t *testing.T) {
-	testenv.Feature(t, testenv.Ptrace, traceable)
 	testenv.Feature(t, testenv.Root, mountable)
 	full := 0
 	for size := 16 << 10; size <= 256<<10; size += 12 << 10 {
 		t.Run(fmt.Sprintf("size=%dKiB", size>>10), func(t *testing.T) {
 			s := newFixture(t)
 			mountTmpfs(t, s.dir, size)
-			s.runWriter(t, 0, 25, pass)
+			s.runWriter(t, 0, 25, nil)
 			r, err := readReport(s.report)
 			require.NoError(t, err)
 			require.Less(t, len(r.stored), 25, "the disk was full")
-			s.runWriter(t, 100, 2, pass) // still full: Open or Append may fail
+			s.runWriter(t, 100, 2, nil) // still full: Open or Append may fail
 			require.NoError(t, unix.Mount("", s.dir, "", unix.MS_REMOUNT, "size=8m"))
 			r, err = readReport(s.report)
 			require.NoError(t, err)

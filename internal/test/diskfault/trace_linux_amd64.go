@@ -68,6 +68,7 @@ type tracer struct {
 func Run(cmd *exec.Cmd, dir string, each func(Op) Fault) ([]Op, error) {
 	runtime.LockOSThread() // ptrace obeys the thread that started the process
 	defer runtime.UnlockOSThread()
+	defer pin()()
 	// Use a new process group, so that wait doesn't reap other children.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: true, Setpgid: true}
 	if err := cmd.Start(); err != nil {
@@ -81,6 +82,20 @@ func Run(cmd *exec.Cmd, dir string, each func(Op) Fault) ([]Op, error) {
 	}
 	_ = cmd.Process.Release()
 	return t.ops, err
+}
+
+// pin keeps this thread, and the processes that it starts, on the current CPU. A tracer and its
+// process take turns at each system call, and waking another CPU costs more than the call.
+// Errors only cost time.
+func pin() (unpin func()) {
+	var all, one unix.CPUSet
+	var cpu uint32
+	_, _, _ = syscall.RawSyscall(unix.SYS_GETCPU, uintptr(unsafe.Pointer(&cpu)), 0, 0)
+	one.Set(int(cpu))
+	if unix.SchedGetaffinity(0, &all) == nil {
+		_ = unix.SchedSetaffinity(0, &one)
+	}
+	return func() { _ = unix.SchedSetaffinity(0, &all) }
 }
 
 // reap waits for all threads of a process that was killed.

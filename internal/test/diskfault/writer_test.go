@@ -220,7 +220,8 @@ func newFixture(t *testing.T) *fixture {
 	return s
 }
 
-// runWriter runs a writer of batches [first, first+count) under faults.
+// runWriter runs a writer of batches [first, first+count) under faults. If each is nil, the
+// writer is not traced.
 func (s *fixture) runWriter(t *testing.T, first, count int, each func(Op) Fault) []Op {
 	t.Helper()
 	exe, err := os.Executable()
@@ -231,6 +232,10 @@ func (s *fixture) runWriter(t *testing.T, first, count int, each func(Op) Fault)
 	cmd := exec.Command(exe)
 	cmd.Env = []string{fmt.Sprintf("%s=%d %d %s", writeVariable, first, count, s.path), "GORACE=atexit_sleep_ms=0"}
 	cmd.Stdout, cmd.Stderr = out, out
+	if each == nil {
+		require.NoError(t, cmd.Run())
+		return nil
+	}
 	ops, err := Run(cmd, s.dir, each)
 	require.NoError(t, err)
 	return ops

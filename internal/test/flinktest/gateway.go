@@ -23,14 +23,14 @@ type Session struct {
 // closes it.
 func (c *Cluster) OpenSession(ctx context.Context) (*Session, error) {
 	request := map[string]any{"properties": map[string]string{"table.dml-sync": "true"}}
-	var answer struct {
+	var reply struct {
 		Handle string `json:"sessionHandle"`
 	}
 	base := "http://" + c.gateway + "/v2/sessions"
-	if err := callJSON(ctx, c.http, http.MethodPost, base, request, &answer); err != nil {
+	if err := callJSON(ctx, c.http, http.MethodPost, base, request, &reply); err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
-	return &Session{cluster: c, url: base + "/" + answer.Handle}, nil
+	return &Session{cluster: c, url: base + "/" + reply.Handle}, nil
 }
 
 // Close closes the session; the gateway cancels what still runs in it.
@@ -45,13 +45,13 @@ func (s *Session) Close(ctx context.Context) error {
 
 // property returns the value of a setting of the session.
 func (s *Session) property(ctx context.Context, name string) (string, error) {
-	var answer struct {
+	var reply struct {
 		Properties map[string]string `json:"properties"`
 	}
-	if err := s.cluster.getJSON(ctx, s.url, &answer); err != nil {
+	if err := s.cluster.getJSON(ctx, s.url, &reply); err != nil {
 		return "", err
 	}
-	return answer.Properties[name], nil
+	return reply.Properties[name], nil
 }
 
 // Exec runs one statement, without semicolon, to its end and returns all rows of its
@@ -81,14 +81,14 @@ func (s *Session) Exec(ctx context.Context, statement string) (*Result, error) {
 // Result.Rows stays empty. The job is perhaps still being cancelled when Stream
 // returns; see [Cluster.AwaitJob].
 func (s *Session) Stream(ctx context.Context, statement string, more func(Row) bool) (r *Result, err error) {
-	var answer struct {
+	var reply struct {
 		Handle string `json:"operationHandle"`
 	}
 	request := map[string]any{"statement": statement}
-	if err := callJSON(ctx, s.cluster.http, http.MethodPost, s.url+"/statements", request, &answer); err != nil {
+	if err := callJSON(ctx, s.cluster.http, http.MethodPost, s.url+"/statements", request, &reply); err != nil {
 		return nil, err
 	}
-	operation := s.url + "/operations/" + answer.Handle
+	operation := s.url + "/operations/" + reply.Handle
 	defer func() {
 		ctx, cancel := closing(ctx)
 		defer cancel()
@@ -146,13 +146,13 @@ func (e *ServerError) Error() string { return e.Cause }
 
 // newServerError finds the last cause in a response's stack traces.
 func newServerError(status string, body []byte) *ServerError {
-	var answer struct {
+	var reply struct {
 		Errors []string `json:"errors"`
 	}
-	if json.Unmarshal(body, &answer) != nil || len(answer.Errors) == 0 {
-		answer.Errors = []string{status + ": " + string(body)}
+	if json.Unmarshal(body, &reply) != nil || len(reply.Errors) == 0 {
+		reply.Errors = []string{status + ": " + string(body)}
 	}
-	text := strings.Join(answer.Errors, "\n")
+	text := strings.Join(reply.Errors, "\n")
 	cause, _, _ := strings.Cut(text, "\n")
 	for line := range strings.Lines(text) {
 		if after, ok := strings.CutPrefix(line, "Caused by: "); ok {
@@ -183,12 +183,12 @@ func callJSON(ctx context.Context, client *http.Client, method, url string, body
 		return err
 	}
 	defer response.Body.Close()
-	answer, err := readAll(response.Body)
+	reply, err := readAll(response.Body)
 	if err != nil {
 		return err
 	}
 	if response.StatusCode >= 300 {
-		return newServerError(response.Status, answer)
+		return newServerError(response.Status, reply)
 	}
-	return decode(answer, into)
+	return decode(reply, into)
 }

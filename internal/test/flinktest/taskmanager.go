@@ -110,16 +110,16 @@ func (tm *TaskManager) awaitRegistered(ctx context.Context) error {
 func (c *Cluster) registered(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	var answer struct {
+	var reply struct {
 		TaskManagers []struct {
 			ID string `json:"id"`
 		} `json:"taskmanagers"`
 	}
-	if err := c.getJSON(ctx, c.rest+"/taskmanagers", &answer); err != nil {
+	if err := c.getJSON(ctx, c.rest+"/taskmanagers", &reply); err != nil {
 		return nil, err
 	}
 	var ids []string
-	for _, tm := range answer.TaskManagers {
+	for _, tm := range reply.TaskManagers {
 		ids = append(ids, tm.ID)
 	}
 	return ids, nil

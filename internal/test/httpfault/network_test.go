@@ -114,11 +114,11 @@ func TestDoNetworkFaults(t *testing.T) {
 					t.Parallel()
 					w := newWorld(t)
 					later := make(chan struct{})
-					requests, answers, hits := 0, 0, 0
+					requests, responses, hits := 0, 0, 0
 					w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
 						number, at, kind := &requests, place.request, "request"
 						if f.Response {
-							number, at, kind = &answers, place.response, "response"
+							number, at, kind = &responses, place.response, "response"
 						}
 						*number++
 						switch {

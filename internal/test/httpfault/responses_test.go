@@ -25,12 +25,12 @@ func inFlight(status string) faultproxy.Action {
 
 func TestDoInFlightThenConfirmed(t *testing.T) {
 	w := newWorld(t)
-	answers := 0
+	responses := 0
 	w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
 		if !f.Response {
 			return faultproxy.Action{}
 		}
-		switch answers++; answers {
+		switch responses++; responses {
 		case 1: // the effect exists, but the service reports it as in flight
 			return inFlight("409 Conflict")
 		case 2, 3: // so does its lookup
@@ -42,7 +42,7 @@ func TestDoInFlightThenConfirmed(t *testing.T) {
 	r, err := l.do()
 	require.NoError(t, err)
 	require.Equal(t, "followup-1", r.Reference)
-	require.Equal(t, 4, answers)
+	require.Equal(t, 4, responses)
 	require.Equal(t, 1, w.effects())
 	require.NoError(t, l.Close())
 	w.verify()

@@ -32,14 +32,14 @@ const (
 
 // world is a worker's log, the service with its ledger, and the network in between.
 type world struct {
-	t        *testing.T
-	log      store.Store
-	ledger   *fakeservice.Ledger
-	url      string
-	contract receipt.Contract
-	served   chan string // the caller of each finished request
-	proxy    *faultproxy.Proxy
-	lives    int
+	t            *testing.T
+	log          store.Store
+	ledger       *fakeservice.Ledger
+	url          string
+	contract     receipt.Contract
+	served       chan string // the caller of each finished request
+	proxy        *faultproxy.Proxy
+	incarnations int
 }
 
 func newWorld(t *testing.T) *world {
@@ -74,8 +74,8 @@ type incarnation struct {
 // open starts a worker with the given request timeout.
 func (w *world) open(timeout time.Duration) *incarnation {
 	w.t.Helper()
-	w.lives++
-	who := fmt.Sprintf("life-%d", w.lives)
+	w.incarnations++
+	who := fmt.Sprintf("incarnation-%d", w.incarnations)
 	wire := &http.Transport{DialContext: w.proxy.Dial}
 	w.t.Cleanup(wire.CloseIdleConnections)
 	worker, err := intentlog.Open(w.t.Context(), w.log, &intentlog.Options{

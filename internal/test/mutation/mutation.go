@@ -12,7 +12,7 @@ import (
 //
 //	what: a bare 404 counts as an absence
 //	in: receipt
-//	test: ./receipt ^TestProtocol_lookup$
+//	test: ./receipt ^TestProtocolLookup$
 //	--- old
 //	lines as they stand, once, in the package
 //	+++ new

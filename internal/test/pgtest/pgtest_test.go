@@ -30,7 +30,7 @@ func query(t *testing.T, s *pgtest.Server, sql string) string {
 	return strings.TrimSpace(string(out))
 }
 
-func TestStart_afterStop(t *testing.T) {
+func TestStartAfterStop(t *testing.T) {
 	s := pgtest.Run(t, &pgtest.Options{Conf: []string{"wal_level = logical", "max_connections = 17"}})
 	require.Equal(t, "logical", query(t, s, "SHOW wal_level"))
 	require.Equal(t, "17", query(t, s, "SHOW max_connections"))
@@ -63,15 +63,15 @@ func TestStandby(t *testing.T) {
 	require.Equal(t, "7", query(t, follower, "INSERT INTO t SELECT n FROM t RETURNING n"))
 }
 
-func TestStart_invalidConf(t *testing.T) {
+func TestStartInvalidConf(t *testing.T) {
 	pgtest.Run(t, nil) // skips where there is no PostgreSQL
 	_, err := pgtest.Start(t.Context(), &pgtest.Options{Conf: []string{"no_such_setting = 1"}})
 	require.ErrorContains(t, err, `unrecognized configuration parameter "no_such_setting"`)
 }
 
-// TestStart_programKilled runs itself as a child that starts a server and dies
+// TestStartProgramKilled runs itself as a child that starts a server and dies
 // in a way that runs none of its cleanup.
-func TestStart_programKilled(t *testing.T) {
+func TestStartProgramKilled(t *testing.T) {
 	if os.Getenv("PGTEST_CHILD") != "" {
 		s := pgtest.Run(t, nil)
 		fmt.Printf("child %s %s\n", s.Address(), query(t, s, "SHOW data_directory"))
@@ -81,7 +81,7 @@ func TestStart_programKilled(t *testing.T) {
 		_, err := pgtest.Find()
 		return err
 	})
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestStart_programKilled$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestStartProgramKilled$")
 	cmd.Env = append(os.Environ(), "PGTEST_CHILD=1")
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err)

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,11 +37,15 @@ type pkg struct {
 	XTestGoFiles []string
 }
 
+var goList = sync.OnceValues(func() ([]byte, error) {
+	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Dir,Name,Doc,GoFiles,Imports,Deps,TestGoFiles,XTestGoFiles", "./...")
+	cmd.Dir = root
+	return cmd.Output()
+})
+
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-e", "-json", "./...") // whether they compile is for go vet to say
-	cmd.Dir = root
-	out, err := cmd.Output()
+	out, err := goList()
 	require.NoError(t, err)
 	var all []pkg
 	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
@@ -142,7 +147,7 @@ var order = []string{
 
 	"store/storetest", "store/memstore", "store/sqlitestore", "store/pgstore", "store/flussstore", "store/sealed", "store/projection",
 
-	"internal/joblock", "internal/remote", "internal/engine", "recovery", "internal/control",
+	"internal/guard", "internal/heartbeat", "internal/joblock", "internal/remote", "internal/engine", "recovery", "internal/control",
 	"",
 	"intent/intenttest", "internal/explain", "recovery/console",
 }

@@ -4,10 +4,16 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is tiny, so the collector would run all the time
+	m.Run()
+}
 
 var runs = flag.Int("runs", 60, "number of runs for each contract")
 

@@ -61,12 +61,12 @@ type process struct {
 }
 
 func (w *world) process(worker string, dies bool) *process {
-	life, err := ids.NewOwner()
+	id, err := ids.NewOwner()
 	require.NoError(w, err)
 	p := &process{world: w, log: newHandle(w.log, w.over, dies)}
 	svc := w.target(p.checkSend)
 	p.Engine = engine.New(p.log, engine.Options{
-		Worker: worker, Incarnation: life, Closing: w.over,
+		Worker: worker, Incarnation: id, Closing: w.over,
 		Services: func(context.Context, string) (*remote.Service, error) {
 			if w.chance(20) { // the process freezes before it has read the job
 				time.Sleep(w.upTo(5 * time.Minute))

@@ -135,7 +135,7 @@ func TestCallStreamNeverRead(t *testing.T) {
 // An SDK retries a request whose response was truncated or ended with an error. A
 // lookup has confirmed the effect in the meantime.
 func TestCallBrokenStream(t *testing.T) {
-	for name, answer := range map[string]struct {
+	for name, row := range map[string]struct {
 		media string
 		end   func(http.ResponseWriter)
 		err   error
@@ -149,10 +149,10 @@ func TestCallBrokenStream(t *testing.T) {
 			var effects atomic.Int32
 			srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				effects.Add(1)
-				w.Header().Set("Content-Type", answer.media)
+				w.Header().Set("Content-Type", row.media)
 				_, _ = io.WriteString(w, "data: hel")
 				_ = http.NewResponseController(w).Flush()
-				answer.end(w)
+				row.end(w)
 			}))
 			defer srv.Close()
 			contract := receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
@@ -172,7 +172,7 @@ func TestCallBrokenStream(t *testing.T) {
 			}
 			require.NoError(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
 				said, err := ask(ctx)
-				require.ErrorIs(t, err, answer.err)
+				require.ErrorIs(t, err, row.err)
 				require.Equal(t, "data: hel", said)
 				_, err = ask(ctx)
 				require.NoError(t, err, "the response is replayed from the log")

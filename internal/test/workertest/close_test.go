@@ -104,3 +104,19 @@ func TestCloseDuringRecovery(t *testing.T) {
 		require.Less(t, time.Since(begun), 15*time.Second)
 	})
 }
+
+func TestCloseFromOnHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, closed := &fakeService{}, make(chan error, 1)
+		var w *intentlog.Worker
+		w, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{
+			Targets: intentlog.Targets{"bank": svc.target(receipt.Contract{})},
+			OnHold:  func(context.Context, []intentlog.Hold) { closed <- w.Close() },
+		})
+		require.NoError(t, err)
+		leaveOpen(t, w, svc, "order")
+		go w.Run(t.Context())
+		time.Sleep(time.Minute)
+		require.Len(t, closed, 1)
+	})
+}

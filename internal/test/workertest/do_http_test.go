@@ -89,13 +89,13 @@ func (b valuesContext) Value(key any) any { return b.values.Value(key) }
 // The client of a handler disconnects, or an SDK has a short timeout of its own.
 func TestDoCanceledInFlight(t *testing.T) {
 	var requests atomic.Int32
-	arrived, answer := make(chan bool, 10), make(chan bool)
+	arrived, release := make(chan bool, 10), make(chan bool)
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		requests.Add(1)
 		arrived <- true
 		select {
-		case <-answer:
+		case <-release:
 		case <-r.Context().Done():
 			t.Error("the request was canceled")
 		}
@@ -112,7 +112,7 @@ func TestDoCanceledInFlight(t *testing.T) {
 	defer leave()
 	_, err := w.Do(ctx, "order", "charge", intent.POST("bank", "/charges", nil))
 	require.ErrorIs(t, err, context.Canceled)
-	answer <- true
+	release <- true
 	_, err = w.Do(t.Context(), "order", "charge", intent.POST("bank", "/charges", nil))
 	require.NoError(t, err)
 
@@ -122,7 +122,7 @@ func TestDoCanceledInFlight(t *testing.T) {
 		first = valuesContext{first, ctx}
 		_, _, _, err := post(first, w.Client(), srv.URL, "a=1")
 		require.ErrorIs(t, err, context.Canceled)
-		answer <- true
+		release <- true
 		_, _, text, err := post(ctx, w.Client(), srv.URL, "a=1") // the SDK tries again
 		require.Equal(t, `{"id":1}`, text)
 		return err

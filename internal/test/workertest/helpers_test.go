@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,11 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is tiny, so the collector would run all the time
+	m.Run()
+}
 
 // open opens a worker with the target "bank" and closes it when the test ends.
 func open(t *testing.T, log store.Store, name string, target intentlog.Target, more ...func(*intentlog.Options)) *intentlog.Worker {

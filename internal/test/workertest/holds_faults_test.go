@@ -21,21 +21,21 @@ func TestOnHoldAfterFault(t *testing.T) {
 		*intentlog.Worker
 		svc  *fakeService
 		log  *hookStore
-		away atomic.Bool
+		down atomic.Bool
 	}
 	run := func(name string, within time.Duration, hold func(*testing.T, *world)) {
 		runBubble(t, name, func(t *testing.T) {
-			w, told := &world{svc: &fakeService{}}, new(atomic.Int32)
-			w.log = newHookStore(failingLog(&w.away))
+			w, notified := &world{svc: &fakeService{}}, new(atomic.Int32)
+			w.log = newHookStore(failingLog(&w.down))
 			w.Worker = open(t, w.log, "w", w.svc.target(receipt.Contract{}), func(o *intentlog.Options) {
-				o.OnHold = func(_ context.Context, all []intentlog.Hold) { told.Add(int32(len(all))) }
+				o.OnHold = func(_ context.Context, all []intentlog.Hold) { notified.Add(int32(len(all))) }
 			})
 			startRun(t, w.Worker)
 			time.Sleep(time.Millisecond)
 			hold(t, w)
 			for _, d := range []time.Duration{within, 20 * time.Minute} {
 				time.Sleep(d)
-				require.EqualValues(t, 1, told.Load())
+				require.EqualValues(t, 1, notified.Load())
 			}
 		})
 	}
@@ -56,21 +56,21 @@ func TestOnHoldAfterFault(t *testing.T) {
 	})
 	run("log_unreadable", 5*time.Second, func(t *testing.T, w *world) {
 		leaveOpen(t, w.Worker, w.svc, "order")
-		w.away.Store(true)
+		w.down.Store(true)
 		time.Sleep(5 * time.Second)
-		w.away.Store(false)
+		w.down.Store(false)
 	})
 	run("append_not_acknowledged", 10*time.Minute, func(t *testing.T, w *world) {
 		w.log.onAppend(func(events []store.Event, do func() error) error {
 			if err := do(); !hasEvent(events, store.HoldUnknown) {
 				return err
 			}
-			w.away.Store(true)
+			w.down.Store(true)
 			return errReset
 		})
 		leaveOpen(t, w.Worker, w.svc, "order")
 		time.Sleep(time.Minute)
-		w.away.Store(false)
+		w.down.Store(false)
 	})
 	run("short-lived_worker", 10*time.Minute, func(t *testing.T, w *world) {
 		other := open(t, w.log, "other", slowTarget(w.svc))
@@ -82,16 +82,16 @@ func TestOnHoldAfterFault(t *testing.T) {
 // The worker forgets a resolved hold: a new job with the same ID is reported again.
 func TestOnHoldAfterJobDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc, st, told := &fakeService{}, memstore.New(), make(chan intentlog.Hold, 10)
+		svc, st, notified := &fakeService{}, memstore.New(), make(chan intentlog.Hold, 10)
 		w := open(t, st, "w", slowTarget(svc), func(o *intentlog.Options) {
-			o.OnHold = func(_ context.Context, all []intentlog.Hold) { told <- all[0] }
+			o.OnHold = func(_ context.Context, all []intentlog.Hold) { notified <- all[0] }
 		})
 		startRun(t, w)
 		for range 2 {
 			leaveOpen(t, w, svc, "order")
 			time.Sleep(time.Minute)
-			require.Len(t, told, 1)
-			require.NoError(t, operator{st}.resolve(t, (<-told).ID, intentlog.Confirm))
+			require.Len(t, notified, 1)
+			require.NoError(t, operator{st}.resolve(t, (<-notified).ID, intentlog.Confirm))
 			deleteJobs(t, st, "order")
 			time.Sleep(10 * time.Minute)
 		}

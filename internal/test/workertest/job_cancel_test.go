@@ -43,7 +43,7 @@ func (s *silentStore) Append(ctx context.Context, job string, after store.Head, 
 
 // Calls end with their context, although the log doesn't respond.
 func TestWorkerSilentLog(t *testing.T) {
-	for _, call := range []string{"Do", "Enqueue", "Resolve", "Job/start", "Job/Compute", "Job/finish"} {
+	for _, call := range []string{"Do", "Enqueue", "Resolve", "Recover", "Plan", "Job/start", "Job/Compute", "Job/finish"} {
 		runBubble(t, call, func(t *testing.T) {
 			log := &silentStore{Store: memstore.New()}
 			w := open(t, log, "w", (&fakeService{}).target(receipt.Contract{}))
@@ -57,6 +57,10 @@ func TestWorkerSilentLog(t *testing.T) {
 				_, err = w.Do(ctx, "order", "charge", pay(1))
 			case "Enqueue":
 				err = w.Enqueue(ctx, "order", "charge", pay(1))
+			case "Recover":
+				_, err = w.Recover(ctx, "order")
+			case "Plan":
+				_, err = w.Plan(ctx, "order")
 			case "Resolve":
 				err = w.Resolve(ctx, "order/1.0b9bb3d4-7d1b-4a6e-9df1-9a46b9c64e01/3", intentlog.Confirm, "ada", "asked")
 			default:

@@ -24,7 +24,7 @@ func TestRecoverSlowLookups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, quick, st := &fakeService{}, &fakeService{}, memstore.New()
 		targets := func(o *intentlog.Options) {
-			answer := func(svc *fakeService, wait time.Duration) receipt.Lookup {
+			lookupAfter := func(svc *fakeService, wait time.Duration) receipt.Lookup {
 				return func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 					select {
 					case <-time.After(wait):
@@ -35,8 +35,8 @@ func TestRecoverSlowLookups(t *testing.T) {
 				}
 			}
 			o.Targets = intentlog.Targets{
-				"slow": slow.target(receipt.Contract{Lookup: answer(slow, time.Hour)}),
-				"bank": quick.target(receipt.Contract{Lookup: answer(quick, time.Second)}),
+				"slow": slow.target(receipt.Contract{Lookup: lookupAfter(slow, time.Hour)}),
+				"bank": quick.target(receipt.Contract{Lookup: lookupAfter(quick, time.Second)}),
 			}
 		}
 		first := open(t, st.Reopen(), "w", intentlog.Target{}, targets)
@@ -67,6 +67,7 @@ func TestRecoverSlowLookups(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 			_, _ = w.Recover(ctx)
 			cancel()
+			time.Sleep(time.Minute) // the lookups in flight end
 		}
 		require.Zero(t, open())
 		for i := range 40 {

@@ -243,3 +243,19 @@ func TestConfirm(t *testing.T) {
 		})
 	}
 }
+
+// The operator leaves while the retry is in flight. Close waits for its receipt.
+func TestResolveCanceledInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		w := open(t, st.Reopen(), "w", slowTarget(svc))
+		leaveOpen(t, w, svc, "order")
+		svc.next(slowly(time.Minute))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.NoError(t, w.Resolve(ctx, mustHolds(t, w)[0].ID, intentlog.Retry, "ada", "not on the statement"))
+		require.Zero(t, countEvents(t, st, store.ActionConfirmed))
+		require.NoError(t, w.Close())
+		require.Equal(t, 1, countEvents(t, st, store.ActionConfirmed))
+	})
+}

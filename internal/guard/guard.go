@@ -1,4 +1,6 @@
-package intentlog
+// Package guard calls the user's Logger and Tracer so that neither can stop a request, even if
+// it panics, blocks or calls the worker.
+package guard
 
 import (
 	"context"
@@ -7,9 +9,8 @@ import (
 	"time"
 )
 
-// guard calls the user's Logger and Tracer so that neither can delay a request, even if it
-// panics, blocks or calls the worker.
-type guard struct {
+// Guard runs the callbacks of one worker.
+type Guard struct {
 	records chan func()   // pending log records
 	done    chan struct{} // closed when all records are written
 
@@ -19,8 +20,9 @@ type guard struct {
 	stuck   bool // skip the Tracer until all of them have
 }
 
-func newGuard() *guard {
-	g := &guard{records: make(chan func(), 1024), done: make(chan struct{})}
+// New returns a Guard. The caller must close it.
+func New() *Guard {
+	g := &Guard{records: make(chan func(), 1024), done: make(chan struct{})}
 	go func() {
 		defer close(g.done)
 		for write := range g.records {
@@ -36,8 +38,8 @@ func contained(fn func()) {
 	fn()
 }
 
-// close waits at most a second for pending log records.
-func (g *guard) close() {
+// Close waits at most a second for pending log records.
+func (g *Guard) Close() {
 	g.mu.Lock()
 	g.closed = true
 	close(g.records)
@@ -52,9 +54,9 @@ func (g *guard) close() {
 // called again by that call, and would recurse without end.
 const maxTracing = 1000
 
-// call runs fn, a call of a Tracer method, unless the Tracer is stuck. It waits for at most a
+// Call runs fn, a call of a Tracer method, unless the Tracer is stuck. It waits for at most a
 // second.
-func (g *guard) call(fn func()) {
+func (g *Guard) Call(fn func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -72,7 +74,7 @@ func (g *guard) call(fn func()) {
 	}
 }
 
-func (g *guard) enter() bool {
+func (g *Guard) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.stuck = g.stuck || g.running >= maxTracing; !g.stuck {
@@ -81,30 +83,30 @@ func (g *guard) enter() bool {
 	return !g.stuck
 }
 
-func (g *guard) leave() {
+func (g *Guard) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.running--
 	g.stuck = g.stuck && g.running > 0
 }
 
-// logger returns a logger that passes its records to to asynchronously, in order. It drops
+// Logger returns a logger that passes its records to to asynchronously, in order. It drops
 // records if to can't keep up.
-func (g *guard) logger(to *slog.Logger) *slog.Logger {
+func (g *Guard) Logger(to *slog.Logger) *slog.Logger {
 	if to == nil {
 		return slog.New(slog.DiscardHandler)
 	}
-	return slog.New(&laterHandler{g, to.Handler()})
+	return slog.New(&asyncHandler{g, to.Handler()})
 }
 
-type laterHandler struct {
-	*guard
+type asyncHandler struct {
+	*Guard
 	to slog.Handler
 }
 
-func (h *laterHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (h *asyncHandler) Enabled(context.Context, slog.Level) bool { return true }
 
-func (h *laterHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h *asyncHandler) Handle(ctx context.Context, r slog.Record) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -122,10 +124,10 @@ func (h *laterHandler) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-func (h *laterHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &laterHandler{h.guard, h.to.WithAttrs(attrs)}
+func (h *asyncHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &asyncHandler{h.Guard, h.to.WithAttrs(attrs)}
 }
 
-func (h *laterHandler) WithGroup(name string) slog.Handler {
-	return &laterHandler{h.guard, h.to.WithGroup(name)}
+func (h *asyncHandler) WithGroup(name string) slog.Handler {
+	return &asyncHandler{h.Guard, h.to.WithGroup(name)}
 }
