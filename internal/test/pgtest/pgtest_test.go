@@ -31,6 +31,7 @@ func query(t *testing.T, s *pgtest.Server, sql string) string {
 }
 
 func TestStartAfterStop(t *testing.T) {
+	t.Parallel()
 	s := pgtest.Run(t, &pgtest.Options{Conf: []string{"wal_level = logical", "max_connections = 17"}})
 	require.Equal(t, "logical", query(t, s, "SHOW wal_level"))
 	require.Equal(t, "17", query(t, s, "SHOW max_connections"))
@@ -52,6 +53,7 @@ func TestStartAfterStop(t *testing.T) {
 }
 
 func TestStandby(t *testing.T) {
+	t.Parallel()
 	s := pgtest.Run(t, nil)
 	query(t, s, "CREATE TABLE t AS SELECT 7 AS n")
 	follower, err := s.Standby(t.Context(), nil)
@@ -64,6 +66,7 @@ func TestStandby(t *testing.T) {
 }
 
 func TestStartInvalidConf(t *testing.T) {
+	t.Parallel()
 	pgtest.Run(t, nil) // skips where there is no PostgreSQL
 	_, err := pgtest.Start(t.Context(), &pgtest.Options{Conf: []string{"no_such_setting = 1"}})
 	require.ErrorContains(t, err, `unrecognized configuration parameter "no_such_setting"`)
@@ -72,6 +75,7 @@ func TestStartInvalidConf(t *testing.T) {
 // TestStartProgramKilled runs itself as a child that starts a server and dies
 // in a way that runs none of its cleanup.
 func TestStartProgramKilled(t *testing.T) {
+	t.Parallel()
 	if os.Getenv("PGTEST_CHILD") != "" {
 		s := pgtest.Run(t, nil)
 		fmt.Printf("child %s %s\n", s.Address(), query(t, s, "SHOW data_directory"))

@@ -47,6 +47,7 @@ func (p *holdRecorder) counts() map[string]int {
 }
 
 func TestOnHold(t *testing.T) {
+	t.Parallel()
 	held := func(t *testing.T, w *intentlog.Worker, job string) *intentlog.HeldError {
 		t.Helper()
 		_, err := w.Do(t.Context(), job, "charge", pay(1))
@@ -229,6 +230,7 @@ func TestOnHold(t *testing.T) {
 
 // OnHold is called for each held action of a job.
 func TestOnHoldSecondAction(t *testing.T) {
+	t.Parallel()
 	for _, how := range []intentlog.Resolution{intentlog.Confirm, intentlog.Reject} {
 		runBubble(t, string(how), func(t *testing.T) {
 			svc, st := &fakeService{}, memstore.New()

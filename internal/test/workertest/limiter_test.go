@@ -54,6 +54,7 @@ func (c *countingService) requests() int {
 
 // Retry-After applies to all workers that share the log.
 func TestLimitsSharedRetryAfter(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct{ called bool }{"enqueued": {false}, "called": {true}} {
 		runBubble(t, name, func(t *testing.T) {
 			c := &countingService{slow: 20 * time.Millisecond, respond: func(int) *http.Response { return respondWith(429, "Retry-After", "600", "")() }}
@@ -87,6 +88,7 @@ func TestLimitsSharedRetryAfter(t *testing.T) {
 }
 
 func TestLimitsSharedByWorkers(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &countingService{slow: 3 * time.Second, respond: func(int) *http.Response { return status(201) }}
 		st := memstore.New()

@@ -70,6 +70,7 @@ func (hookHandler) Enabled(context.Context, slog.Level) bool { return true }
 func (l hookHandler) Handle(context.Context, slog.Record) error { l.hook(); return nil }
 
 func TestLoggerPanicsOrBlocks(t *testing.T) {
+	t.Parallel()
 	for name, hook := range map[string]func(){"panics": func() { panic("a mistake") }, "blocks": func() { select {} }} {
 		t.Run(name, func(t *testing.T) {
 			svc := (&fakeService{}).next(loseResponse)

@@ -116,6 +116,7 @@ func TestRecoverJobFinishedElsewhere(t *testing.T) {
 }
 
 func TestRecoverRepeatedAppendsNothing(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc, st := &fakeService{}, memstore.New()
 		here := open(t, st.Reopen(), "here", svc.target(receipt.Contract{}))

@@ -108,6 +108,7 @@ func TestResolveSlowAppend(t *testing.T) {
 // Workers restart and appends stall while an operator checks and resolves holds. Each
 // Retry decision leads to a request within two minutes.
 func TestResolveDuringRestarts(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(25) {
 		runBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 			o := &restartRun{T: t, st: memstore.New(), rng: newRNG(seed, 3), sent: map[string]int{}}

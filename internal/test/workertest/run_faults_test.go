@@ -22,6 +22,7 @@ import (
 // requests and responses, and the store fails. Each action takes effect once, plus once
 // for each retry that an operator or InDoubt allowed (guarantee 4).
 func TestRunRandomFaults(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		contract func(svc *fakeService) receipt.Contract

@@ -19,6 +19,7 @@ import (
 // The store, the service and FindTarget fail in turns while callers time out. Once all
 // are back, every job finishes (guarantee 9).
 func TestRunRandomOutages(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(30) {
 		runBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 			o := &outages{rng: newRNG(seed, 5)}

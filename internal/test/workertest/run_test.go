@@ -47,6 +47,7 @@ func TestRunServiceOutage(t *testing.T) {
 
 // A service that returns the same error for a day gets few requests.
 func TestRunBackoff(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		contract receipt.Contract
 		response *http.Response
@@ -137,6 +138,7 @@ func TestRunManyOpenJobs(t *testing.T) {
 
 // A duplicate effect does not block the recovery of the job's later actions.
 func TestRunAfterDuplicateEffect(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		svc, st := &fakeService{dedupes: false}, memstore.New()
 		release := make(chan struct{})

@@ -98,6 +98,7 @@ func (m hookTracer) End(ctx context.Context, _ intentlog.Step, _ error) { m.do(c
 func (m hookTracer) Traceparent(ctx context.Context) string             { m.do(ctx); return "" }
 
 func TestTracerMisbehaves(t *testing.T) {
+	t.Parallel()
 	var w *intentlog.Worker
 	for name, do := range map[string]func(context.Context){
 		"panics":       func(context.Context) { panic("a mistake") },
