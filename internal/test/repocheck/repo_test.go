@@ -188,6 +188,22 @@ func TestImportOrder(t *testing.T) {
 	}
 }
 
+// Nothing in internal/test ships, and the root has no tests but its examples.
+func TestTestCodeApart(t *testing.T) {
+	for _, p := range packages(t) {
+		for _, dep := range p.Deps {
+			if (p.public() || below(p.short(), "cmd")) && below(dep, module+"/internal/test") {
+				t.Errorf("%s depends on %s, which is for tests only", p.ImportPath, dep)
+			}
+		}
+		for _, name := range append(p.TestGoFiles, p.XTestGoFiles...) {
+			if p.short() == "" && !strings.HasPrefix(name, "example") {
+				t.Errorf("%s: move it to internal/test/workertest", name)
+			}
+		}
+	}
+}
+
 // below reports whether a package is in one of the folders.
 func below(dir string, folders ...string) bool {
 	return slices.ContainsFunc(folders, func(folder string) bool { return dir == folder || strings.HasPrefix(dir, folder+"/") })

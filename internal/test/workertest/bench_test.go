@@ -33,7 +33,7 @@ import (
 // store=sqlite adds two synced appends. With -cpu 1, no time goes to waking idle
 // processors.
 //
-//	go test -run '^$' -bench Call -cpu 1,2 -count 6 .
+//	go test -run '^$' -bench Call -cpu 1,2 -count 6 ./internal/test/workertest
 func BenchmarkCall(b *testing.B) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
