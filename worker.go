@@ -53,7 +53,8 @@ type Options struct {
 	// A deleted job's ID can be used again, for a new job with new effects. So choose
 	// a value longer than the time in which your queue can redeliver a message, and
 	// longer than the KeyTTL of every target. With PostgreSQL, the worker's role
-	// needs the DELETE privilege.
+	// needs the DELETE privilege. A log on Fluss has a retention of its own, which
+	// applies even if this one is zero; [Open] refuses any other value.
 	Retention time.Duration
 	// OnHold is called with held actions while [Worker.Run] runs. A hold that needs an
 	// operator's decision is reported within seconds, one that may resolve
@@ -125,6 +126,11 @@ func (w *Worker) open(ctx context.Context, named bool) (err error) {
 	}
 	if err := ids.Check("worker ID", w.opts.WorkerID, ids.Max); err != nil {
 		return err
+	}
+	if log, ok := w.log.(interface{ CheckRetention(time.Duration) error }); ok {
+		if err := log.CheckRetention(w.opts.Retention); err != nil {
+			return err
+		}
 	}
 	if w.services, err = newServices(w.opts); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 	"github.com/intentlog/intentlog/internal/fluss/record"
@@ -57,6 +58,8 @@ type appender struct {
 	bucket int32
 	api    msg.Key
 
+	failure atomic.Pointer[error] // of the last attempt; nil after a success
+
 	mu    sync.Mutex
 	led   bool      // somebody leads
 	queue []*waiter // in the order of the calls; empty while nobody leads
@@ -67,6 +70,7 @@ type appender struct {
 	sequence int32
 	crowd    int // how many calls the last batch had
 	f        flight
+	reader   *reader      // see Table.ReadBack
 	values   []row.Value  // the rows of the batch
 	puts     []record.Put // the same for a table with a primary key
 }
@@ -106,17 +110,17 @@ func (a *appender) add(ctx context.Context, values []row.Value, puts []record.Pu
 			a.queue = slices.Delete(a.queue, i, i+1)
 			a.freeLocked(w)
 			a.mu.Unlock()
-			return 0, a.refuse(ctx.Err())
+			return 0, a.refuse(a.cause(ctx))
 		}
 		lead := w.lead
 		a.mu.Unlock()
 		if !lead {
 			// In a batch that is being made or on its way; its leader still uses w.
-			return 0, a.fail(Unknown, ctx.Err())
+			return 0, a.fail(Unknown, a.cause(ctx))
 		}
 		<-w.wake
 		a.passOn()
-		return 0, a.refuse(ctx.Err())
+		return 0, a.refuse(a.cause(ctx))
 	}
 	if w.lead {
 		return a.leadWith(ctx, w)
@@ -169,10 +173,7 @@ func (a *appender) leadWith(ctx context.Context, w *waiter) (int64, error) {
 		return base, err
 	}
 	// The context ended before the batch did.
-	why := ctx.Err()
-	if f.last != nil {
-		why = fmt.Errorf("%w, after %w", why, f.last)
-	}
+	why := a.cause(ctx)
 	if !f.sent() {
 		f.calls = f.calls[1:]
 		a.values, a.puts = slices.Delete(a.values, 0, len(w.values)), slices.Delete(a.puts, 0, len(w.puts))
@@ -277,6 +278,14 @@ func (a *appender) passOnLocked() {
 	a.queue = slices.Delete(a.queue, 0, 1)
 	w.lead = true
 	w.wake <- struct{}{}
+}
+
+// cause returns the error of ctx, with the reason why the bucket accepts no rows.
+func (a *appender) cause(ctx context.Context) error {
+	if last := a.failure.Load(); last != nil {
+		return fmt.Errorf("%w, after %v", ctx.Err(), *last) // not wrapped: it may be about another batch
+	}
+	return ctx.Err()
 }
 
 // refuse is the error of rows that never left.

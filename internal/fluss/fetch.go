@@ -29,6 +29,11 @@ func (r *reader) begin(ctx context.Context, offset int64, bad *routes) (*fetch, 
 			return nil, &failedFetch{used, err}
 		}
 	}
+	return r.send(ctx, cn, used, offset)
+}
+
+// send writes a fetch to a connection.
+func (r *reader) send(ctx context.Context, cn *conn, used *routes, offset int64) (*fetch, error) {
 	o := r.t.c.o
 	size := int32(min(r.size, math.MaxInt32))
 	req := msg.FetchLogRequest{

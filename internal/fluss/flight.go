@@ -31,8 +31,9 @@ type flight struct {
 	pause    bool  // wait before the next attempt
 	last     error // why the last attempt failed
 
-	cn *conn
-	cl *call // in flight, else nil
+	cn    *conn
+	cl    *call  // in flight, else nil
+	fetch *fetch // see Table.ReadBack; may be nil
 
 	checksum uint32 // of the batch
 	rows     int64  // in the batch
@@ -136,6 +137,7 @@ func (a *appender) send(ctx context.Context) (done, ok bool) {
 		}
 	}
 	if err == nil {
+		a.startReadBack(ctx)
 		return false, true
 	}
 	if ctx.Err() != nil {
@@ -190,6 +192,7 @@ func (a *appender) answer(body []byte, err error) bool {
 func (a *appender) again(err error, v verdict) bool {
 	f := &a.f
 	f.last = err
+	a.failure.Store(&err)
 	f.doubt = f.doubt || !v.absent
 	if v.again && time.Since(f.began) < a.t.c.o.RetryTimeout {
 		f.pause, f.slow = true, v.slow
@@ -215,10 +218,12 @@ func (a *appender) end(o Outcome, err error) {
 		w.err = a.fail(o, err)
 	}
 	a.writerID = -1
+	a.finishReadBack(a.t.c.ctx, false)
 }
 
 // stored gives each call its place in the batch.
 func (a *appender) stored(base int64) {
+	a.failure.Store(nil)
 	if a.sequence == math.MaxInt32 {
 		a.sequence = 0
 	} else {

@@ -30,6 +30,9 @@ func (t *Table) Read(ctx context.Context, bucket int, from, to int64, f func(*Re
 		return nil
 	}
 	r := t.newReader(bucket, from, to)
+	if to == from+1 {
+		r.size = 1 // the server always sends the first batch whole
+	}
 	return r.run(ctx, f)
 }
 
@@ -51,20 +54,6 @@ func (t *Table) ReadPast(ctx context.Context, bucket int, from, to int64, f func
 // shortFetch is how many bytes ReadPast asks for, for each record of a short range.
 const shortFetch = 64 << 10
 
-// Tail calls f for every batch of a bucket from an offset on, as they arrive, until
-// the context ends or f returns an error. It never returns nil.
-func (t *Table) Tail(ctx context.Context, bucket int, from int64, f func(*Records) error) error {
-	if from < 0 {
-		return fmt.Errorf("read table %s bucket %d: no offset %d", t.info.Path, bucket, from)
-	}
-	if err := t.check(bucket); err != nil {
-		return err
-	}
-	r := t.newReader(bucket, from, math.MaxInt64)
-	r.endless = true
-	return r.run(ctx, f)
-}
-
 // reader is one read. It holds two fetch buffers: the answer that is decoded, and
 // the one that is on its way.
 type reader struct {
@@ -72,7 +61,6 @@ type reader struct {
 	bucket   int
 	next, to int64
 	limit    int64 // nothing from here on is delivered
-	endless  bool
 	high     int64
 
 	progress time.Time     // when next last moved
@@ -131,9 +119,7 @@ func (r *reader) run(ctx context.Context, f func(*Records) error) error {
 		if len(r.batches) == 0 {
 			// Caught up, or a server that cannot say so: only time tells.
 			r.spare = body
-			if r.endless {
-				r.progress, r.failures, r.ranges = time.Now(), 0, 0 // an answer is all that a tail can ask for
-			} else if time.Since(r.progress) > r.t.c.o.ProgressTimeout {
+			if time.Since(r.progress) > r.t.c.o.ProgressTimeout {
 				return r.fail(NoProgress, nil)
 			}
 			if time.Since(asked) < r.t.c.o.FetchWait/2 {

@@ -385,40 +385,6 @@ func TestReadCallbackError(t *testing.T) {
 	})
 }
 
-func TestTail(t *testing.T) {
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, want := filled(t, c, 4)
-		ctx, cancel := context.WithCancel(t.Context())
-		var got []string
-		var err error
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			err = table.Tail(ctx, 0, 1, func(r *fluss.Records) error {
-				for r.Next() {
-					got = append(got, fmt.Sprintf("%d:%s", r.Offset(), r.Row()[0].Text()))
-				}
-				return nil
-			})
-		})
-		synctest.Wait()
-		require.Equal(t, want[1:], got)
-		time.Sleep(time.Hour) // of the bubble: a tail may stand still for as long as nothing comes
-		_, errAppend := table.Append(t.Context(), 0, one("late", 1))
-		require.NoError(t, errAppend)
-		synctest.Wait()
-		require.Equal(t, append(slices.Clone(want[1:]), "4:late"), got)
-		time.Sleep(time.Hour)
-		fake.Move(wirePath(), 0, 1) // one refusal after an hour is not an hour of refusals
-		_, errAppend = table.Append(t.Context(), 0, one("moved", 1))
-		require.NoError(t, errAppend)
-		time.Sleep(time.Minute)
-		require.Equal(t, append(slices.Clone(want[1:]), "4:late", "5:moved"), got)
-		cancel()
-		wg.Wait()
-		require.ErrorIs(t, err, context.Canceled)
-	})
-}
-
 func TestOffsets(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 		table, _ := filled(t, c, 9)

@@ -135,6 +135,7 @@ func (a *appender) confirm(ctx context.Context) bool {
 	}
 	s.add(place{f.base, f.base + f.rows, a.writerID, a.sequence, f.checksum})
 	a.stored(f.base)
+	a.finishReadBack(ctx, true)
 	return true
 }
 

@@ -24,8 +24,9 @@ type Table struct {
 	enc    *record.Encoder
 	keys   keyColumns
 
-	appenders []*appender // by bucket
-	seen      []seen      // by bucket
+	appenders []*appender                                // by bucket
+	seen      []seen                                     // by bucket
+	readBack  func(context.Context, int, *Records) error // may be nil
 
 	routes     atomic.Pointer[routes]
 	refreshing chan struct{} // one token; who has it may replace routes

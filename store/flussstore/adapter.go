@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/msg"
@@ -28,15 +29,16 @@ var schema = row.Schema{
 
 // logTable is a table over the client of internal/fluss.
 type logTable struct {
-	c *fluss.Client
-	t *fluss.Table
+	c    *fluss.Client
+	t    *fluss.Table
+	rows sync.Pool // of *[]row.Value
 }
 
 func newClient(bootstrap string, o Options) (c *fluss.Client) {
 	co := fluss.Options{
 		Bootstrap: strings.FieldsFunc(bootstrap, func(r rune) bool { return r == ',' || r == ' ' }),
 		Dial:      o.Dial, TLS: o.TLS, AllowPlaintextCredentials: o.AllowPlaintextCredentials, AllowAddr: o.AllowAddr,
-		RetryTimeout: o.Timeout, ProgressTimeout: o.ProgressTimeout, Logger: o.Logger,
+		RetryTimeout: o.Timeout, Logger: o.Logger,
 		FetchBytes: 512 << 10, // a start reads all buckets at once, each with two buffers
 	}
 	if o.ReadRemote != nil {
@@ -51,12 +53,17 @@ func newClient(bootstrap string, o Options) (c *fluss.Client) {
 }
 
 func (l *logTable) append(ctx context.Context, bucket int, events []store.Event) (int64, error) {
-	first, err := l.t.Append(ctx, bucket, rowsOf(events))
-	return first, named(err)
+	rows, _ := l.rows.Get().(*[]row.Value)
+	if rows == nil {
+		rows = new([]row.Value)
+	}
+	defer l.rows.Put(rows)
+	*rows = appendRows((*rows)[:0], events)
+	first, err := l.t.Append(ctx, bucket, *rows)
+	return first, storeError(err)
 }
 
-func rowsOf(events []store.Event) []row.Value {
-	values := make([]row.Value, 0, len(events)*len(schema))
+func appendRows(values []row.Value, events []store.Event) []row.Value {
 	for i := range events {
 		e := &events[i]
 		values = append(values,
@@ -71,17 +78,8 @@ func (l *logTable) read(ctx context.Context, bucket int, from, to int64, fn func
 	var own error // of fn, or about a row: to be returned as it is
 	next := from
 	err := l.t.ReadPast(ctx, bucket, from, to, func(r *fluss.Records) error {
-		batch = batch[:0]
-		for r.Next() {
-			rec := record{offset: r.Offset(), Record: store.Record{CommitMS: r.Batch.CommitMillis}}
-			if own = event(&rec.Event, r.Row()); own != nil {
-				own = fmt.Errorf("bucket %d, offset %d: %w", bucket, rec.offset, own)
-				return own
-			}
-			batch = append(batch, rec)
-		}
-		if len(batch) == 0 || r.Err() != nil {
-			return nil // the read returns the error
+		if batch, own = decode(batch[:0], bucket, r); len(batch) == 0 {
+			return own // or else the read returns the error of r
 		}
 		next = batch[len(batch)-1].offset + 1
 		own = fn(batch)
@@ -102,7 +100,33 @@ func (l *logTable) read(ctx context.Context, bucket int, from, to int64, fn func
 		}
 		return fmt.Errorf("%w: %w", why, err)
 	}
-	return named(err)
+	return storeError(err)
+}
+
+// readBack passes the records that arrive with acknowledgements to fn.
+func (l *logTable) readBack(fn func(ctx context.Context, bucket int, batch []record)) {
+	batches := make([][]record, l.t.Info().Buckets)
+	l.t.ReadBack(func(ctx context.Context, bucket int, r *fluss.Records) (err error) {
+		if batches[bucket], err = decode(batches[bucket][:0], bucket, r); len(batches[bucket]) > 0 {
+			fn(ctx, bucket, batches[bucket])
+			clear(batches[bucket])
+		}
+		return err
+	})
+}
+
+// decode appends the records of r to batch. It returns nil if one of them is damaged.
+func decode(batch []record, bucket int, r *fluss.Records) ([]record, error) {
+	for r.Next() {
+		batch = append(batch, record{offset: r.Offset(), Record: store.Record{CommitMS: r.Batch.CommitMillis}})
+		if err := event(&batch[len(batch)-1].Event, r.Row()); err != nil {
+			return nil, fmt.Errorf("bucket %d, offset %d: %w", bucket, r.Offset(), err)
+		}
+	}
+	if r.Err() != nil {
+		return nil, nil
+	}
+	return batch, nil
 }
 
 // event takes the nine columns of a row. A NULL is damage: no writer of events
@@ -125,18 +149,18 @@ func event(e *store.Event, v []row.Value) error {
 
 func (l *logTable) end(ctx context.Context, bucket int) (int64, error) {
 	end, err := l.t.End(ctx, bucket)
-	return end, named(err)
+	return end, storeError(err)
 }
 
 func (l *logTable) first(ctx context.Context, bucket int) (int64, error) {
 	first, err := l.t.Offset(ctx, bucket, fluss.Earliest)
-	return first, named(err)
+	return first, storeError(err)
 }
 
 func (l *logTable) close() error { return l.c.Close() }
 
-// named puts the store's name for an error in front of it.
-func named(err error) error {
+// storeError puts the store's name for an error in front of it.
+func storeError(err error) error {
 	var re *fluss.ReadError
 	var changed *fluss.TableChangedError
 	var forgotten *fluss.ForgottenError
@@ -145,7 +169,7 @@ func named(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &forgotten):
-		name = ErrForgotten
+		name = ErrNoLeader
 	case errors.Is(err, fluss.ErrRegressed), errors.As(err, &changed), fluss.CodeOf(err) == msg.TableNotExist:
 		name = store.ErrLogRegressed
 	case errors.Is(err, fluss.ErrClosed):

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -27,45 +27,40 @@ func (s *Store) append(ctx context.Context, job string, after store.Head, events
 	if err := errors.Join(s.check(ctx), store.CheckAppend(job, after, events)); err != nil {
 		return now, err
 	}
-	if _, weak := s.promise.now(); weak != nil && len(events) > 0 {
+	if _, weak := s.durabilityCheck.now(); weak != nil && len(events) > 0 {
 		return now, weak
 	}
-	s.use(job)
-	err = s.admit(ctx, job, after, events)
-	if len(events) == 0 || errors.Is(err, errShorter) { // what is known may be old
-		if now, err = s.look(ctx, s.part(job)); err == nil {
-			err = s.admit(ctx, job, after, events)
-		}
+	p := s.follower(job)
+	if err := s.use(ctx, p); err != nil {
+		return now, err
+	}
+	j, err := s.find(ctx, job)
+	if err == nil && (len(events) == 0 || j.Events < after.Events || s.mayHaveExpired(&j)) {
+		j, now, err = s.current(ctx, job)
+	}
+	if err == nil {
+		err = s.admit(ctx, job, j, after, events)
 	}
 	if len(events) == 0 || err != nil {
 		return now, err
 	}
-	counts, now, err := s.write(ctx, s.part(job), events, &index)
-	if err == nil && !counts {
-		err = store.ErrConflict
+	own := &pending{index: index, first: -1}
+	if j.Events > 0 {
+		own.first = j.at[0]
 	}
-	return now, err
+	return s.write(ctx, p, events, own)
 }
 
-var errShorter = fmt.Errorf("%w: it is shorter", store.ErrConflict)
-
-// admit reports an append that could not count as a whole, as far as the log is
-// known.
-func (s *Store) admit(ctx context.Context, job string, after store.Head, events []store.Event) error {
-	s.mu.Lock()
-	j := *s.part(job).find(job)
-	s.mu.Unlock()
+// admit returns an error unless all events would count after the known state j of their job.
+func (s *Store) admit(ctx context.Context, name string, j job, after store.Head, events []store.Event) error {
 	if j.Last == "" && j.Events > 0 && j.Events == after.Events { // only the log has its events
-		h, err := s.history(ctx, job, &j)
+		h, err := s.history(ctx, name, &j)
 		if err != nil {
 			return err
 		}
 		j.Head = h.Head
 	}
-	switch {
-	case j.Events < after.Events:
-		return errShorter
-	case j.Head != after:
+	if j.Head != after {
 		return store.ErrConflict
 	}
 	for i := range events {
@@ -81,50 +76,60 @@ func (s *Store) admit(ctx context.Context, job string, after store.Head, events 
 	return nil
 }
 
-// own is an event of this store that is on its way, or has been read.
-type own struct {
-	index *store.Index // of the job behind it
-	at    int64        // its offset, if it was read and counts; else -1
-	now   time.Time    // when the log took it
+// pending is an append of this store that waits to be read back.
+type pending struct {
+	index store.Index
+	first int64 // offset of the job's first event; -1 for a new job
+
+	at       int64     // offset of the last event if it counts, or else -1
+	now      time.Time // commit time
+	replaced bool      // the events count for a later job with the same ID
 }
 
-// write appends events and follows the bucket until behind them. The result is
-// whether they count, and when the log took them.
-func (s *Store) write(ctx context.Context, p *part, events []store.Event, index *store.Index) (counts bool, now time.Time, err error) {
-	if err := s.follow(ctx, p, 0); err != nil { // a checkpoint that has these events would hide them
-		return false, now, err
-	}
+var errReplaced = errors.New("job was deleted and started again during the append")
+
+// write appends events, reads them back, and returns their commit time. It returns
+// store.ErrConflict if they are void. The bucket must have been restored, because a checkpoint
+// that contains the events would hide them.
+func (s *Store) write(ctx context.Context, p *follower, events []store.Event, own *pending) (time.Time, error) {
 	last := events[len(events)-1].EventID
-	o := &own{index: index, at: -1}
 	s.mu.Lock()
-	s.own[last] = o
-	p.writing++
+	own.at, p.pending[last] = -1, own
 	s.mu.Unlock()
 	first, err := s.t.append(ctx, p.bucket, events)
 	end := first + int64(len(events))
 	if err == nil {
-		s.mu.Lock()
-		p.written = max(p.written, end)
-		s.mu.Unlock()
-		runtime.Gosched() // let the other appends of the batch get here
 		err = s.follow(ctx, p, end)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.own, last)
-	p.writing--
-	p.whole = p.whole || err == nil
-	return o.at == end-1, o.now, err
+	delete(p.pending, last)
+	switch p.synced = p.synced || err == nil; {
+	case err != nil:
+	case own.at != end-1:
+		err = store.ErrConflict
+	case own.replaced:
+		err = errReplaced
+	}
+	return own.now, err
 }
 
-// look follows a bucket until behind all that was acknowledged before the call, and
+// mark appends a row without a job, and returns its commit time.
+func (s *Store) mark(ctx context.Context, p *follower, typ, detail string) (time.Time, error) {
+	if err := s.follow(ctx, p, 0); err != nil {
+		return time.Time{}, err
+	}
+	e := store.Event{EventID: strings.ToLower(typ) + "/" + uuid.NewString(), Type: typ, EmittedAtMS: time.Now().UnixMilli(), Detail: detail}
+	return s.write(ctx, p, []store.Event{e}, &pending{})
+}
+
+// barrier follows a bucket until behind all that was acknowledged before the call, and
 // returns the time. Only the offset of an own append is a sure bound, so it appends
 // a barrier. One that is in doubt does no harm, and costs another.
-func (s *Store) look(ctx context.Context, p *part) (now time.Time, err error) {
+func (s *Store) barrier(ctx context.Context, p *follower) (now time.Time, err error) {
 	began := time.Now()
 	for try := 1; ; try++ {
-		e := store.Event{EventID: "barrier/" + uuid.NewString(), Type: barrier, EmittedAtMS: time.Now().UnixMilli()}
-		_, now, err = s.write(ctx, p, []store.Event{e}, nil)
+		now, err = s.mark(ctx, p, barrierType, "")
 		switch {
 		case err == nil:
 			return now, nil

@@ -188,3 +188,50 @@ func TestEnqueueDuringRequest(t *testing.T) {
 		require.NoError(t, all[0].Err)
 	})
 }
+
+// The fetch is sent before the append is acknowledged.
+func TestAppendOneRoundTrip(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		other := another(t, fake)
+		begin(t, st, jobIn(0, 0))
+		begin(t, other, jobIn(0, 1))
+		fake.SetHook(func(flusstest.Request) flusstest.Action { return flusstest.Action{Delay: time.Millisecond} })
+		began := time.Now()
+		_, err := st.Append(t.Context(), jobIn(0, 1), store.Head{}, call(jobIn(0, 1), store.Head{}), store.Index{})
+		require.ErrorIs(t, err, store.ErrConflict)
+		begin(t, st, jobIn(0, 2))
+		require.Equal(t, 2*time.Millisecond, time.Since(began))
+
+		for n, act := range []flusstest.Action{{DropResponse: true}, {Close: true}, flusstest.Refuse(msg.NotLeaderOrFollower)} {
+			fake.SetHook(once(msg.KeyFetchLog, act))
+			begin(t, st, jobIn(0, 3+n))
+		}
+	})
+}
+
+// Appends that wait behind a failing one also report why it fails.
+func TestAppendDeadlineWhileQueued(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		fake.SetHook(on(msg.KeyProduceLog, flusstest.Refuse(msg.DiskWriteLocked)))
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := st.Append(ctx, "job", store.Head{}, call("job", store.Head{}), store.Index{})
+			require.ErrorContains(t, err, msg.DiskWriteLocked.String())
+		}
+	})
+}
+
+// The log can't refuse the events, but their writer must not act on the history that it knew.
+func TestAppendToReplacedJob(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		finish(t, st, "job", begin(t, st, "job"))
+		other := another(t, fake)
+		h, err := other.Load(t.Context(), "job")
+		require.NoError(t, err)
+		require.NoError(t, st.Delete(t.Context(), "job"))
+		finish(t, st, "job", begin(t, st, "job"))
+		_, err = other.Append(t.Context(), "job", h.Head, call("job", h.Head), store.Index{})
+		require.ErrorContains(t, err, "started again")
+	})
+}

@@ -5,9 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/google/uuid"
 
@@ -15,9 +13,6 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 	"github.com/intentlog/intentlog/store"
 )
-
-// checkpointsSuffix makes the name of the table of checkpoints out of that of the log.
-const checkpointsSuffix = "_checkpoints"
 
 // A checkpoint is in parts, each a row. Between them may be those of other writers.
 var checkpointSchema = row.Schema{
@@ -31,8 +26,8 @@ var checkpointSchema = row.Schema{
 	{Name: "data", Kind: row.BYTES, Nullable: true},
 }
 
-// piece is a row of the table.
-type piece struct {
+// checkpointPart is a row of the table.
+type checkpointPart struct {
 	offset          int64
 	id              string
 	next            int64
@@ -42,65 +37,27 @@ type piece struct {
 	data            string
 }
 
-// pieceSize is how much of a checkpoint is in one row.
-const pieceSize = 1 << 20
+// partSize is how much of a checkpoint is in one row.
+const partSize = 256 << 10
 
 // checkpoints is the [archive] in a log table beside the log. It has the same
 // buckets. The first checkpoint creates it.
-type checkpoints struct {
-	c   *fluss.Client
-	log *fluss.TableInfo
+type checkpoints struct{ sideTable }
 
-	mu    sync.Mutex
-	table *fluss.Table
-}
-
-func (a *checkpoints) open(ctx context.Context, create bool) (*fluss.Table, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.table != nil {
-		return a.table, nil
-	}
-	path := fluss.Path{Database: a.log.Path.Database, Table: a.log.Path.Table + checkpointsSuffix}
-	ttl := a.log.Properties[propTTL] // a checkpoint must last as long as the events behind it
+func newCheckpoints(c *fluss.Client, log *fluss.TableInfo) *checkpoints {
+	ttl := log.Properties[propTTL] // a checkpoint must last as long as the events after it
 	if disabled(ttl) {
 		ttl = checkpointTTL
 	}
-	d := fluss.TableDescriptor{
-		Schema: checkpointSchema, Buckets: a.log.Buckets, Comment: "intentlog: what workers start from",
-		Properties: replicated(a.log.Replicas(), map[string]string{propTTL: ttl, propLake: "false", propFormat: "arrow", propCompression: "none"}),
-	}
-	t, err := openTable(ctx, a.c, path, create, d)
-	if err != nil {
-		return nil, err
-	}
-	if have, want := columns(t.Info().Schema), columns(checkpointSchema); have != want || t.Info().Buckets != a.log.Buckets {
-		return nil, &UnfitError{
-			Table: path.String(), What: "columns and buckets",
-			Have: fmt.Sprintf("%s; %d", have, t.Info().Buckets), Want: fmt.Sprintf("%s; %d", want, a.log.Buckets),
-		}
-	}
-	if err := t.AwaitLeader(ctx); err != nil {
-		return nil, named(err)
-	}
-	a.table = t
-	return t, nil
-}
-
-// fail names an error. A table that has lost its end, by a TTL perhaps, or is another
-// one, is opened again the next time.
-func (a *checkpoints) fail(err error) error {
-	if err = named(err); errors.Is(err, store.ErrLogRegressed) {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.table = nil
-	}
-	return err
+	return &checkpoints{sideTable{
+		c: c, log: log, suffix: "_checkpoints", schema: checkpointSchema, comment: "intentlog: what workers start from",
+		properties: map[string]string{propTTL: ttl},
+	}}
 }
 
 // latest implements [archive].
 func (a *checkpoints) latest(ctx context.Context, bucket int, use func([]byte) bool) error {
-	_, err := a.last(ctx, bucket, func(t *fluss.Table, p piece) (bool, error) {
+	_, err := a.last(ctx, bucket, func(t *fluss.Table, p checkpointPart) (bool, error) {
 		content, err := a.collect(ctx, t, bucket, p)
 		return content != nil && use(content), err
 	})
@@ -109,14 +66,14 @@ func (a *checkpoints) latest(ctx context.Context, bucket int, use func([]byte) b
 
 // newest implements [archive].
 func (a *checkpoints) newest(ctx context.Context, bucket int) (int64, error) {
-	p, err := a.last(ctx, bucket, func(*fluss.Table, piece) (bool, error) { return true, nil })
+	p, err := a.last(ctx, bucket, func(*fluss.Table, checkpointPart) (bool, error) { return true, nil })
 	return p.next, err
 }
 
 // last returns the last part of the last complete checkpoint that use accepts. Its
 // offset is -1 if there is none.
-func (a *checkpoints) last(ctx context.Context, bucket int, use func(*fluss.Table, piece) (bool, error)) (piece, error) {
-	none := piece{offset: -1}
+func (a *checkpoints) last(ctx context.Context, bucket int, use func(*fluss.Table, checkpointPart) (bool, error)) (checkpointPart, error) {
+	none := checkpointPart{offset: -1}
 	t, err := a.open(ctx, false)
 	if errors.Is(err, store.ErrNotFound) {
 		return none, nil
@@ -134,7 +91,7 @@ func (a *checkpoints) last(ctx context.Context, bucket int, use func(*fluss.Tabl
 	}
 	for at := end - 1; at >= begin; {
 		p := none
-		err := a.read(ctx, t, bucket, at, at+1, func(one piece) { p = one })
+		err := a.read(ctx, t, bucket, at, at+1, func(one checkpointPart) { p = one })
 		if err != nil {
 			return none, err
 		}
@@ -155,16 +112,19 @@ func (a *checkpoints) last(ctx context.Context, bucket int, use func(*fluss.Tabl
 
 // collect returns the content of a checkpoint by its last part, or nil if it is
 // damaged.
-func (a *checkpoints) collect(ctx context.Context, t *fluss.Table, bucket int, last piece) ([]byte, error) {
+func (a *checkpoints) collect(ctx context.Context, t *fluss.Table, bucket int, last checkpointPart) ([]byte, error) {
 	if last.parts == 1 {
-		last.first = last.offset
+		if content := []byte(last.data); checksum(content) == last.checksum {
+			return content, nil
+		}
+		return nil, nil
 	}
 	if last.first < 0 || last.first > last.offset {
 		return nil, nil
 	}
-	content := make([]byte, 0, int(min(max(last.parts-1, 0), last.offset-last.first, 256))*pieceSize+len(last.data))
+	content := make([]byte, 0, int(min(max(last.parts-1, 0), last.offset-last.first, 256))*partSize+len(last.data))
 	want := int64(1)
-	err := a.read(ctx, t, bucket, last.first, last.offset+1, func(p piece) {
+	err := a.read(ctx, t, bucket, last.first, last.offset+1, func(p checkpointPart) {
 		if p.id == last.id && p.part == want {
 			content, want = append(content, p.data...), want+1
 		}
@@ -179,14 +139,14 @@ func (a *checkpoints) collect(ctx context.Context, t *fluss.Table, bucket int, l
 var notDamage = []fluss.Reason{fluss.NoProgress, fluss.Refused, fluss.Regressed, fluss.Remote}
 
 // read calls fn for the parts in [from, to). What is damaged or gone is left out.
-func (a *checkpoints) read(ctx context.Context, t *fluss.Table, bucket int, from, to int64, fn func(piece)) error {
+func (a *checkpoints) read(ctx context.Context, t *fluss.Table, bucket int, from, to int64, fn func(checkpointPart)) error {
 	err := t.Read(ctx, bucket, from, to, func(r *fluss.Records) error {
 		for r.Next() {
 			v := r.Row()
 			if len(v) != len(checkpointSchema) || slices.ContainsFunc(v, func(v row.Value) bool { return v.IsNull() }) {
 				continue
 			}
-			fn(piece{
+			fn(checkpointPart{
 				offset: r.Offset(), id: v[0].Text(), next: v[1].Int64(), part: v[2].Int64(), parts: v[3].Int64(),
 				first: v[4].Int64(), previous: v[5].Int64(), checksum: v[6].Int64(), data: v[7].Text(),
 			})
@@ -201,7 +161,7 @@ func (a *checkpoints) read(ctx context.Context, t *fluss.Table, bucket int, from
 
 // add implements [archive].
 func (a *checkpoints) add(ctx context.Context, bucket int, next int64, content []byte) error {
-	before, err := a.last(ctx, bucket, func(*fluss.Table, piece) (bool, error) { return true, nil })
+	before, err := a.last(ctx, bucket, func(*fluss.Table, checkpointPart) (bool, error) { return true, nil })
 	if err != nil {
 		return err
 	}
@@ -210,9 +170,9 @@ func (a *checkpoints) add(ctx context.Context, bucket int, next int64, content [
 		return err
 	}
 	id, sum, first := uuid.NewString(), checksum(content), int64(-1)
-	parts := (len(content) + pieceSize - 1) / pieceSize
+	parts := (len(content) + partSize - 1) / partSize
 	for n := 1; len(content) > 0; n++ {
-		data := content[:min(pieceSize, len(content))]
+		data := content[:min(partSize, len(content))]
 		content = content[len(data):]
 		offset, err := t.Append(ctx, bucket, []row.Value{
 			row.String(id), row.Bigint(next), row.Int(int32(n)), row.Int(int32(parts)), row.Bigint(first),

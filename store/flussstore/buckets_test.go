@@ -3,6 +3,7 @@ package flussstore_test
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -127,4 +128,67 @@ func TestDueTakeover(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A store reads a bucket that another worker's heartbeats name once in a lease, and at each call
+// once that worker is gone.
+func TestDueNamedBucket(t *testing.T) {
+	for _, end := range []string{"silent", "closed", "not_recovering"} {
+		t.Run(end, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, owner *flussstore.Store) {
+				st, jobs, gone := another(t, fake), 0, false
+				// reads adds a job every 10 s, and returns how many of them st finds at once.
+				reads := func(rounds int) (n int) {
+					for range rounds {
+						job := jobIn(1, jobs)
+						jobs++
+						begin(t, owner, job)
+						if !gone {
+							_, err := owner.Due(t.Context(), 1, time.Minute, nil)
+							require.NoError(t, err)
+						}
+						if !gone || end != "silent" {
+							_, err := owner.Heartbeat(t.Context(), store.Incarnation{ID: "owner", Closed: gone && end == "closed"})
+							require.NoError(t, err)
+						}
+						_, err := st.Heartbeat(t.Context(), store.Incarnation{ID: "other"})
+						require.NoError(t, err)
+						due, err := st.Due(t.Context(), 99, time.Minute, nil)
+						require.NoError(t, err)
+						if slices.Contains(jobsOf(due), job) {
+							n++
+						}
+						time.Sleep(10 * time.Second)
+					}
+					return n
+				}
+				require.Equal(t, 3, reads(18))
+				if gone = true; end != "closed" {
+					reads(5)
+				}
+				require.Equal(t, 6, reads(6))
+			})
+		})
+	}
+}
+
+// The index entry of a reopened job needs old events. Waiting for them blocks no other bucket.
+func TestDueLeaderlessBucketWithReopenedJob(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		job, other := jobIn(1, 0), another(t, fake)
+		finish(t, st, job, begin(t, st, job))
+		h, err := other.Load(t.Context(), job)
+		require.NoError(t, err)
+		finish(t, other, job, h.Head)
+		begin(t, st, jobIn(1, 1))
+		begin(t, other, jobIn(0, 0))
+		fake.Move(logPath, 1, -1)
+		go st.List(t.Context(), store.Filter{})
+		time.Sleep(2 * time.Second)
+		began := time.Now()
+		due, err := st.Due(t.Context(), 9, time.Minute, nil)
+		require.NoError(t, err)
+		require.Contains(t, jobsOf(due), jobIn(0, 0))
+		require.LessOrEqual(t, time.Since(began), 2*time.Second)
+	})
 }

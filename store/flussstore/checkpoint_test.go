@@ -125,7 +125,7 @@ func TestOpenPartialCheckpoint(t *testing.T) {
 
 // A checkpoint that does not fit the log is passed over.
 func TestOpenUnfitCheckpoint(t *testing.T) {
-	for name, spoil := range map[string]func(t *testing.T, fake *flusstest.Fake){
+	for name, corrupt := range map[string]func(t *testing.T, fake *flusstest.Fake){
 		"damaged": func(t *testing.T, fake *flusstest.Fake) {
 			c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
 			defer c.Close()
@@ -170,7 +170,7 @@ func TestOpenUnfitCheckpoint(t *testing.T) {
 					begin(t, st, jobIn(0, n))
 					require.NoError(t, st.Checkpoint(t.Context()))
 				}
-				spoil(t, fake)
+				corrupt(t, fake)
 				have := scan(t, another(t, fake))
 				c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
 				defer c.Close()

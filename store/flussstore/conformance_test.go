@@ -42,20 +42,23 @@ func TestConformanceOnFluss(t *testing.T) {
 // process knows what the others said.
 func harness(t *testing.T, bootstrap string, o flussstore.Options) storetest.Harness {
 	t.Helper()
-	said := &sync.Map{}
+	indexes := &sync.Map{}
 	open := func() (store.Store, error) {
 		st, err := flussstore.Open(context.Background(), bootstrap, &o)
 		if err != nil {
 			return nil, err
 		}
+		if o.Buckets > 1 {
+			st.SetRunSize(4)
+		}
 		st.SetIndexer(func(h *store.History) (store.Index, error) {
-			index, known := said.Load(h.Last)
+			index, known := indexes.Load(h.Last)
 			if !known {
 				return store.Index{}, errors.New("nobody has appended this")
 			}
 			return index.(store.Index), nil
 		})
-		return outspoken{st, said}, nil
+		return indexRecorder{st, indexes}, nil
 	}
 	st, err := open()
 	require.NoError(t, err)
@@ -66,15 +69,15 @@ func harness(t *testing.T, bootstrap string, o flussstore.Options) storetest.Har
 	return h
 }
 
-// outspoken notes what each append says about its job.
-type outspoken struct {
+// indexRecorder notes what each append says about its job.
+type indexRecorder struct {
 	*flussstore.Store
-	said *sync.Map
+	indexes *sync.Map
 }
 
-func (s outspoken) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
+func (s indexRecorder) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	if len(events) > 0 {
-		s.said.Store(events[len(events)-1].EventID, index)
+		s.indexes.Store(events[len(events)-1].EventID, index)
 	}
 	return s.Store.Append(ctx, job, after, events, index)
 }
@@ -88,7 +91,7 @@ func newTable(t *testing.T, bootstrap string, o flussstore.Options) flussstore.O
 	for {
 		o.Table = "t" + uuid.NewString()[:13]
 		st, err := flussstore.Open(t.Context(), bootstrap, &o)
-		if errors.Is(err, flussstore.ErrForgotten) {
+		if errors.Is(err, flussstore.ErrNoLeader) {
 			t.Log(err)
 			continue
 		}

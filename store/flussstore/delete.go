@@ -9,27 +9,25 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog/store"
 )
 
-// deletion is the type of the rows that delete jobs. As a barrier, such a row has no
+// deletionType is the type of the rows that delete jobs. As a barrier, such a row has no
 // job. Its detail lists the hash of each job's ID and the offset of its last event.
 // A job that has got another event since stays. So the log decides, for all readers
 // alike, and a list that comes late deletes nothing else.
-const deletion = "DELETED"
+const deletionType = "DELETED"
 
 // maxDeletions is how many jobs one row deletes, in some 30 KB.
 const maxDeletions = 1000
 
-// victim is a job that is to be deleted.
-type victim struct {
+// tombstone is a job that is to be deleted.
+type tombstone struct {
 	key  key
 	last int64 // the offset of its last event
 }
 
-func encodeVictims(list []victim) string {
+func encodeTombstones(list []tombstone) string {
 	var b []byte
 	for _, v := range list {
 		b = binary.AppendUvarint(append(b, v.key[:]...), uint64(v.last))
@@ -37,11 +35,11 @@ func encodeVictims(list []victim) string {
 	return base64.RawStdEncoding.EncodeToString(b)
 }
 
-// decodeVictims returns those that it can read.
-func decodeVictims(text string) (list []victim) {
+// decodeTombstones returns those that it can read.
+func decodeTombstones(text string) (list []tombstone) {
 	b, _ := base64.RawStdEncoding.DecodeString(text)
 	for len(b) > len(key{}) {
-		v := victim{key: key(b)}
+		v := tombstone{key: key(b)}
 		last, n := binary.Uvarint(b[len(v.key):])
 		if n <= 0 {
 			break
@@ -55,11 +53,10 @@ func decodeVictims(text string) (list []victim) {
 // remove forgets the jobs of a deletion.
 func (m *jobs) remove(detail string) {
 	var open map[key]string // made if it is needed: few of them are known as open
-	for _, v := range decodeVictims(detail) {
-		if place, ok := m.ended[v.key]; ok {
-			var j job
-			if j.read(m.notes[place-m.begin:]); j.at[len(j.at)-1] == v.last {
-				m.strike(v.key)
+	for _, v := range decodeTombstones(detail) {
+		if sum, ok := m.ended[v.key]; ok {
+			if j := sum.job(); j.lastOffset() == v.last {
+				delete(m.ended, v.key)
 				m.deleted = max(m.deleted, j.lastMS)
 			}
 			continue
@@ -70,20 +67,12 @@ func (m *jobs) remove(detail string) {
 				open[keyOf(name)] = name
 			}
 		}
-		if j := m.open[open[v.key]]; j != nil && j.at[len(j.at)-1] == v.last {
+		if j := m.open[open[v.key]]; j != nil && j.lastOffset() == v.last {
 			j.stale = false
 			delete(m.open, open[v.key])
 			m.deleted = max(m.deleted, j.lastMS)
 		}
 	}
-	m.tidy()
-}
-
-// firstEnded returns the offset where the first event stands of all jobs that have
-// ended, or to if there is none.
-func (m *jobs) firstEnded(to int64) int64 {
-	m.each(func(_ int, _ key, j *job) bool { to = min(to, j.at[0]); return true })
-	return to
 }
 
 // Delete implements [store.Store]. It hides the events of the jobs from all readers.
@@ -91,8 +80,8 @@ func (m *jobs) firstEnded(to int64) int64 {
 func (s *Store) Delete(ctx context.Context, names ...string) error {
 	err := s.check(ctx)
 	if err == nil {
-		err = s.each(func(p *part) error {
-			mine := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.part(name) != p })
+		err = s.each(func(p *follower) error {
+			mine := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.follower(name) != p })
 			for some := range slices.Chunk(mine, maxDeletions) {
 				if err := s.deleteFrom(ctx, p, some); err != nil {
 					return err
@@ -107,45 +96,51 @@ func (s *Store) Delete(ctx context.Context, names ...string) error {
 	return nil
 }
 
-func (s *Store) deleteFrom(ctx context.Context, p *part, names []string) error {
-	if _, err := s.look(ctx, p); err != nil {
+func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) error {
+	if _, err := s.barrier(ctx, p); err != nil {
 		return err
 	}
-	if err := s.settle(ctx); err != nil {
+	if err := s.reindex(ctx, p); err != nil {
 		return err
 	}
-	var list []victim
+	var list []tombstone
 	var active []error
 	firsts := map[string]int64{}
-	s.mu.Lock()
+	if err := s.lock(ctx, p, names...); err != nil {
+		return err
+	}
 	for _, name := range names {
 		switch j := p.find(name); {
 		case j.Events == 0:
-		case p.open[name] != nil && !j.over:
+		case !j.hasEnded():
 			active = append(active, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
 		default:
 			firsts[name] = j.at[0]
-			list = append(list, victim{keyOf(name), j.at[len(j.at)-1]})
+			list = append(list, tombstone{keyOf(name), j.lastOffset()})
 		}
 	}
 	s.mu.Unlock()
 	err := s.writeDeletion(ctx, p, list)
-	s.mu.Lock()
+	if err == nil {
+		err = s.lock(ctx, p, names...)
+	}
+	if err != nil {
+		return errors.Join(append(active, err)...)
+	}
 	defer s.mu.Unlock()
 	for name, first := range firsts {
-		if j := p.find(name); err == nil && j.Events > 0 && j.at[0] == first { // it has got an event meanwhile
+		if j := p.find(name); j.Events > 0 && j.at[0] == first { // it has got an event meanwhile
 			active = append(active, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
 		}
 	}
-	return errors.Join(append(active, err)...)
+	return errors.Join(active...)
 }
 
-func (s *Store) writeDeletion(ctx context.Context, p *part, list []victim) error {
+func (s *Store) writeDeletion(ctx context.Context, p *follower, list []tombstone) error {
 	if len(list) == 0 {
 		return nil
 	}
-	e := store.Event{EventID: "deletion/" + uuid.NewString(), Type: deletion, EmittedAtMS: time.Now().UnixMilli(), Detail: encodeVictims(list)}
-	_, _, err := s.write(ctx, p, []store.Event{e}, nil)
+	_, err := s.mark(ctx, p, deletionType, encodeTombstones(list))
 	return err
 }
 
@@ -159,16 +154,18 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	if err := s.check(ctx); err != nil {
 		return 0, fmt.Errorf("expire: %w", err)
 	}
-	counts := make([]int, len(s.parts))
-	err := s.each(func(p *part) error {
-		if s.elsewhere(ctx, p) {
+	counts := make([]int, len(s.followers))
+	err := s.each(func(p *follower) error {
+		if s.leftToOthers(ctx, p) {
 			return nil
 		}
-		if err := errors.Join(s.glance(ctx, p), s.settle(ctx)); err != nil {
+		if err := errors.Join(s.poll(ctx, p), s.reindex(ctx, p)); err != nil {
 			return err
 		}
-		list := s.expired(p, age)
-		err := s.writeDeletion(ctx, p, list)
+		list, err := s.endedBefore(ctx, p, s.now().Add(-age).UnixMilli())
+		if err == nil {
+			err = s.writeDeletion(ctx, p, list)
+		}
 		if err == nil {
 			counts[p.bucket] = len(list)
 		}
@@ -184,24 +181,33 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	return n, nil
 }
 
-// expired returns the first jobs of a bucket that ended more than age ago. The order
-// of the notes is nearly that of time, so some that are younger end the search.
-func (s *Store) expired(p *part, age time.Duration) (list []victim) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before, younger := s.clock.now().Add(-age).UnixMilli(), 0
-	p.each(func(_ int, k key, j *job) bool {
-		if j.lastMS < before {
-			list = append(list, victim{k, j.at[len(j.at)-1]})
-		} else {
-			younger++
+// endedBefore returns up to maxDeletions jobs of a bucket that ended before a time.
+func (s *Store) endedBefore(ctx context.Context, p *follower, ms int64) (list []tombstone, err error) {
+	add := func(k key, sum summary) bool {
+		if sum.lastMS() < ms && len(list) < maxDeletions {
+			j := sum.job()
+			list = append(list, tombstone{k, j.lastOffset()})
 		}
-		return len(list) < maxDeletions && younger < maxDeletions
-	})
-	for name, j := range p.open {
-		if j.over && j.lastMS < before && len(list) < 2*maxDeletions {
-			list = append(list, victim{keyOf(name), j.at[len(j.at)-1]})
+		return len(list) < maxDeletions
+	}
+	s.mu.Lock()
+	for k, sum := range p.ended {
+		if !add(k, sum) {
+			break
 		}
 	}
-	return list
+	for name, j := range p.open {
+		if j.over {
+			add(keyOf(name), j.summary())
+		}
+	}
+	var old []*run
+	for _, r := range p.runs {
+		if r.OldestMS < ms {
+			old = append(old, r.clone())
+		}
+	}
+	s.mu.Unlock()
+	err = s.walk(ctx, p, old, add)
+	return list, err
 }

@@ -61,9 +61,9 @@ func (d Durability) meets(want Durability) error {
 	return errors.Join(missing...)
 }
 
-// promise is what the cluster promises now. An operator can change the settings of a
+// durabilityCheck is what the cluster promises now. An operator can change the settings of a
 // running cluster.
-type promise struct {
+type durabilityCheck struct {
 	settings func(context.Context) ([][]fluss.ClusterConfig, error)
 	replicas int
 	want     Durability
@@ -74,12 +74,12 @@ type promise struct {
 	broken  error // less than want
 }
 
-// recheckPromise is how often heartbeats read the settings again.
-const recheckPromise = time.Minute
+// recheckInterval is how often heartbeats read the settings again.
+const recheckInterval = time.Minute
 
 // check reads the settings. Those that cannot be read are none at first, and the old
 // ones later.
-func (p *promise) check(ctx context.Context) error {
+func (p *durabilityCheck) check(ctx context.Context) error {
 	servers, err := p.settings(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,16 +94,16 @@ func (p *promise) check(ctx context.Context) error {
 }
 
 // recheck is check, where a promise is required and the last look is a while ago.
-func (p *promise) recheck(ctx context.Context) {
+func (p *durabilityCheck) recheck(ctx context.Context) {
 	p.mu.Lock()
-	due := p.want != Durability{} && time.Since(p.checked) >= recheckPromise
+	due := p.want != Durability{} && time.Since(p.checked) >= recheckInterval
 	p.mu.Unlock()
 	if due {
 		_ = p.check(ctx) // appends return the error
 	}
 }
 
-func (p *promise) now() (Durability, error) {
+func (p *durabilityCheck) now() (Durability, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.have, p.broken

@@ -38,14 +38,14 @@ func TestAppendServerFailures(t *testing.T) {
 	for { // a table that the coordinator missed gets another name
 		o.Table = "t" + uuid.NewString()[:13]
 		st, err := Open(t.Context(), cluster.Bootstrap(), &o)
-		if errors.Is(err, ErrForgotten) {
+		if errors.Is(err, ErrNoLeader) {
 			continue
 		}
 		require.NoError(t, err)
 		require.NoError(t, st.Close())
 		break
 	}
-	var c crowd
+	var c contenders
 	var wg sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -78,7 +78,7 @@ func TestAppendServerFailures(t *testing.T) {
 	proxy.SetHook(nil)
 	stop()
 	wg.Wait()
-	c.verdict(t, open(), open())
+	c.verify(t, open(), open())
 }
 
 // With one replica, a server that is killed loses what it had acknowledged last.
@@ -91,7 +91,7 @@ func TestLoadAfterServerLostEvents(t *testing.T) {
 	st, err := Open(t.Context(), cluster.Bootstrap(), &Options{Create: true})
 	require.NoError(t, err)
 	defer st.Close()
-	var c crowd
+	var c contenders
 	c.write(t.Context(), st, 20)
 	cluster.TabletServer(0).Kill()
 	require.NoError(t, cluster.TabletServer(0).Restart(t.Context()))

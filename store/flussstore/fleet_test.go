@@ -69,11 +69,7 @@ func TestHeartbeatRetryAfter(t *testing.T) {
 // A store derives the index of other workers' jobs from their events, also encrypted ones.
 func TestListSealed(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {
-		open := func() store.Store {
-			st, err := sealed.New(another(t, fake), "shop", sealed.Keys{Use: "1", ByID: map[string][]byte{"1": []byte("0123456789abcdefghijklmnopqrstuv")}}, nil)
-			require.NoError(t, err)
-			return st
-		}
+		open := func() store.Store { return seal(t, another(t, fake)) }
 		w, err := intentlog.Open(t.Context(), open(), &intentlog.Options{Logger: slog.New(slog.DiscardHandler), Targets: intentlog.Targets{"bank": {
 			Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				if r.Job == "held" {
@@ -94,4 +90,46 @@ func TestListSealed(t *testing.T) {
 		require.Equal(t, store.Held, entries[0].State)
 		require.Equal(t, "bank", entries[0].Target)
 	})
+}
+
+func seal(t *testing.T, inner store.Store) store.Store {
+	t.Helper()
+	st, err := sealed.New(inner, "shop", sealed.Keys{Use: "1", ByID: map[string][]byte{"1": []byte("0123456789abcdefghijklmnopqrstuv")}}, nil)
+	require.NoError(t, err)
+	return st
+}
+
+// Three workers together observe a target's limits. Each request takes a second.
+func TestHeartbeatSharedLimits(t *testing.T) {
+	for name, target := range map[string]intentlog.Target{"PerSecond": {PerSecond: 6}, "Parallel": {Parallel: 6}} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {
+				var jobs, requests atomic.Int64
+				target.Send = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+					requests.Add(1)
+					time.Sleep(time.Second)
+					return &receipt.Receipt{Reference: "1"}, nil
+				}
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				for n := range 3 {
+					w, err := intentlog.Open(ctx, another(t, fake), &intentlog.Options{WorkerID: fmt.Sprint("worker-", n), Targets: intentlog.Targets{"bank": target}})
+					require.NoError(t, err)
+					defer w.Close()
+					for range 8 {
+						go func() {
+							for ctx.Err() == nil {
+								_, _ = w.Do(ctx, fmt.Sprint("job-", jobs.Add(1)), "pay", intent.POST("bank", "/", 1))
+							}
+						}()
+					}
+				}
+				time.Sleep(40 * time.Second) // until all have read each other's heartbeats
+				before := requests.Load()
+				time.Sleep(30 * time.Second)
+				cancel()
+				require.InDelta(t, 6*30, requests.Load()-before, 6)
+			})
+		})
+	}
 }

@@ -2,25 +2,22 @@ package flussstore
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/bucket"
 	"github.com/intentlog/intentlog/store"
 )
 
-// part is a bucket of the log, as far as the store has followed it. Store.mu guards
+// follower is a bucket of the log, as far as the store has followed it. Store.mu guards
 // all but its number.
-type part struct {
+type follower struct {
 	bucket int
 	jobs
-	next    int64         // all below is known
-	written int64         // the end of this store's last acknowledged append
-	last    record        // the one before it, as far as a checkpoint names it
-	reading chan struct{} // closed when the call that reads on has ended; nil: none does
-	whole   bool          // all was known once that the log had then
-	writing int           // appends that wait for their events to be read
+	next     int64               // all below is known
+	last     record              // the one before it, as far as a checkpoint names it
+	reading  chan struct{}       // closed when the call that reads on has ended; nil: none does
+	synced   bool                // all was known once that the log had then
+	pending  map[string]*pending // appends that wait to be read back, by their last event ID
+	indexing chan struct{}       // holds a value while reindex runs
 
 	begun   bool  // the last checkpoint was looked for
 	failed  error // of the last read, if it was in the background
@@ -28,7 +25,11 @@ type part struct {
 	saved   int64 // up to where there is one
 	savedMS int64 // and the commit time there
 
+	spilling bool    // a run is being written
+	jitter   float64 // in [0, 1); keeps workers from writing the same run at once
+
 	used   time.Time // when a call last named one of its jobs
+	named  time.Time // latest heartbeat of another worker that names the bucket
 	looked time.Time // when it was last read up to its end
 	lost   time.Time // when Due last could not reach it
 	why    error     // and why, until it can
@@ -37,7 +38,7 @@ type part struct {
 // follow reads a bucket on until it is known up to an offset. The first call begins
 // with the last checkpoint. One call at a time reads, for all that wait. A long read
 // runs in the background, so that calls with a short deadline make progress too.
-func (s *Store) follow(ctx context.Context, p *part, to int64) error {
+func (s *Store) follow(ctx context.Context, p *follower, to int64) error {
 	for waited := false; ; waited = true {
 		var err error
 		s.mu.Lock()
@@ -51,7 +52,6 @@ func (s *Store) follow(ctx context.Context, p *part, to int64) error {
 		case p.reading != nil:
 		case p.begun && to-p.next <= s.every/2:
 			p.reading, mine = make(chan struct{}), true
-			to = max(to, p.written) // one read serves all appends that wait
 		case s.closed.Load():
 			err = store.ErrClosed
 		default:
@@ -77,7 +77,7 @@ func (s *Store) follow(ctx context.Context, p *part, to int64) error {
 }
 
 // release ends a read, and passes an error on to the calls that wait for it.
-func (s *Store) release(p *part, err error) {
+func (s *Store) release(p *follower, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.closed.Load() {
@@ -85,15 +85,16 @@ func (s *Store) release(p *part, err error) {
 	}
 	close(p.reading)
 	p.reading, p.failed = nil, err
+	s.saveLaterLocked(p)
 }
 
 // catchUp reads a bucket that is unknown or far behind, from a checkpoint if it can.
-func (s *Store) catchUp(p *part, to int64) error {
+func (s *Store) catchUp(p *follower, to int64) error {
 	if p.begun {
-		s.skip(s.life, p)
-		return s.readOn(s.life, p, to)
+		s.skip(s.background, p)
+		return s.readOn(s.background, p, to)
 	}
-	ctx, cancel := context.WithTimeout(s.life, s.timeout)
+	ctx, cancel := context.WithTimeout(s.background, s.timeout)
 	defer cancel()
 	err := s.restore(ctx, p)
 	s.mu.Lock()
@@ -102,16 +103,11 @@ func (s *Store) catchUp(p *part, to int64) error {
 	return err
 }
 
-// readOn reads the log. The caller has set p.reading, so only it changes p.next.
-func (s *Store) readOn(ctx context.Context, p *part, to int64) error {
+// readOn reads the log. The caller has set p.reading, so nothing else changes p.next.
+func (s *Store) readOn(ctx context.Context, p *follower, to int64) error {
 	if p.next < to {
-		err := s.t.read(ctx, p.bucket, p.next, to, func(batch []record) error {
-			if s.take(p, batch) > maxStale {
-				_ = s.settle(ctx) // what is left is stale for longer
-			}
-			return nil
-		})
-		if s.saveLater(p); err != nil {
+		err := s.t.read(ctx, p.bucket, p.next, to, func(batch []record) error { return s.apply(ctx, p, batch) })
+		if err != nil {
 			return err
 		}
 	}
@@ -121,91 +117,18 @@ func (s *Store) readOn(ctx context.Context, p *part, to int64) error {
 	return nil
 }
 
-// take adds records to what is known, all at once. It returns the size of what is
-// stale.
-func (s *Store) take(p *part, batch []record) int {
+// readBack applies a batch that arrived with an acknowledgement, if it is the next one.
+// Otherwise, and after an error, the appends read the log themselves.
+func (s *Store) readBack(ctx context.Context, bucket int, batch []record) {
+	p := s.followers[bucket]
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if n := len(batch); n > 0 {
-		r := &batch[n-1]
-		p.last = record{r.offset, store.Record{CommitMS: r.CommitMS, Event: store.Event{EventID: strings.Clone(r.EventID)}}}
+	next := p.begun && p.reading == nil && batch[0].offset == p.next
+	if next {
+		p.reading = make(chan struct{})
 	}
-	for i := range batch {
-		r := &batch[i]
-		p.next = r.offset + 1
-		s.clock.hear(r.CommitMS)
-		var j *job
-		switch {
-		case r.JobID != "":
-			if j = p.add(r, bucket.OfString(r.JobID, len(s.parts)) == p.bucket); j == nil {
-				continue
-			}
-		case r.Type == deletion:
-			p.remove(r.Detail)
-		}
-		if o := s.own[r.EventID]; o != nil {
-			o.at, o.now = r.offset, time.UnixMilli(r.CommitMS)
-			if j != nil {
-				if s.board != nil {
-					s.board.add(rowOf(r.JobID, j.records, r.offset, *o.index))
-				}
-				p.list(j, *o.index)
-			}
-		}
+	s.mu.Unlock()
+	if next {
+		_ = s.apply(ctx, p, batch)
+		s.release(p, nil)
 	}
-	return p.size
-}
-
-// maxStale is how many bytes of events may belong to jobs whose index is not derived
-// yet.
-const maxStale = 2 << 20
-
-// settle derives the index of the jobs to which others have appended.
-func (s *Store) settle(ctx context.Context) error {
-	s.settling.Lock()
-	defer s.settling.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var errs []error
-	for _, p := range s.parts {
-		stale := p.stale
-		p.stale, p.size = nil, 0
-		var err error
-		for _, j := range stale {
-			known := *j
-			if !known.stale {
-				continue
-			}
-			var x store.Index
-			if err == nil {
-				s.mu.Unlock()
-				var h store.History
-				if h, err = s.history(ctx, known.records[0].JobID, &known); err == nil {
-					x = s.indexOf(ctx, &h)
-				}
-				s.mu.Lock()
-			}
-			switch {
-			case p.open[known.records[0].JobID] != j: // a checkpoint has brought another
-			case !j.stale: // this store has appended to it meanwhile, or it was deleted
-			case err == nil && j.Events == known.Events:
-				p.list(j, x)
-			default:
-				p.stale = append(p.stale, j)
-			}
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-// indexOf derives what the index says of a job. One where that fails is due at once,
-// so that a worker loads it and finds out why.
-func (s *Store) indexOf(ctx context.Context, h *store.History) store.Index {
-	x, err := s.indexer(h)
-	if err != nil {
-		s.log.WarnContext(ctx, "index not derived", "job", h.Job, "err", err)
-		return store.Index{}
-	}
-	return x
 }

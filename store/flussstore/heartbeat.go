@@ -2,6 +2,7 @@ package flussstore
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"sync"
@@ -20,6 +21,7 @@ var heartbeatSchema = row.Schema{
 	{Name: "worker", Kind: row.STRING, Nullable: true},
 	{Name: "beat_ms", Kind: row.BIGINT, Nullable: true}, // by the worker's clock: a sign that it has changed
 	{Name: "note", Kind: row.STRING, Nullable: true},
+	{Name: "buckets", Kind: row.STRING, Nullable: true}, // that the worker uses, as a JSON array
 }
 
 // expireHeartbeats is how old the row of an incarnation is when it is removed.
@@ -53,38 +55,46 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout/2)
 	defer cancel()
-	s.promise.recheck(ctx)
-	others, err := s.beats.beat(ctx, me)
+	s.durabilityCheck.recheck(ctx)
+	others, named, err := s.beats.beat(ctx, me, s.usedBuckets())
 	if err != nil {
-		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, named(err))
+		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, storeError(err))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.followers {
+		p.named = named[p.bucket]
 	}
 	return others, nil
 }
 
-func (b *heartbeats) beat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
+// beat writes a heartbeat and reads the others. For each bucket, named has the time of the
+// latest one that names it.
+func (b *heartbeats) beat(ctx context.Context, me store.Incarnation, buckets []int) (others []store.Incarnation, named map[int]time.Time, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.table == nil {
 		t, err := b.open(ctx)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		b.table = t
 	}
 	now := time.Now()
-	mine := []row.Value{row.String(me.ID), row.String(me.Worker), row.Bigint(now.UnixMilli()), row.String(me.Note)}
+	list, _ := json.Marshal(buckets)
+	mine := []row.Value{row.String(me.ID), row.String(me.Worker), row.Bigint(now.UnixMilli()), row.String(me.Note), row.String(string(list))}
 	write := b.table.Put
 	if me.Closed {
 		write = b.table.Delete
 	}
 	if err := write(ctx, mine); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	rows, err := b.table.LimitScan(ctx, 0, math.MaxInt32)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var others []store.Incarnation
+	named = map[int]time.Time{}
 	var expired []row.Value
 	seen := make(map[string]beat, len(rows))
 	for _, r := range rows {
@@ -103,12 +113,19 @@ func (b *heartbeats) beat(ctx context.Context, me store.Incarnation) ([]store.In
 			expired = append(expired, r...)
 		default:
 			others = append(others, store.Incarnation{Worker: r[1].Text(), ID: id, Silent: time.Since(last.at), Note: note})
+			var theirs []int
+			_ = json.Unmarshal([]byte(r[4].Text()), &theirs) // without them, the store only reads more
+			for _, bucket := range theirs {
+				if !last.old && last.at.After(named[bucket]) {
+					named[bucket] = last.at
+				}
+			}
 		}
 	}
 	if b.seen = seen; len(expired) > 0 {
 		err = b.table.Delete(ctx, expired)
 	}
-	return others, err
+	return others, named, err
 }
 
 func (b *heartbeats) open(ctx context.Context) (*fluss.Table, error) {

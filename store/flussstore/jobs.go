@@ -1,30 +1,24 @@
 package flussstore
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
 )
 
-// jobs is what the store remembers of a bucket: the whole events of open jobs, and of
-// the others only where their events stand. A million of those take some 100 MB.
+// jobs is the state of a bucket: the events of open jobs, and a summary of each ended job.
+// A job is in at most one of open, ended and runs.
 type jobs struct {
 	open  map[string]*job
-	ended map[key]int64 // the place of its note
-	notes []byte        // one for each job that ended, in that order: see note
-	begin int64         // the place of notes[0]
-	front int           // notes[:front] are struck out
+	ended map[key]summary
+	runs  []*run // the summaries that are not in memory
 
-	deleted int64 // when the last event came of all that were deleted, in Unix ms
-	span    int64 // how long a job may take whose events are left to the log, in ms; 0: any time
+	deleted int64 // latest commit time of an event of a deleted job, in Unix ms
+	span    int64 // an ended job that took longer stays in open, in ms; 0 means no limit
 
-	stale []*job // their index has still to be derived
-	size  int    // of their events, in bytes
-	void  int64
+	stale []*job // jobs whose index entry must be derived
+	size  int    // approximate size of their new events, in bytes
 }
 
 // job is what is known of a job.
@@ -40,14 +34,6 @@ type job struct {
 	over    bool // it has ended, and stays in memory
 }
 
-// key stands for the ID of a job.
-type key [16]byte
-
-func keyOf(name string) key {
-	sum := sha256.Sum256([]byte(name))
-	return key(sum[:16])
-}
-
 // claimOf hashes what stands before the step in an event ID, JOB/ATTEMPT.CALL/STEP, by
 // FNV-1a: claims of one job only are compared, and their calls have random IDs.
 func claimOf(event string) uint64 {
@@ -58,19 +44,15 @@ func claimOf(event string) uint64 {
 	return h
 }
 
-func newJobs() jobs { return jobs{open: map[string]*job{}, ended: map[key]int64{}} }
+func newJobs() jobs { return jobs{open: map[string]*job{}, ended: map[key]summary{}} }
 
-// find returns what is known of a job. Of one that has ended, the last event and all
-// records are missing.
-func (m *jobs) find(name string) *job {
+// find returns the state of a job. That of an ended job lacks Last and the records. The caller
+// must have locked the job with [Store.lock].
+func (m *jobs) find(name string) job {
 	if j := m.open[name]; j != nil {
-		return j
+		return *j
 	}
-	j := &job{}
-	if place, ok := m.ended[keyOf(name)]; ok {
-		j.read(m.notes[place-m.begin:])
-	}
-	return j
+	return m.ended[keyOf(name)].job()
 }
 
 // counts is the rule that makes histories out of a log that refuses nothing: an
@@ -81,15 +63,17 @@ func (j *job) counts(e *store.Event) bool {
 	return e.Step == j.Events+1 && (e.Type == store.Started || j.Events > 0 && claimOf(e.EventID) == j.claim)
 }
 
-// add takes the next event of the log, which may stand in a bucket where its job
-// does not belong. It returns the job, or nil if the event is void.
-func (m *jobs) add(r *record, belongs bool) *job {
-	j := m.find(r.JobID)
-	if !belongs || !j.counts(&r.Event) {
-		m.void++
+// add applies the next event of the log. It returns the job, or nil if the event is void.
+func (m *jobs) add(r *record) *job {
+	j := m.open[r.JobID]
+	if j == nil {
+		ended := m.find(r.JobID)
+		j = &ended
+	}
+	if !j.counts(&r.Event) {
 		return nil
 	}
-	keep(&r.Event)
+	detach(&r.Event)
 	r.CommitMS = max(r.CommitMS, j.lastMS) // the clock of a new leader may be behind
 	if j.over = false; j.Events == 0 {
 		j.firstMS = r.CommitMS
@@ -100,22 +84,22 @@ func (m *jobs) add(r *record, belongs bool) *job {
 		m.open[r.JobID] = j
 	}
 	if len(j.records) == 1 && len(j.at) > 1 { // it had ended
-		m.strike(keyOf(r.JobID))
+		delete(m.ended, keyOf(r.JobID))
 	}
-	m.doubt(j)
+	m.invalidate(j)
 	m.size += 512 + len(r.Detail)
 	return j
 }
 
-// doubt has the index of a job derived anew.
-func (m *jobs) doubt(j *job) {
+// invalidate has the index of a job derived anew.
+func (m *jobs) invalidate(j *job) {
 	if !j.stale {
 		j.stale, m.stale = true, append(m.stale, j)
 	}
 }
 
-// keep parts the texts of an event from the batch that they came in.
-func keep(e *store.Event) {
+// detach parts the texts of an event from the batch that they came in.
+func detach(e *store.Event) {
 	all := e.JobID + e.EventID + e.Type + e.ActionID + e.PayloadDigest + e.Detail
 	for _, s := range [...]*string{&e.JobID, &e.EventID, &e.Type, &e.ActionID, &e.PayloadDigest, &e.Detail} {
 		*s, all = all[:len(*s)], all[len(*s):]
@@ -131,9 +115,7 @@ func (m *jobs) list(j *job, x store.Index) {
 		return
 	}
 	if x.State == store.Ended {
-		k := keyOf(name)
-		m.ended[k] = m.begin + int64(len(m.notes))
-		m.notes = j.note(m.notes, k)
+		m.ended[keyOf(name)] = j.summary()
 		delete(m.open, name)
 		return
 	}
@@ -143,66 +125,13 @@ func (m *jobs) list(j *job, x store.Index) {
 	j.entry = store.Entry{Job: name, Events: j.Events, Index: x, Due: due(now, x.Wait)}
 }
 
-// note appends the key, the claim, the time of the last event and how long the job took,
-// the number of events and their offsets, each as the distance from the one before.
-func (j *job) note(b []byte, k key) []byte {
-	b = binary.LittleEndian.AppendUint64(append(b, k[:]...), j.claim)
-	for _, n := range [...]int64{j.lastMS, j.lastMS - j.firstMS, int64(len(j.at))} {
-		b = binary.AppendUvarint(b, uint64(n))
-	}
-	before := int64(0)
-	for _, offset := range j.at {
-		b, before = binary.AppendUvarint(b, uint64(offset-before)), offset
-	}
-	return b
-}
+// hasEnded reports whether the job is known to have ended.
+func (j *job) hasEnded() bool { return j.over || j.Events > 0 && len(j.records) == 0 }
 
-// strike takes a job out of those that have ended. Its note gets an empty key.
-func (m *jobs) strike(k key) {
-	if place, ok := m.ended[k]; ok {
-		clear(m.notes[place-m.begin:][:len(k)])
-		delete(m.ended, k)
+// lastOffset returns the offset of the job's last event, or -1 if it has none.
+func (j *job) lastOffset() int64 {
+	if len(j.at) == 0 {
+		return -1
 	}
-}
-
-// each calls fn for the notes that are not struck out, until it returns false. fn must
-// not keep the job.
-func (m *jobs) each(fn func(at int, k key, j *job) bool) {
-	j := &job{}
-	for at := m.front; at < len(m.notes); {
-		k, behind := j.read(m.notes[at:])
-		if k != (key{}) && !fn(at, k, j) {
-			return
-		}
-		at = len(m.notes) - len(behind)
-	}
-}
-
-// tidy drops the front of the notes once it is the greater part.
-func (m *jobs) tidy() {
-	front := len(m.notes)
-	m.each(func(at int, _ key, _ *job) bool { front = at; return false })
-	if m.front = front; front > len(m.notes)/2 {
-		m.notes, m.begin, m.front = slices.Clone(m.notes[front:]), m.begin+int64(front), 0
-	}
-}
-
-// read is the inverse of note. It also returns the notes behind this one.
-func (j *job) read(b []byte) (k key, rest []byte) {
-	next := func() int64 {
-		n, size := binary.Uvarint(b)
-		b = b[size:]
-		return int64(n)
-	}
-	k, j.claim = key(b), binary.LittleEndian.Uint64(b[len(k):])
-	b = b[len(k)+8:]
-	j.lastMS = next()
-	j.firstMS, j.Events = j.lastMS-next(), int32(next())
-	j.at = slices.Grow(j.at[:0], int(j.Events))[:j.Events]
-	before := int64(0)
-	for i := range j.at {
-		before += next()
-		j.at[i] = before
-	}
-	return k, b
+	return j.at[len(j.at)-1]
 }

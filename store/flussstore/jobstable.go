@@ -64,8 +64,8 @@ func rowOf(name string, records []store.Record, offset int64, x store.Index) job
 	return r
 }
 
-// board brings the table up to date in the background, a little behind the log.
-type board struct {
+// jobsWriter brings the table up to date in the background, a little behind the log.
+type jobsWriter struct {
 	c       *fluss.Client
 	log     *fluss.TableInfo
 	opening sync.Mutex
@@ -73,14 +73,14 @@ type board struct {
 
 	mu   sync.Mutex
 	rows map[string]jobRow // the last of each job that is not in the table yet
-	news chan struct{}
+	wake chan struct{}
 }
 
 // maxRows is how many rows wait at most. Those that find no place are left out.
 const maxRows = 100_000
 
 // add has a row written soon.
-func (b *board) add(r jobRow) {
+func (b *jobsWriter) add(r jobRow) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if old, ok := b.rows[r.job]; ok && old.offset > r.offset || !ok && len(b.rows) >= maxRows {
@@ -88,13 +88,13 @@ func (b *board) add(r jobRow) {
 	}
 	b.rows[r.job] = r
 	select {
-	case b.news <- struct{}{}:
+	case b.wake <- struct{}{}:
 	default:
 	}
 }
 
 // flush writes what waits.
-func (b *board) flush(ctx context.Context) error {
+func (b *jobsWriter) flush(ctx context.Context) error {
 	b.mu.Lock()
 	rows := b.rows
 	b.rows = map[string]jobRow{}
@@ -108,7 +108,7 @@ func (b *board) flush(ctx context.Context) error {
 	return err
 }
 
-func (b *board) put(ctx context.Context, rows []jobRow) error {
+func (b *jobsWriter) put(ctx context.Context, rows []jobRow) error {
 	t, err := b.open(ctx)
 	for some := range slices.Chunk(rows, 1000) {
 		if err != nil {
@@ -120,10 +120,10 @@ func (b *board) put(ctx context.Context, rows []jobRow) error {
 		}
 		err = t.Put(ctx, values)
 	}
-	return named(err)
+	return storeError(err)
 }
 
-func (b *board) open(ctx context.Context) (_ *fluss.Table, err error) {
+func (b *jobsWriter) open(ctx context.Context) (_ *fluss.Table, err error) {
 	b.opening.Lock()
 	defer b.opening.Unlock()
 	if b.table == nil {
@@ -135,30 +135,30 @@ func (b *board) open(ctx context.Context) (_ *fluss.Table, err error) {
 	return b.table, err
 }
 
-// boardPause is how long rows wait for others.
-const boardPause = 200 * time.Millisecond
+// flushInterval is how long rows wait for others.
+const flushInterval = 200 * time.Millisecond
 
-// keep flushes the rows until the store is closed, and then once more.
-func (b *board) keep(s *Store) {
+// run flushes the rows until the store is closed, and then once more.
+func (b *jobsWriter) run(s *Store) {
 	for {
 		select {
-		case <-s.life.Done():
+		case <-s.background.Done():
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			defer cancel()
 			if err := b.flush(ctx); err != nil {
 				s.log.WarnContext(ctx, "table of jobs is behind", "err", err)
 			}
 			return
-		case <-b.news:
+		case <-b.wake:
 		}
-		pause := boardPause
-		if err := b.flush(s.life); err != nil && s.life.Err() == nil {
-			s.log.WarnContext(s.life, "table of jobs is behind", "err", err)
+		pause := flushInterval
+		if err := b.flush(s.background); err != nil && s.background.Err() == nil {
+			s.log.WarnContext(s.background, "table of jobs is behind", "err", err)
 			pause = 10 * time.Second
 		}
 		select {
 		case <-time.After(pause):
-		case <-s.life.Done():
+		case <-s.background.Done():
 		}
 	}
 }
@@ -167,28 +167,21 @@ func (b *board) keep(s *Store) {
 // table if it does not exist. With Options.Jobs, the store keeps it current from then
 // on. Call it for a log that has jobs already, and whenever rows are missing or behind.
 func (s *Store) FillJobs(ctx context.Context) (int, error) {
-	b := s.board
+	b := s.jobsWriter
 	if b == nil {
 		return 0, fmt.Errorf("fill table %s: set Options.Jobs", JobsTable)
 	}
 	var rows []jobRow
 	n := 0
-	err := s.Scan(ctx, true, func(h store.History) error {
-		s.mu.Lock()
-		j := *s.part(h.Job).find(h.Job)
-		open := s.part(h.Job).open[h.Job] != nil && !j.over
-		s.mu.Unlock()
-		if len(j.at) != len(h.Records) {
-			return nil // it has gone on, which writes its row, or was deleted
-		}
-		x := store.Index{State: store.Ended}
-		switch {
-		case open && j.stale:
+	err := s.scan(ctx, true, func(h store.History, j *job) error {
+		x := j.entry.Index
+		if j.stale || j.hasEnded() {
 			x = s.indexOf(ctx, &h)
-		case open:
-			x = j.entry.Index
 		}
-		rows = append(rows, rowOf(h.Job, h.Records, j.at[len(h.Records)-1], x))
+		if j.hasEnded() {
+			x.State = store.Ended
+		}
+		rows = append(rows, rowOf(h.Job, h.Records, j.lastOffset(), x))
 		if n++; len(rows) < 1000 {
 			return nil
 		}

@@ -1,20 +1,25 @@
 package flussstore
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
 	"errors"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/intentlog/intentlog/store"
 )
 
-// memory is a table in this process. Some appends get no answer, and arrive late or
+// memoryTable is a table in this process. Some appends get no answer, and arrive late or
 // never.
-type memory struct {
+type memoryTable struct {
 	mu   sync.Mutex
 	logs [][]record // by bucket
 	late []func()   // appends that have still to arrive
@@ -24,14 +29,15 @@ type memory struct {
 
 var errLost = errors.New("no answer")
 
-func newMemory(buckets, odds int, seed uint64) *memory {
-	return &memory{logs: make([][]record, buckets), odds: odds, rng: rand.New(rand.NewPCG(seed, 1))}
+func newMemoryTable(buckets, odds int, seed uint64) *memoryTable {
+	return &memoryTable{logs: make([][]record, buckets), odds: odds, rng: rand.New(rand.NewPCG(seed, 1))}
 }
 
 // open returns a store on the table, as another process has one.
-func (m *memory) open() *Store { return newStore(m, len(m.logs), (*Options)(nil).withDefaults()) }
+func (m *memoryTable) open() *Store { return newStore(m, len(m.logs), (*Options)(nil).withDefaults()) }
 
-func (m *memory) append(_ context.Context, bucket int, events []store.Event) (int64, error) {
+func (m *memoryTable) append(_ context.Context, bucket int, events []store.Event) (int64, error) {
+	runtime.Gosched()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	events = slices.Clone(events)
@@ -60,7 +66,7 @@ func (m *memory) append(_ context.Context, bucket int, events []store.Event) (in
 }
 
 // arrive lets all late appends arrive. From then on, each gets its answer.
-func (m *memory) arrive() {
+func (m *memoryTable) arrive() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, land := range m.late {
@@ -69,7 +75,7 @@ func (m *memory) arrive() {
 	m.late, m.odds = nil, 0
 }
 
-func (m *memory) read(_ context.Context, bucket int, from, to int64, fn func([]record) error) error {
+func (m *memoryTable) read(_ context.Context, bucket int, from, to int64, fn func([]record) error) error {
 	m.mu.Lock()
 	log := slices.Clone(m.logs[bucket][from:])
 	m.mu.Unlock()
@@ -79,21 +85,23 @@ func (m *memory) read(_ context.Context, bucket int, from, to int64, fn func([]r
 	return fn(log)
 }
 
-func (m *memory) end(_ context.Context, bucket int) (int64, error) {
+func (m *memoryTable) end(_ context.Context, bucket int) (int64, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return int64(len(m.logs[bucket])), nil
 }
 
-func (m *memory) first(context.Context, int) (int64, error) { return 0, nil }
+func (m *memoryTable) first(context.Context, int) (int64, error) { return 0, nil }
 
-func (m *memory) close() error { return nil }
+func (m *memoryTable) close() error { return nil }
 
-// shelf is an archive in this process.
-type shelf struct {
-	mu   sync.Mutex
-	list map[int][]saved // by bucket
-	used int
+// memoryArchive is an archive in this process.
+type memoryArchive struct {
+	mu      sync.Mutex
+	list    map[int][]saved // by bucket
+	used    int
+	blocks  []string
+	filters map[int]blockRef // the last of each bucket
 }
 
 type saved struct {
@@ -101,7 +109,7 @@ type saved struct {
 	content []byte
 }
 
-func (a *shelf) latest(_ context.Context, bucket int, use func([]byte) bool) error {
+func (a *memoryArchive) latest(_ context.Context, bucket int, use func([]byte) bool) error {
 	a.mu.Lock()
 	list := slices.Clone(a.list[bucket])
 	a.mu.Unlock()
@@ -116,7 +124,7 @@ func (a *shelf) latest(_ context.Context, bucket int, use func([]byte) bool) err
 	return nil
 }
 
-func (a *shelf) newest(_ context.Context, bucket int) (int64, error) {
+func (a *memoryArchive) newest(_ context.Context, bucket int) (int64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if n := len(a.list[bucket]); n > 0 {
@@ -125,11 +133,37 @@ func (a *shelf) newest(_ context.Context, bucket int) (int64, error) {
 	return 0, nil
 }
 
-func (a *shelf) add(_ context.Context, bucket int, next int64, content []byte) error {
+func (a *memoryArchive) add(_ context.Context, bucket int, next int64, content []byte) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.list[bucket] = append(a.list[bucket], saved{next, content})
 	return nil
+}
+
+func (a *memoryArchive) put(_ context.Context, bucket int, kind string, data []byte) (blockRef, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ref := blockRef{int64(len(a.blocks)), checksum(data)}
+	if a.blocks = append(a.blocks, string(data)); kind == filterBlock {
+		a.filters[bucket] = ref
+	}
+	return ref, nil
+}
+
+func (a *memoryArchive) get(_ context.Context, _ int, offset int64) (string, error) {
+	runtime.Gosched()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.blocks[offset], nil
+}
+
+func (a *memoryArchive) lastFilter(_ context.Context, bucket int) (blockRef, string, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if ref, ok := a.filters[bucket]; ok {
+		return ref, a.blocks[ref.Offset], nil
+	}
+	return blockRef{}, "", nil
 }
 
 // TestAppendContendedWithCheckpoints lets processes that come and go append to the same jobs,
@@ -138,13 +172,14 @@ func (a *shelf) add(_ context.Context, bucket int, next int64, content []byte) e
 func TestAppendContendedWithCheckpoints(t *testing.T) {
 	used := 0
 	for seed := range uint64(30) {
-		m, a := newMemory(2, 4, seed), &shelf{list: map[int][]saved{}}
+		m, a := newMemoryTable(2, 4, seed), &memoryArchive{list: map[int][]saved{}, filters: map[int]blockRef{}}
 		open := func() *Store {
 			st := m.open()
-			st.archive, st.every = a, 8
+			st.archive, st.every, st.blocks, st.runSize = a, 8, a, 1
+			st.followers[0].jitter, st.followers[1].jitter = 0, 0
 			return st
 		}
-		var c crowd
+		var c contenders
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
@@ -162,8 +197,8 @@ func TestAppendContendedWithCheckpoints(t *testing.T) {
 		}
 		wg.Wait()
 		m.arrive()
-		c.verdict(t, open(), m.open())
-		c.verdict(t, m.open(), idle)
+		c.verify(t, open(), m.open())
+		c.verify(t, m.open(), idle)
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
@@ -177,8 +212,8 @@ func TestAppendContendedWithCheckpoints(t *testing.T) {
 // TestAppendContended lets several processes append to the same jobs.
 func TestAppendContended(t *testing.T) {
 	for seed := range uint64(120) {
-		m := newMemory(2, 4, seed)
-		var c crowd
+		m := newMemoryTable(2, 4, seed)
+		var c contenders
 		var wg sync.WaitGroup
 		for range 3 {
 			st := m.open()
@@ -188,9 +223,26 @@ func TestAppendContended(t *testing.T) {
 		}
 		wg.Wait()
 		m.arrive()
-		c.verdict(t, m.open(), m.open())
+		c.verify(t, m.open(), m.open())
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
+}
+
+func TestOpenNewerCheckpoint(t *testing.T) {
+	m, a := newMemoryTable(1, 0, 0), &memoryArchive{list: map[int][]saved{}}
+	st, fresh := m.open(), m.open()
+	st.archive, fresh.archive = a, a
+	var c contenders
+	c.write(t.Context(), st, 3)
+	require.NoError(t, st.Checkpoint(t.Context()))
+	var newer checkpoint
+	require.NoError(t, gob.NewDecoder(bytes.NewReader(a.list[0][0].content)).Decode(&newer))
+	newer.Version, newer.Open, newer.Ended = checkpointVersion+1, nil, ""
+	var content bytes.Buffer
+	require.NoError(t, gob.NewEncoder(&content).Encode(newer))
+	require.NoError(t, a.add(t.Context(), 0, newer.Next, content.Bytes()))
+	c.verify(t, st, fresh)
+	require.Equal(t, 1, a.used)
 }

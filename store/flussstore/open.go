@@ -49,19 +49,21 @@ func open(ctx context.Context, c *fluss.Client, o Options) (*Store, error) {
 	if o.Retention, err = retentionOf(t.Info(), o.Retention); err != nil {
 		return nil, err
 	}
-	if err := fit(t.Info(), o); err != nil {
+	if err := validate(t.Info(), o); err != nil {
 		return nil, err
 	}
 	if err := t.AwaitLeader(ctx); err != nil {
-		return nil, named(err)
+		return nil, storeError(err)
 	}
 	var begins []int64
 	var weak error
 	var wg sync.WaitGroup
-	s := newStore(&logTable{c, t}, t.Info().Buckets, o)
-	s.promise = promise{settings: t.ServerConfigs, replicas: t.Info().Replicas(), want: o.Require}
+	log := &logTable{c: c, t: t}
+	s := newStore(log, t.Info().Buckets, o)
+	log.readBack(s.readBack)
+	s.durabilityCheck = durabilityCheck{settings: t.ServerConfigs, replicas: t.Info().Replicas(), want: o.Require}
 	wg.Go(func() { begins = t.Begins(ctx) })
-	wg.Go(func() { weak = s.promise.check(ctx) })
+	wg.Go(func() { weak = s.durabilityCheck.check(ctx) })
 	wg.Wait()
 	expires := !disabled(t.Info().Properties[propTTL])
 	for b, first := range begins {
@@ -75,16 +77,17 @@ func open(ctx context.Context, c *fluss.Client, o Options) (*Store, error) {
 			Want: fmt.Sprintf("at least %d, which the servers wait for", d.MinISR),
 		}
 	}
-	s.beats, s.archive, s.id = &heartbeats{c: c, log: t.Info()}, &checkpoints{c: c, log: t.Info()}, t.Info().ID
+	s.id, s.beats = t.Info().ID, &heartbeats{c: c, log: t.Info()}
+	s.archive, s.blocks = newCheckpoints(c, t.Info()), newBlocks(c, t.Info())
 	s.retention = o.Retention
-	for _, p := range s.parts {
+	for _, p := range s.followers {
 		if p.span = s.retention.Milliseconds(); begins[p.bucket] > 0 {
 			weak = errors.Join(weak, s.follow(ctx, p, 0)) // only a checkpoint has its beginning
 		}
 	}
 	if o.Jobs && weak == nil {
-		s.board = &board{c: c, log: t.Info(), rows: map[string]jobRow{}, news: make(chan struct{}, 1)}
-		s.tasks.Go(func() { s.board.keep(s) })
+		s.jobsWriter = &jobsWriter{c: c, log: t.Info(), rows: map[string]jobRow{}, wake: make(chan struct{}, 1)}
+		s.tasks.Go(func() { s.jobsWriter.run(s) })
 	}
 	if s.retention > 0 && weak == nil {
 		s.tasks.Go(s.maintain)
@@ -100,9 +103,9 @@ func openTable(ctx context.Context, c *fluss.Client, path fluss.Path, create boo
 	if create {
 		exists, err := c.TableExists(ctx, path)
 		if err == nil && !exists {
-			err = insist(ctx, msg.DatabaseAlreadyExist, func() error { return c.CreateDatabase(ctx, path.Database, true) })
+			err = retryCreate(ctx, msg.DatabaseAlreadyExist, func() error { return c.CreateDatabase(ctx, path.Database, true) })
 			if err == nil {
-				err = insist(ctx, msg.TableAlreadyExist, func() error { return c.CreateTable(ctx, path, d) })
+				err = retryCreate(ctx, msg.TableAlreadyExist, func() error { return c.CreateTable(ctx, path, d) })
 			}
 		}
 		if err != nil {
@@ -122,7 +125,7 @@ func openTable(ctx context.Context, c *fluss.Client, path fluss.Path, create boo
 	}
 	// Servers may go on for a moment to tell of an earlier table of that name. IDs only
 	// grow. Any other error is for the calls that come next.
-	_ = patient(ctx, func() error { return t.Changed(ctx) }, func(err error) bool {
+	_ = retry(ctx, func() error { return t.Changed(ctx) }, func(err error) bool {
 		var changed *fluss.TableChangedError
 		return errors.As(err, &changed) && changed.Now >= 0 && changed.Now < changed.Was
 	})
@@ -136,18 +139,18 @@ func openKeyed(ctx context.Context, c *fluss.Client, path fluss.Path, create boo
 	if err != nil {
 		return nil, err
 	}
-	if err := fitKeyed(t.Info(), d); err != nil {
+	if err := validateKeyed(t.Info(), d); err != nil {
 		return nil, err
 	}
-	return t, named(t.AwaitLeader(ctx))
+	return t, storeError(t.AwaitLeader(ctx))
 }
 
-// insist repeats a creation that failed without a reason: its response was lost, or
+// retryCreate repeats a creation that failed without a reason: its response was lost, or
 // the coordinator stumbled over another one of the same name, which it reports as an
 // unknown error. What was created meanwhile, by this process or another, is no
 // error.
-func insist(ctx context.Context, exists msg.Code, create func() error) error {
-	err := patient(ctx, create, func(err error) bool {
+func retryCreate(ctx context.Context, exists msg.Code, create func() error) error {
+	err := retry(ctx, create, func(err error) bool {
 		var transport *fluss.TransportError
 		return fluss.CodeOf(err) == msg.UnknownServerError || errors.As(err, &transport)
 	})
@@ -157,9 +160,9 @@ func insist(ctx context.Context, exists msg.Code, create func() error) error {
 	return err
 }
 
-// patient calls f up to eight times, with pauses of five seconds in all, while it
+// retry calls f up to eight times, with pauses of five seconds in all, while it
 // fails with an error that passes by itself.
-func patient(ctx context.Context, f func() error, passes func(error) bool) error {
+func retry(ctx context.Context, f func() error, passes func(error) bool) error {
 	for pause := 20 * time.Millisecond; ; pause *= 2 {
 		err := f()
 		if err == nil || !passes(err) || pause > 2*time.Second {

@@ -77,8 +77,6 @@ type Options struct {
 	// Timeout bounds a request with its retries. Defaults to 30 s, which is also the
 	// most: an append must arrive within [store.Landing].
 	Timeout time.Duration
-	// ProgressTimeout is how long a read may stand still. Defaults to 15 s.
-	ProgressTimeout time.Duration
 
 	Logger *slog.Logger // if nil, nothing is logged
 }

@@ -54,7 +54,7 @@ func (p *Projection) Get(ctx context.Context, ids []string) ([]store.Event, erro
 	for i := 0; i < len(rows) && err == nil; i++ {
 		err = event(&events[i], rows[i])
 	}
-	return events, named(err)
+	return events, storeError(err)
 }
 
 // Put adds rows, each under its event ID, and returns once they are durable. A row
@@ -63,7 +63,7 @@ func (p *Projection) Put(ctx context.Context, rows []store.Event) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	return named(p.t.Put(ctx, rowsOf(rows)))
+	return storeError(p.t.Put(ctx, appendRows(nil, rows)))
 }
 
 // Close closes the connections.

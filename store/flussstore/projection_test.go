@@ -43,7 +43,7 @@ func TestProjectionOnFluss(t *testing.T) {
 			defer st.Close()
 			sink, err = flussstore.OpenProjection(t.Context(), c.Bootstrap(), &o)
 		}
-		if errors.Is(err, flussstore.ErrForgotten) {
+		if errors.Is(err, flussstore.ErrNoLeader) {
 			continue
 		}
 		require.NoError(t, err)

@@ -22,8 +22,8 @@ func TestLoadErrors(t *testing.T) {
 		return func(t *testing.T, fake *flusstest.Fake) { fake.SetHook(on(msg.KeyFetchLog, flusstest.EditFetch(f))) }
 	}
 	for name, tt := range map[string]struct {
-		want  error
-		spoil func(t *testing.T, fake *flusstest.Fake)
+		want    error
+		corrupt func(t *testing.T, fake *flusstest.Fake)
 	}{
 		"the beginning is gone":    {store.ErrCorrupt, func(t *testing.T, fake *flusstest.Fake) { fake.Trim(logPath, 0, 2) }},
 		"empty responses for ever": {os.ErrDeadlineExceeded, edit(func(b *msg.FetchLogResult) { b.Records = nil })},
@@ -56,7 +56,7 @@ func TestLoadErrors(t *testing.T) {
 					begin(t, st, jobIn(0, n))
 				}
 				fresh := another(t, fake)
-				tt.spoil(t, fake)
+				tt.corrupt(t, fake)
 				_, err := fresh.Load(t.Context(), jobIn(0, 0))
 				require.ErrorIs(t, err, tt.want)
 				require.Error(t, fresh.Scan(t.Context(), true, func(store.History) error { return nil }))

@@ -3,9 +3,11 @@ package flussstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/store"
 )
 
 // propRetention is the custom property of the log's table that has Options.Retention.
@@ -35,18 +37,46 @@ func retentionOf(info *fluss.TableInfo, want time.Duration) (time.Duration, erro
 	return 0, unfit
 }
 
+// CheckRetention returns an [UnfitError] unless d is zero or the retention of the log.
+// intentlog.Open calls it with the worker's Retention.
+func (s *Store) CheckRetention(d time.Duration) error {
+	if _, err := retentionOf(s.beats.log, d); err != nil {
+		return fmt.Errorf("%w: the worker's Retention must be zero or that of flussstore.Options", err)
+	}
+	return nil
+}
+
+// isOld reports whether the last event of a job is older than the retention.
+func (s *Store) isOld(j *job, now time.Time) bool {
+	return s.retention > 0 && j.Events > 0 && j.lastMS < now.Add(-s.retention).UnixMilli()
+}
+
+// mayHaveExpired is like hasExpired, but makes no request.
+func (s *Store) mayHaveExpired(j *job) bool {
+	return (j.stale || j.hasEnded()) && s.isOld(j, s.now())
+}
+
+// hasExpired reports whether a job ended more than the retention before now.
+func (s *Store) hasExpired(ctx context.Context, name string, j *job, now time.Time) (bool, error) {
+	if old := s.isOld(j, now); !old || !j.stale {
+		return old && j.hasEnded(), nil
+	}
+	h, err := s.history(ctx, name, j)
+	return err == nil && s.indexOf(ctx, &h).State == store.Ended, err
+}
+
 // maintain calls preserve until the store is closed. The first call comes soon: most
 // processes live much shorter than the retention.
 func (s *Store) maintain() {
 	for pause := 10 * time.Second; ; {
 		select {
-		case <-s.life.Done():
+		case <-s.background.Done():
 			return
 		case <-time.After(min(pause, s.retention/4)):
 		}
 		pause = s.retention / 4
-		if err := s.preserve(s.life); err != nil && s.life.Err() == nil {
-			s.log.WarnContext(s.life, "log not maintained", "err", err)
+		if err := s.preserve(s.background); err != nil && s.background.Err() == nil {
+			s.log.WarnContext(s.background, "log not maintained", "err", err)
 			pause = time.Minute
 		}
 	}
@@ -55,8 +85,8 @@ func (s *Store) maintain() {
 // preserve keeps the table's TTL from damaging jobs. It writes a checkpoint of each
 // bucket whose last one is old, and deletes the jobs that have expired.
 func (s *Store) preserve(ctx context.Context) error {
-	unsaved := s.each(func(p *part) error {
-		now, err := s.look(ctx, p) // the checkpoint names this barrier, which expires last
+	unsaved := s.each(func(p *follower) error {
+		now, err := s.barrier(ctx, p) // the checkpoint names this barrier, which expires last
 		if err != nil {
 			return err
 		}

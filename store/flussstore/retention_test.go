@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/msg"
@@ -62,12 +63,7 @@ func TestRetentionWithTTL(t *testing.T) {
 		fresh, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.NoError(t, err)
 		defer fresh.Close()
-		fresh.SetIndexer(func(h *store.History) (x store.Index, err error) {
-			if h.Records[h.Events-1].Type == store.Completed {
-				x.State = store.Ended
-			}
-			return x, nil
-		})
+		fresh.SetIndexer(endsWhenCompleted)
 		check(fresh)
 		begin(t, fresh, "quick")
 		_, err = fresh.Expire(t.Context(), 11*day)
@@ -211,4 +207,60 @@ func tableID(t *testing.T, fake *flusstest.Fake, path msg.TablePath) int64 {
 	info, err := c.TableInfo(t.Context(), fluss.Path(path))
 	require.NoError(t, err)
 	return info.ID
+}
+
+// A job expires after exactly the retention, whichever call meets it first in whichever store.
+func TestRetentionExact(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
+		require.NoError(t, err)
+		defer st.Close()
+		other := another(t, fake)
+		other.SetIndexer(endsWhenCompleted)
+		time.Sleep(time.Hour) // between two rounds of maintenance
+		begin(t, st, "open")
+		for _, job := range []string{"load", "append", "view"} {
+			finish(t, st, job, begin(t, st, job))
+		}
+		for _, tt := range []struct {
+			wait         time.Duration
+			events, jobs int
+		}{{day - time.Second, 4, 4}, {2 * time.Second, 0, 1}} {
+			time.Sleep(tt.wait)
+			for _, st := range []*flussstore.Store{other, st} {
+				h, err := st.View(t.Context(), "view")
+				require.NoError(t, err)
+				require.Len(t, h.Records, tt.events)
+				require.Equal(t, tt.events > 0, h.Deleted.IsZero())
+				h, err = st.Load(t.Context(), "load")
+				require.NoError(t, err)
+				require.Len(t, h.Records, tt.events)
+				require.Len(t, scan(t, st), tt.jobs)
+			}
+			_, err = other.Append(t.Context(), "append", store.Head{}, call("append", store.Head{}), store.Index{})
+			require.Equal(t, tt.events == 0, err == nil, err)
+		}
+		require.Len(t, scan(t, another(t, fake))["append"], 1, "also for a reader that can't tell which jobs have ended")
+	})
+}
+
+func TestOpenWorkerRetention(t *testing.T) {
+	for _, ofLog := range []time.Duration{0, 2 * day} {
+		withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Retention: ofLog, Dial: fake.Dial})
+			require.NoError(t, err)
+			defer st.Close()
+			for _, log := range []store.Store{st, seal(t, st)} {
+				for _, ofWorker := range []time.Duration{0, day, 2 * day, 3 * day} {
+					w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Retention: ofWorker})
+					if ofWorker != 0 && ofWorker != ofLog {
+						require.ErrorIs(t, err, flussstore.ErrUnfit)
+						continue
+					}
+					require.NoError(t, err)
+					require.NoError(t, w.Close())
+				}
+			}
+		})
+	}
 }

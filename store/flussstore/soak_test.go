@@ -32,15 +32,15 @@ import (
 
 var soak = flag.Int("soak", 0, "run TestSoak with so many failures of servers; each takes about a minute")
 
-// bank is a service that does not deduplicate, and a queue that delivers each job twice.
-type bank struct {
+// fakeService is a service that does not deduplicate, and a queue that delivers each job twice.
+type fakeService struct {
 	mu        sync.Mutex
 	effects   map[string]int // by job
 	delivered int
 	drained   bool
 }
 
-func (b *bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *fakeService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	time.Sleep(rand.N(100 * time.Millisecond))
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +55,7 @@ func (b *bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (b *bank) done() int {
+func (b *fakeService) done() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.effects)
@@ -77,9 +77,9 @@ func pay(ctx context.Context, w *intentlog.Worker, job string) error {
 }
 
 // soakWorker opens a worker. It tries until the cluster answers.
-func soakWorker(ctx context.Context, id, bootstrap, bank string, remote ReadRemote) (*Store, *intentlog.Worker) {
+func soakWorker(ctx context.Context, id, bootstrap, fakeService string, remote ReadRemote) (*Store, *intentlog.Worker) {
 	lookup := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
-		switch n, err := get(bank + "/" + r.Job); {
+		switch n, err := get(fakeService + "/" + r.Job); {
 		case err != nil:
 			return nil, err
 		case n == "0":
@@ -93,9 +93,9 @@ func soakWorker(ctx context.Context, id, bootstrap, bank string, remote ReadRemo
 			slog.Warn("log not opened", "err", err)
 			continue
 		}
-		st.every = 100
+		st.every, st.runSize = 100, 20
 		w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: id, TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{
-			"bank": {Base: bank, Timeout: 5 * time.Second, Contract: receipt.Contract{Lookup: lookup, SettlesWithin: 30 * time.Second}},
+			"bank": {Base: fakeService, Timeout: 5 * time.Second, Contract: receipt.Contract{Lookup: lookup, SettlesWithin: 30 * time.Second}},
 		}})
 		if err == nil {
 			return st, w
@@ -105,13 +105,13 @@ func soakWorker(ctx context.Context, id, bootstrap, bank string, remote ReadRemo
 }
 
 // consume is a worker's process. It runs until it is killed, or the test has ended.
-func consume(ctx context.Context, id, bootstrap, bank, remote string) {
-	_, w := soakWorker(ctx, id, bootstrap, bank, RemoteDir(remote))
+func consume(ctx context.Context, id, bootstrap, fakeService, remote string) {
+	_, w := soakWorker(ctx, id, bootstrap, fakeService, RemoteDir(remote))
 	go w.Run(ctx)
 	var wg sync.WaitGroup
 	for range 3 {
 		wg.Go(func() {
-			for job, err := get(bank); err == nil; job, err = get(bank) {
+			for job, err := get(fakeService); err == nil; job, err = get(fakeService) {
 				if job == "" || pay(ctx, w, job) != nil {
 					time.Sleep(time.Second)
 				}
@@ -136,7 +136,7 @@ func TestSoak(t *testing.T) {
 		TabletServers: 3, ReplicationFactor: 3, MinISR: 2, QuickStart: true,
 		Config: map[string]string{"log.segment.file-size": "128kb", "remote.log.task-interval-duration": "3s", "log.replica.max-lag-time": "10s"},
 	})
-	b := &bank{effects: map[string]int{}}
+	b := &fakeService{effects: map[string]int{}}
 	service := httptest.NewServer(b)
 	defer service.Close()
 	workers, kills := make([]*proctest.Child, 6), 0
@@ -149,7 +149,7 @@ func TestSoak(t *testing.T) {
 	for i := range workers {
 		start(i)
 	}
-	harass := func() { // until some more jobs are done
+	disrupt := func() { // until some more jobs are done
 		for goal, began := b.done()+150, time.Now(); b.done() < goal; kills++ {
 			require.Less(t, time.Since(began), 4*time.Minute, "no progress")
 			two := rand.Perm(len(workers))
@@ -161,18 +161,18 @@ func TestSoak(t *testing.T) {
 		}
 		t.Logf("%s: %d jobs done, %d workers frozen and killed", time.Now().Format(time.TimeOnly), b.done(), kills)
 	}
-	harass()
+	disrupt()
 	for n := range *soak {
 		if s := c.TabletServer(n % 3); n%2 == 0 {
 			s.Kill()
-			harass()
+			disrupt()
 			require.NoError(t, s.Restart(ctx))
 		} else {
 			require.NoError(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
-			harass()
+			disrupt()
 			require.NoError(t, syscall.Kill(s.Pid(), syscall.SIGCONT))
 		}
-		harass()
+		disrupt()
 	}
 	b.mu.Lock()
 	b.drained = true
@@ -204,10 +204,12 @@ func TestSoak(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	for bucket := range st.parts {
+	for bucket := range st.followers {
 		next, err := st.archive.newest(ctx, bucket)
 		require.NoError(t, err)
 		require.Positive(t, next, "checkpoint of bucket %d", bucket)
+		_, err = st.blocks.get(ctx, bucket, runPages)
+		require.NoError(t, err, "run of bucket %d", bucket)
 	}
 	require.Positive(t, remoteReads.Load())
 	t.Logf("%d jobs, %d done by the six workers; %d reads of remote segments", jobs, recorded, remoteReads.Load())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,44 +16,45 @@ import (
 
 // Store is a log in a Fluss table. Many processes may use one table.
 type Store struct {
-	t       table
-	log     *slog.Logger
-	timeout time.Duration
-	promise promise
-	beats   *heartbeats
-	closed  atomic.Bool
-	parts   []*part // by bucket
-	indexer Indexer
-	id      int64 // of the log's table
+	t               table
+	log             *slog.Logger
+	timeout         time.Duration
+	durabilityCheck durabilityCheck
+	beats           *heartbeats
+	closed          atomic.Bool
+	followers       []*follower // by bucket
+	indexer         func(*store.History) (store.Index, error)
+	id              int64 // of the log's table
 
 	// retention is how long jobs are kept that have ended; zero: for ever.
 	retention time.Duration
 
-	archive archive            // nil: there are no checkpoints
-	every   int64              // see checkpointEvery
-	board   *board             // nil: nobody wants the table of jobs
-	life    context.Context    // of what goes on in the background
-	end     context.CancelFunc // ends it
-	tasks   sync.WaitGroup
-
-	settling sync.Mutex // held while the index is derived
+	archive    archive            // nil: there are no checkpoints
+	blocks     blockStore         // if nil, all summaries stay in memory
+	runSize    int                // see runSize
+	every      int64              // see checkpointEvery
+	jobsWriter *jobsWriter        // nil: nobody wants the table of jobs
+	background context.Context    // of what goes on in the background
+	end        context.CancelFunc // ends it
+	tasks      sync.WaitGroup
 
 	// mu guards what is known of the log. It is never held during a request.
-	mu    sync.Mutex
-	own   map[string]*own // by event ID
-	clock clock
+	mu      sync.Mutex
+	lease   time.Duration // of the last call of Due
+	lastDue time.Time
+	clock   clock
 }
 
 var _ store.Store = (*Store)(nil)
 
 func newStore(t table, buckets int, o Options) *Store {
 	s := &Store{
-		t: t, log: o.Logger, timeout: o.Timeout, own: map[string]*own{},
+		t: t, log: o.Logger, timeout: o.Timeout, runSize: runSize,
 		clock: clock{at: time.Now()}, indexer: history.IndexOf, every: checkpointEvery,
 	}
-	s.life, s.end = context.WithCancel(context.Background())
+	s.background, s.end = context.WithCancel(context.Background())
 	for b := range buckets {
-		s.parts = append(s.parts, &part{bucket: b, jobs: newJobs()})
+		s.followers = append(s.followers, &follower{bucket: b, jobs: newJobs(), pending: map[string]*pending{}, indexing: make(chan struct{}, 1), jitter: rand.Float64()})
 	}
 	return s
 }
@@ -60,20 +62,8 @@ func newStore(t table, buckets int, o Options) *Store {
 // Durability returns what the cluster promises. With Options.Require, the store looks
 // again about once a minute.
 func (s *Store) Durability() Durability {
-	d, _ := s.promise.now()
+	d, _ := s.durabilityCheck.now()
 	return d
-}
-
-// Void returns how many events count for nothing, in what the store has read of the
-// log. They belong to appends that were refused or came too late.
-func (s *Store) Void() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n := int64(0)
-	for _, p := range s.parts {
-		n += p.void
-	}
-	return n
 }
 
 // BucketFor returns the bucket of a log to which a job belongs. A queue that is
@@ -82,20 +72,25 @@ func (s *Store) Void() int64 {
 // TakeoverAfter.
 func BucketFor(job string, buckets int) int { return bucket.OfString(job, buckets) }
 
-func (s *Store) part(job string) *part { return s.parts[BucketFor(job, len(s.parts))] }
+func (s *Store) follower(job string) *follower { return s.followers[BucketFor(job, len(s.followers))] }
 
-// use notes that a job's bucket is to be followed.
-func (s *Store) use(job string) {
+// use records that the worker has jobs in a bucket, and restores the bucket the first time.
+func (s *Store) use(ctx context.Context, p *follower) error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.part(job).used = time.Now()
+	p.used = time.Now()
+	begun := p.begun
+	s.mu.Unlock()
+	if begun {
+		return nil
+	}
+	return s.follow(ctx, p, 0)
 }
 
 // each calls fn for all buckets at the same time, and returns their errors.
-func (s *Store) each(fn func(*part) error) error {
-	errs := make([]error, len(s.parts))
+func (s *Store) each(fn func(*follower) error) error {
+	errs := make([]error, len(s.followers))
 	var wg sync.WaitGroup
-	for i, p := range s.parts {
+	for i, p := range s.followers {
 		wg.Go(func() { errs[i] = fn(p) })
 	}
 	wg.Wait()

@@ -28,5 +28,5 @@ type record struct {
 	store.Record
 }
 
-// barrier is the type of the rows that mark an end of the log. They have no job.
-const barrier = "BARRIER"
+// barrierType is the type of the rows that mark an end of the log. They have no job.
+const barrierType = "BARRIER"

@@ -221,6 +221,15 @@ func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error
 	return groups, nil
 }
 
+// CheckRetention returns an error if the inner store has a retention of its own, as
+// flussstore does, and d conflicts with it.
+func (s *Store) CheckRetention(d time.Duration) error {
+	if inner, ok := s.inner.(interface{ CheckRetention(time.Duration) error }); ok {
+		return inner.CheckRetention(d)
+	}
+	return nil
+}
+
 // SetIndexer sets the function that derives a job's index entry, for inner stores that
 // need one, such as flussstore. The function sees unsealed histories. SetIndexer does
 // nothing for other stores.

@@ -5,27 +5,22 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/fluss"
-	"github.com/intentlog/intentlog/internal/fluss/row"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// flussCalls measures appends beside those of the bare client, and the processor time of one
-// worker beside that of four whose queues are partitioned.
+// flussCalls compares the processor time of one worker with that of four whose queues are
+// partitioned.
 func flussCalls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	rounds := fs.Int("rounds", 3, "how often all take turns")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	c, st, err := newFlussLog(ctx)
+	c, st, err := newFlussLog(ctx, flussBuckets)
 	if err != nil {
 		return err
 	}
@@ -53,51 +48,6 @@ func flussCalls(ctx context.Context, fs *flag.FlagSet, args []string, r *report)
 		us, ratio := median(cpu[workers]), median(cpu[workers])/median(cpu[1])
 		r.print(map[string]any{"work": "replicas", "store": "fluss", "processes": workers, "cpu_us": us, "ratio": ratio},
 			"%d workers: %.0f us of their CPU a call, %.2f x one worker", workers, us, ratio)
-	}
-	return flussAppends(ctx, c.Bootstrap(), st, *rounds, r)
-}
-
-// flussAppends compares the store's append, which reads its events back, with a bare one.
-func flussAppends(ctx context.Context, bootstrap string, st *flussstore.Store, rounds int, r *report) error {
-	client := fluss.New(fluss.Options{Bootstrap: []string{bootstrap}})
-	defer client.Close()
-	table, err := client.Table(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable})
-	if err != nil {
-		return err
-	}
-	rows := slices.Repeat([]row.Value{ // about the size of a job
-		row.String(""), row.String("bare"), row.Int(0), row.Int(0), row.String("BARRIER"),
-		row.String(""), row.String(""), row.Bigint(0), row.String(strings.Repeat("x", 400)),
-	}, 3)
-	for _, k := range []int{1, 64} {
-		var own, bare []float64
-		for round := range rounds {
-			if _, err := st.Count(ctx, store.Filter{}); err != nil { // catch up
-				return err
-			}
-			n := 1000 + 100*k
-			jobs := make([][]store.Event, n)
-			for i := range jobs {
-				if jobs[i], err = callOf(fmt.Sprint("job-", k, "-", round, "-", i)); err != nil {
-					return err
-				}
-			}
-			a, err := rate(n, k, func(i int) error {
-				_, err := st.Append(ctx, jobs[i][0].JobID, store.Head{}, jobs[i], store.Index{State: store.Ended})
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			b, err := rate(n, k, func(i int) error { _, err := table.Append(ctx, i%flussBuckets, rows); return err })
-			if err != nil {
-				return err
-			}
-			own, bare = append(own, a), append(bare, b)
-		}
-		ratio := median(own) / median(bare)
-		r.print(map[string]any{"work": "appends", "store": "fluss", "callers": k, "per_s": median(own), "bare": ratio},
-			"%2d at once: %.0f appends/s, %.2f x bare appends", k, median(own), ratio)
 	}
 	return nil
 }

@@ -19,14 +19,14 @@ import (
 const flussBuckets = 4
 
 // newFlussLog starts a cluster of one server, and creates a log in it.
-func newFlussLog(ctx context.Context) (*flusstest.Cluster, *flussstore.Store, error) {
+func newFlussLog(ctx context.Context, buckets int) (*flusstest.Cluster, *flussstore.Store, error) {
 	c, err := flusstest.StartCluster(ctx, flusstest.ClusterOptions{Config: map[string]string{
 		"zookeeper.client.session-timeout": "20s", "remote.log.task-interval-duration": "0s",
 	}})
 	if err != nil {
 		return nil, nil, err
 	}
-	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Buckets: flussBuckets})
+	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Buckets: buckets})
 	if err != nil {
 		c.Close()
 		return nil, nil, err
@@ -39,11 +39,11 @@ func newFlussLog(ctx context.Context) (*flusstest.Cluster, *flussstore.Store, er
 func flussStart(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	events := fs.Int("events", 10_000_000, "of history; they take some minutes to write, and 5 GB of disk")
 	open := fs.Int("open", 1000, "jobs that are open")
-	retained := fs.Int("retained", 100_000, "jobs that ended within the retention; 0: no job is ever deleted")
+	retained := fs.Int("retained", 0, "jobs that ended within the retention; 0: no job is ever deleted")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	c, st, err := newFlussLog(ctx)
+	c, st, err := newFlussLog(ctx, flussBuckets)
 	if err != nil {
 		return err
 	}

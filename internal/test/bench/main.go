@@ -6,7 +6,7 @@
 //	go run ./internal/test/bench start      # start of a worker on a log with much history
 //	go run ./internal/test/bench operator   # what an operator waits for, with 100,000 holds
 //
-// fluss-calls and fluss-start measure a log on Fluss, and need Java.
+// fluss-appends, fluss-calls and fluss-start measure a log on Fluss, and need Java.
 //
 // With -json each figure is an object in a line of its own. Figures are medians of rounds
 // in which all take turns. Peers live in a module of their own, so that users of the
@@ -39,7 +39,7 @@ func main() {
 
 var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error{
 	"calls": calls, "replicas": replicas, "start": start, "operator": operator,
-	"fluss-calls": flussCalls, "fluss-start": flussStart,
+	"fluss-appends": flussAppends, "fluss-calls": flussCalls, "fluss-start": flussStart,
 	// Child processes of the commands above.
 	"call-one": callOne, "start-one": startOne, "fluss-call-one": flussCallOne, "fluss-start-one": flussStartOne,
 	"operator-one": operatorOne,
@@ -47,7 +47,7 @@ var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []str
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("usage: bench calls|replicas|start|operator|fluss-calls|fluss-start [-json] [flags]")
+		return errors.New("usage: bench calls|replicas|start|operator|fluss-appends|fluss-calls|fluss-start [-json] [flags]")
 	}
 	fs := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	r := &report{out: out}

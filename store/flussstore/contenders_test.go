@@ -15,21 +15,21 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// crowd is writers that want the same jobs, and what each of them was told.
-type crowd struct {
-	mu     sync.Mutex
-	told   []told
-	stored atomic.Int64
+// contenders is writers that want the same jobs, and what each of them was told.
+type contenders struct {
+	mu           sync.Mutex
+	appendResult []appendResult
+	stored       atomic.Int64
 }
 
-type told struct {
+type appendResult struct {
 	events []store.Event
 	err    error
 }
 
 // write makes calls, until there were so many or ctx ends. Each loads a job, claims
 // it, and appends until an append fails.
-func (c *crowd) write(ctx context.Context, st *Store, calls int) {
+func (c *contenders) write(ctx context.Context, st *Store, calls int) {
 	for k := 0; k < calls && ctx.Err() == nil; k++ {
 		job := fmt.Sprint("job-", k%3)
 		h, err := st.Load(ctx, job)
@@ -51,7 +51,7 @@ func (c *crowd) write(ctx context.Context, st *Store, calls int) {
 			}
 			_, err = st.Append(ctx, job, h.Head, events, store.Index{State: store.State((k + i) % 4)})
 			c.mu.Lock()
-			c.told = append(c.told, told{events, err})
+			c.appendResult = append(c.appendResult, appendResult{events, err})
 			c.mu.Unlock()
 			if err == nil {
 				c.stored.Add(1)
@@ -61,10 +61,10 @@ func (c *crowd) write(ctx context.Context, st *Store, calls int) {
 	}
 }
 
-// verdict reads the log by two stores. They must come to the same histories, in
+// verify reads the log by two stores. They must come to the same histories, in
 // which an acknowledged append is whole, a refused one is not there, and one in
 // doubt is whole or not there.
-func (c *crowd) verdict(t *testing.T, one, two *Store) {
+func (c *contenders) verify(t *testing.T, one, two *Store) {
 	t.Helper()
 	there := map[string]bool{}
 	require.NoError(t, two.Scan(t.Context(), true, func(h store.History) error {
@@ -76,19 +76,19 @@ func (c *crowd) verdict(t *testing.T, one, two *Store) {
 		}
 		return nil
 	}))
-	for _, a := range c.told {
+	for _, a := range c.appendResult {
 		n := 0
 		for i := range a.events {
 			if there[a.events[i].EventID] {
 				n++
 			}
 		}
-		switch whole := n == len(a.events); {
-		case a.err == nil && !whole:
+		switch synced := n == len(a.events); {
+		case a.err == nil && !synced:
 			t.Errorf("of an acknowledged append there are %d of %d events: %v", n, len(a.events), a.events)
 		case errors.Is(a.err, store.ErrConflict) && n > 0:
 			t.Errorf("of a refused append there are %d of %d events: %v", n, len(a.events), a.events)
-		case n > 0 && !whole:
+		case n > 0 && !synced:
 			t.Errorf("of an append in doubt there are %d of %d events: %v", n, len(a.events), a.events)
 		}
 	}

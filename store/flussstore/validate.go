@@ -16,10 +16,10 @@ import (
 // ErrUnfit is wrapped by every [UnfitError].
 var ErrUnfit = errors.New("the table is not fit for an intent log")
 
-// ErrForgotten means that the table exists, but that its coordinator missed that it
+// ErrNoLeader means that the table exists, but that its coordinator missed that it
 // was created, as that of Fluss 0.9 now and then does. Nothing is in the table.
 // Restart the coordinator.
-var ErrForgotten = errors.New("the table gets no leader until the coordinator is restarted")
+var ErrNoLeader = errors.New("the table gets no leader until the coordinator is restarted")
 
 // UnfitError says what forbids using a table.
 type UnfitError struct {
@@ -90,8 +90,8 @@ func replicated(n int, p map[string]string) map[string]string {
 	return p
 }
 
-// fit reports the first reason why a table could lose, hide or misplace events.
-func fit(info *fluss.TableInfo, o Options) error {
+// validate reports the first reason why a table could lose, hide or misplace events.
+func validate(info *fluss.TableInfo, o Options) error {
 	p := info.Properties
 	var err error
 	want := func(ok bool, what, have, want string) {
@@ -150,8 +150,8 @@ func lasts(ttl string, retention time.Duration) bool {
 	return disabled(ttl) || retention > 0 && ttl != "" && interval(ttl) != math.MaxInt64 && interval(ttl) >= 3*retention
 }
 
-// fitKeyed reports the first reason why a table with a primary key is not as d says.
-func fitKeyed(info *fluss.TableInfo, d fluss.TableDescriptor) error {
+// validateKeyed reports the first reason why a table with a primary key is not as d says.
+func validateKeyed(info *fluss.TableInfo, d fluss.TableDescriptor) error {
 	lake := info.Properties[propLakeFormat]
 	if lake == "" {
 		lake = plainKeys // there is no lake

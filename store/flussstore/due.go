@@ -1,0 +1,145 @@
+package flussstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/intentlog/intentlog/store"
+)
+
+const (
+	unusedAfter = time.Minute      // without a call for one of its jobs, a bucket is unused
+	busyRecords = 1000             // so many new records show that another worker uses a bucket
+	retryLost   = 10 * time.Second // how long Due skips a bucket that it couldn't reach
+)
+
+// usedBuckets returns the buckets for the store's heartbeat. A worker that doesn't recover jobs
+// names none, so that the others do.
+func (s *Store) usedBuckets() (buckets []int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.followers {
+		if time.Since(p.used) <= unusedAfter && time.Since(s.lastDue) < s.lease/2 {
+			buckets = append(buckets, p.bucket)
+		}
+	}
+	return buckets
+}
+
+// leftToOthers reports whether another worker uses a bucket and this one doesn't.
+func (s *Store) leftToOthers(ctx context.Context, p *follower) bool {
+	s.mu.Lock()
+	next, unused := p.next, p.synced && time.Since(p.used) > unusedAfter
+	named, alive := !p.named.IsZero(), time.Since(p.named) < s.lease
+	s.mu.Unlock()
+	if !unused || named {
+		return unused && alive
+	}
+	// A worker may have begun to use the bucket since its last heartbeat.
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	end, err := s.t.end(ctx, p.bucket)
+	return err == nil && end > next+busyRecords
+}
+
+// pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
+func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	s.mu.Lock()
+	before, looked, lost, why := p.next, p.looked, p.lost, p.why
+	s.mu.Unlock()
+	if why != nil && time.Since(lost) < retryLost {
+		return why
+	}
+	if time.Since(looked) < lease && s.leftToOthers(ctx, p) {
+		return nil
+	}
+	err := s.poll(ctx, p)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err == nil && ctx.Err() == nil:
+		p.looked, p.why = time.Now(), nil
+	case err != nil && p.next == before:
+		p.lost, p.why = time.Now(), err
+	}
+	return err
+}
+
+// Due implements [store.Store]. A lease is known in this process only. A bucket that
+// cannot be reached keeps no other waiting. Other workers' buckets are looked at less
+// often: see [BucketFor].
+func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
+	lost := s.each(func(p *follower) error {
+		err := s.pollForDue(ctx, p, lease)
+		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+		defer cancel()
+		return errors.Join(err, s.reindex(ctx, p))
+	})
+	if err := s.check(ctx); err != nil {
+		return nil, fmt.Errorf("due: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.ContainsFunc(s.followers, func(p *follower) bool { return p.synced }) {
+		return nil, fmt.Errorf("due: %w", lost)
+	}
+	s.lease, s.lastDue = lease, time.Now()
+	now := s.clock.now()
+	var all []store.Entry
+	for _, e := range s.firstLocked(limit, byDue, func(e *store.Entry) bool {
+		return !e.Due.IsZero() && !e.Due.After(now) && !slices.Contains(skip, e.Target) && s.follower(e.Job).synced
+	}) {
+		e.Due = due(now, lease)
+		all = append(all, *e)
+	}
+	return all, nil
+}
+
+// Postpone implements [store.Store]. As a lease, it is known in this process only.
+func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
+	if err := s.check(ctx); err != nil {
+		return fmt.Errorf("postpone job %q: %w", job, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if j := s.follower(job).open[job]; j != nil && j.entry.Events == events && j.Events == events {
+		j.entry.Wait, j.entry.Due = wait, due(s.clock.now(), wait)
+	}
+	return nil
+}
+
+// due returns when a wait is over; zero: never.
+func due(now time.Time, wait time.Duration) time.Time {
+	if wait == store.Never {
+		return time.Time{}
+	}
+	return now.Add(wait)
+}
+
+// now returns a lower bound of the log's time.
+func (s *Store) now() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.clock.now()
+}
+
+// clock tells what the log's clock shows at least: it has shown ms before at.
+type clock struct {
+	ms int64
+	at time.Time
+}
+
+func (c *clock) now() time.Time {
+	return time.UnixMilli(c.ms).Add(time.Since(c.at).Truncate(time.Millisecond))
+}
+
+func (c *clock) hear(ms int64) {
+	if ms > c.now().UnixMilli() {
+		c.ms, c.at = ms, time.Now()
+	}
+}
