@@ -161,13 +161,14 @@ func (l *logTable) close() error { return l.c.Close() }
 
 // storeError puts the store's name for an error in front of it.
 func storeError(err error) error {
+	if err == nil {
+		return nil
+	}
 	var re *fluss.ReadError
 	var changed *fluss.TableChangedError
 	var forgotten *fluss.ForgottenError
 	name := error(nil)
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &forgotten):
 		name = ErrNoLeader
 	case errors.Is(err, fluss.ErrRegressed), errors.As(err, &changed), fluss.CodeOf(err) == msg.TableNotExist:

@@ -67,7 +67,7 @@ func (s *Store) save(ctx context.Context, p *follower) error {
 		Version: checkpointVersion, Log: s.id, Buckets: len(s.followers), Next: p.last.offset + 1, LastEvent: p.last.EventID, LastMS: p.last.CommitMS,
 		Deleted: p.deleted, Runs: p.cloneRuns(),
 	}
-	var ended []byte
+	ended := make([]byte, 0, 44*len(p.ended))
 	for k, sum := range p.ended {
 		ended = appendEntry(ended, k, sum)
 	}
@@ -110,13 +110,13 @@ func (s *Store) save(ctx context.Context, p *follower) error {
 }
 
 // checkpointEvery is how many records a checkpoint is ahead of the one before, at least.
-const checkpointEvery = 20_000
+const checkpointEvery = 10_000
 
 // saveLaterLocked starts a checkpoint if one is due. A large checkpoint is written less often,
-// so that it adds about a tenth to the log's volume.
+// so that it adds at most about a fifth to the log's volume.
 func (s *Store) saveLaterLocked(p *follower) {
 	grown, size := p.next-p.saved, int64(40*len(p.ended)+1000*len(p.open))
-	if s.archive == nil || p.saving || s.closed.Load() || grown < max(s.every, size/50) {
+	if s.archive == nil || p.saving || s.closed.Load() || grown < max(s.every, size/100) {
 		return
 	}
 	p.saving = true

@@ -198,6 +198,6 @@ func TestCheckpointAutomatic(t *testing.T) {
 		h, err := another(t, fake).Load(t.Context(), job)
 		require.NoError(t, err)
 		require.EqualValues(t, 400*store.MaxEvents, h.Events)
-		require.Greater(t, least.Load(), int64(20_000))
+		require.Greater(t, least.Load(), int64(10_000))
 	})
 }

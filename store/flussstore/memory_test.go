@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -245,4 +246,33 @@ func TestOpenNewerCheckpoint(t *testing.T) {
 	require.NoError(t, a.add(t.Context(), 0, newer.Next, content.Bytes()))
 	c.verify(t, st, fresh)
 	require.Equal(t, 1, a.used)
+}
+
+// The filter of a full run passes all of its keys, and few others.
+func TestRunFilter(t *testing.T) {
+	st := newMemoryTable(1, 0, 0).open()
+	st.blocks = &memoryArchive{filters: map[int]blockRef{}}
+	p := st.followers[0]
+	for n := range runSize {
+		p.ended[keyOf(strconv.Itoa(n))] = (&job{at: []int64{int64(n)}}).summary()
+	}
+	require.NoError(t, st.spill(t.Context(), p))
+	require.Empty(t, p.ended)
+	others := 0
+	for n := range 10 * runSize {
+		if passes := p.runs[0].mayHave(keyOf(strconv.Itoa(n))); n < runSize {
+			require.True(t, passes, n)
+		} else if passes {
+			j, err := st.find(t.Context(), strconv.Itoa(n))
+			require.NoError(t, err)
+			require.Zero(t, j.Events)
+			others++
+		}
+	}
+	require.InDelta(t, 10, others, 9)
+	for n := 0; n < runSize; n += 97 {
+		j, err := st.find(t.Context(), strconv.Itoa(n))
+		require.NoError(t, err)
+		require.Equal(t, []int64{int64(n)}, j.at)
+	}
 }

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/intentlog/intentlog/internal/fluss/byteio"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -27,7 +27,7 @@ type run struct {
 }
 
 const (
-	runSize  = 1 << 14 // entries
+	runSize  = 16_000 // entries; the filter then fits in 40 KiB
 	runPages = 16
 	runSlots = 1 << 12
 
@@ -54,7 +54,17 @@ func (r *run) invalidate(i int) {
 
 // mayHave reports whether the run may have a valid entry for a key.
 func (r *run) mayHave(k key) bool {
-	for i, end := r.start(k.slot()), r.start(k.slot()+1); i < end; i++ {
+	i, end := r.start(k.slot()), r.start(k.slot()+1)
+	// Compare eight fingerprints without a branch, so that the cache misses of many runs overlap.
+	if list := r.filter[fingerprintsAt+2*i:]; end-i <= 8 && len(list) >= 16 {
+		const ones = 0x0001_0001_0001_0001
+		want := ones * uint64(binary.LittleEndian.Uint16(k[2:]))
+		a, b := byteio.Uint64(list)^want, byteio.Uint64(list[8:])^want
+		if ((a-ones)&^a|(b-ones)&^b)&(ones<<15) == 0 { // no uint16 of a or b is zero
+			return false
+		}
+	}
+	for ; i < end; i++ {
 		if r.uint16At(fingerprintsAt+2*i) == k.fingerprint() && r.valid(i) {
 			return true
 		}
@@ -128,85 +138,4 @@ func (s *Store) walk(ctx context.Context, p *follower, runs []*run, fn func(key,
 		}
 	}
 	return nil
-}
-
-// find returns the known state of a job.
-func (s *Store) find(ctx context.Context, name string) (job, error) {
-	p := s.follower(name)
-	if err := s.lock(ctx, p, name); err != nil {
-		return job{}, err
-	}
-	defer s.mu.Unlock()
-	return p.find(name), nil
-}
-
-// lock locks s.mu at a moment when no run has one of the given jobs. After an error, s.mu is
-// not locked.
-func (s *Store) lock(ctx context.Context, p *follower, names ...string) error {
-	return s.lockKeys(ctx, p, func() (keys []key) {
-		for _, name := range names {
-			if p.open[name] == nil {
-				keys = append(keys, keyOf(name))
-			}
-		}
-		return keys
-	})
-}
-
-// lockKeys is like lock. It calls keys with s.mu locked.
-func (s *Store) lockKeys(ctx context.Context, p *follower, keys func() []key) error {
-	type probe struct {
-		run *run
-		key key
-	}
-	type page struct {
-		run *run
-		n   int
-	}
-	for probed := map[probe]bool{}; ; { // the runs may change during a read
-		if s.mu.Lock(); len(p.runs) == 0 {
-			return nil
-		}
-		wanted, list := map[page][]key{}, keys()
-		for _, r := range p.runs {
-			for _, k := range list {
-				if r.mayHave(k) && !probed[probe{r, k}] {
-					at := page{r, k.page()}
-					wanted[at], probed[probe{r, k}] = append(wanted[at], k), true
-				}
-			}
-		}
-		if len(wanted) == 0 {
-			return nil
-		}
-		s.mu.Unlock()
-		for at, list := range wanted {
-			data, err := s.readPage(ctx, p, at.run, at.n)
-			if err != nil {
-				return err
-			}
-			s.mu.Lock()
-			p.moveBack(at.run, at.n, data, list)
-			s.mu.Unlock()
-		}
-	}
-}
-
-// moveBack moves the summaries of keys from a page to memory.
-func (m *jobs) moveBack(r *run, page int, data string, keys []key) {
-	at := slices.Index(m.runs, r)
-	if at < 0 {
-		return
-	}
-	i := r.first(page)
-	for k, sum := range entries(data) {
-		if r.valid(i) && slices.Contains(keys, k) {
-			m.ended[k] = summary(strings.Clone(string(sum)))
-			r.invalidate(i)
-		}
-		i++
-	}
-	if r.Left == 0 {
-		m.runs = slices.Delete(m.runs, at, at+1)
-	}
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/intentlog/intentlog/internal/fluss/byteio"
 	"github.com/intentlog/intentlog/internal/fluss/row"
-	"github.com/intentlog/intentlog/internal/fluss/sticky"
 )
 
 // column is a column of an ARROW batch whose buffers are long enough for all rows.
@@ -33,7 +33,7 @@ func (c *column) value(body string, i int, v *row.Value) bool {
 	switch c.kind {
 	case row.STRING, row.BYTES:
 		offsets := body[c.offsets+4*i:]
-		from, to := sticky.Uint32(offsets), sticky.Uint32(offsets[4:])
+		from, to := byteio.Uint32(offsets), byteio.Uint32(offsets[4:])
 		if from > to || uint64(to) > uint64(c.size) {
 			return false
 		}
@@ -44,13 +44,13 @@ func (c *column) value(body string, i int, v *row.Value) bool {
 			*v = row.Bytes(text)
 		}
 	case row.INT:
-		*v = row.Int(int32(sticky.Uint32(body[c.data+4*i:])))
+		*v = row.Int(int32(byteio.Uint32(body[c.data+4*i:])))
 	case row.BIGINT:
-		*v = row.Bigint(int64(sticky.Uint64(body[c.data+8*i:])))
+		*v = row.Bigint(int64(byteio.Uint64(body[c.data+8*i:])))
 	case row.BOOLEAN:
 		*v = row.Boolean(body[c.data+i>>3]>>(i&7)&1 == 1)
 	default:
-		r := sticky.New(body[c.data+c.width*i:])
+		r := byteio.New(body[c.data+c.width*i:])
 		*v = row.TakeFixed(&r, c.kind)
 	}
 	return true

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/intentlog/intentlog/internal/fluss/byteio"
 	"github.com/intentlog/intentlog/internal/fluss/row"
-	"github.com/intentlog/intentlog/internal/fluss/sticky"
 )
 
 // DefaultDecompressLimit is the default for DecoderOptions.DecompressLimit.
@@ -38,7 +38,7 @@ type Decoder struct {
 	changes string // one byte a record of an ARROW batch that is not append-only
 	columns []column
 	body    string        // ARROW: the data that the columns point into
-	records sticky.Reader // INDEXED: what is unread
+	records byteio.Reader // INDEXED: what is unread
 	next    int           // index in the batch of the record that Next will deliver
 	change  Change
 	row     []row.Value
@@ -72,14 +72,14 @@ func NewDecoder(schema row.Schema, format Format, options *DecoderOptions) (*Dec
 // *LimitError; Err returns it too.
 func (d *Decoder) Reset(b Batch, from int64) error {
 	d.batch, d.next, d.change, d.err = b, 0, Append, nil
-	d.changes, d.body, d.records = "", "", sticky.Reader{}
+	d.changes, d.body, d.records = "", "", byteio.Reader{}
 	switch {
 	case b.Count == 0:
 		d.finish(len(b.body), "body of an empty batch")
 	case d.format == Arrow:
 		d.resetArrow()
 	default:
-		d.records = sticky.New(string(b.body))
+		d.records = byteio.New(string(b.body))
 	}
 	if d.err == nil && from > b.BaseOffset {
 		d.skip(from - b.BaseOffset)
@@ -133,7 +133,7 @@ func (d *Decoder) Row() []row.Value { return d.row }
 func (d *Decoder) Err() error { return d.err }
 
 func (d *Decoder) nextIndexed() {
-	record := sticky.New(d.records.Take(int(int32(d.records.Uint32()))))
+	record := byteio.New(d.records.Take(int(int32(d.records.Uint32()))))
 	d.change = Change(record.Uint8())
 	err := errors.Join(d.records.Err(), record.Err())
 	if err == nil && d.change > Delete {

@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/intentlog/intentlog/internal/fluss/sticky"
+	"github.com/intentlog/intentlog/internal/fluss/byteio"
 )
 
 // A key-value batch, little-endian, as PutKv takes it:
@@ -69,7 +69,7 @@ func AppendPuts(dst []byte, m Meta, puts []Put) ([]byte, error) {
 // LookupValue splits a value of a Lookup response into its schema ID and its COMPACTED
 // row. Use row.Schema.DecodeCompacted to read the row.
 func LookupValue(value string) (schemaID int16, compacted string, err error) {
-	r := sticky.New(value)
+	r := byteio.New(value)
 	schemaID = int16(r.Uint16())
 	if err := r.Err(); err != nil {
 		return 0, "", &CorruptError{-1, "value without a schema id", err}
@@ -81,7 +81,7 @@ func LookupValue(value string) (schemaID int16, compacted string, err error) {
 // follows, int8 magic 0, int32 count, then for each value int32 length of the rest
 // and a value as Lookup has it.
 type ValueScanner struct {
-	records sticky.Reader
+	records byteio.Reader
 	left    uint32
 	err     error
 }
@@ -93,13 +93,13 @@ func NewValueScanner(records string) *ValueScanner {
 	if records == "" {
 		return s
 	}
-	r := sticky.New(records)
-	batch := sticky.New(r.Take(int(int32(r.Uint32()))))
+	r := byteio.New(records)
+	batch := byteio.New(r.Take(int(int32(r.Uint32()))))
 	magic := batch.Uint8()
 	s.left = batch.Uint32()
 	switch {
 	case r.Err() != nil || batch.Err() != nil:
-		s.err = &CorruptError{-1, "value batch header", sticky.ErrShort}
+		s.err = &CorruptError{-1, "value batch header", byteio.ErrShort}
 	case r.Len() > 0:
 		s.err = &CorruptError{-1, fmt.Sprintf("%d bytes behind the value batch", r.Len()), nil}
 	case magic != 0:

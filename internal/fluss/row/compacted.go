@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/intentlog/intentlog/internal/fluss/sticky"
+	"github.com/intentlog/intentlog/internal/fluss/byteio"
 )
 
 // A COMPACTED row is the null bits of an INDEXED row followed by the values that are
@@ -54,7 +54,7 @@ func (s Schema) AppendKey(dst []byte, v []Value, columns ...int) ([]byte, error)
 // DecodeCompacted decodes a COMPACTED row into v, which must have one element per
 // column. It returns nulls even for NOT NULL columns.
 func (s Schema) DecodeCompacted(v []Value, row string) error {
-	r := sticky.New(row)
+	r := byteio.New(row)
 	nulls := r.Take(s.nullBytes())
 	if err := r.Err(); err != nil {
 		return fmt.Errorf("compacted row header: %w", err)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/intentlog/intentlog/internal/fluss/sticky"
+	"github.com/intentlog/intentlog/internal/fluss/byteio"
 )
 
 // An INDEXED row:
@@ -48,9 +48,9 @@ func (s Schema) AppendIndexed(dst []byte, v []Value) ([]byte, error) {
 // DecodeIndexed decodes an INDEXED row into v, which must have one element per column.
 // It returns nulls even for NOT NULL columns.
 func (s Schema) DecodeIndexed(v []Value, row string) error {
-	r := sticky.New(row)
+	r := byteio.New(row)
 	nulls := r.Take(s.nullBytes())
-	lengths := sticky.New(r.Take(4 * s.variable()))
+	lengths := byteio.New(r.Take(4 * s.variable()))
 	if err := r.Err(); err != nil {
 		return fmt.Errorf("indexed row header: %w", err)
 	}
@@ -84,7 +84,7 @@ func appendFixed(dst []byte, v Value) []byte {
 }
 
 // TakeFixed reads a value of a fixed-length kind; the reader keeps the error.
-func TakeFixed(r *sticky.Reader, k Kind) Value {
+func TakeFixed(r *byteio.Reader, k Kind) Value {
 	switch k.Width() {
 	case 1:
 		return FromBits(k, uint64(r.Uint8()))
@@ -96,7 +96,7 @@ func TakeFixed(r *sticky.Reader, k Kind) Value {
 	return FromBits(k, r.Uint64())
 }
 
-func end(r *sticky.Reader) error {
+func end(r *byteio.Reader) error {
 	if err := r.Err(); err != nil {
 		return err
 	}

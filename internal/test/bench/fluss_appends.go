@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
+	"sync/atomic"
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/row"
@@ -21,9 +24,9 @@ import (
 )
 
 // flussAppends compares appends of one event with raw round trips of a prebuilt request, which
-// has a row for each caller.
+// has a row for each caller. Only a fetch tells the commit time, which the store must return.
 func flussAppends(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
-	rounds := fs.Int("rounds", 15, "how often both take turns")
+	rounds := fs.Int("rounds", 9, "how often all take turns")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -33,45 +36,37 @@ func flussAppends(ctx context.Context, fs *flag.FlagSet, args []string, r *repor
 	}
 	defer c.Close()
 	defer st.Close()
-	client := fluss.New(fluss.Options{Bootstrap: []string{c.Bootstrap()}})
-	defer client.Close()
-	info, err := client.TableInfo(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable})
+	raw, err := dialRaw(ctx, c)
 	if err != nil {
 		return err
 	}
-	conn, err := net.Dial("tcp", c.TabletServer(0).Addr())
-	if err != nil {
+	defer raw.conn.Close()
+	var jobs atomic.Int64
+	template := firstEvent("")
+	own := func(int) error {
+		e := template
+		e.JobID = "job-" + strconv.FormatInt(jobs.Add(1), 10)
+		e.EventID = e.JobID + e.EventID
+		_, err := st.Append(ctx, e.JobID, store.Head{}, []store.Event{e}, store.Index{State: store.Ended})
 		return err
 	}
-	defer conn.Close()
-	in := bufio.NewReader(conn)
-	for _, k := range []int{1, 64} {
-		frame, err := produceRequest(info, k)
-		if err != nil {
-			return err
-		}
-		var own, raw []float64
-		for round := range *rounds {
-			events := make([]store.Event, 4000+250*k)
-			for i := range events {
-				events[i] = firstEvent(fmt.Sprint("job-", k, "-", round, "-", i))
-			}
-			b, errRaw := rate(len(events)/k, 1, func(int) error { return produce(conn, in, frame) })
-			_, errRead := st.Count(ctx) // reads the raw rows
-			a, err := rate(len(events), k, func(i int) error {
-				_, err := st.Append(ctx, events[i].JobID, store.Head{}, events[i:i+1], store.Index{State: store.Ended})
-				return err
-			})
-			if err := errors.Join(errRaw, errRead, err); err != nil {
-				return err
-			}
-			own, raw = append(own, a), append(raw, b*float64(k))
-		}
-		ratio := median(own) / median(raw)
-		r.print(map[string]any{"work": "appends", "store": "fluss", "callers": k, "per_s": median(own), "raw": ratio},
-			"%2d at once: %.0f appends/s, %.2f x raw round trips", k, median(own), ratio)
+	one, errOne := produceRequest(raw.info, 1)
+	many, errMany := produceRequest(raw.info, 64)
+	if err := errors.Join(errOne, errMany); err != nil {
+		return err
 	}
-	return nil
+	alone := &contest{work: "fluss-append", unit: "us", entrants: []entrant{{name: "intentlog", call: func() error { return own(0) }}}}
+	together := &contest{work: "fluss-append64", unit: "rows/s", higher: true, entrants: []entrant{
+		{name: "intentlog", run: func() (float64, error) { return rate(20_000, 64, own) }},
+	}}
+	for i, name := range []string{"raw round trip", "raw round trip with a fetch"} {
+		alone.entrants = append(alone.entrants, entrant{name: name, call: func() error { return raw.produce(one, 1, i == 1) }})
+		together.entrants = append(together.entrants, entrant{name: name, run: func() (float64, error) {
+			n, err := rate(500, 1, func(int) error { return raw.produce(many, 64, i == 1) })
+			return 64 * n, err
+		}})
+	}
+	return errors.Join(alone.hold(*rounds, r), together.hold(*rounds, r))
 }
 
 func firstEvent(job string) store.Event {
@@ -99,19 +94,60 @@ func produceRequest(info *fluss.TableInfo, n int) ([]byte, error) {
 	return frame, err
 }
 
-// produce sends a request of produceRequest, and waits for its acknowledgement.
-func produce(conn net.Conn, in *bufio.Reader, frame []byte) error {
-	if _, err := conn.Write(frame); err != nil {
-		return err
-	}
-	h, err := wire.ReadHeader(in, new([9]byte), wire.DefaultMaxFrame)
+// rawLog is a connection to the server of a log that has no other writer.
+type rawLog struct {
+	conn net.Conn
+	in   *bufio.Reader
+	info *fluss.TableInfo
+	end  int64
+	body []byte
+}
+
+func dialRaw(ctx context.Context, c *flusstest.Cluster) (*rawLog, error) {
+	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Table: "raw"})
 	if err != nil {
+		return nil, err
+	}
+	defer st.Close()
+	client := fluss.New(fluss.Options{Bootstrap: []string{c.Bootstrap()}})
+	defer client.Close()
+	info, err := client.TableInfo(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: "raw"})
+	if err != nil {
+		return nil, err
+	}
+	conn, err := net.Dial("tcp", c.TabletServer(0).Addr())
+	return &rawLog{conn: conn, in: bufio.NewReaderSize(conn, 64<<10), info: info}, err
+}
+
+// produce sends a request of produceRequest, and optionally a fetch of its rows in the same
+// write. It waits for the responses.
+func (l *rawLog) produce(frame []byte, rows int64, fetch bool) error {
+	requests := net.Buffers{frame}
+	if fetch {
+		m := msg.FetchLogRequest{FollowerID: -1, MaxBytes: 1, MinBytes: 1, Tables: []msg.FetchLogTable{{
+			TableID: l.info.ID, Buckets: []msg.FetchLogBucket{{Offset: l.end, MaxBytes: 1}},
+		}}}
+		requests = append(requests, m.Append(wire.AppendRequest(nil, int16(m.Key()), 0, 0, 0)))
+		wire.SetRequest(requests[1], 2)
+	}
+	responses := len(requests)
+	if _, err := requests.WriteTo(l.conn); err != nil {
 		return err
 	}
-	body, err := wire.ReadBody(in, h.Body, nil)
-	var m msg.ProduceLogResponse
-	if err == nil && (h.Kind != wire.KindSuccess || m.Decode(body) != nil || len(m.Buckets) != 1 || m.Buckets[0].Code != msg.None) {
-		return fmt.Errorf("raw append refused: %.200q", body)
+	for range responses {
+		h, err := wire.ReadHeader(l.in, new([9]byte), wire.DefaultMaxFrame)
+		if err == nil {
+			l.body, err = wire.ReadBody(l.in, h.Body, l.body)
+		}
+		if err != nil {
+			return err
+		}
+		var m msg.ProduceLogResponse
+		stored := h.ID == 1 && m.Decode(l.body) == nil && len(m.Buckets) == 1 && m.Buckets[0].Code == msg.None
+		if fetched := h.ID == 2 && h.Body > len(frame)/2; h.Kind != wire.KindSuccess || !stored && !fetched {
+			return fmt.Errorf("raw request failed: %.200q", l.body)
+		}
 	}
-	return err
+	l.end += rows
+	return nil
 }

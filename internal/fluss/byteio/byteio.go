@@ -1,10 +1,10 @@
-// Package sticky reads little-endian values from untrusted input, with bounds checks.
+// Package byteio reads little-endian values from untrusted input, with bounds checks.
 //
 // Errors are sticky: after a read fails, all later reads return zero. A decoder
 // therefore checks Err only once, at the end.
 //
 // The input is a string, so text values are substrings and need no allocation.
-package sticky
+package byteio
 
 import (
 	"encoding/binary"

@@ -1,4 +1,4 @@
-package sticky
+package byteio
 
 import (
 	"encoding/binary"
