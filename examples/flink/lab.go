@@ -51,7 +51,7 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 		"kv.snapshot.interval": "1s",
 		// So are the defaults for a segment to fill up and to move.
 		"log.segment.file-size": "1mb", "remote.log.task-interval-duration": "1s",
-		// No server is killed here: one that stands still on a busy machine has not failed.
+		// No server is killed here, so a long pause on a busy machine is not a failure.
 		"zookeeper.client.session-timeout": "20s",
 	}})
 	if err = errors.Join(err, <-started); err != nil {

@@ -29,8 +29,8 @@ func query(name string) (string, error) {
 	return statements[0].Text, nil
 }
 
-// wanted returns the rows of a query over the lab's log, in order. Open intents have an age
-// behind them, of which only the sign is sure.
+// wanted returns the expected rows of a query, in order. It omits the age of open intents,
+// which varies.
 func (l *lab) wanted(ctx context.Context, name string) ([]string, error) {
 	switch name {
 	case "open_intents.sql":
@@ -70,8 +70,8 @@ func (l *lab) query(name string) func(context.Context) (outcome, error) {
 		if _, err := l.session.Exec(ctx, "SET 'execution.runtime-mode' = 'batch'"); err != nil {
 			return o, err
 		}
-		// Of a table with a primary key, and of at most 2048 rows, LIMIT is right, and a 0.9.1
-		// connector can do it.
+		// LIMIT is correct for up to 2048 rows of a table with a primary key, also with a
+		// 0.9.1 connector.
 		r, err := l.session.Exec(ctx, strings.ReplaceAll(statement, "events_by_id", "(SELECT * FROM events_by_id LIMIT 2048)"))
 		if err != nil {
 			return o, fmt.Errorf("as a batch: %w", err)

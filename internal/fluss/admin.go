@@ -67,7 +67,7 @@ func (c *Client) DropDatabase(ctx context.Context, name string, cascade bool) er
 // DatabaseExists asks whether a database exists and may be seen.
 func (c *Client) DatabaseExists(ctx context.Context, name string) (bool, error) {
 	var have msg.ExistsResponse
-	err := c.anywhere(ctx, &msg.DatabaseExistsRequest{Name: name}, &have)
+	err := c.query(ctx, &msg.DatabaseExistsRequest{Name: name}, &have)
 	return have.Exists, wrap(err, "look for database %s", name)
 }
 
@@ -93,7 +93,7 @@ func (c *Client) DropTable(ctx context.Context, path Path) error {
 // TableExists asks whether a table exists and may be seen.
 func (c *Client) TableExists(ctx context.Context, path Path) (bool, error) {
 	var have msg.ExistsResponse
-	err := c.anywhere(ctx, &msg.TableExistsRequest{Path: path.wire()}, &have)
+	err := c.query(ctx, &msg.TableExistsRequest{Path: path.wire()}, &have)
 	return have.Exists, wrap(err, "look for table %s", path)
 }
 
@@ -101,7 +101,7 @@ func (c *Client) TableExists(ctx context.Context, path Path) (bool, error) {
 // code TableNotExist.
 func (c *Client) TableInfo(ctx context.Context, path Path) (*TableInfo, error) {
 	var m msg.GetTableInfoResponse
-	if err := c.anywhere(ctx, &msg.GetTableInfoRequest{Path: path.wire()}, &m); err != nil {
+	if err := c.query(ctx, &msg.GetTableInfoRequest{Path: path.wire()}, &m); err != nil {
 		return nil, wrap(err, "describe table %s", path)
 	}
 	info, err := parseTable(path, &m)
@@ -111,7 +111,7 @@ func (c *Client) TableInfo(ctx context.Context, path Path) (*TableInfo, error) {
 // TableSchema returns one schema of a table, the current one when id is 0.
 func (c *Client) TableSchema(ctx context.Context, path Path, id int) (row.Schema, error) {
 	var m msg.GetTableSchemaResponse
-	if err := c.anywhere(ctx, &msg.GetTableSchemaRequest{Path: path.wire(), SchemaID: int32(id)}, &m); err != nil {
+	if err := c.query(ctx, &msg.GetTableSchemaRequest{Path: path.wire(), SchemaID: int32(id)}, &m); err != nil {
 		return nil, wrap(err, "schema %d of table %s", id, path)
 	}
 	schema, _, err := parseSchema(m.JSON)
@@ -123,12 +123,12 @@ type ClusterConfig struct {
 	Key, Value, Source string
 }
 
-// anywhere is askAny with retries: what it asks for changes nothing.
-func (c *Client) anywhere(ctx context.Context, req msg.Request, resp msg.Message) error {
+// query is like requestAny, with retries. The request must be read-only.
+func (c *Client) query(ctx context.Context, req msg.Request, resp msg.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, c.o.RetryTimeout)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
-		err := c.askAny(ctx, req, resp)
+		err := c.requestAny(ctx, req, resp)
 		code := CodeOf(err)
 		if err == nil || (code != msg.None && code != msg.NotCoordinatorLeader && !code.StaleMetadata()) {
 			return err

@@ -14,18 +14,15 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// Append appends rows to a bucket of a log table and returns the offset of the
-// first; the others follow it without a gap. The rows stand back to back in values,
-// so len(values) is a multiple of the number of columns; values is the caller's
-// again when Append returns, however it returns. Append returns when all in-sync
-// replicas have the rows, or with an *AppendError that says whether they can be in
-// the log.
+// Append appends rows to a bucket of a log table, and returns the offset of the first. values
+// has the columns of one row after another; Append doesn't retain it. Append returns when all
+// in-sync replicas have the rows, or with an *AppendError that reports whether they may be
+// stored.
 //
-// The rows of one call always become visible together, in order. Calls that come
-// while a batch of the bucket is in flight share the next one, in the order in which
-// they came. A context that ends while the rows wait for their batch leaves them not
-// stored; once their batch is on its way the outcome is Unknown, and the batch is
-// seen to its end without the caller, so that later appends come after it.
+// The rows of a call become visible together, at consecutive offsets. Calls that arrive while
+// a batch is in flight share the next one, in order. If ctx ends while the rows are queued,
+// they are not stored. If it ends later, the outcome is Unknown, and the client completes the
+// batch in the background before it sends the next.
 func (t *Table) Append(ctx context.Context, bucket int, values []row.Value) (base int64, err error) {
 	if err := t.check(bucket); err != nil {
 		return 0, &AppendError{Table: t.info.Path, Bucket: bucket, Outcome: NotStored, Err: err}
@@ -45,14 +42,12 @@ func (t *Table) Append(ctx context.Context, bucket int, values []row.Value) (bas
 	return t.appenders[bucket].add(ctx, values, nil, size, int64(len(values)/columns))
 }
 
-// appender makes the batches of one bucket, one at a time.
+// appender sends the batches of one bucket, one at a time.
 //
-// Nobody owns it for long: the goroutine whose call comes first while no batch is in
-// flight leads, which means that it encodes the batch, sends it and waits for the
-// answer itself. Calls that come meanwhile queue up. When the answer is there the
-// leader wakes those whose rows were in the batch, makes the first of the queue the
-// next leader, and returns. So a lone append is one encoding, one write and one wait
-// in its own goroutine, and many at once share batches without a timer.
+// A call that finds no batch in flight becomes the leader: it encodes the batch, sends it and
+// waits for the response. Other calls queue meanwhile. The leader then wakes the calls of its
+// batch, and makes the first queued call the next leader. So a lone append needs no other
+// goroutine, and concurrent ones share batches without a timer.
 type appender struct {
 	t      *Table
 	bucket int32
@@ -61,25 +56,25 @@ type appender struct {
 	failure atomic.Pointer[error] // of the last attempt; nil after a success
 
 	mu    sync.Mutex
-	led   bool      // somebody leads
-	queue []*waiter // in the order of the calls; empty while nobody leads
+	led   bool      // there is a leader
+	queue []*waiter // in order of arrival; empty without a leader
 	free  []*waiter
 
-	// What follows belongs to the leader.
-	writerID int64 // -1: ask for one
-	sequence int32
-	crowd    int // how many calls the last batch had
-	f        flight
-	reader   *reader      // see Table.ReadBack
-	values   []row.Value  // the rows of the batch
-	puts     []record.Put // the same for a table with a primary key
+	// The fields below belong to the leader.
+	writerID  int64 // -1 until the server assigns one
+	sequence  int32
+	lastCalls int // how many calls the last batch had
+	f         flight
+	reader    *reader      // see Table.ReadBack
+	values    []row.Value  // the rows of the batch
+	puts      []record.Put // the same for a table with a primary key
 }
 
 func newAppender(t *Table, bucket int32, api msg.Key) *appender {
 	return &appender{t: t, bucket: bucket, api: api, writerID: -1}
 }
 
-// add brings rows into the log, as the leader or through another one.
+// add stores rows, either as the leader or in another leader's batch.
 func (a *appender) add(ctx context.Context, values []row.Value, puts []record.Put, size int, count int64) (int64, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, a.refuse(err)
@@ -87,7 +82,7 @@ func (a *appender) add(ctx context.Context, values []row.Value, puts []record.Pu
 	if size > a.t.c.o.MaxFrame {
 		return 0, a.refuse(fmt.Errorf("%w: about %d bytes", ErrBatchTooLarge, size))
 	}
-	// Rows that cannot be encoded must not spoil the batch of others.
+	// Invalid rows must not fail the batch of other calls.
 	if err := a.checkRows(values); err != nil {
 		return 0, a.refuse(err)
 	}
@@ -115,11 +110,11 @@ func (a *appender) add(ctx context.Context, values []row.Value, puts []record.Pu
 		lead := w.lead
 		a.mu.Unlock()
 		if !lead {
-			// In a batch that is being made or on its way; its leader still uses w.
+			// The rows are in a batch, whose leader still uses w.
 			return 0, a.fail(Unknown, a.cause(ctx))
 		}
 		<-w.wake
-		a.passOn()
+		a.promote()
 		return 0, a.refuse(a.cause(ctx))
 	}
 	if w.lead {
@@ -142,8 +137,7 @@ func (a *appender) checkRows(values []row.Value) error {
 	return nil
 }
 
-// leadWith makes a batch of w and of what is queued, sees it to its end and hands
-// the leadership on.
+// leadWith sends a batch of w and the queued calls, and then picks the next leader.
 func (a *appender) leadWith(ctx context.Context, w *waiter) (int64, error) {
 	a.gather()
 	f := &a.f
@@ -157,19 +151,17 @@ func (a *appender) leadWith(ctx context.Context, w *waiter) (int64, error) {
 	}
 	f.calls = append(f.calls, a.queue[:n]...)
 	a.queue = slices.Delete(a.queue, 0, n)
-	// The rows are copied while the lock keeps every call from giving up: a call
-	// whose context ends takes its slice back, and the batch may have to be encoded
-	// after that, or once more under another writer id. Texts are shared, they never
-	// change.
+	// Copy the rows under the lock. A canceled call may reuse its slice, and the batch may
+	// have to be encoded after that.
 	for _, w := range f.calls {
 		a.values, a.puts = append(a.values, w.values...), append(a.puts, w.puts...)
 	}
 	a.mu.Unlock()
-	a.crowd = n + 1
+	a.lastCalls = n + 1
 
-	if a.fly(ctx) {
+	if a.transmit(ctx) {
 		base, err := w.base, w.err
-		a.land(w)
+		a.complete(w)
 		return base, err
 	}
 	// The context ended before the batch did.
@@ -180,27 +172,24 @@ func (a *appender) leadWith(ctx context.Context, w *waiter) (int64, error) {
 		f.frame = nil
 		err := a.refuse(why)
 		if len(f.calls) == 0 {
-			a.forget()
-			a.passOn()
+			a.release()
+			a.promote()
 		} else {
-			a.finishWithout()
+			a.finishInBackground()
 		}
 		return 0, err
 	}
-	a.finishWithout()
+	a.finishInBackground()
 	return 0, a.fail(Unknown, why)
 }
 
-// gatherTurns is how often a leader steps aside for a crowd: some microseconds,
-// where a round trip takes a hundred.
+// gatherTurns limits how often gather yields, to a small part of a round trip.
 const gatherTurns = 20
 
-// gather lets the calls that shared the last batch come back, which they are about
-// to do. Without it the next batch would be the first of them alone, and most of the
-// round trip wasted. It waits for nobody: where the crowd has gone, it ends after
-// its turns.
+// gather yields so that the callers of the last batch can queue their next rows. Otherwise the
+// next batch would have only the first of them.
 func (a *appender) gather() {
-	if a.crowd < 2 {
+	if a.lastCalls < 2 {
 		return
 	}
 	want := 0
@@ -209,7 +198,7 @@ func (a *appender) gather() {
 		n := len(a.queue)
 		a.mu.Unlock()
 		if turn == 0 {
-			want = n + a.crowd - 1
+			want = n + a.lastCalls - 1
 		}
 		if n >= want {
 			return
@@ -218,24 +207,22 @@ func (a *appender) gather() {
 	}
 }
 
-// finishWithout sees the batch to its end in the client's own time, after its
-// leader's context ended.
-func (a *appender) finishWithout() {
+// finishInBackground completes the batch in the background, after its leader's context has ended.
+func (a *appender) finishInBackground() {
 	end := func(ctx context.Context) {
-		if !a.fly(ctx) {
+		if !a.transmit(ctx) {
 			a.end(Unknown, ErrClosed)
 		}
-		a.land(nil)
+		a.complete(nil)
 	}
 	if !a.t.c.run(end) {
 		a.end(Unknown, ErrClosed)
-		a.land(nil)
+		a.complete(nil)
 	}
 }
 
-// land wakes the calls of a batch that ended, but for the leader's own, and hands
-// the leadership on.
-func (a *appender) land(own *waiter) {
+// complete wakes the other calls of a completed batch, and picks the next leader.
+func (a *appender) complete(own *waiter) {
 	for _, w := range a.f.calls {
 		if w != own {
 			w.wake <- struct{}{}
@@ -243,17 +230,17 @@ func (a *appender) land(own *waiter) {
 	}
 	clear(a.f.calls)
 	a.f.calls = a.f.calls[:0]
-	a.forget()
+	a.release()
 	a.mu.Lock()
 	if own != nil {
 		a.freeLocked(own)
 	}
-	a.passOnLocked()
+	a.promoteLocked()
 	a.mu.Unlock()
 }
 
-// forget lets go of the rows, and of memory that an unusually large batch needed.
-func (a *appender) forget() {
+// release releases the rows, and the buffers of an unusually large batch.
+func (a *appender) release() {
 	clear(a.values)
 	clear(a.puts)
 	a.values, a.puts = a.values[:0], a.puts[:0]
@@ -262,14 +249,14 @@ func (a *appender) forget() {
 	}
 }
 
-// passOn makes the first call of the queue the leader.
-func (a *appender) passOn() {
+// promote makes the first call of the queue the leader.
+func (a *appender) promote() {
 	a.mu.Lock()
-	a.passOnLocked()
+	a.promoteLocked()
 	a.mu.Unlock()
 }
 
-func (a *appender) passOnLocked() {
+func (a *appender) promoteLocked() {
 	if len(a.queue) == 0 {
 		a.led = false
 		return
@@ -288,7 +275,7 @@ func (a *appender) cause(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// refuse is the error of rows that never left.
+// refuse returns the error for rows that were never sent.
 func (a *appender) refuse(err error) error { return a.fail(NotStored, err) }
 
 func (a *appender) fail(o Outcome, err error) error {

@@ -113,12 +113,12 @@ func TestAppendRetry(t *testing.T) {
 		why string
 		act flusstest.Action
 	}{
-		{"the answer was lost", flusstest.Action{DropResponse: true}},
+		{"the response was lost", flusstest.Action{DropResponse: true}},
 		{"the request was lost", flusstest.Action{DropRequest: true}},
 		{"the connection ended after the append", flusstest.Action{Close: true}},
 		{"the connection ended in mid-answer", flusstest.Action{Half: true}},
-		{"the network doubled the request and lost the answer", flusstest.Action{Duplicate: true, DropResponse: true}},
-		{"the answer is late", flusstest.Action{Delay: time.Minute}},
+		{"the network doubled the request and lost the response", flusstest.Action{Duplicate: true, DropResponse: true}},
+		{"the response is late", flusstest.Action{Delay: time.Minute}},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
@@ -170,7 +170,7 @@ func TestAppendRefusedAfterDoubt(t *testing.T) {
 }
 
 func TestAppendInDoubtSameWriter(t *testing.T) {
-	// Under another writer id the server could not tell the second copy from new
+	// Under another writer ID the server could not tell the second copy from new
 	// rows.
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 		table := logTable(t, c, "ARROW")

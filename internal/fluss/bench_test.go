@@ -17,8 +17,8 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// The benchmarks run on a real cluster and stand in pairs: a raw round trip of a
-// prebuilt frame is the floor of what follows it.
+// The benchmarks run on a real cluster. Each is paired with a raw round trip of a prebuilt
+// frame.
 
 func benchSchema() row.Schema {
 	var s row.Schema

@@ -21,18 +21,16 @@ type call struct {
 	timer  *time.Timer
 	frames int64 // conn.frames when it was sent
 	kind   wire.Kind
-	body   []byte // before the answer: a buffer for it, or nil
+	body   []byte // before the response: a buffer for it, or nil
 	err    error
 }
 
 // errWait marks a wait that ended before the call did: the request may still be
 // answered.
-var errWait = errors.New("no answer in time")
+var errWait = errors.New("no response in time")
 
-// wait waits for the answer of a call, at most until the context ends or the timeout
-// is over, and returns the body of the answer. When it returns an error that is
-// errWait the call is still in flight and may be waited for again, or dropped with
-// abandon; in all other cases the call is finished.
+// wait returns the body of a call's response. If ctx ends or the timeout passes first, it
+// returns errWait. The call is then still in flight: wait again, or abandon it.
 func (c *conn) wait(ctx context.Context, cl *call, timeout time.Duration) ([]byte, error) {
 	select {
 	case <-cl.ready:
@@ -72,13 +70,11 @@ func (c *conn) finish(cl *call) ([]byte, error) {
 	return body, nil
 }
 
-// abandon gives up a call whose wait ended. When the peer has sent nothing at all
-// since the request left and the request's own time is over, the connection is taken
-// for dead: otherwise every later request would first have to find that out for
-// itself.
+// abandon drops a call after errWait. If the request timed out and the peer has sent nothing
+// since, it closes the connection, so that later requests don't have to time out too.
 func (c *conn) abandon(cl *call, err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.frames.Load() == cl.frames {
-		c.kill(fmt.Errorf("peer is silent: %w", os.ErrDeadlineExceeded))
+		c.kill(fmt.Errorf("peer does not respond: %w", os.ErrDeadlineExceeded))
 		return
 	}
 	if c.take(cl.id) != nil {
@@ -86,7 +82,7 @@ func (c *conn) abandon(cl *call, err error) {
 	}
 }
 
-// roundTrip sends a request and decodes its answer into resp.
+// roundTrip sends a request and decodes its response into resp.
 func (c *conn) roundTrip(ctx context.Context, req msg.Request, resp msg.Message) error {
 	cl, err := c.start(ctx, req, nil)
 	if err != nil {

@@ -24,10 +24,10 @@ func (p Path) wire() msg.TablePath { return msg.TablePath{Database: p.Database, 
 // concurrent use.
 type Client struct {
 	o     *Options
-	ctx   context.Context // ends with Close; what outlives a call runs under it
+	ctx   context.Context // of background work; ends with Close
 	close context.CancelFunc
-	tasks sync.WaitGroup // connections and batches that are seen to their end
-	turn  atomic.Uint32  // how many answers named no leader: see servers
+	tasks sync.WaitGroup // connections, and batches in the background
+	turn  atomic.Uint32  // how many responses named no leader: see servers
 
 	mu          sync.Mutex
 	conns       map[string]*slot // by address: the numbers of coordinators and tablet servers overlap
@@ -43,7 +43,7 @@ type slot struct {
 	err   error
 }
 
-// rank is 1 when the slot holds a living connection.
+// rank returns 1 if the slot has an open connection, or else 0.
 func (s *slot) rank() int {
 	if s == nil {
 		return 0
@@ -95,8 +95,8 @@ func (c *Client) run(f func(ctx context.Context)) bool {
 	return true
 }
 
-// conn returns the living connection to addr, dialling when there is none. Callers
-// that come while it is dialled share the attempt.
+// conn returns the connection to addr, and dials if there is none. Concurrent calls share the
+// attempt.
 func (c *Client) conn(ctx context.Context, api msg.Key, addr string) (*conn, error) {
 	c.mu.Lock()
 	s := c.conns[addr]
@@ -155,7 +155,7 @@ func (c *Client) dial(ctx context.Context, addr string) (*conn, error) {
 	}
 	cn := newConn(addr, nc, c.o)
 	c.tasks.Go(cn.readLoop)
-	if err := cn.agree(ctx, c.o); err != nil {
+	if err := cn.handshake(ctx, c.o); err != nil {
 		cn.kill(err)
 		return nil, err
 	}
@@ -163,11 +163,10 @@ func (c *Client) dial(ctx context.Context, addr string) (*conn, error) {
 	return cn, nil
 }
 
-// learn asks for the servers of the cluster and the leaders of tables, and keeps the
-// servers.
-func (c *Client) learn(ctx context.Context, tables ...msg.TablePath) (*msg.MetadataResponse, error) {
+// metadata requests the metadata of the cluster and of tables, and updates the list of servers.
+func (c *Client) metadata(ctx context.Context, tables ...msg.TablePath) (*msg.MetadataResponse, error) {
 	var m msg.MetadataResponse
-	if err := c.askAny(ctx, &msg.MetadataRequest{Tables: tables}, &m); err != nil {
+	if err := c.requestAny(ctx, &msg.MetadataRequest{Tables: tables}, &m); err != nil {
 		return nil, err
 	}
 	tablets := make(map[int32]string, len(m.Tablets))
@@ -175,7 +174,7 @@ func (c *Client) learn(ctx context.Context, tables ...msg.TablePath) (*msg.Metad
 		if addr, err := c.address(n); err == nil {
 			tablets[n.ID] = addr
 		} else {
-			c.o.Logger.WarnContext(ctx, "fluss: address refused", "addr", addr, "err", err)
+			c.o.Logger.WarnContext(ctx, "fluss: address refused", "addr", addr, "error", err)
 		}
 	}
 	coordinator := ""
@@ -190,7 +189,7 @@ func (c *Client) learn(ctx context.Context, tables ...msg.TablePath) (*msg.Metad
 	return &m, nil
 }
 
-// address is where a node listens, unless the options forbid to go there.
+// address returns a node's address, and an error if Options.AllowAddr refuses it.
 func (c *Client) address(n msg.ServerNode) (string, error) {
 	addr := net.JoinHostPort(n.Host, strconv.Itoa(int(n.Port)))
 	if c.o.AllowAddr == nil {

@@ -44,7 +44,7 @@ func newTable(t *testing.T, c *fluss.Client, p fluss.Path, d fluss.TableDescript
 		table, err := c.Table(t.Context(), p)
 		require.NoError(t, err)
 		err = table.AwaitLeader(t.Context())
-		if forgotten := (*fluss.ForgottenError)(nil); errors.As(err, &forgotten) {
+		if forgotten := (*fluss.NoLeaderError)(nil); errors.As(err, &forgotten) {
 			t.Log(err)
 			require.NoError(t, c.DropTable(t.Context(), p))
 			continue
@@ -101,7 +101,7 @@ func TestClusterAppend(t *testing.T) {
 }
 
 // cutting is a dialler whose connections end every now and then, after a write and
-// before the answer.
+// before the response.
 type cutting struct{ writes, cuts atomic.Int64 }
 
 func (d *cutting) dial(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -157,7 +157,7 @@ func TestClusterCutConnections(t *testing.T) {
 }
 
 // A server forgets a writer that was idle for long when it starts, and while it
-// starts its answers are doubtful.
+// starts its responses are doubtful.
 func TestClusterUnknownWriter(t *testing.T) {
 	testenv.Long(t)
 	cluster := flusstest.NewCluster(t, flusstest.ClusterOptions{QuickStart: true, Config: map[string]string{"server.writer-id.expiration-time": "1s"}})

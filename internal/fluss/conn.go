@@ -15,11 +15,9 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// conn is one connection. Requests are written by the goroutines that make them; one
-// goroutine reads the answers and hands each to the call with its id. A call that
-// gave up leaves nothing behind: its late answer is skipped. A frame that was
-// written in part, or an answer that cannot be read, ends the connection, since
-// nothing after it can be trusted.
+// conn is a connection. Callers write their own requests. One goroutine reads the responses,
+// passes each to its call, and discards those of abandoned calls. A partial write or an
+// unreadable response closes the connection.
 type conn struct {
 	addr     string
 	nc       net.Conn
@@ -27,14 +25,12 @@ type conn struct {
 	timeout  time.Duration
 	versions map[msg.Key]int16 // what the handshake agreed on; written before the conn is shared
 
-	// writing holds one token; who has it may write to nc and use out. It is a
-	// channel and not a mutex because a writer may wait for the network while it
-	// holds it: others must be able to give up, and time must pass in a synctest
-	// bubble.
+	// writing has a token that guards out and writes to nc. It is not a mutex, because its
+	// holder may block on the network: other calls must be able to time out.
 	writing chan struct{}
 	out     []byte
 
-	frames atomic.Int64  // frames received, to tell a slow answer from a dead peer
+	frames atomic.Int64  // frames received, to tell a slow response from a dead peer
 	done   chan struct{} // closed when the reader has ended
 
 	mu      sync.Mutex
@@ -80,7 +76,7 @@ func (c *conn) readLoop() {
 		cl.kind = h.Kind
 		cl.body, cl.err = wire.ReadBody(r, h.Body, cl.body)
 		c.frames.Add(1)
-		err = cl.err // cl is its caller's as soon as ready holds the token
+		err = cl.err // the caller owns cl once ready has the token
 		cl.ready <- struct{}{}
 		if err != nil {
 			c.kill(err)
@@ -175,8 +171,8 @@ func (c *conn) version(api msg.Key) (int16, error) {
 	return 0, fmt.Errorf("%w: %s at %s", ErrUnsupported, api, c.addr)
 }
 
-// start writes a request and returns the call that waits for its answer. The body of
-// the answer is read into buf when it is large enough; buf belongs to the call until
+// start writes a request and returns the call that waits for its response. The body of
+// the response is read into buf when it is large enough; buf belongs to the call until
 // wait has returned without errWait.
 func (c *conn) start(ctx context.Context, req msg.Request, buf []byte) (*call, error) {
 	v, err := c.version(req.Key())
@@ -234,9 +230,8 @@ func (c *conn) lock(ctx context.Context, api msg.Key) error {
 	}
 }
 
-// write sends a frame. The caller holds the token. Cancelling does not interrupt it,
-// the request timeout does: a frame must leave whole or the connection is lost to
-// all.
+// write sends a frame. The caller holds the token. Only the request timeout interrupts it,
+// because a partial frame breaks the connection for all calls.
 func (c *conn) write(api msg.Key, frame, buf []byte) (*call, error) {
 	if len(frame) > c.limit {
 		return nil, &TransportError{API: api, Addr: c.addr, Err: fmt.Errorf("%w: request of %d bytes", wire.ErrFrameSize, len(frame))}
@@ -248,8 +243,7 @@ func (c *conn) write(api msg.Key, frame, buf []byte) (*call, error) {
 	wire.SetRequest(frame, cl.id)
 	_ = c.nc.SetWriteDeadline(time.Now().Add(c.timeout))
 	if _, err := c.nc.Write(frame); err != nil {
-		// The kernel, or a TLS layer, may have taken a part: from here on nobody can
-		// say that nothing was sent.
+		// A part of the frame may have been sent.
 		c.kill(fmt.Errorf("write: %w", err))
 		return nil, &TransportError{API: api, Addr: c.addr, Sent: true, Err: err}
 	}

@@ -110,7 +110,7 @@ func TestConnPartialWrite(t *testing.T) {
 		}})
 		defer c.Close()
 		table := logTable(t, c, "ARROW")
-		for i := range 5 { // the tablet server's connection: negotiation, writer id, then appends
+		for i := range 5 { // the tablet server's connection: negotiation, writer ID, then appends
 			base, err := table.Append(t.Context(), 0, one("a", 1))
 			require.NoError(t, err)
 			require.EqualValues(t, i, base, "the half frame was sent again, whole and once")
@@ -186,7 +186,7 @@ func TestConnCancelledDuringResponse(t *testing.T) {
 				default:
 					<-gate
 					_, _ = nc.Write(rest)
-					time.Sleep(time.Second) // of the bubble: whoever takes the late answer for his own has time to do so
+					time.Sleep(time.Second) // let the late response arrive
 					_, _ = nc.Write(answer(req.ID, &msg.ExistsResponse{Exists: false}))
 					rest = nil
 				}

@@ -13,26 +13,25 @@ var (
 	// ErrPlaintextCredentials means that a password would have crossed a network in
 	// clear.
 	ErrPlaintextCredentials = errors.New("fluss: refusing to send a password without TLS to an address that is not loopback")
-	// ErrStranger means that a server of the cluster named an address to which the
-	// password does not go: its host is not in the bootstrap list, Options.AllowAddr
-	// was not set to allow it, and no certificate proves its name.
-	ErrStranger = errors.New("fluss: refusing to send the password to a host that is not in the bootstrap list")
+	// ErrUntrustedAddr means that the password was not sent to an address that the cluster
+	// announced. See Options.Credentials.
+	ErrUntrustedAddr = errors.New("fluss: refusing to send the password to a host that is not in the bootstrap list")
 	// ErrUnsupported means that the server has no version of an API that this client
 	// speaks.
 	ErrUnsupported = errors.New("fluss: API not supported by the server")
-	// ErrProtocol means that a server's answer contradicts the protocol.
+	// ErrProtocol means that a server's response contradicts the protocol.
 	ErrProtocol = errors.New("fluss: protocol violation")
 	// ErrNoServer means that no server of the cluster could be reached; the errors
 	// of each are joined to it.
 	ErrNoServer = errors.New("fluss: no server answered")
 )
 
-// ServerError is a refusal that a server put into words.
+// ServerError is an error response of a server.
 type ServerError struct {
 	API     msg.Key
 	Addr    string
 	Code    msg.Code
-	Message string // the server's text, cut
+	Message string // truncated
 }
 
 func (e *ServerError) Error() string {
@@ -65,7 +64,7 @@ func CodeOf(err error) msg.Code {
 	return msg.None
 }
 
-// TransportError is a request without an answer.
+// TransportError is a request without a response.
 type TransportError struct {
 	API  msg.Key
 	Addr string
@@ -78,7 +77,7 @@ type TransportError struct {
 func (e *TransportError) Error() string {
 	sent := "nothing sent"
 	if e.Sent {
-		sent = "sent, no answer"
+		sent = "sent, no response"
 	}
 	what := "connect"
 	if e.API != 0 {

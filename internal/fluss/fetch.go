@@ -9,7 +9,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// fetch is one FetchLog request on its way.
+// fetch is one FetchLog request in flight.
 type fetch struct {
 	r    *reader
 	cn   *conn
@@ -17,15 +17,15 @@ type fetch struct {
 	used *routes
 }
 
-// begin sends a fetch from an offset on. bad are routes not to be used.
+// begin sends a fetch for an offset. It doesn't use the routes bad.
 func (r *reader) begin(ctx context.Context, offset int64, bad *routes) (*fetch, error) {
 	cn, used, err := r.t.leader(ctx, msg.KeyFetchLog, r.bucket, bad)
 	if err != nil {
 		return nil, &failedFetch{used, err}
 	}
 	if r.want.next == 0 && offset > r.t.seen[r.bucket].base() {
-		// The read does not pass over what was seen last.
-		if err := r.t.same(ctx, r.bucket, used.way(cn, int32(r.bucket))); err != nil {
+		// The response won't include the last seen batch, so verify that separately.
+		if err := r.t.verify(ctx, r.bucket, used.via(cn, int32(r.bucket))); err != nil {
 			return nil, &failedFetch{used, err}
 		}
 	}
@@ -55,8 +55,8 @@ func (r *reader) send(ctx context.Context, cn *conn, used *routes, offset int64)
 	return &fetch{r: r, cn: cn, cl: cl, used: used}, nil
 }
 
-// fetchOverhead is room in a fetch buffer for what stands around the records, and
-// for a first batch that is a little too large.
+// fetchOverhead is extra space in a fetch buffer, for the envelope and a slightly larger
+// batch.
 const fetchOverhead = 64 << 10
 
 // failedFetch keeps the routes with which a fetch could not be sent.
@@ -68,7 +68,7 @@ type failedFetch struct {
 func (e *failedFetch) Error() string { return e.err.Error() }
 func (e *failedFetch) Unwrap() error { return e.err }
 
-// wait returns the body of the answer, which is the reader's.
+// wait returns the body of the response. The reader owns it.
 func (f *fetch) wait(ctx context.Context) ([]byte, error) {
 	body, err := f.cn.wait(ctx, f.cl, f.r.t.c.o.RequestTimeout+f.r.t.c.o.FetchWait)
 	if err != nil && errors.Is(err, errWait) {
@@ -77,14 +77,13 @@ func (f *fetch) wait(ctx context.Context) ([]byte, error) {
 	return body, err
 }
 
-// drop gives up a fetch whose answer nobody wants any more.
+// drop abandons the fetch.
 func (f *fetch) drop() { f.cn.abandon(f.cl, errWait) }
 
-// maxOutOfRange is how often in a row an offset must be out of range to be believed.
+// maxOutOfRange is the number of consecutive out-of-range errors that fail a read.
 const maxOutOfRange = 4
 
-// retry decides after a failed fetch: nil means go on at the same offset, after a
-// pause.
+// retry handles a failed fetch. It pauses and returns nil if the fetch should be retried.
 func (r *reader) retry(ctx context.Context, used *routes, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -107,7 +106,7 @@ func (r *reader) retry(ctx context.Context, used *routes, err error) error {
 		if r.ranges++; r.ranges >= maxOutOfRange {
 			return r.fail(OutOfRange, err)
 		}
-	} else if !repeatable(err, r.failures-1) {
+	} else if !retryable(err, r.failures-1) {
 		if code != msg.None {
 			return r.fail(Refused, err)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// flight is one batch on its way: all that is known of it, so that another goroutine
-// can take over when the leader's context ends.
+// flight is the state of a batch in flight. Another goroutine can take it over if the leader's
+// context ends.
 type flight struct {
 	calls []*waiter
 	buf   []byte // memory of frame
@@ -22,9 +22,9 @@ type flight struct {
 
 	began    time.Time
 	attempts int     // attempts made, sent or not
-	copies   int     // copies that may have left
-	doubt    bool    // some copy may be in the log
-	renewed  bool    // a second writer id was tried
+	copies   int     // copies that may have been sent
+	inDoubt  bool    // some copy may be in the log
+	renewed  bool    // a second writer ID was tried
 	slow     bool    // the next pause is a long one
 	bad      *routes // routes with which the last attempt failed
 	used     *routes
@@ -37,8 +37,8 @@ type flight struct {
 
 	checksum uint32 // of the batch
 	rows     int64  // in the batch
-	floor    int64  // what was seen of the bucket before the first copy left ends here
-	acked    bool   // a copy was acknowledged, at base, and has still to be confirmed
+	floor    int64  // end of the last seen batch when the first copy was sent
+	acked    bool   // a copy was acknowledged at base, but confirm hasn't finished
 	base     int64
 }
 
@@ -46,13 +46,12 @@ func (f *flight) start(a *appender, w *waiter) {
 	*f = flight{calls: append(f.calls[:0], w), buf: f.buf}
 }
 
-// sent reports whether a copy may have left.
+// sent reports whether a copy may have been sent.
 func (f *flight) sent() bool { return f.copies > 0 }
 
-// fly sends the batch until its outcome is known or its time is over, and sets the
-// outcome of every call. It returns false when the context ended first; then it may
-// be called again to go on.
-func (a *appender) fly(ctx context.Context) bool {
+// transmit sends the batch until its outcome is known or RetryTimeout has passed, and sets the
+// result of each call. It returns false if ctx ended first; call it again to continue.
+func (a *appender) transmit(ctx context.Context) bool {
 	f := &a.f
 	if f.began.IsZero() {
 		f.began = time.Now()
@@ -62,7 +61,7 @@ func (a *appender) fly(ctx context.Context) bool {
 			return a.confirm(ctx)
 		}
 		if f.cl == nil {
-			if f.pause && !a.rest(ctx) {
+			if f.pause && !a.pause(ctx) {
 				return false
 			}
 			if done, ok := a.send(ctx); !ok {
@@ -71,7 +70,7 @@ func (a *appender) fly(ctx context.Context) bool {
 				return true
 			}
 			if f.cl == nil {
-				continue // the attempt failed before it left, and is worth another
+				continue // nothing was sent: retry
 			}
 		}
 		body, err := f.cn.wait(ctx, f.cl, a.t.c.o.RequestTimeout)
@@ -82,20 +81,20 @@ func (a *appender) fly(ctx context.Context) bool {
 			f.cn.abandon(f.cl, err)
 		}
 		f.cl = nil
-		if a.answer(body, err) {
+		if a.handleResponse(body, err) {
 			return true
 		}
 	}
 }
 
-// rest waits before another attempt. It returns false when the context ended.
-func (a *appender) rest(ctx context.Context) bool {
+// pause waits before another attempt. It returns false when the context ended.
+func (a *appender) pause(ctx context.Context) bool {
 	f := &a.f
 	d := backoff(f.attempts - 1)
 	if f.slow {
 		d = slowBackoff(f.attempts - 1)
 	}
-	a.t.c.o.Logger.WarnContext(ctx, "fluss: append again", "table", a.t.info.Path, "bucket", a.bucket, "attempt", f.attempts, "err", f.last)
+	a.t.c.o.Logger.WarnContext(ctx, "fluss: retrying append", "table", a.t.info.Path, "bucket", a.bucket, "attempt", f.attempts, "error", f.last)
 	if sleep(ctx, d) != nil {
 		return false
 	}
@@ -103,8 +102,8 @@ func (a *appender) rest(ctx context.Context) bool {
 	return true
 }
 
-// send makes one attempt as far as the write. done means that the outcome of the
-// batch is known; ok is false when the context ended before anything was written.
+// send starts an attempt. done reports whether the outcome of the batch is known. ok is false
+// if ctx ended before anything was written.
 func (a *appender) send(ctx context.Context) (done, ok bool) {
 	f := &a.f
 	f.attempts++
@@ -133,7 +132,7 @@ func (a *appender) send(ctx context.Context) (done, ok bool) {
 		var t *TransportError
 		if err == nil || errors.As(err, &t) && t.Sent {
 			f.copies++
-			f.doubt = f.doubt || err != nil
+			f.inDoubt = f.inDoubt || err != nil
 		}
 	}
 	if err == nil {
@@ -144,12 +143,12 @@ func (a *appender) send(ctx context.Context) (done, ok bool) {
 		f.attempts--
 		return false, false
 	}
-	return a.again(err, verdict{absent: true, again: repeatable(err, f.attempts-1), stale: true}), true
+	return a.retry(err, verdict{absent: true, retry: retryable(err, f.attempts-1), stale: true}), true
 }
 
-// answer reads what became of a copy that was sent. It returns true when the outcome
-// of the batch is known.
-func (a *appender) answer(body []byte, err error) bool {
+// handleResponse processes the result of an attempt, and reports whether the outcome of the
+// batch is known.
+func (a *appender) handleResponse(body []byte, err error) bool {
 	f := &a.f
 	var v verdict
 	if err == nil {
@@ -165,36 +164,34 @@ func (a *appender) answer(body []byte, err error) bool {
 	}
 	var refused *ServerError
 	if errors.As(err, &refused) {
-		v = judge(refused.Code)
+		v = classify(refused.Code)
 		if refused.Code == msg.UnknownServerError && f.attempts > maxUnknownServerErrors {
-			v.again = false
+			v.retry = false
 		}
 	} else if !errors.Is(err, ErrBaseOffset) && !errors.Is(err, ErrProtocol) {
-		v = verdict{again: !errors.Is(err, ErrClosed), stale: true} // no answer
+		v = verdict{retry: !errors.Is(err, ErrClosed), stale: true} // no response
 	}
-	if v.renew && !f.renewed && (!f.doubt || refused.Code == msg.OutOfOrderSequence && a.sequence > 0) {
-		// The leader does not know this writer (any more), so no copy is in its log:
-		// a batch that was appended is remembered. Nor does a late copy get in, for
-		// without the batch before it a sequence above 0 is refused. The rows may go
-		// under another writer.
-		a.t.c.o.Logger.Warn("fluss: writer replaced", "table", a.t.info.Path, "bucket", a.bucket, "err", err)
+	if v.renew && !f.renewed && (!f.inDoubt || refused.Code == msg.OutOfOrderSequence && a.sequence > 0) {
+		// The leader doesn't know this writer, so its log has no copy. It also refuses a late
+		// copy, whose sequence is above 0. So the rows can be sent under a new writer ID.
+		a.t.c.o.Logger.Warn("fluss: writer replaced", "table", a.t.info.Path, "bucket", a.bucket, "error", err)
 		f.renewed, f.frame, a.writerID = true, nil, -1
 		return false
 	}
 	if v.renew {
 		v.absent = false
 	}
-	return a.again(err, v)
+	return a.retry(err, v)
 }
 
-// again decides after a failed attempt whether there is another one. It returns true
-// when there is none and the outcome is set.
-func (a *appender) again(err error, v verdict) bool {
+// retry prepares a retry after a failed attempt. If there is none, it sets the outcome and
+// returns true.
+func (a *appender) retry(err error, v verdict) bool {
 	f := &a.f
 	f.last = err
 	a.failure.Store(&err)
-	f.doubt = f.doubt || !v.absent
-	if v.again && time.Since(f.began) < a.t.c.o.RetryTimeout {
+	f.inDoubt = f.inDoubt || !v.absent
+	if v.retry && time.Since(f.began) < a.t.c.o.RetryTimeout {
 		f.pause, f.slow = true, v.slow
 		if !v.stale {
 			f.bad = nil
@@ -204,15 +201,15 @@ func (a *appender) again(err error, v verdict) bool {
 		return false
 	}
 	o := NotStored
-	if f.doubt {
+	if f.inDoubt {
 		o = Unknown
 	}
 	a.end(o, err)
 	return true
 }
 
-// end sets the failure of every call. The writer id goes with it: nobody may use its
-// next sequence for other rows while a copy of these may be on its way.
+// end fails all calls. It discards the writer ID, because other rows must not reuse the
+// sequence while a copy of these may still arrive.
 func (a *appender) end(o Outcome, err error) {
 	for _, w := range a.f.calls {
 		w.err = a.fail(o, err)
@@ -221,7 +218,7 @@ func (a *appender) end(o Outcome, err error) {
 	a.finishReadBack(a.t.c.ctx, false)
 }
 
-// stored gives each call its place in the batch.
+// stored sets the offset of each call.
 func (a *appender) stored(base int64) {
 	a.failure.Store(nil)
 	if a.sequence == math.MaxInt32 {
@@ -235,23 +232,21 @@ func (a *appender) stored(base int64) {
 	}
 }
 
-// newWriter asks for a writer id. Any tablet server gives one; the leader's
-// connection is there anyway.
+// newWriter requests a writer ID.
 func (a *appender) newWriter(ctx context.Context, cn *conn) error {
 	var m msg.InitWriterResponse
 	if err := cn.roundTrip(ctx, &msg.InitWriterRequest{Tables: []msg.TablePath{a.t.info.Path.wire()}}, &m); err != nil {
-		// Nothing of the batch has left, whatever became of this request.
+		// The batch itself was not sent.
 		return &notSent{err}
 	}
 	if m.WriterID < 0 {
-		return fmt.Errorf("%w: writer id %d", ErrProtocol, m.WriterID)
+		return fmt.Errorf("%w: writer ID %d", ErrProtocol, m.WriterID)
 	}
 	a.writerID, a.sequence = m.WriterID, 0
 	return nil
 }
 
-// encode builds the request: the batch behind room for what stands before it, then
-// the rest right in front of the batch.
+// encode builds the request. It encodes the batch first, and then the header in front of it.
 func (a *appender) encode() error {
 	const room = wire.RequestHeaderLen + msg.MaxBatchPrefix
 	f := &a.f
@@ -282,7 +277,7 @@ func (a *appender) encode() error {
 	return nil
 }
 
-// result decodes the answer for the bucket: the base offset, or why there is none.
+// result decodes a response, and returns the batch's base offset.
 func (a *appender) result(body []byte) (int64, error) {
 	var m msg.ProduceLogResponse // PutKvResponse has the same fields
 	if err := m.Decode(body); err != nil {
@@ -306,5 +301,5 @@ func (a *appender) result(body []byte) (int64, error) {
 // notSent marks the failure of a request that prepares a batch.
 type notSent struct{ err error }
 
-func (e *notSent) Error() string { return "get a writer id: " + e.err.Error() }
+func (e *notSent) Error() string { return "get a writer ID: " + e.err.Error() }
 func (e *notSent) Unwrap() error { return e.err }

@@ -11,28 +11,26 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// ForgottenError means that the coordinator does not know a table that exists, so
-// that it never gives it a leader.
+// NoLeaderError reports that the coordinator missed the creation of a table, which therefore
+// never gets a leader.
 //
-// Fluss 0.9 makes the table's entry in ZooKeeper empty and fills it afterwards. A
-// coordinator that looks late sees one full entry appear, which it takes for no
-// news. It reads all tables when it starts: a restart heals the table and loses
-// nothing.
-type ForgottenError struct {
+// Fluss 0.9 creates an empty entry in ZooKeeper and then fills it. A slow coordinator sees
+// only the creation of a full entry, and ignores it. A restart of the coordinator repairs the
+// table without loss.
+type NoLeaderError struct {
 	Path Path
 }
 
-func (e *ForgottenError) Error() string {
+func (e *NoLeaderError) Error() string {
 	return fmt.Sprintf("fluss: the coordinator missed that table %s was created; a restart of it heals that and loses nothing", e.Path)
 }
 
-// forgottenAfter is how long a table may be without a leader before the coordinator
+// leaderTimeout is how long a table may be without a leader before the coordinator
 // is asked whether it knows it.
-const forgottenAfter = 15 * time.Second
+const leaderTimeout = 15 * time.Second
 
-// AwaitLeader returns when the leader of at least one bucket is connected. Buckets
-// are independent: it does not wait for the others. The error is a *ForgottenError
-// where waiting is in vain.
+// AwaitLeader waits until the leader of at least one bucket is connected. It returns a
+// *NoLeaderError if that will never happen.
 func (t *Table) AwaitLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, t.c.o.RetryTimeout)
 	defer cancel()
@@ -49,11 +47,11 @@ func (t *Table) AwaitLeader(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if !repeatable(err, attempt) {
+		if !retryable(err, attempt) {
 			return err
 		}
-		if time.Since(began) > forgottenAfter && t.forgotten(ctx) {
-			return &ForgottenError{t.info.Path}
+		if time.Since(began) > leaderTimeout && t.missedByCoordinator(ctx) {
+			return &NoLeaderError{t.info.Path}
 		}
 		if sleep(ctx, backoff(attempt)) != nil {
 			return err
@@ -61,8 +59,7 @@ func (t *Table) AwaitLeader(ctx context.Context) error {
 	}
 }
 
-// reach connects to all leaders at the same time and returns when one is there, or
-// why none is.
+// reach connects to all leaders concurrently. It returns nil as soon as one is connected.
 func (t *Table) reach(ctx context.Context, r *routes) error {
 	leaders := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(r.leaders))), func(addr string) bool { return addr == "" })
 	if len(leaders) == 0 {
@@ -87,24 +84,22 @@ func (t *Table) reach(ctx context.Context, r *routes) error {
 	return err
 }
 
-// forgotten asks the coordinator, which alone makes leaders, whether it does not
-// know the table. Of a table that it knows it tells an epoch for every bucket, -1
-// before the first leader.
-func (t *Table) forgotten(ctx context.Context) bool {
+// missedByCoordinator reports whether the coordinator doesn't know the table. For a known table it
+// reports an epoch forevery bucket, which is -1 before the first leader.
+func (t *Table) missedByCoordinator(ctx context.Context) bool {
 	t.c.mu.Lock()
 	coordinator := t.c.coordinator
 	t.c.mu.Unlock()
 	var m msg.MetadataResponse
-	if coordinator == "" || t.c.ask(ctx, coordinator, &msg.MetadataRequest{Tables: []msg.TablePath{t.info.Path.wire()}}, &m) != nil {
+	if coordinator == "" || t.c.request(ctx, coordinator, &msg.MetadataRequest{Tables: []msg.TablePath{t.info.Path.wire()}}, &m) != nil {
 		return false
 	}
 	return len(m.Tables) == 1 && m.Tables[0].TableID == t.info.ID && len(m.Tables[0].Buckets) > 0 &&
 		!slices.ContainsFunc(m.Tables[0].Buckets, func(b msg.BucketMetadata) bool { return b.Epoch != nil })
 }
 
-// eachServer calls f at the same time for every living server that has a replica of
-// the table, as far as is known, and returns their errors. A server that does not
-// answer within a few seconds is given up.
+// eachServer calls f concurrently for each running server with a replica of the table, and
+// returns the errors. Each call has a timeout of a few seconds.
 func (t *Table) eachServer(ctx context.Context, f func(ctx context.Context, addr string) error) error {
 	r := t.routes.Load()
 	if r == nil {
@@ -126,9 +121,8 @@ func (t *Table) eachServer(ctx context.Context, f func(ctx context.Context, addr
 
 const serverPatience = 5 * time.Second
 
-// Begins returns the first offset that can still be read of each bucket, -1 where no
-// server of the bucket tells.
-func (t *Table) Begins(ctx context.Context) []int64 {
+// FirstOffsets returns the first readable offset of each bucket, or -1 if no server reports it.
+func (t *Table) FirstOffsets(ctx context.Context) []int64 {
 	first := slices.Repeat([]int64{-1}, t.info.Buckets)
 	all := make([]int32, t.info.Buckets)
 	for b := range all {
@@ -137,7 +131,7 @@ func (t *Table) Begins(ctx context.Context) []int64 {
 	var mu sync.Mutex
 	_ = t.eachServer(ctx, func(ctx context.Context, addr string) error {
 		var m msg.ListOffsetsResponse
-		err := t.c.ask(ctx, addr, &msg.ListOffsetsRequest{FollowerID: -1, Type: msg.OffsetEarliest, TableID: t.info.ID, Buckets: all}, &m)
+		err := t.c.request(ctx, addr, &msg.ListOffsetsRequest{FollowerID: -1, Type: msg.OffsetEarliest, TableID: t.info.ID, Buckets: all}, &m)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, b := range m.Buckets {
@@ -154,16 +148,15 @@ func (t *Table) Begins(ctx context.Context) []int64 {
 	return first
 }
 
-// ServerConfigs returns the options that are set on the servers that have replicas
-// of the table, one list a server that answered: each tells its own. Options that
-// are not set have their defaults and are not listed. The error says why nobody
-// answered, or that one refused; it needs the right to describe the cluster.
+// ServerConfigs returns the explicit settings of each responding server that has a replica of
+// the table. It fails if no server responds or one refuses. It needs permission to describe
+// the cluster.
 func (t *Table) ServerConfigs(ctx context.Context) ([][]ClusterConfig, error) {
 	var mu sync.Mutex
 	var all [][]ClusterConfig
 	err := t.eachServer(ctx, func(ctx context.Context, addr string) error {
 		var m msg.DescribeClusterConfigsResponse
-		if err := t.c.ask(ctx, addr, &msg.DescribeClusterConfigsRequest{}, &m); err != nil {
+		if err := t.c.request(ctx, addr, &msg.DescribeClusterConfigsRequest{}, &m); err != nil {
 			return err
 		}
 		out := make([]ClusterConfig, len(m.Configs))

@@ -15,46 +15,44 @@ type Options struct {
 	// Bootstrap are host:port addresses of any servers of the cluster, tried in
 	// order until the cluster is known.
 	Bootstrap []string
-	// Dial opens connections; nil means a net.Dialer.
+	// Dial opens connections. Defaults to a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// TLS, when set, is put on every connection; an empty ServerName means the host
-	// of each address. Fluss itself speaks no TLS: something in front of it must.
+	// TLS enables TLS on all connections, for a proxy in front of Fluss. Its ServerName
+	// defaults to the host of each address.
 	TLS *tls.Config
-	// Credentials, when set, authenticate every connection by SASL/PLAIN. A server
-	// tells where the others are, and could name any address: the password goes only
-	// to hosts of Bootstrap, to addresses that AllowAddr allowed, and over TLS to a
-	// name that the certificate proves.
+	// Credentials enables SASL/PLAIN. A server could announce any address, so the password is
+	// sent only to hosts of Bootstrap, to addresses that AllowAddr accepts, and to hosts with
+	// a verified certificate.
 	Credentials *Credentials
-	// AllowPlaintextCredentials permits to send the password without TLS to
-	// addresses that are not loopback.
+	// AllowPlaintextCredentials allows sending the password without TLS to non-loopback
+	// addresses.
 	AllowPlaintextCredentials bool
-	// AllowAddr, when set, is asked before an address that the cluster named is
-	// dialled. Bootstrap addresses are not asked about.
+	// AllowAddr checks each address that the cluster announces, before it is dialed. It may be
+	// nil.
 	AllowAddr func(addr string) error
 
-	// ConnectTimeout bounds dialling, negotiation and authentication together; 0
+	// ConnectTimeout bounds dialing, negotiation and authentication together; 0
 	// means 10 s.
 	ConnectTimeout time.Duration
-	// RequestTimeout bounds one request on one connection; 0 means 15 s. The server
+	// RequestTimeout bounds one request on one connection. Defaults to 15 s. The server
 	// is told to wait for replicas two thirds of it.
 	RequestTimeout time.Duration
 	// RetryTimeout bounds a call with all of its retries, also when its context has
-	// no deadline; 0 means 60 s.
+	// no deadline. Defaults to 60 s.
 	RetryTimeout time.Duration
-	// ProgressTimeout is how long a bounded read may stand still; 0 means 15 s.
+	// ProgressTimeout limits how long a read may make no progress. Defaults to 15 s.
 	ProgressTimeout time.Duration
 
-	// MaxFrame is the largest frame in bytes that is sent or accepted; 0 means 64
+	// MaxFrame is the largest frame in bytes that is sent or accepted. Defaults to 64
 	// MiB.
 	MaxFrame int
 	// MaxBatchBytes is the size in bytes at which a batch takes no further calls; 0
 	// means 1 MiB.
 	MaxBatchBytes int
-	// FetchBytes is how much one fetch asks for; 0 means 2 MiB.
+	// FetchBytes is how much one fetch asks for. Defaults to 2 MiB.
 	FetchBytes int
-	// FetchWait is how long the server holds an answer back while there is nothing
-	// to read; 0 means 100 ms. With one replica a server sleeps all of it, even when
-	// rows arrive.
+	// FetchWait is how long the server delays an empty response. With one replica it waits
+	// that long even if rows arrive. Defaults to 100 ms.
 	FetchWait time.Duration
 
 	// ReadRemote reads bytes of a segment that the cluster has moved to remote
@@ -62,8 +60,7 @@ type Options struct {
 	// it. Nil means that reads end at such a segment.
 	ReadRemote func(ctx context.Context, path string, p []byte, offset int64) (int, error)
 
-	// Logger is told of reconnects, retries and discarded writers; nil means
-	// silence.
+	// Logger receives reconnects, retries and discarded writers. If nil, logging is disabled.
 	Logger *slog.Logger
 }
 
@@ -91,8 +88,8 @@ func setDefault[T int | time.Duration](v *T, def T) {
 	}
 }
 
-// serverWait is the timeout_ms of appends and puts: shorter than our own, so that
-// the server's verdict arrives before we stop waiting.
+// serverWait returns the server's timeout for appends and puts. It is shorter than the
+// client's, so that the server's response arrives in time.
 func (o *Options) serverWait() int32 {
 	return int32(min(o.RequestTimeout*2/3, time.Hour).Milliseconds())
 }

@@ -14,8 +14,7 @@ const (
 	// Unknown means that the rows may be in the log, or may still arrive there. It
 	// is the zero value.
 	Unknown Outcome = 0
-	// NotStored means that it is proved that the rows are not in the log and will
-	// not arrive.
+	// NotStored means that the rows are not in the log, and never will be.
 	NotStored Outcome = 1
 	// Stored means that all in-sync replicas have the rows.
 	Stored Outcome = 2
@@ -36,7 +35,7 @@ type AppendError struct {
 	Table   Path
 	Bucket  int
 	Outcome Outcome  // Unknown or NotStored
-	Code    msg.Code // the last word of the server; None when it gave none
+	Code    msg.Code // the server's last error code, or None
 	Err     error
 }
 
@@ -46,8 +45,8 @@ func (e *AppendError) Error() string {
 
 func (e *AppendError) Unwrap() error { return e.Err }
 
-// OutcomeOf returns what err, the error of an append or a put, proves. Stored for
-// nil, Unknown for an error that is no AppendError.
+// OutcomeOf returns the outcome for the error of an append or put: Stored for nil, and Unknown
+// for an error that is not an AppendError.
 func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Stored
@@ -67,41 +66,40 @@ var (
 	ErrBatchTooLarge = errors.New("rows of one call exceed the frame limit")
 )
 
-// verdict is what one answer to one sent copy of a batch says about that copy, and
-// what to do next.
+// verdict is what a response proves about one copy of a batch, and what to do next.
 type verdict struct {
 	absent bool // this copy is proved not to be in the log
-	again  bool // send the same bytes again
+	retry  bool // send the same bytes again
 	stale  bool // look up the leader first
 	slow   bool // an operator has to act: wait longer
-	renew  bool // the writer id is of no use any more
+	renew  bool // get a new writer ID
 }
 
-// judge reads an error code of an append or put. A code that is not listed proves
-// nothing and is not worth a second attempt.
-func judge(code msg.Code) verdict {
+// classify classifies the error code of an append or put. An unlisted code proves nothing, and is
+// not retried.
+func classify(code msg.Code) verdict {
 	switch code {
 	// Checked before anything is appended.
 	case msg.NotEnoughReplicas, msg.StorageBackpressure:
-		return verdict{absent: true, again: true}
+		return verdict{absent: true, retry: true}
 	case msg.UnknownTableOrBucket, msg.LeaderNotAvailable:
-		return verdict{absent: true, again: true, stale: true}
+		return verdict{absent: true, retry: true, stale: true}
 	case msg.DiskWriteLocked:
-		return verdict{absent: true, again: true, slow: true}
+		return verdict{absent: true, retry: true, slow: true}
 	case msg.UnsupportedVersion, msg.CorruptMessage, msg.TableNotExist, msg.RecordTooLarge, msg.CorruptRecord, msg.InvalidTable,
 		msg.InvalidRequiredAcks, msg.NonPrimaryKeyTable, msg.InvalidTargetColumn, msg.PartitionNotExists, msg.Authenticate,
 		msg.Authorization, msg.InvalidBucketRouting:
 		return verdict{absent: true}
 	// This copy was refused by its sequence. An earlier copy may be in; without one,
-	// a new writer id may try.
+	// a new writer ID may try.
 	case msg.OutOfOrderSequence, msg.UnknownWriterID:
 		return verdict{absent: true, renew: true}
-	// Appended here, not yet committed, or perhaps: the answer does not say.
+	// The batch may have been appended, and may still be committed.
 	case msg.RequestTimeOut, msg.NotEnoughReplicasAfterAppend:
-		return verdict{again: true}
+		return verdict{retry: true}
 	case msg.NotLeaderOrFollower, msg.LogStorage, msg.KvStorage, msg.Storage, msg.FencedLeaderEpoch, msg.NetworkException,
 		msg.UnknownServerError:
-		return verdict{again: true, stale: true}
+		return verdict{retry: true, stale: true}
 	}
 	return verdict{}
 }

@@ -11,14 +11,10 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/record"
 )
 
-// Read calls f for every batch of a bucket that has records in [from, to), in order.
-// It returns nil when the range was delivered whole, by position and not by count;
-// the error of f, which ends the read; or an error that says why the rest could not
-// be had, mostly a *ReadError. f must not keep the Records. While f runs the next
-// fetch is on its way.
-//
-// A leader that changes in mid-read is followed; the read goes on at the same
-// offset.
+// Read calls f, in order, for each batch of a bucket that has records in [from, to). It
+// returns nil only if it delivered the whole range. Otherwise it returns the error of f, or
+// usually a *ReadError. f must not retain the Records. If the leader changes, the read
+// continues at the new one.
 func (t *Table) Read(ctx context.Context, bucket int, from, to int64, f func(*Records) error) error {
 	if from < 0 || to < from {
 		return fmt.Errorf("read table %s bucket %d: no range [%d, %d)", t.info.Path, bucket, from, to)
@@ -54,8 +50,8 @@ func (t *Table) ReadPast(ctx context.Context, bucket int, from, to int64, f func
 // shortFetch is how many bytes ReadPast asks for, for each record of a short range.
 const shortFetch = 64 << 10
 
-// reader is one read. It holds two fetch buffers: the answer that is decoded, and
-// the one that is on its way.
+// reader is one read. It holds two fetch buffers: the response that is decoded, and
+// the one that is in flight.
 type reader struct {
 	t        *Table
 	bucket   int
@@ -66,11 +62,11 @@ type reader struct {
 	progress time.Time     // when next last moved
 	failures int           // attempts since then that failed
 	ranges   int           // of them, how often the offset was out of range
-	empty    int           // answers since then without anything new
+	empty    int           // responses since then without anything new
 	size     int           // how many bytes a fetch asks for
-	hold     time.Duration // how long the server may hold an empty answer back
-	want     place         // the batch that must be there; the zero place for what was seen last
-	bulk     bool          // answers are large: give the next ones a buffer of full size at once
+	hold     time.Duration // how long the server may hold an empty response back
+	want     batchID       // the batch to verify; zero means the last seen one
+	bulk     bool          // responses are large: give the next ones a buffer of full size at once
 
 	spare    []byte // buffer for the next fetch
 	batches  []record.Batch
@@ -117,14 +113,13 @@ func (r *reader) run(ctx context.Context, f func(*Records) error) error {
 			continue
 		}
 		if len(r.batches) == 0 {
-			// Caught up, or a server that cannot say so: only time tells.
+			// An empty response doesn't prove that the log ends here.
 			r.spare = body
 			if time.Since(r.progress) > r.t.c.o.ProgressTimeout {
 				return r.fail(NoProgress, nil)
 			}
 			if time.Since(asked) < r.t.c.o.FetchWait/2 {
-				// The server did not hold the answer back as it was asked to: do not
-				// spin.
+				// The server responded early: avoid a busy loop.
 				if err := sleep(ctx, backoff(r.empty)); err != nil {
 					return err
 				}
@@ -137,13 +132,13 @@ func (r *reader) run(ctx context.Context, f func(*Records) error) error {
 		}
 		end := r.batches[len(r.batches)-1].NextOffset()
 		if end < r.to {
-			// An error here shows up again, or not, when the loop asks once more.
+			// After an error, the next iteration retries.
 			fl, _ = r.begin(ctx, end, nil)
 		}
 		if err := r.deliver(ctx, f); err != nil {
 			return err
 		}
-		r.t.seen[r.bucket].add(placeOf(&r.batches[len(r.batches)-1]))
+		r.t.seen[r.bucket].add(idOf(&r.batches[len(r.batches)-1]))
 		r.spare = body
 		r.progress, r.failures, r.ranges, r.empty = time.Now(), 0, 0, 0
 		r.bulk = r.bulk || len(body) > r.t.c.o.FetchBytes/4
@@ -151,8 +146,7 @@ func (r *reader) run(ctx context.Context, f func(*Records) error) error {
 	return nil
 }
 
-// scan takes the answer of a fetch apart into whole, checked, contiguous batches
-// from r.next on.
+// scan splits a response into verified, contiguous batches, starting at r.next.
 func (r *reader) scan(ctx context.Context, body []byte) error {
 	res, err := r.result(body)
 	if err != nil {
@@ -247,8 +241,8 @@ func (r *reader) deliver(ctx context.Context, f func(*Records) error) error {
 	return nil
 }
 
-// decoder returns the decoder of a schema id. A batch is decoded by the schema it
-// was written with, which is not always today's.
+// decoder returns the decoder for a schema ID. A batch keeps the schema that it was written
+// with.
 func (r *reader) decoder(ctx context.Context, id int16) (*record.Decoder, error) {
 	if d := r.decoders[id]; d != nil {
 		return d, nil

@@ -42,7 +42,7 @@ func filled(t *testing.T, c *fluss.Client, n int) (*fluss.Table, []string) {
 }
 
 func TestReadRange(t *testing.T) {
-	// A small fetch makes every answer end in a cut batch, and every range begin and
+	// A small fetch makes every response end in a cut batch, and every range begin and
 	// end inside of one.
 	onFakeWith(t, flusstest.FakeOptions{}, fluss.Options{FetchBytes: 1000}, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 		table, want := filled(t, c, 20)
@@ -149,7 +149,7 @@ func TestReadIncompleteLog(t *testing.T) {
 				r.Records, r.Remote = nil, &msg.RemoteLog{Dir: "s3://bucket/dir"}
 			})))
 		}},
-		{"the answer is empty although there is more (data lake)", fluss.NoProgress, func(f *flusstest.Fake) {
+		{"the response is empty although there is more (data lake)", fluss.NoProgress, func(f *flusstest.Fake) {
 			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = nil })))
 		}},
 		{"a batch is missing", fluss.Gap, func(f *flusstest.Fake) {
@@ -201,10 +201,10 @@ func TestReadTransientErrors(t *testing.T) {
 		why string
 		act flusstest.Action
 	}{
-		{"an answer is lost", flusstest.Action{DropResponse: true}},
+		{"a response is lost", flusstest.Action{DropResponse: true}},
 		{"the connection ends", flusstest.Action{Close: true}},
 		{"the connection ends in mid-answer", flusstest.Action{Half: true}},
-		{"an answer is empty", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = nil })},
+		{"a response is empty", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = nil })},
 		{"out of range for a moment", flusstest.Refuse(msg.LogOffsetOutOfRange)},
 		{"the last batch is cut", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = r.Records[:len(r.Records)-1] })},
 	} {
@@ -346,7 +346,7 @@ func TestReadOlderSchema(t *testing.T) {
 			}))
 			require.Equal(t, []int{2, 3}, widths)
 		}
-		// A schema that nobody knows, and one that cannot be read.
+		// An unknown schema, and an unsupported one.
 		fake.SetSchema(wirePath(), 3, `{"version":1,"columns":[{"name":"id","data_type":{"type":"MAP"}}]}`)
 		for _, id := range []int16{3, 99} {
 			enc, err := record.NewEncoder(schema, record.Indexed)

@@ -48,7 +48,7 @@ func (a *appender) finishReadBack(ctx context.Context, stored bool) {
 	if err != nil || r.scan(ctx, body) != nil || len(r.batches) == 0 {
 		return
 	}
-	a.t.seen[a.bucket].add(placeOf(&r.batches[len(r.batches)-1]))
+	a.t.seen[a.bucket].add(idOf(&r.batches[len(r.batches)-1]))
 	_ = r.deliver(ctx, func(rec *Records) error { return a.t.readBack(ctx, r.bucket, rec) })
 	if r.spare = body; cap(body) > a.t.c.o.FetchBytes {
 		a.reader = nil // release the memory of a large batch

@@ -11,8 +11,7 @@ import (
 type Reason uint8
 
 const (
-	// NoProgress means that nothing new came for the whole of
-	// Options.ProgressTimeout.
+	// NoProgress means that no records arrived for Options.ProgressTimeout.
 	NoProgress Reason = 1
 	// OutOfRange means that the log does not hold the offset: it was deleted, or the
 	// log became shorter. It was asked for several times, since a server may say so
@@ -26,11 +25,9 @@ const (
 	Gap Reason = 4
 	// Corrupt means that a batch fails its checksum or breaks the format.
 	Corrupt Reason = 5
-	// UnknownSchema means that a batch was written with a schema that cannot be had
-	// or read.
+	// UnknownSchema means that the schema of a batch is unavailable or unsupported.
 	UnknownSchema Reason = 6
-	// Refused means that the server refused the fetch with an error code that
-	// another attempt cannot cure.
+	// Refused means that the server refused the fetch with a permanent error.
 	Refused Reason = 7
 	// Regressed means that the log holds another batch where one was seen: see
 	// ErrRegressed.

@@ -13,12 +13,12 @@ import (
 // SecurityToken asks for temporary credentials for the cluster's remote storage.
 func (c *Client) SecurityToken(ctx context.Context) (msg.SecurityTokenResponse, error) {
 	var m msg.SecurityTokenResponse
-	err := c.anywhere(ctx, &msg.SecurityTokenRequest{}, &m)
+	err := c.query(ctx, &msg.SecurityTokenRequest{}, &m)
 	return m, wrap(err, "get credentials for remote storage")
 }
 
-// remote reads on in a segment in remote storage, and returns whole batches or one
-// that is cut behind them, as a server does. The next fetch tells where to go on.
+// remote reads the next batches from a segment in remote storage. As in a server's response,
+// the last one may be truncated.
 func (r *reader) remote(ctx context.Context, m *msg.RemoteLog) ([]byte, error) {
 	if r.t.c.o.ReadRemote == nil || len(m.Segments) == 0 {
 		return nil, fmt.Errorf("segments in %.200q", m.Dir)
@@ -34,7 +34,7 @@ func (r *reader) remote(ctx context.Context, m *msg.RemoteLog) ([]byte, error) {
 		if n < len(buf) {
 			return nil, fmt.Errorf("%.300q at %d: %w", path, at, cmp.Or(err, io.ErrUnexpectedEOF))
 		}
-		// A large batch may not have come whole, or only what is before the offset.
+		// Read more if the buffer has no complete batch after r.next.
 		for scan := record.NewScanner(buf); ; {
 			b, err := scan.Next()
 			if err == nil && b.NextOffset() > r.next || err != nil && err != record.ErrCut && err != io.EOF {

@@ -36,9 +36,8 @@ type Credentials struct {
 	Password Password
 }
 
-// agree settles the versions of all APIs and authenticates when credentials are
-// given. Until it returns nobody else uses the connection.
-func (c *conn) agree(ctx context.Context, o *Options) error {
+// handshake negotiates the API versions and authenticates. The connection is not shared yet.
+func (c *conn) handshake(ctx context.Context, o *Options) error {
 	c.versions = map[msg.Key]int16{msg.KeyApiVersions: 0, msg.KeyAuthenticate: 0}
 	var have msg.ApiVersionsResponse
 	err := c.roundTrip(ctx, &msg.ApiVersionsRequest{Software: "intentlog", Version: "1"}, &have)
@@ -63,8 +62,8 @@ func (c *conn) agree(ctx context.Context, o *Options) error {
 const authAttempts = 5
 
 func (c *conn) authenticate(ctx context.Context, o *Options) error {
-	if !o.proven() && o.AllowAddr == nil && !o.listed(c.addr) {
-		return fmt.Errorf("%w: %s", ErrStranger, c.addr)
+	if !o.verifiesHost() && o.AllowAddr == nil && !o.listed(c.addr) {
+		return fmt.Errorf("%w: %s", ErrUntrustedAddr, c.addr)
 	}
 	if o.TLS == nil && !o.AllowPlaintextCredentials && !c.loopback() {
 		return fmt.Errorf("%w: %s", ErrPlaintextCredentials, c.addr)
@@ -87,9 +86,9 @@ func (c *conn) authenticate(ctx context.Context, o *Options) error {
 	}
 }
 
-// proven reports whether a certificate proves that a server has the name that was
-// dialled.
-func (o *Options) proven() bool {
+// verifiesHost reports whether a certificate proves that a server has the name that was
+// dialed.
+func (o *Options) verifiesHost() bool {
 	return o.TLS != nil && (!o.TLS.InsecureSkipVerify || o.TLS.VerifyConnection != nil || o.TLS.VerifyPeerCertificate != nil)
 }
 
@@ -111,7 +110,7 @@ func hostOf(addr string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// loopback reports whether the peer is this machine, by the name that was dialled
+// loopback reports whether the peer is this machine, by the name that was dialed
 // and by the address that was reached.
 func (c *conn) loopback() bool {
 	host, _, err := net.SplitHostPort(c.addr)

@@ -11,45 +11,43 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/record"
 )
 
-// ErrRegressed means that a log no longer holds what this client had seen in it. A
-// log that was cut and filled again looks sound to everybody else. From then on
-// every call on the bucket fails with this error.
-var ErrRegressed = errors.New("the log no longer holds what was seen in it")
+// ErrRegressed reports that a log has lost records that this client saw. Other clients may not
+// notice, if the log has grown again. All later calls for the bucket return this error.
+var ErrRegressed = errors.New("log has lost records")
 
-// seen is the furthest batch of a bucket that was acknowledged to this client or
-// read by it. Logs lose their end first: while this batch stands where it stood, so
-// does everything below it.
+// seen is the last batch of a bucket that this client has appended or read. A log loses its
+// end first, so while this batch is in place, all earlier ones are too.
 type seen struct {
-	mu   sync.Mutex
-	last place // the zero place where nothing was seen
-	sure sure  // where last was found, or appended
-	lost error // why the log is another one, else nil
+	mu       sync.Mutex
+	last     batchID  // zero if there is none
+	verified verified // where and when last was verified
+	lost     error    // set once the log has regressed
 }
 
-// sure is a way to a log on which it was found to be the same, and when.
-type sure struct {
+// verified records over which connection a log was verified, and when.
+type verified struct {
 	cn    *conn
 	epoch int32 // of the leader
 	at    time.Time
 }
 
-// sureFor is how long a log without appends may be taken for the same: leadership
-// can go to another server and come back while a connection stands idle.
-const sureFor = time.Second
+// verifiedFor is how long a verification is valid without appends. The leader can change and
+// change back while a connection is idle.
+const verifiedFor = time.Second
 
-// place tells a batch from any other that could stand at its offsets.
-type place struct {
+// batchID distinguishes a batch from any other at the same offsets.
+type batchID struct {
 	base, next int64
 	writer     int64
 	sequence   int32
 	checksum   uint32
 }
 
-func placeOf(b *record.Batch) place {
-	return place{b.BaseOffset, b.NextOffset(), b.WriterID, b.Sequence, b.Checksum}
+func idOf(b *record.Batch) batchID {
+	return batchID{b.BaseOffset, b.NextOffset(), b.WriterID, b.Sequence, b.Checksum}
 }
 
-func (s *seen) get() (place, error) {
+func (s *seen) get() (batchID, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last, s.lost
@@ -63,7 +61,7 @@ func (s *seen) base() int64 {
 }
 
 // add notes a batch that is known to be committed.
-func (s *seen) add(p place) {
+func (s *seen) add(p batchID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.next > s.last.next {
@@ -71,8 +69,8 @@ func (s *seen) add(p place) {
 	}
 }
 
-// lose notes that the log is another one, and returns the error for it.
-func (s *seen) lose(format string, args ...any) error {
+// regress marks the log as regressed, and returns the error.
+func (s *seen) regress(format string, args ...any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lost == nil {
@@ -81,26 +79,24 @@ func (s *seen) lose(format string, args ...any) error {
 	return s.lost
 }
 
-// compare looks at a batch that was read. One that covers the offset of the last
-// batch must be that batch.
-func (s *seen) compare(last place, b *record.Batch) error {
-	if p := placeOf(b); last.next > 0 && p != last && p.base <= last.base && last.base < p.next {
-		return s.lose("other records stand at [%d, %d) than were seen at [%d, %d)", p.base, p.next, last.base, last.next)
+// compare returns an error if b has replaced the batch last.
+func (s *seen) compare(last batchID, b *record.Batch) error {
+	if p := idOf(b); last.next > 0 && p != last && p.base <= last.base && last.base < p.next {
+		return s.regress("other records are at [%d, %d) than were seen at [%d, %d)", p.base, p.next, last.base, last.next)
 	}
 	return nil
 }
 
-// same makes sure, before an answer is believed, that a log still holds what was
-// seen last. It asks only where the log may have become another one since: over
-// another connection, under another leader epoch, or after a pause.
-func (t *Table) same(ctx context.Context, bucket int, way sure) error {
+// verify checks that the log still has the last seen batch. It sends a request only after a new
+// connection, a new leader epoch or a pause.
+func (t *Table) verify(ctx context.Context, bucket int, via verified) error {
 	s := &t.seen[bucket]
 	for {
 		s.mu.Lock()
-		last, lost, have := s.last, s.lost, s.sure
-		if lost != nil || last.next == 0 || have.cn == way.cn && have.epoch == way.epoch && way.at.Sub(have.at) < sureFor {
-			if way.at.After(have.at) {
-				s.sure = way
+		last, lost, have := s.last, s.lost, s.verified
+		if lost != nil || last.next == 0 || have.cn == via.cn && have.epoch == via.epoch && via.at.Sub(have.at) < verifiedFor {
+			if via.at.After(have.at) {
+				s.verified = via
 			}
 			s.mu.Unlock()
 			return lost
@@ -108,58 +104,54 @@ func (t *Table) same(ctx context.Context, bucket int, way sure) error {
 		s.mu.Unlock()
 		r := t.newReader(bucket, last.base, last.base+1)
 		r.size, r.want = 1, last // the server sends the first batch whole
-		if err := t.shorter(bucket, last, r.run(ctx, func(*Records) error { return nil })); err != nil {
+		if err := t.checkTruncated(bucket, last, r.run(ctx, func(*Records) error { return nil })); err != nil {
 			return err
 		}
 		s.mu.Lock()
 		if s.last == last {
-			s.sure = way
+			s.verified = via
 		}
 		s.mu.Unlock()
 	}
 }
 
-// confirm ends a flight whose batch was acknowledged: it may stand in a log that
-// lost its end before. It returns false when the context ended first.
+// confirm completes an acknowledged batch, unless the log has regressed before it. It returns
+// false if ctx ended first.
 func (a *appender) confirm(ctx context.Context) bool {
 	f, s := &a.f, &a.t.seen[a.bucket]
 	var err error
 	if f.base < f.floor {
-		err = s.lose("acknowledged at %d, seen up to %d before", f.base, f.floor)
-	} else if err = a.t.same(ctx, int(a.bucket), f.used.way(f.cn, a.bucket)); err != nil && ctx.Err() != nil {
+		err = s.regress("acknowledged at %d, seen up to %d before", f.base, f.floor)
+	} else if err = a.t.verify(ctx, int(a.bucket), f.used.via(f.cn, a.bucket)); err != nil && ctx.Err() != nil {
 		return false
 	}
 	if err != nil {
 		a.end(Unknown, err)
 		return true
 	}
-	s.add(place{f.base, f.base + f.rows, a.writerID, a.sequence, f.checksum})
+	s.add(batchID{f.base, f.base + f.rows, a.writerID, a.sequence, f.checksum})
 	a.stored(f.base)
 	a.finishReadBack(ctx, true)
 	return true
 }
 
-// shorter makes the loss of a log's end out of an offset that is out of range though
-// it was seen.
-func (t *Table) shorter(bucket int, p place, err error) error {
+// checkTruncated converts an out-of-range error for a seen offset to ErrRegressed.
+func (t *Table) checkTruncated(bucket int, p batchID, err error) error {
 	if read := (*ReadError)(nil); p.next > 0 && errors.As(err, &read) && read.Reason == OutOfRange {
-		return t.seen[bucket].lose("offset %d was seen and is out of range", p.base)
+		return t.seen[bucket].regress("offset %d was seen and is out of range", p.base)
 	}
 	return err
 }
 
-// End returns the end of what is committed in a bucket, as its leader knows it, and
-// writes nothing. It is for following a log and proves nothing: a server that has
-// lost its leadership and has not noticed answers too, and one that leads only since
-// a moment may know less than was acknowledged. The offset of an own append is the
-// only sure bound. End reads what was seen last again, so it also notices a log that
-// lost its end.
+// End returns the high watermark of a bucket, without writing. It may be too low, if the
+// server has just gained or lost its leadership. Only the offset of an append is a reliable
+// bound. End also verifies the last seen batch.
 func (t *Table) End(ctx context.Context, bucket int) (int64, error) {
 	if err := t.check(bucket); err != nil {
 		return 0, err
 	}
 	last, _ := t.seen[bucket].get()
-	if last.next == 0 { // and the log may begin anywhere
+	if last.next == 0 { // the log may begin at any offset
 		return t.Offset(ctx, bucket, Latest)
 	}
 	r := t.newReader(bucket, last.base, math.MaxInt64)
@@ -178,7 +170,7 @@ func (t *Table) End(ctx context.Context, bucket int) (int64, error) {
 			return max(r.high, last.next), nil
 		}
 		if err := r.retry(ctx, used, err); err != nil {
-			return 0, t.shorter(bucket, last, err)
+			return 0, t.checkTruncated(bucket, last, err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// Table is a table that was opened, pinned by its id: calls on it fail with a
+// Table is a table that was opened, pinned by its ID: calls on it fail with a
 // *TableChangedError once it was dropped, also when another one took its name. It is
 // safe for concurrent use and needs no closing.
 type Table struct {
@@ -29,22 +29,23 @@ type Table struct {
 	readBack  func(context.Context, int, *Records) error // may be nil
 
 	routes     atomic.Pointer[routes]
-	refreshing chan struct{} // one token; who has it may replace routes
+	refreshing chan struct{} // has a token that guards replacing routes
 
 	mu      sync.Mutex
 	schemas map[int16]row.Schema // schemas that batches were met with
 }
 
-// routes is where the buckets of a table are led. It is never changed, only
-// replaced.
+// routes has the leaders of a table's buckets. It is immutable.
 type routes struct {
 	leaders []string // by bucket; "" while there is no leader
 	epochs  []int32  // by bucket, of the leaders
-	servers []string // all that live and have a replica of some bucket
+	servers []string // running servers with a replica
 }
 
-// way is how a bucket is reached now.
-func (r *routes) way(cn *conn, bucket int32) sure { return sure{cn, r.epochs[bucket], time.Now()} }
+// via returns the current connection and leader epoch of a bucket.
+func (r *routes) via(cn *conn, bucket int32) verified {
+	return verified{cn, r.epochs[bucket], time.Now()}
+}
 
 // Table opens a table. It asks for the description of the table only; leaders are
 // looked up when they are needed.
@@ -180,7 +181,7 @@ func (t *Table) leader(ctx context.Context, api msg.Key, bucket int, bad *routes
 	return cn, r, err
 }
 
-// refresh replaces the routes unless somebody else already replaced seen.
+// refresh replaces the routes, unless another call has already replaced seen.
 func (t *Table) refresh(ctx context.Context, seen *routes) (*routes, error) {
 	select {
 	case <-t.refreshing:
@@ -191,7 +192,7 @@ func (t *Table) refresh(ctx context.Context, seen *routes) (*routes, error) {
 	if r := t.routes.Load(); r != seen {
 		return r, nil
 	}
-	m, err := t.c.learn(ctx, t.info.Path.wire())
+	m, err := t.c.metadata(ctx, t.info.Path.wire())
 	if CodeOf(err) != msg.None {
 		return nil, t.missing(ctx, err)
 	}
@@ -243,7 +244,7 @@ func (t *Table) missing(ctx context.Context, cause error) error {
 		return cause
 	}
 	// The table exists, but the server that was asked has not heard of it yet.
-	return serverError(msg.KeyGetMetadata, "", msg.LeaderNotAvailable, "the table is not in the answer")
+	return serverError(msg.KeyGetMetadata, "", msg.LeaderNotAvailable, "the table is not in the response")
 }
 
 // onLeader calls f with a connection to the leader of a bucket until it succeeds. f
@@ -260,7 +261,7 @@ func (t *Table) onLeader(ctx context.Context, bucket int, f func(context.Context
 		if err == nil {
 			err = f(ctx, cn)
 		}
-		if err == nil || !repeatable(err, attempt) {
+		if err == nil || !retryable(err, attempt) {
 			return err
 		}
 		if r != nil {
@@ -276,9 +277,8 @@ func (t *Table) onLeader(ctx context.Context, bucket int, f func(context.Context
 // refuses without a reason.
 const maxUnknownServerErrors = 3
 
-// repeatable reports whether a harmless request that ended with err is worth another
-// attempt.
-func repeatable(err error, attempt int) bool {
+// retryable reports whether an idempotent request should be retried after err.
+func retryable(err error, attempt int) bool {
 	var transport *TransportError
 	code := CodeOf(err)
 	switch {
@@ -288,7 +288,7 @@ func repeatable(err error, attempt int) bool {
 		return attempt < maxUnknownServerErrors
 	case code != msg.None:
 		return code.Retriable() && code != msg.CorruptMessage && code != msg.CorruptRecord
-	case errors.Is(err, ErrPlaintextCredentials) || errors.Is(err, ErrStranger):
+	case errors.Is(err, ErrPlaintextCredentials) || errors.Is(err, ErrUntrustedAddr):
 		return false
 	}
 	return errors.As(err, &transport) || errors.Is(err, ErrNoServer)

@@ -8,8 +8,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// FuzzTableJSON gives the parser what a server, or somebody in its place, may say
-// about a table.
+// FuzzTableJSON parses untrusted table descriptions.
 func FuzzTableJSON(f *testing.F) {
 	f.Add([]byte(`{"version":1,"schema":{"version":1,"columns":[{"name":"job_id","data_type":{"type":"STRING","nullable":false}},` +
 		`{"name":"n","data_type":{"type":"BIGINT"}}],"primary_key":["job_id"]},"partition_key":[],"bucket_key":["job_id"],` +

@@ -31,7 +31,8 @@ func (a *appender) newWaiterLocked() *waiter {
 	return &waiter{wake: make(chan struct{}, 1)}
 }
 
-// freeLocked keeps a waiter whose wake is empty and that nobody else knows any more.
+// freeLocked keeps a waiter for reuse. Its wake must be empty, and no other goroutine may use
+// it.
 func (a *appender) freeLocked(w *waiter) {
 	*w = waiter{wake: w.wake}
 	if len(a.free) < maxFreeWaiters {

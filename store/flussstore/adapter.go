@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// schema is the nine columns.
+// schema has the nine columns of an event.
 var schema = row.Schema{
 	{Name: "job_id", Kind: row.STRING, Nullable: true},
 	{Name: "event_id", Kind: row.STRING, Nullable: true},
@@ -27,7 +27,7 @@ var schema = row.Schema{
 	{Name: "detail", Kind: row.STRING, Nullable: true},
 }
 
-// logTable is a table over the client of internal/fluss.
+// logTable implements [table] with a Fluss client.
 type logTable struct {
 	c    *fluss.Client
 	t    *fluss.Table
@@ -75,7 +75,7 @@ func appendRows(values []row.Value, events []store.Event) []row.Value {
 
 func (l *logTable) read(ctx context.Context, bucket int, from, to int64, fn func([]record) error) error {
 	var batch []record
-	var own error // of fn, or about a row: to be returned as it is
+	var own error // from fn or decode; returned unchanged
 	next := from
 	err := l.t.ReadPast(ctx, bucket, from, to, func(r *fluss.Records) error {
 		if batch, own = decode(batch[:0], bucket, r); len(batch) == 0 {
@@ -92,13 +92,13 @@ func (l *logTable) read(ctx context.Context, bucket int, from, to int64, fn func
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
 	if re := (*fluss.ReadError)(nil); errors.As(err, &re) && re.Reason == fluss.OutOfRange {
-		why := store.ErrLogRegressed
+		cause := store.ErrLogRegressed
 		if first, unknown := l.t.Offset(ctx, bucket, fluss.Earliest); unknown != nil {
-			why = unknown
+			cause = unknown
 		} else if next < first {
-			why = store.ErrCorrupt
+			cause = store.ErrCorrupt
 		}
-		return fmt.Errorf("%w: %w", why, err)
+		return fmt.Errorf("%w: %w", cause, err)
 	}
 	return storeError(err)
 }
@@ -129,8 +129,7 @@ func decode(batch []record, bucket int, r *fluss.Records) ([]record, error) {
 	return batch, nil
 }
 
-// event takes the nine columns of a row. A NULL is damage: no writer of events
-// leaves one.
+// event decodes a row. The library never writes NULL, so a NULL is damage.
 func event(e *store.Event, v []row.Value) error {
 	if len(v) != len(schema) {
 		return fmt.Errorf("%w: %d columns", store.ErrVersion, len(v))
@@ -159,17 +158,17 @@ func (l *logTable) first(ctx context.Context, bucket int) (int64, error) {
 
 func (l *logTable) close() error { return l.c.Close() }
 
-// storeError puts the store's name for an error in front of it.
+// storeError wraps an error of the client in the matching error of package store.
 func storeError(err error) error {
 	if err == nil {
 		return nil
 	}
 	var re *fluss.ReadError
 	var changed *fluss.TableChangedError
-	var forgotten *fluss.ForgottenError
+	var leaderless *fluss.NoLeaderError
 	name := error(nil)
 	switch {
-	case errors.As(err, &forgotten):
+	case errors.As(err, &leaderless):
 		name = ErrNoLeader
 	case errors.Is(err, fluss.ErrRegressed), errors.As(err, &changed), fluss.CodeOf(err) == msg.TableNotExist:
 		name = store.ErrLogRegressed

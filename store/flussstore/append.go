@@ -12,13 +12,13 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Append implements [store.Store]. The first event is a STARTED, or belongs to the
-// call that wrote the last one. A call appends one batch after the other. After an
-// append in doubt it goes on under another ID.
+// Append implements [store.Store]. The first event must be a STARTED, or belong to the call
+// that wrote the job's last one. After an in-doubt append, a call must continue under a new
+// ID.
 func (s *Store) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	now, err := s.append(ctx, job, after, events, index)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("append to job %q behind %d events: %w", job, after.Events, err)
+		return time.Time{}, fmt.Errorf("append to job %q after %d events: %w", job, after.Events, err)
 	}
 	return now, nil
 }
@@ -123,9 +123,9 @@ func (s *Store) mark(ctx context.Context, p *follower, typ, detail string) (time
 	return s.write(ctx, p, []store.Event{e}, &pending{})
 }
 
-// barrier follows a bucket until behind all that was acknowledged before the call, and
-// returns the time. Only the offset of an own append is a sure bound, so it appends
-// a barrier. One that is in doubt does no harm, and costs another.
+// barrier reads all records of a bucket that were acknowledged before the call, and returns
+// the log's time. It appends a barrier row, because a server may report an end that is too
+// low. An in-doubt barrier is harmless, so it is retried.
 func (s *Store) barrier(ctx context.Context, p *follower) (now time.Time, err error) {
 	began := time.Now()
 	for try := 1; ; try++ {
@@ -139,7 +139,7 @@ func (s *Store) barrier(ctx context.Context, p *follower) (now time.Time, err er
 	}
 }
 
-// fatal reports an error that does not pass while the store is open.
+// fatal reports whether an error lasts until the store is reopened.
 func fatal(err error) bool {
 	return errors.Is(err, store.ErrLogRegressed) || errors.Is(err, store.ErrClosed)
 }

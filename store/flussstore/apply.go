@@ -114,12 +114,12 @@ func (s *Store) reindex(ctx context.Context, p *follower) (err error) {
 	return err
 }
 
-// indexOf derives what the index says of a job. One where that fails is due at once,
-// so that a worker loads it and finds out why.
+// indexOf derives a job's index entry. If that fails, the job is due at once, so that a worker
+// loads it and reports the error.
 func (s *Store) indexOf(ctx context.Context, h *store.History) store.Index {
 	x, err := s.indexer(h)
 	if err != nil {
-		s.log.WarnContext(ctx, "index not derived", "job", h.Job, "err", err)
+		s.log.WarnContext(ctx, "index not derived", "job", h.Job, "error", err)
 		return store.Index{}
 	}
 	return x

@@ -14,14 +14,15 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// A checkpoint is in parts, each a row. Between them may be those of other writers.
+// checkpointSchema has a row for each part of a checkpoint. The parts of several writers may
+// be interleaved.
 var checkpointSchema = row.Schema{
 	{Name: "checkpoint", Kind: row.STRING, Nullable: true}, // unique
-	{Name: "log_offset", Kind: row.BIGINT, Nullable: true}, // up to where it reaches in the log
+	{Name: "log_offset", Kind: row.BIGINT, Nullable: true}, // see checkpoint.Next
 	{Name: "part", Kind: row.INT, Nullable: true},          // from 1
 	{Name: "parts", Kind: row.INT, Nullable: true},
-	{Name: "first", Kind: row.BIGINT, Nullable: true},    // the offset of part 1; in part 1 itself -1
-	{Name: "previous", Kind: row.BIGINT, Nullable: true}, // the offset of the last part of the last complete one; -1 if there was none
+	{Name: "first", Kind: row.BIGINT, Nullable: true},    // offset of part 1; -1 in part 1
+	{Name: "previous", Kind: row.BIGINT, Nullable: true}, // offset of the last part of the previous checkpoint, or -1
 	{Name: "checksum", Kind: row.BIGINT, Nullable: true}, // of all parts
 	{Name: "data", Kind: row.BYTES, Nullable: true},
 }
@@ -37,11 +38,10 @@ type checkpointPart struct {
 	data            string
 }
 
-// partSize is how much of a checkpoint is in one row.
+// partSize is the maximum size of a part.
 const partSize = 256 << 10
 
-// checkpoints is the [archive] in a log table beside the log. It has the same
-// buckets. The first checkpoint creates it.
+// checkpoints implements [archive] with a table.
 type checkpoints struct{ sideTable }
 
 func newCheckpoints(c *fluss.Client, log *fluss.TableInfo) *checkpoints {
@@ -100,7 +100,7 @@ func (a *checkpoints) last(ctx context.Context, bucket int, use func(*fluss.Tabl
 				return p, err
 			}
 		}
-		// A part of one that its writer did not complete leads to the one before, too.
+		// Parts of an incomplete checkpoint also refer to the previous one.
 		if p.offset == at && begin <= p.previous && p.previous < at {
 			at = p.previous
 		} else {
@@ -135,10 +135,10 @@ func (a *checkpoints) collect(ctx context.Context, t *fluss.Table, bucket int, l
 	return content, nil
 }
 
-// notDamage are the failures of a read that say nothing about a checkpoint.
+// notDamage lists the read errors that don't mean that a checkpoint is damaged.
 var notDamage = []fluss.Reason{fluss.NoProgress, fluss.Refused, fluss.Regressed, fluss.Remote}
 
-// read calls fn for the parts in [from, to). What is damaged or gone is left out.
+// read calls fn for the parts in [from, to). It omits damaged and expired ones.
 func (a *checkpoints) read(ctx context.Context, t *fluss.Table, bucket int, from, to int64, fn func(checkpointPart)) error {
 	err := t.Read(ctx, bucket, from, to, func(r *fluss.Records) error {
 		for r.Next() {

@@ -78,7 +78,7 @@ func TestDueUnusedBucket(t *testing.T) {
 				return
 			}
 		}
-		t.Error("nobody takes over the job")
+		t.Error("the job was not taken over")
 	})
 }
 

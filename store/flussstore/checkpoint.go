@@ -10,14 +10,14 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// checkpoint is all that a store remembers of a bucket, up to an offset.
+// checkpoint is the state of a bucket at an offset.
 type checkpoint struct {
 	Version int
 	Log     int64 // the ID of the log's table
 	Buckets int
-	Next    int64 // all below is in it
+	Next    int64 // offset of the first record that it doesn't cover
 
-	// The record before Next: the log still holds it, or is another one.
+	// The record before Next. If the log has a different one there, the checkpoint is invalid.
 	LastEvent string
 	LastMS    int64
 
@@ -32,23 +32,23 @@ type openJob struct {
 	Records []store.Record
 }
 
-// checkpointVersion is that of checkpoint, and of the rule that says which events count.
+// checkpointVersion changes with the format, and with the rule that decides which events
+// count.
 const checkpointVersion = 2
 
-// archive keeps checkpoints.
+// archive stores checkpoints.
 type archive interface {
-	// latest calls use for the complete checkpoints of a bucket, the last one first,
-	// until it returns true.
+	// latest calls use for the complete checkpoints of a bucket, newest first, until it
+	// returns true.
 	latest(ctx context.Context, bucket int, use func(content []byte) bool) error
-	// newest returns the offset up to which the last complete one reaches.
+	// newest returns the Next of the newest complete checkpoint.
 	newest(ctx context.Context, bucket int) (next int64, err error)
-	// add writes one that reaches up to next.
+	// add writes a checkpoint.
 	add(ctx context.Context, bucket int, next int64, content []byte) error
 }
 
-// Checkpoint writes a checkpoint of each bucket that the store follows, for stores
-// that are opened later. The store does so by itself as the log grows, so there is no
-// need to call it.
+// Checkpoint writes a checkpoint of each bucket that the store has read. Calling it is
+// optional: the store also writes checkpoints as the log grows.
 func (s *Store) Checkpoint(ctx context.Context) error {
 	err := s.check(ctx)
 	if err == nil {
@@ -78,7 +78,7 @@ func (s *Store) save(ctx context.Context, p *follower) error {
 	}
 	s.mu.Unlock()
 	if c.LastEvent == "" {
-		return nil // nothing is known yet
+		return nil // no record was read yet
 	}
 	for i := range open {
 		h, err := s.history(ctx, open[i].records[0].JobID, &open[i])
@@ -97,7 +97,7 @@ func (s *Store) save(ctx context.Context, p *follower) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p.saved, p.savedMS = max(p.saved, c.Next), max(p.savedMS, c.LastMS)
-	for _, o := range c.Open { // the log may lose what only the checkpoint has
+	for _, o := range c.Open { // keep all events in memory, because the log's TTL may remove them
 		j := p.open[o.Records[0].JobID]
 		if j == nil || j.at[0] != o.At[0] {
 			continue
@@ -109,7 +109,7 @@ func (s *Store) save(ctx context.Context, p *follower) error {
 	return nil
 }
 
-// checkpointEvery is how many records a checkpoint is ahead of the one before, at least.
+// checkpointEvery is the minimum number of records between two checkpoints.
 const checkpointEvery = 10_000
 
 // saveLaterLocked starts a checkpoint if one is due. A large checkpoint is written less often,
@@ -128,8 +128,8 @@ func (s *Store) saveLaterLocked(p *follower) {
 			other = 0
 		}
 		if err != nil && !errors.Is(err, context.Canceled) {
-			s.log.WarnContext(s.background, "checkpoint not written", "bucket", p.bucket, "err", err)
-			other = saved + grown // not at once again
+			s.log.WarnContext(s.background, "checkpoint not written", "bucket", p.bucket, "error", err)
+			other = saved + grown // delay the retry
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

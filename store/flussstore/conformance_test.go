@@ -38,8 +38,8 @@ func TestConformanceOnFluss(t *testing.T) {
 	})
 }
 
-// harness opens a log. The kit's events do not tell all that its index says, so each
-// process knows what the others said.
+// harness opens a log. The kit's index entries can't be derived from its events, so the stores
+// share them.
 func harness(t *testing.T, bootstrap string, o flussstore.Options) storetest.Harness {
 	t.Helper()
 	indexes := &sync.Map{}
@@ -54,7 +54,7 @@ func harness(t *testing.T, bootstrap string, o flussstore.Options) storetest.Har
 		st.SetIndexer(func(h *store.History) (store.Index, error) {
 			index, known := indexes.Load(h.Last)
 			if !known {
-				return store.Index{}, errors.New("nobody has appended this")
+				return store.Index{}, errors.New("unknown event")
 			}
 			return index.(store.Index), nil
 		})

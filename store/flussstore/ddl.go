@@ -10,20 +10,18 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// ProjectionTable is the name of the projection: one row for each event.
+// ProjectionTable is the name of the table with one row for each event that counts.
 const ProjectionTable = "events_by_id"
 
-// The comments that the tables have, however they were created.
+// Comments of the tables.
 const (
 	logComment        = "intentlog: the nine columns of an event"
 	projectionComment = "intentlog: one row per event, made from the log"
 	jobsComment       = "intentlog: one current row per job"
 )
 
-// DDL returns the Flink SQL, three statements with a semicolon behind each, that
-// creates the log's table, its projection and the table of jobs in the current
-// database of a Fluss catalog, as [Open] and [OpenProjection] would. Options may be
-// nil.
+// DDL returns three Flink SQL statements that create the log, its projection and the table of
+// jobs in the current database, as [Open] and [OpenProjection] would. opts may be nil.
 func DDL(opts *Options) string {
 	o := opts.withDefaults()
 	log := properties(o)

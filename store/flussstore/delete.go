@@ -12,16 +12,15 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// deletionType is the type of the rows that delete jobs. As a barrier, such a row has no
-// job. Its detail lists the hash of each job's ID and the offset of its last event.
-// A job that has got another event since stays. So the log decides, for all readers
-// alike, and a list that comes late deletes nothing else.
+// deletionType is the type of the rows that delete jobs. Such a row has no job, and its detail
+// is a list of tombstones. A tombstone has no effect if its job has a later event. So all
+// readers agree on the result, even if the row arrives late.
 const deletionType = "DELETED"
 
-// maxDeletions is how many jobs one row deletes, in some 30 KB.
+// maxDeletions limits the tombstones of a row, to about 30 KB.
 const maxDeletions = 1000
 
-// tombstone is a job that is to be deleted.
+// tombstone identifies a job to delete.
 type tombstone struct {
 	key  key
 	last int64 // the offset of its last event
@@ -35,7 +34,7 @@ func encodeTombstones(list []tombstone) string {
 	return base64.RawStdEncoding.EncodeToString(b)
 }
 
-// decodeTombstones returns those that it can read.
+// decodeTombstones decodes a list of tombstones, up to the first damaged one.
 func decodeTombstones(text string) (list []tombstone) {
 	b, _ := base64.RawStdEncoding.DecodeString(text)
 	for len(b) > len(key{}) {
@@ -50,9 +49,9 @@ func decodeTombstones(text string) (list []tombstone) {
 	return list
 }
 
-// remove forgets the jobs of a deletion.
+// remove applies a deletion row.
 func (m *jobs) remove(detail string) {
-	var open map[key]string // made if it is needed: few of them are known as open
+	var open map[key]string // rarely needed
 	for _, v := range decodeTombstones(detail) {
 		if sum, ok := m.ended[v.key]; ok {
 			if j := sum.job(); j.lastOffset() == v.last {
@@ -129,7 +128,7 @@ func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) err
 	}
 	defer s.mu.Unlock()
 	for name, first := range firsts {
-		if j := p.find(name); j.Events > 0 && j.at[0] == first { // it has got an event meanwhile
+		if j := p.find(name); j.Events > 0 && j.at[0] == first { // the job has a new event
 			active = append(active, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
 		}
 	}
@@ -144,9 +143,8 @@ func (s *Store) writeDeletion(ctx context.Context, p *follower, list []tombstone
 	return err
 }
 
-// Expire implements [store.Store]. Of each bucket it deletes up to a thousand jobs.
-// If several workers do so at the same time, each counts what it has deleted. A
-// bucket in which only other workers are busy is left to them.
+// Expire implements [store.Store]. It deletes up to 1,000 jobs of each bucket, and skips
+// buckets that only other workers use. Concurrent calls may count the same job.
 func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	if s.retention > 0 && age > s.retention {
 		return 0, fmt.Errorf("expire: the log keeps jobs for %v, not %v: see Options.Retention", s.retention, age)

@@ -2,45 +2,18 @@
 //
 //	st, err := flussstore.Open(ctx, "fluss:9123", &flussstore.Options{Create: true})
 //
-// The table has the nine columns of an event, and one bucket or more. Open refuses a
-// table that could lose or hide events.
+// A Fluss table can't refuse an append, so the order of the log resolves conflicts. An event
+// counts if it has the next step of its job, and is a STARTED or belongs to the call of the last
+// STARTED that counts. All other events are void. A [Store] follows the buckets that it uses, and
+// an append returns once the store has read it back.
 //
-// # Which events count
+// A store starts from the last checkpoint of each bucket, which any store may have written. It
+// keeps the events of open jobs in memory, and reads those of ended jobs on demand.
 //
-// A log cannot refuse an append, so its order decides. An event counts if its step
-// is the next one of its job, and it is a STARTED or belongs to the attempt and call
-// of the last STARTED that counts. All others are void, and in no history. Rows
-// without a job are barriers. A reader that does not use this package applies the
-// same rule. So does each [Store]: it follows the buckets that it uses, and an
-// append returns once it has read its own events back.
+// An acknowledged append survives while one server with a copy is running; see [Durability].
+// With one replica, the default of a cluster, a killed server loses the last few seconds.
+// All writers of the table must use acks=all. A server that is frozen for longer than
+// store.Landing may still store an append that has timed out.
 //
-// Rows that list deleted jobs are like barriers. A job has no events from there on,
-// unless it got another one in between. The next event that counts has step 1.
-//
-// The index is derived from the events. Leases and postponed times are known in one
-// process only.
-//
-// # Checkpoints
-//
-// The first call that needs a bucket starts from its last checkpoint, and reads what
-// has come since. Checkpoints stand in a log table of their own. Any store writes
-// them as the log grows. One that is damaged, of another log, or ahead of it is
-// passed over for the one before. Without any, the store reads the bucket from its
-// beginning.
-//
-// The store keeps the events of open jobs in memory. Of a job that has ended it keeps
-// some 100 bytes, and reads its events from the log again when they are asked for.
-// [Store.Load] and an append without events add a barrier to the log, [Store.Scan]
-// adds one to each bucket.
-//
-// # What survives
-//
-// An acknowledged append survives as long as one server lives that has a copy: see
-// [Durability]. With one replica, the default of a cluster, a killed server loses
-// seconds of it. A store that lives through such a loss notices it, and returns a
-// store.ErrLogRegressed from then on. Only writers with acks=all may write to the
-// table.
-//
-// Fluss has no time limit for a request that has arrived. A server that is frozen
-// for longer than store.Landing may still take an append that was given up.
+// See docs/fluss.md for buckets, retention, remote storage and the settings of the servers.
 package flussstore

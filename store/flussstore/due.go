@@ -50,12 +50,12 @@ func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	s.mu.Lock()
-	before, looked, lost, why := p.next, p.looked, p.lost, p.why
+	before, polled, lost, cause := p.next, p.polled, p.lost, p.cause
 	s.mu.Unlock()
-	if why != nil && time.Since(lost) < retryLost {
-		return why
+	if cause != nil && time.Since(lost) < retryLost {
+		return cause
 	}
-	if time.Since(looked) < lease && s.leftToOthers(ctx, p) {
+	if time.Since(polled) < lease && s.leftToOthers(ctx, p) {
 		return nil
 	}
 	err := s.poll(ctx, p)
@@ -63,16 +63,15 @@ func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration
 	defer s.mu.Unlock()
 	switch {
 	case err == nil && ctx.Err() == nil:
-		p.looked, p.why = time.Now(), nil
+		p.polled, p.cause = time.Now(), nil
 	case err != nil && p.next == before:
-		p.lost, p.why = time.Now(), err
+		p.lost, p.cause = time.Now(), err
 	}
 	return err
 }
 
-// Due implements [store.Store]. A lease is known in this process only. A bucket that
-// cannot be reached keeps no other waiting. Other workers' buckets are looked at less
-// often: see [BucketFor].
+// Due implements [store.Store]. Leases are local to the process. An unreachable bucket doesn't
+// block the others. A bucket that only other workers use is read once in each lease.
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	lost := s.each(func(p *follower) error {
 		err := s.pollForDue(ctx, p, lease)
@@ -100,7 +99,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	return all, nil
 }
 
-// Postpone implements [store.Store]. As a lease, it is known in this process only.
+// Postpone implements [store.Store]. The new time is local to the process.
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
 	if err := s.check(ctx); err != nil {
 		return fmt.Errorf("postpone job %q: %w", job, err)
@@ -113,7 +112,7 @@ func (s *Store) Postpone(ctx context.Context, job string, events int32, wait tim
 	return nil
 }
 
-// due returns when a wait is over; zero: never.
+// due returns the end of a wait, or zero for store.Never.
 func due(now time.Time, wait time.Duration) time.Time {
 	if wait == store.Never {
 		return time.Time{}
@@ -128,7 +127,7 @@ func (s *Store) now() time.Time {
 	return s.clock.now()
 }
 
-// clock tells what the log's clock shows at least: it has shown ms before at.
+// clock is a lower bound of the log's clock, which showed ms at or before the local time at.
 type clock struct {
 	ms int64
 	at time.Time

@@ -14,28 +14,28 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Durability is what the cluster promises about an acknowledged append.
+// Durability describes the failures that an acknowledged append survives.
 //
-// An append survives as long as one server lives that has a copy: with MinISR 2, the
-// loss of any one. If all that have it are killed, the log loses what was
-// acknowledged within the last CheckpointEvery, whatever FlushEvery says. With one
-// replica, that is each time its server is killed.
+// An append survives while one server with a copy is running. With MinISR 2, it survives the
+// loss of any one server. If all servers with a copy are killed, the log loses the appends of
+// the last CheckpointEvery, regardless of FlushEvery. With one replica, that happens whenever
+// its server is killed.
 type Durability struct {
 	Replicas int // copies of each record
 	MinISR   int // copies that must have a record before it is acknowledged
-	// CheckpointEvery is how often a server notes how far its log is committed. A
-	// server that was killed cuts its log there when it comes back.
+	// CheckpointEvery is how often a server saves its high watermark. After a crash, the
+	// server truncates its log to the saved one.
 	CheckpointEvery time.Duration
-	// FlushEvery is after how many records a server flushes its log to disk; 0 leaves
-	// that to the operating system. A power cut of all copies loses what was not
-	// flushed, and what was not in a checkpoint too.
+	// FlushEvery is the number of records after which a server flushes its log to disk. Zero
+	// leaves that to the operating system. If all servers lose power, unflushed records are
+	// lost.
 	FlushEvery int64
-	// Verified says that the settings were read from the servers that have copies.
-	// Without the right to describe the cluster they are the defaults.
+	// Verified reports whether the settings were read from the servers. Without permission to
+	// describe the cluster, the store assumes the defaults.
 	Verified bool
 }
 
-// String tells the promise in one line.
+// String describes d in one line.
 func (d Durability) String() string {
 	flush := "never by count"
 	if d.FlushEvery > 0 {
@@ -45,7 +45,7 @@ func (d Durability) String() string {
 		d.Replicas, d.MinISR, d.CheckpointEvery, flush, d.Verified)
 }
 
-// meets reports what is missing.
+// meets returns an error for each requirement that d doesn't meet.
 func (d Durability) meets(want Durability) error {
 	var missing []error
 	need := func(wanted, met bool, what string, have, want any) {
@@ -61,8 +61,7 @@ func (d Durability) meets(want Durability) error {
 	return errors.Join(missing...)
 }
 
-// durabilityCheck is what the cluster promises now. An operator can change the settings of a
-// running cluster.
+// durabilityCheck tracks the cluster's durability, which an operator can change at any time.
 type durabilityCheck struct {
 	settings func(context.Context) ([][]fluss.ClusterConfig, error)
 	replicas int
@@ -71,14 +70,14 @@ type durabilityCheck struct {
 	mu      sync.Mutex
 	have    Durability
 	checked time.Time
-	broken  error // less than want
+	broken  error // set while have is less than want
 }
 
 // recheckInterval is how often heartbeats read the settings again.
 const recheckInterval = time.Minute
 
-// check reads the settings. Those that cannot be read are none at first, and the old
-// ones later.
+// check reads the settings. If that fails, it keeps the previous ones, or assumes the
+// defaults.
 func (p *durabilityCheck) check(ctx context.Context) error {
 	servers, err := p.settings(ctx)
 	p.mu.Lock()
@@ -93,7 +92,7 @@ func (p *durabilityCheck) check(ctx context.Context) error {
 	return p.broken
 }
 
-// recheck is check, where a promise is required and the last look is a while ago.
+// recheck calls check if there is a requirement and recheckInterval has passed.
 func (p *durabilityCheck) recheck(ctx context.Context) {
 	p.mu.Lock()
 	due := p.want != Durability{} && time.Since(p.checked) >= recheckInterval
@@ -109,8 +108,8 @@ func (p *durabilityCheck) now() (Durability, error) {
 	return p.have, p.broken
 }
 
-// durability reads the promise out of the settings of the servers that have copies.
-// Any of them may lead, so the weakest counts. No settings could not be read.
+// durability derives the durability from the settings of the servers that have replicas. Any
+// of them may become the leader, so the weakest setting counts.
 func durability(replicas int, servers [][]fluss.ClusterConfig) Durability {
 	d := Durability{Replicas: replicas, MinISR: 1, CheckpointEvery: 5 * time.Second, Verified: len(servers) > 0}
 	for i, settings := range servers {
@@ -137,8 +136,8 @@ func durability(replicas int, servers [][]fluss.ClusterConfig) Durability {
 	return d
 }
 
-// interval reads a duration as Fluss writes it: a number and a unit, milliseconds if
-// there is none. One that cannot be read promises nothing.
+// interval parses a Fluss duration. The default unit is milliseconds. It returns the maximum
+// duration for invalid text.
 func interval(text string) time.Duration {
 	text = strings.ReplaceAll(strings.ReplaceAll(text, " ", ""), "min", "m")
 	if _, err := strconv.Atoi(text); err == nil {

@@ -62,8 +62,7 @@ func jobIn(b, n int) string {
 	}
 }
 
-// call returns the events of a new call behind those that a job has: a claim, and
-// one of each type.
+// call returns the events of a new call: a claim, and one of each type.
 func call(job string, after store.Head, types ...string) []store.Event {
 	events := make([]store.Event, 1+len(types))
 	attempt, id := after.Events+1, uuid.NewString()

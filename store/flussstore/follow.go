@@ -7,37 +7,37 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// follower is a bucket of the log, as far as the store has followed it. Store.mu guards
-// all but its number.
+// follower reads a bucket of the log and holds its state. Store.mu guards the fields that
+// change.
 type follower struct {
 	bucket int
 	jobs
-	next     int64               // all below is known
-	last     record              // the one before it, as far as a checkpoint names it
-	reading  chan struct{}       // closed when the call that reads on has ended; nil: none does
-	synced   bool                // all was known once that the log had then
+	next     int64               // offset of the next record to apply
+	last     record              // offset, ID and time of the previous record
+	reading  chan struct{}       // closed when the current read ends; nil if there is none
+	synced   bool                // the follower has reached an append of this store
 	pending  map[string]*pending // appends that wait to be read back, by their last event ID
 	indexing chan struct{}       // holds a value while reindex runs
 
-	begun   bool  // the last checkpoint was looked for
+	begun   bool  // restore has succeeded
 	failed  error // of the last read, if it was in the background
-	saving  bool  // one is being written
-	saved   int64 // up to where there is one
-	savedMS int64 // and the commit time there
+	saving  bool  // a checkpoint is being written
+	saved   int64 // Next of the last checkpoint
+	savedMS int64 // its LastMS
 
 	spilling bool    // a run is being written
 	jitter   float64 // in [0, 1); keeps workers from writing the same run at once
 
-	used   time.Time // when a call last named one of its jobs
+	used   time.Time // last Load or Append
 	named  time.Time // latest heartbeat of another worker that names the bucket
-	looked time.Time // when it was last read up to its end
-	lost   time.Time // when Due last could not reach it
-	why    error     // and why, until it can
+	polled time.Time // last read to the end
+	lost   time.Time // last time that Due couldn't reach the bucket
+	cause  error     // the error then; nil after a success
 }
 
-// follow reads a bucket on until it is known up to an offset. The first call begins
-// with the last checkpoint. One call at a time reads, for all that wait. A long read
-// runs in the background, so that calls with a short deadline make progress too.
+// follow applies the records of a bucket up to an offset. The first call restores the last
+// checkpoint. One call at a time reads, and the others wait for it. A long read runs in the
+// background, so that calls with a short deadline also make progress.
 func (s *Store) follow(ctx context.Context, p *follower, to int64) error {
 	for waited := false; ; waited = true {
 		var err error
@@ -76,7 +76,7 @@ func (s *Store) follow(ctx context.Context, p *follower, to int64) error {
 	}
 }
 
-// release ends a read, and passes an error on to the calls that wait for it.
+// release ends a read, and passes err to the waiting calls.
 func (s *Store) release(p *follower, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,7 @@ func (s *Store) readOn(ctx context.Context, p *follower, to int64) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.next, p.looked = max(p.next, to), time.Now()
+	p.next, p.polled = max(p.next, to), time.Now()
 	return nil
 }
 

@@ -13,26 +13,26 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// heartbeatsSuffix makes the name of the table of heartbeats out of that of the log.
+// heartbeatsSuffix is appended to the log's name for the table of heartbeats.
 const heartbeatsSuffix = "_heartbeats"
 
 var heartbeatSchema = row.Schema{
 	{Name: "incarnation", Kind: row.STRING},
 	{Name: "worker", Kind: row.STRING, Nullable: true},
-	{Name: "beat_ms", Kind: row.BIGINT, Nullable: true}, // by the worker's clock: a sign that it has changed
+	{Name: "beat_ms", Kind: row.BIGINT, Nullable: true}, // by the worker's clock
 	{Name: "note", Kind: row.STRING, Nullable: true},
 	{Name: "buckets", Kind: row.STRING, Nullable: true}, // that the worker uses, as a JSON array
 }
 
-// expireHeartbeats is how old the row of an incarnation is when it is removed.
+// expireHeartbeats is the age at which a heartbeat is deleted.
 const expireHeartbeats = 7 * 24 * time.Hour
 
-// heartbeats is a small table beside the log, which the first heartbeat creates.
+// heartbeats is a table with a row for each incarnation. The first heartbeat creates it.
 type heartbeats struct {
 	c   *fluss.Client
 	log *fluss.TableInfo
 
-	mu    sync.Mutex // guards what follows, and lets one heartbeat at a time go
+	mu    sync.Mutex // guards the fields below, and serializes heartbeats
 	table *fluss.Table
 	seen  map[string]beat // by incarnation
 }
@@ -44,11 +44,10 @@ type beat struct {
 	old bool // by its writer's clock, it was already old then
 }
 
-// Heartbeat implements [store.Store]. Fluss does not tell when it took a row, and
-// the clocks of workers differ. So an incarnation is silent since this store first
-// read its last heartbeat: a store that has just been opened takes each for a living
-// one at first. It leaves out the note of a heartbeat that looks old, or each new
-// worker would observe the pauses of those that died long ago.
+// Heartbeat implements [store.Store]. Rows have no commit time here, and the clocks of workers
+// differ. So Silent is the time since this store first read a heartbeat, and a new store
+// considers all incarnations alive. It omits the note of a heartbeat that looks old, so that a
+// new worker ignores the pauses of workers that died long ago.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	if err := s.check(ctx); err != nil {
 		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, err)

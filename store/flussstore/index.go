@@ -12,20 +12,20 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// SetIndexer replaces the function that derives the index of jobs to which others
-// have appended. A store that encrypts the details of events needs one. Call it
-// before any other method.
+// SetIndexer sets the function that derives the index entry of a job to which another store
+// has appended. A wrapper that encrypts events needs it. The function must be pure and safe
+// for concurrent use. Call SetIndexer before any other method.
 func (s *Store) SetIndexer(index func(*store.History) (store.Index, error)) {
 	s.mu.Lock() // for the tasks in the background
 	defer s.mu.Unlock()
 	s.indexer = index
 }
 
-// pollTimeout is how long a look at the index waits for a bucket that it knows already.
+// pollTimeout limits how long poll waits for the end of a bucket.
 const pollTimeout = time.Second
 
-// poll follows a bucket to its present end, without a barrier if it was followed
-// before. Such a bucket may lag while it cannot be reached.
+// poll reads a bucket to its current end. Only the first call appends a barrier. Later calls
+// return nil for an unreachable bucket, whose state may then be out of date.
 func (s *Store) poll(ctx context.Context, p *follower) error {
 	s.mu.Lock()
 	synced := p.synced
@@ -65,7 +65,7 @@ func (s *Store) entriesLocked(yield func(*store.Entry) bool) {
 	}
 }
 
-// firstLocked returns the first entries of the index that are chosen, in an order.
+// firstLocked returns the first index entries that choose accepts, in the given order.
 func (s *Store) firstLocked(limit int, order func(a, b *store.Entry) int, choose func(*store.Entry) bool) (page []*store.Entry) {
 	for e := range s.entriesLocked {
 		if choose(e) {

@@ -21,21 +21,21 @@ type jobs struct {
 	size  int    // approximate size of their new events, in bytes
 }
 
-// job is what is known of a job.
+// job is the state of a job.
 type job struct {
 	store.Head
-	claim   uint64         // a hash of the attempt and call that have the job
-	firstMS int64          // when its first event came
-	lastMS  int64          // and the last one
-	at      []int64        // the offsets of all its events
-	records []store.Record // the last of them; those before are only in the log
-	entry   store.Entry    // the index; its Job is empty before it is known
+	claim   uint64         // hash of the attempt and call of the last STARTED
+	firstMS int64          // commit time of the first event
+	lastMS  int64          // commit time of the last event
+	at      []int64        // offsets of all events
+	records []store.Record // the latest events; earlier ones are only in the log
+	entry   store.Entry    // its Job is empty until it is derived
 	stale   bool
-	over    bool // it has ended, and stays in memory
+	over    bool // the job has ended, but stays in memory: see jobs.span
 }
 
-// claimOf hashes what stands before the step in an event ID, JOB/ATTEMPT.CALL/STEP, by
-// FNV-1a: claims of one job only are compared, and their calls have random IDs.
+// claimOf hashes an event ID, JOB/ATTEMPT.CALL/STEP, without its step. FNV-1a is enough,
+// because only claims of one job are compared, and calls have random IDs.
 func claimOf(event string) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range strings.LastIndexByte(event, '/') + 1 {
@@ -55,10 +55,9 @@ func (m *jobs) find(name string) job {
 	return m.ended[keyOf(name)].job()
 }
 
-// counts is the rule that makes histories out of a log that refuses nothing: an
-// event counts if its step is the next one of its job, and it claims the job or
-// belongs to the claim in force. All others are void. Without the second half, a
-// part of an append could count that came too late.
+// counts reports whether an event becomes part of the job's history. Its step must be the next
+// one, and it must claim the job or belong to the current claim. Without the second condition,
+// a part of a late append could count.
 func (j *job) counts(e *store.Event) bool {
 	return e.Step == j.Events+1 && (e.Type == store.Started || j.Events > 0 && claimOf(e.EventID) == j.claim)
 }
@@ -91,14 +90,14 @@ func (m *jobs) add(r *record) *job {
 	return j
 }
 
-// invalidate has the index of a job derived anew.
+// invalidate marks a job's index entry as stale.
 func (m *jobs) invalidate(j *job) {
 	if !j.stale {
 		j.stale, m.stale = true, append(m.stale, j)
 	}
 }
 
-// detach parts the texts of an event from the batch that they came in.
+// detach copies the strings of an event, so that they don't keep their batch in memory.
 func detach(e *store.Event) {
 	all := e.JobID + e.EventID + e.Type + e.ActionID + e.PayloadDigest + e.Detail
 	for _, s := range [...]*string{&e.JobID, &e.EventID, &e.Type, &e.ActionID, &e.PayloadDigest, &e.Detail} {
@@ -106,8 +105,7 @@ func detach(e *store.Event) {
 	}
 }
 
-// list makes the index list a job as x says, or forgets most of a job that has
-// ended.
+// list sets a job's index entry, or replaces an ended job by its summary.
 func (m *jobs) list(j *job, x store.Index) {
 	name, now := j.records[0].JobID, time.UnixMilli(j.lastMS)
 	if j.stale = false; x.State == store.Ended && m.span > 0 && j.lastMS-j.firstMS > m.span {

@@ -20,16 +20,16 @@ var jobsSchema = row.Schema{
 	{Name: "job_id", Kind: row.STRING},
 	{Name: "state", Kind: row.STRING, Nullable: true},
 	{Name: "worker", Kind: row.STRING, Nullable: true},
-	{Name: "action_id", Kind: row.STRING, Nullable: true}, // the last one that the history names
+	{Name: "action_id", Kind: row.STRING, Nullable: true}, // of the latest event with an action
 	{Name: "target", Kind: row.STRING, Nullable: true},
 	{Name: "reason", Kind: row.STRING, Nullable: true},
 	{Name: "since_ms", Kind: row.BIGINT, Nullable: true},
 	{Name: "events", Kind: row.INT, Nullable: true},
-	{Name: "log_offset", Kind: row.BIGINT, Nullable: true}, // of its last event: the row with the greatest stays
+	{Name: "log_offset", Kind: row.BIGINT, Nullable: true}, // of the last event; the row's version
 }
 
-// jobsProperties are those of the table. Workers write without waiting for each
-// other, so the table itself keeps a row from being replaced by an older one.
+// jobsProperties returns the table's properties. Workers write concurrently, so the merge
+// engine must keep an older row from replacing a newer one.
 func jobsProperties(replicas int) map[string]string {
 	p := keyedProperties(replicas)
 	p[propMerge], p[propMergeVersion] = "versioned", "log_offset"
@@ -51,7 +51,7 @@ func (r *jobRow) values() []row.Value {
 	}
 }
 
-// rowOf returns the row of a job. Its index may leave out since when it is so.
+// rowOf returns the row of a job. A zero x.Since means the time of the last event.
 func rowOf(name string, records []store.Record, offset int64, x store.Index) jobRow {
 	last := &records[len(records)-1]
 	r := jobRow{job: name, events: last.Step, offset: offset, Index: x}
@@ -64,7 +64,7 @@ func rowOf(name string, records []store.Record, offset int64, x store.Index) job
 	return r
 }
 
-// jobsWriter brings the table up to date in the background, a little behind the log.
+// jobsWriter updates the table in the background.
 type jobsWriter struct {
 	c       *fluss.Client
 	log     *fluss.TableInfo
@@ -72,14 +72,14 @@ type jobsWriter struct {
 	table   *fluss.Table
 
 	mu   sync.Mutex
-	rows map[string]jobRow // the last of each job that is not in the table yet
+	rows map[string]jobRow // unwritten rows, by job
 	wake chan struct{}
 }
 
-// maxRows is how many rows wait at most. Those that find no place are left out.
+// maxRows limits the unwritten rows. Further ones are dropped.
 const maxRows = 100_000
 
-// add has a row written soon.
+// add queues a row.
 func (b *jobsWriter) add(r jobRow) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -93,7 +93,7 @@ func (b *jobsWriter) add(r jobRow) {
 	}
 }
 
-// flush writes what waits.
+// flush writes the queued rows.
 func (b *jobsWriter) flush(ctx context.Context) error {
 	b.mu.Lock()
 	rows := b.rows
@@ -135,7 +135,7 @@ func (b *jobsWriter) open(ctx context.Context) (_ *fluss.Table, err error) {
 	return b.table, err
 }
 
-// flushInterval is how long rows wait for others.
+// flushInterval is the minimum time between two writes.
 const flushInterval = 200 * time.Millisecond
 
 // run flushes the rows until the store is closed, and then once more.
@@ -146,14 +146,14 @@ func (b *jobsWriter) run(s *Store) {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			defer cancel()
 			if err := b.flush(ctx); err != nil {
-				s.log.WarnContext(ctx, "table of jobs is behind", "err", err)
+				s.log.WarnContext(ctx, "table of jobs is behind", "error", err)
 			}
 			return
 		case <-b.wake:
 		}
 		pause := flushInterval
 		if err := b.flush(s.background); err != nil && s.background.Err() == nil {
-			s.log.WarnContext(s.background, "table of jobs is behind", "err", err)
+			s.log.WarnContext(s.background, "table of jobs is behind", "error", err)
 			pause = 10 * time.Second
 		}
 		select {
@@ -163,9 +163,8 @@ func (b *jobsWriter) run(s *Store) {
 	}
 }
 
-// FillJobs writes the row of every job into the table [JobsTable], and creates the
-// table if it does not exist. With Options.Jobs, the store keeps it current from then
-// on. Call it for a log that has jobs already, and whenever rows are missing or behind.
+// FillJobs writes the row of every job to the table [JobsTable], and returns their number. It
+// needs Options.Jobs. Call it for a log that already has jobs, or if rows are out of date.
 func (s *Store) FillJobs(ctx context.Context) (int, error) {
 	b := s.jobsWriter
 	if b == nil {

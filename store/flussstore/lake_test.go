@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/witness"
+	"github.com/intentlog/intentlog/internal/test/interop"
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
@@ -20,7 +20,7 @@ import (
 // rules of the lake, unless the table says otherwise.
 func TestJavaLookupWithLakehouse(t *testing.T) {
 	testenv.Long(t)
-	testenv.Feature(t, testenv.Java, func() error { return witness.Java.Available(t.Context()) })
+	testenv.Feature(t, testenv.Java, func() error { return interop.Java.Available(t.Context()) })
 	c := flusstest.NewCluster(t, flusstest.ClusterOptions{Lake: true, QuickStart: true})
 	o := newTable(t, c.Bootstrap(), flussstore.Options{Buckets: 2, Jobs: true})
 	st, err := flussstore.Open(t.Context(), c.Bootstrap(), &o)
@@ -62,7 +62,7 @@ func TestJavaLookupWithLakehouse(t *testing.T) {
 // upsert writes a row back by the Java client, and returns what a column had before.
 func upsert(t *testing.T, c *flusstest.Cluster, table, key, column, value string, more ...string) string {
 	t.Helper()
-	classPath, err := witness.Java.Cached()
+	classPath, err := interop.Java.Cached()
 	require.NoError(t, err)
 	out, err := javatest.Run(t.Context(), javatest.Command{
 		Name: "Upsert.java", ClassPath: classPath, Class: filepath.Join(programs, "Upsert.java"),

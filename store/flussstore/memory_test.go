@@ -18,17 +18,17 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// memoryTable is a table in this process. Some appends get no answer, and arrive late or
+// memoryTable is a table in this process. Some appends get no response, and arrive late or
 // never.
 type memoryTable struct {
 	mu   sync.Mutex
 	logs [][]record // by bucket
 	late []func()   // appends that have still to arrive
 	rng  *rand.Rand
-	odds int // one append in so many gets no answer; 0: none
+	odds int // one append in so many gets no response; 0: none
 }
 
-var errLost = errors.New("no answer")
+var errLost = errors.New("no response")
 
 func newMemoryTable(buckets, odds int, seed uint64) *memoryTable {
 	return &memoryTable{logs: make([][]record, buckets), odds: odds, rng: rand.New(rand.NewPCG(seed, 1))}
@@ -66,7 +66,7 @@ func (m *memoryTable) append(_ context.Context, bucket int, events []store.Event
 	return 0, errLost
 }
 
-// arrive lets all late appends arrive. From then on, each gets its answer.
+// arrive lets all late appends arrive. From then on, each gets its response.
 func (m *memoryTable) arrive() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,21 +13,17 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Open opens the log of the cluster that the bootstrap addresses belong to:
-// host:port, with commas between. It returns when one bucket of the table has a
-// leader. Buckets are independent, and a call that needs another one waits for it
-// alone.
+// Open opens a log. bootstrap is a comma-separated list of host:port addresses of the cluster.
+// Open returns as soon as one bucket has a leader. opts may be nil.
 //
-// The error is a store.ErrNotFound for a table that does not exist, unless
-// Options.Create is set; an [UnfitError] for one that could lose or hide events; a
-// store.ErrCorrupt for one whose beginning is gone; a store.ErrNotDurableEnough for
-// one that promises less than Options.Require; and an [ErrForgotten] for one that
-// gets no leader.
+// Open returns store.ErrNotFound if the table doesn't exist and Options.Create is false, an
+// [UnfitError] if the table could lose or hide events, store.ErrCorrupt if its first events
+// are gone and no checkpoint covers them, store.ErrNotDurableEnough if it doesn't meet
+// Options.Require, and [ErrNoLeader] if it never gets a leader.
 //
-// A log that loses acknowledged events while the store is open returns a
-// store.ErrLogRegressed from then on, for each call on that bucket. The store
-// compares what it saw last after every new connection, leader and pause. Open it
-// anew to go on with what the log still has.
+// If a bucket loses acknowledged events while the store is open, all later calls for that
+// bucket return store.ErrLogRegressed. Open the log again to continue with the remaining
+// events.
 func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
 	o := opts.withDefaults()
 	c := newClient(bootstrap, o)
@@ -62,7 +58,7 @@ func open(ctx context.Context, c *fluss.Client, o Options) (*Store, error) {
 	s := newStore(log, t.Info().Buckets, o)
 	log.readBack(s.readBack)
 	s.durabilityCheck = durabilityCheck{settings: t.ServerConfigs, replicas: t.Info().Replicas(), want: o.Require}
-	wg.Go(func() { begins = t.Begins(ctx) })
+	wg.Go(func() { begins = t.FirstOffsets(ctx) })
 	wg.Go(func() { weak = s.durabilityCheck.check(ctx) })
 	wg.Wait()
 	expires := !disabled(t.Info().Properties[propTTL])
@@ -98,7 +94,7 @@ func open(ctx context.Context, c *fluss.Client, o Options) (*Store, error) {
 	return s, weak
 }
 
-// openTable opens a table. With create, it creates what does not exist yet.
+// openTable opens a table. With create, it first creates a missing database or table.
 func openTable(ctx context.Context, c *fluss.Client, path fluss.Path, create bool, d fluss.TableDescriptor) (*fluss.Table, error) {
 	if create {
 		exists, err := c.TableExists(ctx, path)
@@ -123,8 +119,8 @@ func openTable(ctx context.Context, c *fluss.Client, path fluss.Path, create boo
 	default:
 		return nil, &UnfitError{Table: path.String(), What: "description", Have: err.Error(), Want: "a table of this library"}
 	}
-	// Servers may go on for a moment to tell of an earlier table of that name. IDs only
-	// grow. Any other error is for the calls that come next.
+	// Servers may briefly still report an earlier table with this name, which has a lower ID.
+	// Later calls report any other error.
 	_ = retry(ctx, func() error { return t.Changed(ctx) }, func(err error) bool {
 		var changed *fluss.TableChangedError
 		return errors.As(err, &changed) && changed.Now >= 0 && changed.Now < changed.Was
@@ -145,10 +141,8 @@ func openKeyed(ctx context.Context, c *fluss.Client, path fluss.Path, create boo
 	return t, storeError(t.AwaitLeader(ctx))
 }
 
-// retryCreate repeats a creation that failed without a reason: its response was lost, or
-// the coordinator stumbled over another one of the same name, which it reports as an
-// unknown error. What was created meanwhile, by this process or another, is no
-// error.
+// retryCreate retries a creation whose response was lost, or that raced with another one,
+// which the coordinator reports as an unknown error. It ignores the error code exists.
 func retryCreate(ctx context.Context, exists msg.Code, create func() error) error {
 	err := retry(ctx, create, func(err error) bool {
 		var transport *fluss.TransportError
@@ -160,12 +154,11 @@ func retryCreate(ctx context.Context, exists msg.Code, create func() error) erro
 	return err
 }
 
-// retry calls f up to eight times, with pauses of five seconds in all, while it
-// fails with an error that passes by itself.
-func retry(ctx context.Context, f func() error, passes func(error) bool) error {
+// retry calls f up to eight times within a few seconds, while it fails with a transient error.
+func retry(ctx context.Context, f func() error, transient func(error) bool) error {
 	for pause := 20 * time.Millisecond; ; pause *= 2 {
 		err := f()
-		if err == nil || !passes(err) || pause > 2*time.Second {
+		if err == nil || !transient(err) || pause > 2*time.Second {
 			return err
 		}
 		select {

@@ -295,7 +295,7 @@ func TestDurabilityMixedServers(t *testing.T) {
 func TestOpenPasswordWithoutTLS(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Users: map[string]string{"worker": "secret"}}, func(t *testing.T, fake *flusstest.Fake) {
 		o := flussstore.Options{Create: true, User: "worker", Password: "secret"}
-		// The fake stands at an address that is no loopback.
+		// The fake's address is not a loopback address.
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			return fake.Dial(ctx, network, fake.Bootstrap())
 		}
@@ -329,7 +329,7 @@ func TestOpenPasswordOtherHost(t *testing.T) {
 			return fake.Dial(ctx, network, addr)
 		}
 		_, err := flussstore.Open(t.Context(), named, &o)
-		require.ErrorIs(t, err, fluss.ErrStranger)
+		require.ErrorIs(t, err, fluss.ErrUntrustedAddr)
 		require.Contains(t, err.Error(), fake.Tablet(0))
 		require.True(t, met[fake.Tablet(0)])
 

@@ -17,10 +17,10 @@ const (
 	DefaultTable    = "job_events"
 )
 
-// Password is a secret that does not print.
+// Password is a secret. Printing or logging it shows a placeholder.
 type Password = fluss.Password
 
-// Options configure [Open]. Nil and zero mean the defaults.
+// Options configures [Open]. The zero value of each field selects its default.
 type Options struct {
 	Database string // defaults to DefaultDatabase
 	Table    string // defaults to DefaultTable
@@ -31,54 +31,50 @@ type Options struct {
 	Buckets  int // of a new table; defaults to 1
 	Replicas int // of a new table; defaults to the cluster's
 
-	// Retention is how long the log keeps a job after it has ended. It must be at least
-	// that of the workers. A new table records it, and gets a TTL of three times as
-	// much. Open refuses a table with another retention or a shorter TTL. Defaults to
-	// the table's; a new table then keeps all events for ever.
+	// Retention is how long the log keeps a job after it has ended. A new table records it,
+	// and gets a TTL three times as long. Open refuses a table with another retention or a
+	// shorter TTL, and intentlog.Open refuses a worker with another Retention. Defaults to the
+	// table's retention; a new table then keeps all jobs.
 	Retention time.Duration
 
-	// ReadRemote reads segments of the log that the cluster has moved to its remote
-	// storage: see [RemoteDir] for one in a directory. Open then accepts a table that
-	// does not keep all segments on the servers' disks, and creates such a table.
+	// ReadRemote reads segments that the cluster has moved to remote storage; see [RemoteDir].
+	// If nil, the table must keep all segments on the servers' disks.
 	ReadRemote ReadRemote
 
-	// Lake lets the cluster copy a new table into its lakehouse. Such a table has one
-	// bucket: the lake looks for a job's events where its own rules put them.
+	// Lake lets the cluster copy a new table to its lakehouse. The table must have one bucket,
+	// because the lakehouse assigns jobs to buckets by other rules.
 	Lake bool
 
-	// Jobs keeps the table [JobsTable] current, for Flink SQL and lookups. The store
-	// writes the row of each job that it appends to, within a second. The row of a
-	// worker that was killed may be behind. Nothing in this library reads the table.
+	// Jobs makes the store update the table [JobsTable] within a second of each append, for
+	// Flink SQL and lookups. A killed worker may leave rows out of date. The library never
+	// reads the table.
 	Jobs bool
 
-	// Require refuses a log that promises less. Zero fields require nothing. What
-	// cannot be verified counts as not met. An operator can lower the settings of a
-	// running cluster: with a heartbeat, the store looks again once a minute, and
-	// returns a store.ErrNotDurableEnough for each append until they are back.
+	// Require is the minimum durability. Zero fields require nothing, and a setting that can't
+	// be read counts as not met. Heartbeats check it again once a minute. While it isn't met,
+	// appends return store.ErrNotDurableEnough.
 	Require Durability
 
-	// User and Password authenticate by SASL/PLAIN. Without TLS they are sent to
-	// loopback addresses only, unless AllowPlaintextCredentials is set. A server names
-	// the others, so the password goes only to hosts of the bootstrap list, to
-	// addresses that AllowAddr has allowed, and over TLS to names that the certificate
-	// proves.
+	// User and Password authenticate with SASL/PLAIN. Without TLS, they are sent only to
+	// loopback addresses, unless AllowPlaintextCredentials is set. A server could announce any
+	// address, so they are sent only to bootstrap hosts, to addresses that AllowAddr accepts,
+	// and to hosts with a verified certificate.
 	User                      string
 	Password                  Password
 	AllowPlaintextCredentials bool
-	// TLS is put on every connection. Fluss speaks no TLS itself: a proxy in front of
-	// it must.
+	// TLS enables TLS on all connections. Fluss doesn't support TLS, so it needs a proxy.
 	TLS *tls.Config
 	// Dial opens connections. Defaults to a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// AllowAddr is called before an address is dialled that the cluster named. If nil,
+	// AllowAddr checks each address that the cluster announces, before it is dialed. If nil,
 	// all are allowed.
 	AllowAddr func(addr string) error
 
-	// Timeout bounds a request with its retries. Defaults to 30 s, which is also the
-	// most: an append must arrive within [store.Landing].
+	// Timeout limits a request, including its retries. Defaults to 30 seconds. That is also
+	// the maximum, because an append must arrive within [store.Landing].
 	Timeout time.Duration
 
-	Logger *slog.Logger // if nil, nothing is logged
+	Logger *slog.Logger // if nil, logging is disabled
 }
 
 func (o *Options) withDefaults() Options {

@@ -17,12 +17,11 @@ type Projection struct {
 	t *fluss.Table
 }
 
-// OpenProjection opens the projection in Options.Database. With Options.Create, it
-// creates a table that does not exist, as [DDL] says, with Options.Buckets and
-// Options.Replicas. Of the other options, those about the connection count.
+// OpenProjection opens the projection in Options.Database. It uses Options.Create, Buckets and
+// Replicas, and the options for connections.
 //
-// The error is a store.ErrNotFound for a table that does not exist, and an
-// [UnfitError] for one of other columns, or with another key or merge engine.
+// It returns store.ErrNotFound if the table doesn't exist, and an [UnfitError] if its columns,
+// key or merge engine differ from those of [DDL].
 func OpenProjection(ctx context.Context, bootstrap string, opts *Options) (*Projection, error) {
 	o := opts.withDefaults()
 	c := newClient(bootstrap, o)
@@ -57,8 +56,7 @@ func (p *Projection) Get(ctx context.Context, ids []string) ([]store.Event, erro
 	return events, storeError(err)
 }
 
-// Put adds rows, each under its event ID, and returns once they are durable. A row
-// that is there already stays as it is.
+// Put adds rows, and returns once they are durable. It doesn't change existing rows.
 func (p *Projection) Put(ctx context.Context, rows []store.Event) error {
 	if len(rows) == 0 {
 		return nil

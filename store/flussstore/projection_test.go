@@ -49,7 +49,7 @@ func TestProjectionOnFluss(t *testing.T) {
 		require.NoError(t, err)
 		defer sink.Close()
 		want := project(t, st, sink)[0]
-		// The first row stays, whoever writes another.
+		// A later row doesn't replace the first.
 		forged := want
 		forged.Detail = "another"
 		require.NoError(t, sink.Put(t.Context(), []store.Event{forged}))

@@ -54,8 +54,8 @@ func (s *Store) current(ctx context.Context, name string) (j job, now time.Time,
 	return j, now, err
 }
 
-// View implements [store.Store]. While the job's bucket cannot be reached, it
-// returns what was known before.
+// View implements [store.Store]. While the job's bucket is unreachable, it returns the last
+// known history.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	h, err := s.view(ctx, job)
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *Store) view(ctx context.Context, name string) (h store.History, err err
 func (s *Store) history(ctx context.Context, name string, j *job) (store.History, error) {
 	s.mu.Lock()
 	h := store.History{Job: name, Head: j.Head, Now: s.clock.now()}
-	for _, p := range s.followers { // the job's own bucket is among those that are known
+	for _, p := range s.followers { // at least the job's own bucket is current
 		if ms := max(p.deleted, j.lastMS); j.Events == 0 && ms > 0 && ms > h.Deleted.UnixMilli() {
 			h.Deleted = time.UnixMilli(ms)
 		}

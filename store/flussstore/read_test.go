@@ -25,8 +25,8 @@ func TestLoadErrors(t *testing.T) {
 		want    error
 		corrupt func(t *testing.T, fake *flusstest.Fake)
 	}{
-		"the beginning is gone":    {store.ErrCorrupt, func(t *testing.T, fake *flusstest.Fake) { fake.Trim(logPath, 0, 2) }},
-		"empty responses for ever": {os.ErrDeadlineExceeded, edit(func(b *msg.FetchLogResult) { b.Records = nil })},
+		"the beginning is gone":   {store.ErrCorrupt, func(t *testing.T, fake *flusstest.Fake) { fake.Trim(logPath, 0, 2) }},
+		"empty responses forever": {os.ErrDeadlineExceeded, edit(func(b *msg.FetchLogResult) { b.Records = nil })},
 		"no response": {os.ErrDeadlineExceeded, func(t *testing.T, fake *flusstest.Fake) {
 			fake.SetHook(on(msg.KeyFetchLog, flusstest.Action{DropRequest: true}))
 		}},
@@ -74,7 +74,7 @@ func drop(t *testing.T, fake *flusstest.Fake) {
 	require.NoError(t, c.DropTable(t.Context(), fluss.Path(logPath)))
 }
 
-// Of jobs that have ended, the store only remembers where their events stand.
+// The store keeps only the offsets of an ended job's events.
 func TestLoadEndedJob(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		job := jobIn(0, 0)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,12 +24,23 @@ func TestScanRemoteSegments(t *testing.T) {
 	c := flusstest.NewCluster(t, flusstest.ClusterOptions{QuickStart: true, Config: map[string]string{
 		"log.segment.file-size": "64kb", "remote.log.task-interval-duration": "500ms",
 	}})
+	checkRemote(t, c, func(ctx context.Context, file flussstore.RemoteFile, p []byte, offset int64) (int, error) {
+		if _, err := file.Credentials(ctx); err != nil {
+			return 0, err
+		}
+		return flussstore.RemoteDir(c.RemoteDir())(ctx, file, p, offset)
+	})
+}
+
+// checkRemote fills a log, waits until the server has removed the old segments from its disk, and
+// reads the log with a new store.
+func checkRemote(t *testing.T, c *flusstest.Cluster, read flussstore.ReadRemote) {
+	t.Helper()
+	var reads atomic.Int64
 	o := newTable(t, c.Bootstrap(), flussstore.Options{
 		ReadRemote: func(ctx context.Context, file flussstore.RemoteFile, p []byte, offset int64) (int, error) {
-			if _, err := file.Credentials(ctx); err != nil {
-				return 0, err
-			}
-			return flussstore.RemoteDir(c.RemoteDir())(ctx, file, p, offset)
+			reads.Add(1)
+			return read(ctx, file, p, offset)
 		},
 	})
 	st, err := flussstore.Open(t.Context(), c.Bootstrap(), &o)
@@ -53,6 +65,7 @@ func TestScanRemoteSegments(t *testing.T) {
 	require.NoError(t, err)
 	defer fresh.Close()
 	require.Equal(t, want, scan(t, fresh))
+	require.Positive(t, reads.Load())
 
 	o.ReadRemote = nil
 	_, err = flussstore.Open(t.Context(), c.Bootstrap(), &o)

@@ -12,9 +12,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// restore begins a bucket with its last checkpoint. One that does not fit the log is
-// passed over for the one before. Without any, the bucket is read from its
-// beginning, if that still exists.
+// restore loads the newest checkpoint that matches the log. If there is none, the bucket is
+// read from its first record, which must still exist.
 func (s *Store) restore(ctx context.Context, p *follower) error {
 	if s.archive == nil {
 		return nil
@@ -29,7 +28,7 @@ func (s *Store) restore(ctx context.Context, p *follower) error {
 			unchecked = err
 		}
 		if err != nil {
-			s.log.WarnContext(ctx, "checkpoint passed over", "bucket", p.bucket, "err", err)
+			s.log.WarnContext(ctx, "checkpoint skipped", "bucket", p.bucket, "error", err)
 		}
 		found = err == nil
 		return found
@@ -47,13 +46,12 @@ func (s *Store) restore(ctx context.Context, p *follower) error {
 	case first > 0:
 		return fmt.Errorf("%w: bucket %d begins at offset %d, and no checkpoint reaches it", store.ErrCorrupt, p.bucket, first)
 	case err != nil && ctx.Err() == nil:
-		s.log.WarnContext(ctx, "checkpoints not read", "bucket", p.bucket, "err", err)
+		s.log.WarnContext(ctx, "checkpoints not read", "bucket", p.bucket, "error", err)
 	}
 	return ctx.Err()
 }
 
-// skip goes on with a newer checkpoint, where that is less to read than the log.
-// Only a bucket that this store does not write to is so far behind.
+// skip loads a newer checkpoint if that saves reading much of the log.
 func (s *Store) skip(ctx context.Context, p *follower) {
 	s.mu.Lock()
 	writing := len(p.pending) > 0
@@ -68,12 +66,12 @@ func (s *Store) skip(ctx context.Context, p *follower) {
 		return
 	}
 	_ = s.archive.latest(ctx, p.bucket, func(content []byte) bool {
-		_ = s.adopt(ctx, p, content) // else the log has all
+		_ = s.adopt(ctx, p, content) // after an error, the log is read instead
 		return true
 	})
 }
 
-// adopt takes over a checkpoint, if it is one of this log.
+// adopt replaces the state of a bucket by a checkpoint, if it matches the log.
 func (s *Store) adopt(ctx context.Context, p *follower, content []byte) error {
 	var c checkpoint
 	if err := gob.NewDecoder(bytes.NewReader(content)).Decode(&c); err != nil {
@@ -101,7 +99,7 @@ func (s *Store) adopt(ctx context.Context, p *follower, content []byte) error {
 		return nil
 	})
 	if err == nil && (last.offset != c.Next-1 || last.EventID != c.LastEvent || last.CommitMS != c.LastMS) {
-		err = fmt.Errorf("%w: event %q stands at offset %d, the checkpoint has %q", store.ErrForeign, last.EventID, last.offset, c.LastEvent)
+		err = fmt.Errorf("%w: event %q is at offset %d, the checkpoint has %q", store.ErrForeign, last.EventID, last.offset, c.LastEvent)
 	}
 	if err == nil {
 		err = s.loadFilters(ctx, p, c.Runs)
@@ -115,11 +113,11 @@ func (s *Store) adopt(ctx context.Context, p *follower, content []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(p.pending) > 0 || p.next >= c.Next { // it could hide the events of an append
-		return errors.New("the log is read already")
+		return errors.New("checkpoint is not needed")
 	}
 	for name, old := range p.open {
-		if j := known.open[name]; j != nil && j.Last == old.Last && !old.stale {
-			known.open[name], j.stale = old, false // with its lease
+		if j := known.open[name]; j != nil && j.Last == old.Last && !old.stale && len(old.records) == len(old.at) {
+			known.open[name], j.stale = old, false // keep its lease
 		}
 	}
 	p.jobs, p.next, p.last, p.saved, p.savedMS = known, c.Next, last, c.Next, c.LastMS

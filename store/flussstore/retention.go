@@ -76,7 +76,7 @@ func (s *Store) maintain() {
 		}
 		pause = s.retention / 4
 		if err := s.preserve(s.background); err != nil && s.background.Err() == nil {
-			s.log.WarnContext(s.background, "log not maintained", "err", err)
+			s.log.WarnContext(s.background, "log not maintained", "error", err)
 			pause = time.Minute
 		}
 	}

@@ -90,7 +90,7 @@ func soakWorker(ctx context.Context, id, bootstrap, fakeService string, remote R
 	for ; ; time.Sleep(time.Second) {
 		st, err := Open(ctx, bootstrap, &Options{Create: true, Buckets: 8, Jobs: true, ReadRemote: remote})
 		if err != nil {
-			slog.Warn("log not opened", "err", err)
+			slog.Warn("log not opened", "error", err)
 			continue
 		}
 		st.every, st.runSize = 100, 20
@@ -100,7 +100,7 @@ func soakWorker(ctx context.Context, id, bootstrap, fakeService string, remote R
 		if err == nil {
 			return st, w
 		}
-		slog.Warn("worker not opened", "err", err, "close", st.Close())
+		slog.Warn("worker not opened", "error", err, "close", st.Close())
 	}
 }
 

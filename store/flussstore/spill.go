@@ -25,7 +25,7 @@ func (s *Store) spillLaterLocked(p *follower) {
 	p.spilling = true
 	s.tasks.Go(func() {
 		if err := s.spill(s.background, p); err != nil && s.background.Err() == nil {
-			s.log.WarnContext(s.background, "ended jobs stay in memory", "bucket", p.bucket, "err", err)
+			s.log.WarnContext(s.background, "ended jobs stay in memory", "bucket", p.bucket, "error", err)
 			select {
 			case <-time.After(time.Minute):
 			case <-s.background.Done():

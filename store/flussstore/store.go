@@ -26,19 +26,19 @@ type Store struct {
 	indexer         func(*store.History) (store.Index, error)
 	id              int64 // of the log's table
 
-	// retention is how long jobs are kept that have ended; zero: for ever.
+	// retention is how long ended jobs are kept. Zero keeps all.
 	retention time.Duration
 
-	archive    archive            // nil: there are no checkpoints
+	archive    archive            // if nil, there are no checkpoints
 	blocks     blockStore         // if nil, all summaries stay in memory
 	runSize    int                // see runSize
 	every      int64              // see checkpointEvery
-	jobsWriter *jobsWriter        // nil: nobody wants the table of jobs
-	background context.Context    // of what goes on in the background
-	end        context.CancelFunc // ends it
+	jobsWriter *jobsWriter        // nil without Options.Jobs
+	background context.Context    // of the tasks
+	end        context.CancelFunc // cancels background
 	tasks      sync.WaitGroup
 
-	// mu guards what is known of the log. It is never held during a request.
+	// mu guards the fields below and the followers. It is never held during a request.
 	mu      sync.Mutex
 	lease   time.Duration // of the last call of Due
 	lastDue time.Time
@@ -59,17 +59,15 @@ func newStore(t table, buckets int, o Options) *Store {
 	return s
 }
 
-// Durability returns what the cluster promises. With Options.Require, the store looks
-// again about once a minute.
+// Durability returns the cluster's durability. With Options.Require, the store updates it
+// about once a minute.
 func (s *Store) Durability() Durability {
 	d, _ := s.durabilityCheck.now()
 	return d
 }
 
-// BucketFor returns the bucket of a log to which a job belongs. A queue that is
-// partitioned by it lets each worker read few buckets. Where a store was not asked about
-// jobs for a minute and another worker is busy, it looks once in the worker's
-// TakeoverAfter.
+// BucketFor returns the bucket of a job in a log with the given number of buckets. Partition a
+// queue by it, so that each worker follows only a few buckets.
 func BucketFor(job string, buckets int) int { return bucket.OfString(job, buckets) }
 
 func (s *Store) follower(job string) *follower { return s.followers[BucketFor(job, len(s.followers))] }
@@ -86,7 +84,7 @@ func (s *Store) use(ctx context.Context, p *follower) error {
 	return s.follow(ctx, p, 0)
 }
 
-// each calls fn for all buckets at the same time, and returns their errors.
+// each calls fn for all buckets concurrently, and joins the errors.
 func (s *Store) each(fn func(*follower) error) error {
 	errs := make([]error, len(s.followers))
 	var wg sync.WaitGroup
@@ -97,7 +95,7 @@ func (s *Store) each(fn func(*follower) error) error {
 	return errors.Join(errs...)
 }
 
-// check reports a store that was closed, or a call that ended before it began.
+// check returns an error if the store is closed or ctx has ended.
 func (s *Store) check(ctx context.Context) error {
 	if s.closed.Load() {
 		return store.ErrClosed
@@ -105,9 +103,9 @@ func (s *Store) check(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Close implements [store.Store]. Appends that are on their way are then in doubt.
+// Close implements [store.Store]. The outcome of appends in flight is unknown.
 func (s *Store) Close() error {
-	s.mu.Lock() // it keeps tasks from beginning
+	s.mu.Lock() // no task starts after this
 	closed := s.closed.Swap(true)
 	s.mu.Unlock()
 	if closed {

@@ -6,14 +6,13 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// table is what the store needs of a Fluss client: one log table that was opened and
-// is pinned by its ID. Its errors wrap those of package store.
+// table is the log's table. Its errors wrap those of package store.
 type table interface {
 	// append adds the events as one atomic batch, with acks=all.
 	append(ctx context.Context, bucket int, events []store.Event) (first int64, err error)
-	// read calls fn with all records of [from, to), and perhaps with some behind them,
-	// or returns an error. The records of one append always come together. They are
-	// fn's until it returns.
+	// read calls fn with all records in [from, to), and perhaps later ones, or returns an
+	// error. Each batch has at least one record, and never a part of an append. fn must not
+	// retain it.
 	read(ctx context.Context, bucket int, from, to int64, fn func([]record) error) error
 	// end returns the end of a bucket as its leader knows it, which may be too low.
 	end(ctx context.Context, bucket int) (int64, error)

@@ -14,14 +14,13 @@ import (
 )
 
 // ErrUnfit is wrapped by every [UnfitError].
-var ErrUnfit = errors.New("the table is not fit for an intent log")
+var ErrUnfit = errors.New("table is unfit for an intent log")
 
-// ErrNoLeader means that the table exists, but that its coordinator missed that it
-// was created, as that of Fluss 0.9 now and then does. Nothing is in the table.
-// Restart the coordinator.
-var ErrNoLeader = errors.New("the table gets no leader until the coordinator is restarted")
+// ErrNoLeader reports that the coordinator missed the creation of the table, which sometimes
+// happens with Fluss 0.9. The table is empty. Restart the coordinator.
+var ErrNoLeader = errors.New("table has no leader: restart the coordinator")
 
-// UnfitError says what forbids using a table.
+// UnfitError reports why a table can't be used.
 type UnfitError struct {
 	Table string // database.table
 	What  string // the property, or the part of the schema
@@ -55,8 +54,8 @@ const (
 	plainKeys        = "lance"
 )
 
-// properties are those of the log's table. They keep all events readable for ever,
-// also by the Java client and the Flink connector, which misread INDEXED tables.
+// properties returns the properties of the log's table. The format is ARROW, because the Java
+// client and the Flink connector misread INDEXED tables.
 func properties(o Options) map[string]string {
 	p := replicated(o.Replicas, map[string]string{
 		propTTL: ttlOf(o.Retention), propLocalSegments: allSegmentsLocal, propLake: strconv.FormatBool(o.Lake), propFormat: "arrow", propCompression: "none",
@@ -67,18 +66,17 @@ func properties(o Options) map[string]string {
 	return p
 }
 
-// projectionProperties are those of the projection. The first row of a key stays:
-// however often events are imported, no second event under an ID replaces the first.
+// projectionProperties returns the properties of the projection. Its merge engine keeps the
+// first row of each key, so an import never replaces an event.
 func projectionProperties(o Options) map[string]string {
 	p := keyedProperties(o.Replicas)
 	p[propMerge] = firstRow
 	return p
 }
 
-// keyedProperties are those of each table with a primary key. It can be made again
-// at any time, so its change log needs no rule about segments. Without a format of
-// its own, it gets that of the cluster's data lake. Other clients then encode keys
-// by the rules of the lake, and find no row that this one has written.
+// keyedProperties returns the properties of a table with a primary key. Without an explicit
+// lake format, the table would get the cluster's. Other clients would then encode keys by the
+// lake's rules, and find none of this client's rows.
 func keyedProperties(replicas int) map[string]string {
 	return replicated(replicas, map[string]string{propTTL: foreverTTL, propLake: "false", propLakeFormat: plainKeys})
 }
@@ -90,7 +88,7 @@ func replicated(n int, p map[string]string) map[string]string {
 	return p
 }
 
-// validate reports the first reason why a table could lose, hide or misplace events.
+// validate returns an error if a table could lose, hide or misplace events.
 func validate(info *fluss.TableInfo, o Options) error {
 	p := info.Properties
 	var err error
@@ -121,7 +119,7 @@ func orDefault(have, byDefault string) string {
 	return have
 }
 
-// columns are the names and types of a schema, as in SQL.
+// columns formats a schema as in SQL.
 func columns(s row.Schema) string {
 	list := make([]string, len(s))
 	for i, c := range s {
@@ -130,8 +128,7 @@ func columns(s row.Schema) string {
 	return strings.Join(list, ", ")
 }
 
-// disabled reports whether a duration is zero, in any unit. Fluss then never
-// expires.
+// disabled reports whether a TTL is zero, which means that rows never expire.
 func disabled(d string) bool {
 	d = strings.TrimSpace(d)
 	unit := strings.TrimLeft(d, "0123456789")
@@ -139,8 +136,8 @@ func disabled(d string) bool {
 	return err == nil && n == 0
 }
 
-// ttlOf returns the TTL for a retention. A job may take as long as the retention
-// before its events are kept elsewhere, stay for the retention, and be deleted late.
+// ttlOf returns the TTL for a retention. It covers the duration of a job (see jobs.span), the
+// retention itself, and a late deletion.
 func ttlOf(retention time.Duration) string {
 	return strconv.FormatInt(3*retention.Milliseconds(), 10) + "ms"
 }
@@ -150,7 +147,7 @@ func lasts(ttl string, retention time.Duration) bool {
 	return disabled(ttl) || retention > 0 && ttl != "" && interval(ttl) != math.MaxInt64 && interval(ttl) >= 3*retention
 }
 
-// validateKeyed reports the first reason why a table with a primary key is not as d says.
+// validateKeyed returns an error if a table with a primary key differs from d.
 func validateKeyed(info *fluss.TableInfo, d fluss.TableDescriptor) error {
 	lake := info.Properties[propLakeFormat]
 	if lake == "" {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/test/javatest"
@@ -21,14 +22,18 @@ var clusterPOM []byte
 
 var clusterJars = javatest.Bundle{Name: "fluss-server", POM: clusterPOM, Properties: []string{"fluss.version=" + Version}}
 
+var s3Jars = javatest.Bundle{
+	Name: "fluss-s3", POM: clusterPOM, Properties: clusterJars.Properties, Whole: []string{"org.apache.fluss:fluss-fs-s3:" + Version},
+}
+
 // ClusterOptions says what kind of cluster to start. The zero value is one tablet
 // server, replication factor 1, no authentication.
 type ClusterOptions struct {
-	// TabletServers is their number; 0 means 1.
+	// TabletServers is their number. Defaults to 1.
 	TabletServers int
-	// ReplicationFactor is that of tables which do not say otherwise; 0 means 1.
+	// ReplicationFactor is that of tables which do not say otherwise. Defaults to 1.
 	ReplicationFactor int
-	// MinISR is how many replicas must have a record before it is acknowledged; 0 means 1.
+	// MinISR is how many replicas must have a record before it is acknowledged. Defaults to 1.
 	MinISR int
 	// Users are names and passwords for SASL/PLAIN. When there are any, each server has
 	// a second listener that demands it; see Cluster.SASLBootstrap.
@@ -38,6 +43,8 @@ type ClusterOptions struct {
 	Config map[string]string
 	// Lake gives the cluster a lakehouse: a Paimon warehouse in a directory.
 	Lake bool
+	// S3 adds the servers' plugin for S3. Config must have remote.data.dir and its settings.
+	S3 bool
 	// QuickStart lets the JVMs compile with the fast compiler only: less work at the
 	// start, and a lower speed ever after. Tests want it, benchmarks do not.
 	QuickStart bool
@@ -71,12 +78,23 @@ func StartCluster(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if jar := os.Getenv("INTENTLOG_FLUSS"); jar != "" { // another build of fluss-server
+		logging, _ := filepath.Glob(strings.TrimSuffix(classPath, "*") + "slf4j-*")
+		classPath = strings.Join(append(logging, jar), string(os.PathListSeparator))
+	}
+	var plugins []javatest.Bundle
 	if o.Lake {
-		lake, err := lakeJars.Fetch(ctx)
+		plugins = append(plugins, lakeJars)
+	}
+	if o.S3 {
+		plugins = append(plugins, s3Jars)
+	}
+	for _, plugin := range plugins {
+		jars, err := plugin.Fetch(ctx)
 		if err != nil {
 			return nil, err
 		}
-		classPath += string(os.PathListSeparator) + lake
+		classPath += string(os.PathListSeparator) + jars
 	}
 	c := &Cluster{}
 	if err := c.start(ctx, classPath, o); err != nil {

@@ -28,7 +28,7 @@ const (
 	fieldServerID      = 1
 )
 
-// maxProbeAnswer is far above the answer of any cluster started here.
+// maxProbeAnswer is far above the response of any cluster started here.
 const maxProbeAnswer = 1 << 16
 
 var errProbeAnswer = errors.New("unreadable metadata answer")
@@ -62,12 +62,12 @@ func dialProbe(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func askTabletServers(conn net.Conn) (map[int]bool, error) {
-	answer, err := exchange(conn, metadataRequest)
+	response, err := exchange(conn, metadataRequest)
 	if err != nil {
 		return nil, err
 	}
 	ids := map[int]bool{}
-	err = fields(answer, func(number int, _ uint64, node []byte) error {
+	err = fields(response, func(number int, _ uint64, node []byte) error {
 		if number != fieldTabletServers {
 			return nil
 		}
@@ -81,7 +81,7 @@ func askTabletServers(conn net.Conn) (map[int]bool, error) {
 	return ids, err
 }
 
-// exchange sends a request frame and returns the body of the answer.
+// exchange sends a request frame and returns the body of the response.
 func exchange(conn net.Conn, request []byte) ([]byte, error) {
 	if _, err := conn.Write(request); err != nil {
 		return nil, err
@@ -94,18 +94,18 @@ func exchange(conn net.Conn, request []byte) ([]byte, error) {
 	if size < 5 || size > maxProbeAnswer { // 5: a byte for the kind of answer, four for the request id
 		return nil, fmt.Errorf("%w: length %d", errProbeAnswer, size)
 	}
-	answer := make([]byte, size)
-	if _, err := io.ReadFull(conn, answer); err != nil {
+	response := make([]byte, size)
+	if _, err := io.ReadFull(conn, response); err != nil {
 		return nil, err
 	}
-	if answer[0] != 0 {
-		return nil, fmt.Errorf("the server refuses: %q", answer[1:])
+	if response[0] != 0 {
+		return nil, fmt.Errorf("the server refuses: %q", response[1:])
 	}
-	return answer[5:], nil
+	return response[5:], nil
 }
 
 // fields walks over a protobuf message of integers, byte strings and messages, which is
-// all that the answer has.
+// all that the response has.
 func fields(b []byte, visit func(number int, value uint64, bytes []byte) error) error {
 	for len(b) > 0 {
 		tag, n := binary.Uvarint(b)

@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// NewCluster starts a cluster for one test and closes it when the test ends. The test
-// is skipped, or fails where package needs says so, if Fluss is not to be had.
+// NewCluster starts a cluster and closes it when the test ends. See [RequireCluster] for what
+// happens without Fluss.
 func NewCluster(tb testing.TB, o ClusterOptions) *Cluster {
 	tb.Helper()
 	RequireCluster(tb)
@@ -42,8 +42,7 @@ func SharedCluster(tb testing.TB) *Cluster {
 var shared = sync.OnceValues(func() (*Cluster, error) {
 	return StartCluster(context.Background(), ClusterOptions{
 		QuickStart: true,
-		// Nobody kills a server here, so a machine so busy that a JVM stands still for
-		// seconds need not look like a failure.
+		// No test kills these servers, so a long pause on a busy machine is not a failure.
 		Config: map[string]string{"zookeeper.client.session-timeout": "20s"},
 	})
 })

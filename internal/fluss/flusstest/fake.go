@@ -13,7 +13,7 @@ import (
 // FakeOptions configure a Fake. The zero value is one coordinator and one tablet
 // server without authentication.
 type FakeOptions struct {
-	Tablets int               // tablet servers; 0 means 1
+	Tablets int               // tablet servers. Defaults to 1
 	Users   map[string]string // passwords by user; when set, every connection must authenticate by SASL/PLAIN
 	TCP     bool              // listen on loopback ports; otherwise only Dial reaches the fake
 }

@@ -19,7 +19,7 @@ type Request struct {
 // Action is what happens to a request. The zero Action lets the fake answer as a
 // real server would. What is set is done in the order of the fields.
 type Action struct {
-	// DropRequest forgets the request: it has no effect and no answer.
+	// DropRequest forgets the request: it has no effect and no response.
 	DropRequest bool
 	// Skip leaves out the effect of the request; what is answered is then up to
 	// Code, BucketCode or Raw.
@@ -27,25 +27,25 @@ type Action struct {
 	// Duplicate gives the request its effect twice, as if the network had; the
 	// answer is that of the first time.
 	Duplicate bool
-	// Edit, when set, may change the answer.
-	Edit func(answer msg.Message)
+	// Edit, when set, may change the response.
+	Edit func(response msg.Message)
 	// Code, when set, is answered for the request as a whole, after its effect
 	// unless Skip is set.
 	Code msg.Code
 	// BucketCode, when set, is answered for each bucket of the request, after its
 	// effect unless Skip is set.
 	BucketCode msg.Code
-	// Raw, when set, is written in place of an answer.
+	// Raw, when set, is written in place of a response.
 	Raw []byte
-	// Delay and Until hold the answer back. Later requests of the connection are not
+	// Delay and Until hold the response back. Later requests of the connection are not
 	// held up.
 	Delay time.Duration
 	Until <-chan struct{}
-	// DropResponse keeps the answer to itself.
+	// DropResponse keeps the response to itself.
 	DropResponse bool
-	// Half writes only the first half of the answer and closes the connection.
+	// Half writes only the first half of the response and closes the connection.
 	Half bool
-	// Close closes the connection in place of an answer.
+	// Close closes the connection in place of a response.
 	Close bool
 }
 
@@ -56,19 +56,19 @@ func Refuse(code msg.Code) Action { return Action{Skip: true, BucketCode: code} 
 // EditFetch is the Action that changes each bucket of a FetchLog answer.
 func EditFetch(edit func(*msg.FetchLogResult)) Action {
 	return Action{Edit: func(m msg.Message) {
-		answer, ok := m.(*msg.FetchLogResponse)
+		response, ok := m.(*msg.FetchLogResponse)
 		if !ok {
 			return
 		}
-		for i := range answer.Tables {
-			for j := range answer.Tables[i].Buckets {
-				edit(&answer.Tables[i].Buckets[j])
+		for i := range response.Tables {
+			for j := range response.Tables[i].Buckets {
+				edit(&response.Tables[i].Buckets[j])
 			}
 		}
 	}}
 }
 
-// refuseBuckets makes the answer to req that has the code in each bucket; false when
+// refuseBuckets makes the response to req that has the code in each bucket; false when
 // the API has no buckets.
 func refuseBuckets(req msg.Request, code msg.Code) (msg.Message, bool) {
 	fail := msg.Failure{Code: code, Message: "as the hook wants it"}

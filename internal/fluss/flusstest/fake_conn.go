@@ -11,7 +11,7 @@ import (
 )
 
 // fakeConn is one connection to a server of the fake. Requests take effect in the
-// order in which they come; an answer that waits does not hold up those behind it.
+// order in which they come; a response that waits does not hold up those behind it.
 type fakeConn struct {
 	f       *Fake
 	node    *node
@@ -52,12 +52,12 @@ func (c *fakeConn) handle(in wire.Request) bool {
 	if act.DropRequest {
 		return true
 	}
-	kind, answer, after := wire.KindSuccess, msg.Message(&msg.Empty{}), (func() msg.Message)(nil)
+	kind, response, after := wire.KindSuccess, msg.Message(&msg.Empty{}), (func() msg.Message)(nil)
 	if !act.Skip {
 		var known bool
-		kind, answer, after, known = c.f.apply(c, req)
+		kind, response, after, known = c.f.apply(c, req)
 		if !known {
-			return true // as a real server: no answer to what it cannot read
+			return true // as a real server: no response to what it cannot read
 		}
 		if act.Duplicate {
 			_, _, _, _ = c.f.apply(c, req)
@@ -65,28 +65,28 @@ func (c *fakeConn) handle(in wire.Request) bool {
 	}
 	finish := func() []byte {
 		if act.DropResponse || act.Close {
-			return nil // nobody will see it
+			return nil // the response is never sent
 		}
 		if after != nil {
-			answer = after()
+			response = after()
 		}
 		if act.Edit != nil {
-			act.Edit(answer)
+			act.Edit(response)
 		}
 		if act.Code != msg.None {
-			kind, answer = wire.KindError, &msg.ErrorResponse{Code: act.Code, Message: "as the hook wants it"}
+			kind, response = wire.KindError, &msg.ErrorResponse{Code: act.Code, Message: "as the hook wants it"}
 		}
 		if act.BucketCode != msg.None {
 			if m, ok := refuseBuckets(req.Message, act.BucketCode); ok {
-				kind, answer = wire.KindSuccess, m
+				kind, response = wire.KindSuccess, m
 			} else {
-				kind, answer = wire.KindError, &msg.ErrorResponse{Code: act.BucketCode}
+				kind, response = wire.KindError, &msg.ErrorResponse{Code: act.BucketCode}
 			}
 		}
 		if act.Raw != nil {
 			return act.Raw
 		}
-		return wire.AppendResponse(nil, kind, in.ID, answer.Append(nil))
+		return wire.AppendResponse(nil, kind, in.ID, response.Append(nil))
 	}
 	if after == nil && act.Delay == 0 && act.Until == nil {
 		return c.respond(finish(), act)
@@ -104,7 +104,7 @@ func (c *fakeConn) handle(in wire.Request) bool {
 	return true
 }
 
-// respond writes an answer. It returns false when the connection is to end.
+// respond writes a response. It returns false when the connection is to end.
 func (c *fakeConn) respond(frame []byte, act Action) bool {
 	switch {
 	case act.Close:
@@ -139,8 +139,8 @@ func (f *Fake) observe(n *node, in wire.Request) Request {
 }
 
 // apply gives a request its effect. known is false when nothing is to be answered.
-// When after is not nil, it waits for the answer.
-func (f *Fake) apply(c *fakeConn, req Request) (kind wire.Kind, answer msg.Message, after func() msg.Message, known bool) {
+// When after is not nil, it waits for the response.
+func (f *Fake) apply(c *fakeConn, req Request) (kind wire.Kind, response msg.Message, after func() msg.Message, known bool) {
 	if req.Message == nil {
 		return 0, nil, nil, false
 	}
@@ -166,11 +166,11 @@ func (f *Fake) apply(c *fakeConn, req Request) (kind wire.Kind, answer msg.Messa
 	if fetch, ok := req.Message.(*msg.FetchLogRequest); ok {
 		return wire.KindSuccess, nil, func() msg.Message { return f.longPoll(c.node, fetch) }, true
 	}
-	answer, code, text := f.answerLocked(c.node, req.Message)
+	response, code, text := f.respondLocked(c.node, req.Message)
 	if code != msg.None {
 		return refuse(code, text)
 	}
-	return wire.KindSuccess, answer, nil, true
+	return wire.KindSuccess, response, nil, true
 }
 
 // longPoll answers a fetch as soon as there is something to say, at the latest when
@@ -179,10 +179,10 @@ func (f *Fake) longPoll(n *node, req *msg.FetchLogRequest) msg.Message {
 	var over <-chan time.Time
 	for {
 		f.mu.Lock()
-		answer, changed, some := f.fetchLocked(n, req)
+		response, changed, some := f.fetchLocked(n, req)
 		f.mu.Unlock()
 		if some || req.MaxWaitMs <= 0 || changed == nil {
-			return answer
+			return response
 		}
 		if over == nil {
 			t := time.NewTimer(time.Duration(req.MaxWaitMs) * time.Millisecond)
@@ -192,9 +192,9 @@ func (f *Fake) longPoll(n *node, req *msg.FetchLogRequest) msg.Message {
 		select {
 		case <-changed:
 		case <-over:
-			return answer
+			return response
 		case <-f.done:
-			return answer
+			return response
 		}
 	}
 }

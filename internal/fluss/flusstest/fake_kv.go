@@ -46,7 +46,7 @@ type keyValue struct{ key, row []byte }
 
 var errPuts = errors.New("malformed key-value batch")
 
-// parsePuts takes a key-value batch apart; schema is its schema id, two bytes.
+// parsePuts takes a key-value batch apart; schema is its schema ID, two bytes.
 func parsePuts(batch []byte) (changes []keyValue, schema []byte, err error) {
 	const header = 28
 	le := binary.LittleEndian

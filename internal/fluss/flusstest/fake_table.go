@@ -68,7 +68,7 @@ type fakeBucket struct {
 	start   int64 // first offset that is kept
 	next    int64 // end of the log, and the high watermark
 	writers map[int64][]sequence
-	rows    map[string][]byte // by encoded key: schema id and row
+	rows    map[string][]byte // by encoded key: schema ID and row
 	changed chan struct{}     // closed and replaced when next moves
 }
 

@@ -2,7 +2,7 @@ package msg
 
 import "github.com/intentlog/intentlog/internal/fluss/wire"
 
-// InitWriterRequest asks any tablet server for a fresh writer id. With an authorizer
+// InitWriterRequest asks any tablet server for a fresh writer ID. With an authorizer
 // at least one table must be named.
 type InitWriterRequest struct {
 	Tables []TablePath
@@ -33,7 +33,7 @@ func (m *InitWriterRequest) Decode(b []byte) error {
 	return r.Done()
 }
 
-// InitWriterResponse carries the writer id, unique in the cluster.
+// InitWriterResponse carries the writer ID, unique in the cluster.
 type InitWriterResponse struct {
 	WriterID int64
 }

@@ -120,7 +120,7 @@ func (m *LookupResult) Decode(b []byte) error {
 	return r.Done(2)
 }
 
-// Value is a schema id (int16, little-endian) and a compacted row, or nil.
+// Value is a schema ID (int16, little-endian) and a compacted row, or nil.
 type Value struct {
 	Bytes []byte
 }

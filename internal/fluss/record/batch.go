@@ -19,10 +19,10 @@ import (
 //	13  int64   commit time, ms      set by the server, outside the checksum
 //	    int32   leader epoch         magic 2 only
 //	21  uint32  CRC-32C              of everything after it
-//	25  int16   schema id
+//	25  int16   schema ID
 //	27  int8    attributes           bit 0: append only
 //	28  int32   last offset delta    count - 1, or 0 in an empty batch
-//	32  int64   writer id            -1: none
+//	32  int64   writer ID            -1: none
 //	40  int32   sequence             -1: none
 //	44  int32   count
 //	    int32   statistics length    magic 1 and 2 only

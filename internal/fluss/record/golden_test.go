@@ -28,7 +28,7 @@ var nine = row.Schema{
 
 var goldenMeta = Meta{SchemaID: 7, WriterID: 4242, Sequence: 11}
 
-// sampleRow is the row i of witness/GoldenBatches.java.
+// sampleRow is the row i of interop/GoldenBatches.java.
 func sampleRow(i int, nulls bool) []row.Value {
 	action := ""
 	if i%2 == 1 {
@@ -56,7 +56,7 @@ func sampleRows(n int, nulls bool) []row.Value {
 
 type golden map[string][]byte
 
-// readGolden reads what witness/GoldenBatches.java printed.
+// readGolden reads what interop/GoldenBatches.java printed.
 func readGolden(t testing.TB) golden {
 	text, err := os.ReadFile("../testdata/golden.txt")
 	require.NoError(t, err)

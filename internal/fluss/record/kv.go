@@ -16,9 +16,9 @@ import (
 //	 0  int32   length     of what follows this field
 //	 4  int8    magic 0
 //	 5  uint32  CRC-32C    of everything after it
-//	 9  int16   schema id
+//	 9  int16   schema ID
 //	11  int8    attributes 0
-//	12  int64   writer id
+//	12  int64   writer ID
 //	20  int32   sequence
 //	24  int32   count
 //	28  ...     records: int32 length of the rest, uvarint key length, key, row; no row means delete
@@ -72,7 +72,7 @@ func LookupValue(value string) (schemaID int16, compacted string, err error) {
 	r := byteio.New(value)
 	schemaID = int16(r.Uint16())
 	if err := r.Err(); err != nil {
-		return 0, "", &CorruptError{-1, "value without a schema id", err}
+		return 0, "", &CorruptError{-1, "value without a schema ID", err}
 	}
 	return schemaID, r.Take(r.Len()), nil
 }
@@ -109,7 +109,7 @@ func NewValueScanner(records string) *ValueScanner {
 	return s
 }
 
-// Next returns the next value's schema id and COMPACTED row. The error is io.EOF
+// Next returns the next value's schema ID and COMPACTED row. The error is io.EOF
 // after the last, and else a *CorruptError or *UnsupportedError; it stays the same
 // on further calls.
 func (s *ValueScanner) Next() (schemaID int16, compacted string, err error) {

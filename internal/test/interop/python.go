@@ -1,4 +1,4 @@
-package witness
+package interop
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 
 const pyfluss = "pyfluss==1.0.0"
 
-// Python returns the folder of the Python client, which is to stand in PYTHONPATH. The
-// first time, pip installs the client there, under the user's cache.
+// Python returns the directory of the Python client, for PYTHONPATH. The first call installs
+// it in the user's cache.
 func Python(ctx context.Context) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {

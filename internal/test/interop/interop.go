@@ -1,6 +1,6 @@
-// Package witness gets the official Java and Python clients of Fluss. Programs in this
+// Package interop gets the official Java and Python clients of Fluss. Programs in this
 // folder use them, so that tests can compare with clients that share no code with ours.
-package witness
+package interop
 
 import (
 	_ "embed"

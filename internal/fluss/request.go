@@ -12,8 +12,8 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// ask sends a request to one server and decodes the answer.
-func (c *Client) ask(ctx context.Context, addr string, req msg.Request, resp msg.Message) error {
+// request sends a request to one server and decodes the response.
+func (c *Client) request(ctx context.Context, addr string, req msg.Request, resp msg.Message) error {
 	cn, err := c.conn(ctx, req.Key(), addr)
 	if err != nil {
 		return err
@@ -21,10 +21,9 @@ func (c *Client) ask(ctx context.Context, addr string, req msg.Request, resp msg
 	return cn.roundTrip(ctx, req, resp)
 }
 
-// servers lists addresses that may answer what any server can answer: those that are
-// connected already, then tablet servers, the coordinator and the bootstrap list. A
-// server may know less than another for a while, so the list begins elsewhere after
-// each answer that did not help.
+// servers returns the addresses for a request that any server can handle: connected ones
+// first, then tablet servers, the coordinator and the bootstrap list. A server's metadata may
+// be stale, so the list rotates after each useless response.
 func (c *Client) servers() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,18 +50,17 @@ func (c *Client) servers() []string {
 	return list
 }
 
-// askAny asks one server after the other until one answers. A refusal is an answer,
-// except of a coordinator that does not lead. A server that is slow does not keep
-// the others waiting: only when none answers quickly do they get the time of a
-// request.
-func (c *Client) askAny(ctx context.Context, req msg.Request, resp msg.Message) error {
+// requestAny tries the servers in turn until one responds. A refusal is final, except from a
+// standby coordinator. The first round uses a short timeout, so that a slow server doesn't
+// delay the others.
+func (c *Client) requestAny(ctx context.Context, req msg.Request, resp msg.Message) error {
 	var errs []error
 	for _, patience := range []time.Duration{c.o.RequestTimeout / 10, c.o.ConnectTimeout + c.o.RequestTimeout} {
 		slow := false
 		errs = errs[:0]
 		for _, addr := range c.servers() {
 			one, cancel := context.WithTimeout(ctx, patience)
-			err := c.ask(one, addr, req, resp)
+			err := c.request(one, addr, req, resp)
 			slow = slow || one.Err() != nil
 			cancel()
 			if err == nil {
@@ -75,7 +73,7 @@ func (c *Client) askAny(ctx context.Context, req msg.Request, resp msg.Message) 
 			if ctx.Err() != nil {
 				break
 			}
-			c.turn.Add(1) // the next question begins at another server
+			c.turn.Add(1) // start with another server next time
 		}
 		if !slow || ctx.Err() != nil {
 			break
@@ -84,9 +82,9 @@ func (c *Client) askAny(ctx context.Context, req msg.Request, resp msg.Message) 
 	return errors.Join(append([]error{ErrNoServer}, errs...)...)
 }
 
-// coordinate sends a request to the leading coordinator, looking for it anew when
-// the one that was known does not lead (any more) or cannot be reached. A request
-// that may have arrived is not sent again: creating and dropping are not idempotent.
+// coordinate sends a request to the leading coordinator, and looks for a new one if necessary.
+// It doesn't retry a request that may have arrived, because creating and dropping are not
+// idempotent.
 func (c *Client) coordinate(ctx context.Context, req msg.Request, resp msg.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, c.o.RetryTimeout)
 	defer cancel()
@@ -95,7 +93,7 @@ func (c *Client) coordinate(ctx context.Context, req msg.Request, resp msg.Messa
 		candidates := []string{c.coordinator}
 		c.mu.Unlock()
 		if candidates[0] == "" || attempt > 0 {
-			if _, err := c.learn(ctx); err != nil {
+			if _, err := c.metadata(ctx); err != nil {
 				if CodeOf(err) == msg.NotCoordinatorLeader && sleep(ctx, backoff(attempt)) == nil {
 					continue // it may lead soon
 				}
@@ -111,9 +109,9 @@ func (c *Client) coordinate(ctx context.Context, req msg.Request, resp msg.Messa
 				last = &TransportError{API: req.Key(), Err: errors.New("no coordinator")}
 				continue
 			}
-			err := c.ask(ctx, addr, req, resp)
-			// A tablet server of the bootstrap list has no such API; that only means
-			// to look on.
+			err := c.request(ctx, addr, req, resp)
+			// A tablet server in the bootstrap list doesn't have this API: try the next
+			// address.
 			if err == nil || !(CodeOf(err) == msg.NotCoordinatorLeader || SafeToRetry(err) || errors.Is(err, ErrUnsupported)) {
 				return err
 			}
@@ -132,7 +130,7 @@ func backoff(attempt int) time.Duration {
 	return d/2 + rand.N(d/2+1)
 }
 
-// slowBackoff is for conditions that only an operator or much time ends.
+// slowBackoff is the backoff for errors that last long, or need an operator.
 func slowBackoff(attempt int) time.Duration {
 	return min(time.Second<<min(attempt, 4), 5*time.Second)
 }

@@ -1,7 +1,5 @@
-// Package cost measures what decoding the bytes of a stranger costs.
-//
-//	cost.AtMost(t, 1<<20, func() { _ = m.Decode(claimsTwoGigabytes) })
-package cost
+// Package alloctest checks how much memory a decoder allocates for untrusted input.
+package alloctest
 
 import (
 	"encoding/binary"
@@ -25,8 +23,8 @@ func AtMost(tb testing.TB, limit uint64, fn func()) uint64 {
 	return got
 }
 
-// claims are lengths and counts that nobody has, in the forms that formats use.
-var claims = [][]byte{
+// hugeLengths are huge lengths and counts, in several encodings.
+var hugeLengths = [][]byte{
 	{0xff, 0xff, 0xff, 0x7f},       // 2 GiB, little-endian
 	{0x7f, 0xff, 0xff, 0xff},       // and big-endian
 	{0x00, 0x00, 0x00, 0x40},       // 1 GiB
@@ -35,16 +33,16 @@ var claims = [][]byte{
 	binary.LittleEndian.AppendUint64(nil, 1<<40),
 }
 
-// Lies calls fn with copies of the bytes, each of which claims something huge at one
-// place. The copy is fn's.
-func Lies(b []byte, fn func(lie []byte)) (count int) {
+// HugeLengths calls fn with copies of b, each with a huge length at one position. It returns
+// their number.
+func HugeLengths(b []byte, fn func(damaged []byte)) (count int) {
 	for at := range b {
-		for _, claim := range claims {
-			lie := slices.Clone(b)
-			if copy(lie[at:], claim) < len(claim) {
+		for _, length := range hugeLengths {
+			damaged := slices.Clone(b)
+			if copy(damaged[at:], length) < len(length) {
 				continue
 			}
-			fn(lie)
+			fn(damaged)
 			count++
 		}
 	}

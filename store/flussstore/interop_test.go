@@ -13,14 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/witness"
+	"github.com/intentlog/intentlog/internal/test/interop"
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-const programs = "../../internal/fluss/witness"
+const programs = "../../internal/test/interop"
 
 func TestOtherClients(t *testing.T) {
 	c := flusstest.SharedCluster(t)
@@ -37,8 +37,8 @@ func TestOtherClients(t *testing.T) {
 		want = append(want, events...)
 	}
 	t.Run("java", func(t *testing.T) {
-		testenv.Feature(t, testenv.Java, func() error { return witness.Java.Available(t.Context()) })
-		classPath, err := witness.Java.Cached()
+		testenv.Feature(t, testenv.Java, func() error { return interop.Java.Available(t.Context()) })
+		classPath, err := interop.Java.Cached()
 		require.NoError(t, err)
 		out, err := javatest.Run(t.Context(), javatest.Command{
 			Name: "Read.java", ClassPath: classPath, Class: filepath.Join(programs, "Read.java"),
@@ -51,7 +51,7 @@ func TestOtherClients(t *testing.T) {
 	t.Run("python", func(t *testing.T) {
 		var client string
 		testenv.Feature(t, testenv.PyFluss, func() (err error) {
-			client, err = witness.Python(t.Context())
+			client, err = interop.Python(t.Context())
 			return err
 		})
 		cmd := exec.CommandContext(t.Context(), "python3", filepath.Join(programs, "read.py"),

@@ -1,10 +1,10 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- What stands beside the official Java client in the class path of the programs here.
-     The client itself is taken whole: see witness.go. -->
+     The client itself is taken whole: see interop.go. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>intentlog</groupId>
-  <artifactId>witness</artifactId>
+  <artifactId>interop</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>

@@ -11,9 +11,9 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// answerLocked gives a request its effect and answers it. A code means that the
+// respondLocked gives a request its effect and answers it. A code means that the
 // request fails as a whole.
-func (f *Fake) answerLocked(n *node, req msg.Request) (msg.Message, msg.Code, string) {
+func (f *Fake) respondLocked(n *node, req msg.Request) (msg.Message, msg.Code, string) {
 	switch m := req.(type) {
 	case *msg.ApiVersionsRequest:
 		return n.apis(), 0, ""
@@ -69,7 +69,7 @@ func (f *Fake) answerLocked(n *node, req msg.Request) (msg.Message, msg.Code, st
 	case *msg.ListOffsetsRequest:
 		return f.offsets(m), 0, ""
 	}
-	return nil, msg.UnknownServerError, fmt.Sprintf("the fake has no answer to %T", req)
+	return nil, msg.UnknownServerError, fmt.Sprintf("the fake has no response to %T", req)
 }
 
 func (n *node) apis() msg.Message {

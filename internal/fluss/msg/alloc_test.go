@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/intentlog/intentlog/internal/fluss/cost"
 	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/test/alloctest"
 )
 
 // Huge lengths and counts, at any position of any message, cause no large allocation.
@@ -15,8 +15,8 @@ func TestDecodeHugeLength(t *testing.T) {
 		for _, m := range []msg.Message{k.NewRequest(), k.NewResponse()} {
 			n := int64(0)
 			fill(reflect.ValueOf(m).Elem(), &n)
-			lies += cost.Lies(m.Append(nil), func(lie []byte) {
-				most = max(most, cost.AtMost(t, 64<<10, func() { _ = m.Decode(lie) }))
+			lies += alloctest.HugeLengths(m.Append(nil), func(damaged []byte) {
+				most = max(most, alloctest.AtMost(t, 64<<10, func() { _ = m.Decode(damaged) }))
 			})
 		}
 		return true

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/fluss/cost"
+	"github.com/intentlog/intentlog/internal/test/alloctest"
 )
 
 // Huge lengths and counts, at any position of a batch with a valid checksum, cause no
@@ -28,9 +28,9 @@ func TestDecodeHugeLength(t *testing.T) {
 		dec, err := NewDecoder(nine, format, &DecoderOptions{DecompressLimit: unpacked})
 		require.NoError(t, err)
 		_ = decodeAll(t, dec, batch) // what is made once, such as the tables of a decompressor
-		lies += cost.Lies(batch, func(lie []byte) {
-			lie = resealed(lie, func(b []byte) []byte { return b })
-			most = max(most, cost.AtMost(t, 4*unpacked, func() { _ = decodeAll(t, dec, lie) }))
+		lies += alloctest.HugeLengths(batch, func(damaged []byte) {
+			damaged = resealed(damaged, func(b []byte) []byte { return b })
+			most = max(most, alloctest.AtMost(t, 4*unpacked, func() { _ = decodeAll(t, dec, damaged) }))
 		})
 	}
 	t.Logf("the dearest of %d lies cost %d bytes", lies, most)
