@@ -81,7 +81,7 @@ func run(ctx context.Context, args []string, env func(string) string, out, errs 
 		err = errors.New("interrupted")
 	}
 	for line := range strings.SplitSeq(c.redact(err.Error()), "\n") {
-		fmt.Fprintf(errs, "intentctl: %s\n", explain.Plain(line))
+		fmt.Fprintf(errs, "intentctl: %s\n", explain.Plain(strings.TrimSpace(line)))
 	}
 	if errors.As(err, &m) {
 		return misused

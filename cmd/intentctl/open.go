@@ -40,7 +40,11 @@ func (c *call) openLog(ctx context.Context, write bool) (st store.Store, err err
 	case c.isPostgres():
 		st, err = pgstore.Open(ctx, c.log, &pgstore.Options{Schema: c.schema})
 	case c.embedded():
-		st, err = sqlitestore.Open(ctx, c.log, &sqlitestore.Options{MustExist: true, ReadOnly: !write, CacheSize: 1 << 20})
+		opts := &sqlitestore.Options{MustExist: true, ReadOnly: !write}
+		if c.cmd.name != "proxy" { // the others visit each job once
+			opts.CacheSize = 1 << 20
+		}
+		st, err = sqlitestore.Open(ctx, c.log, opts)
 	case scheme == "fluss":
 		st, err = c.openFluss(ctx, flussstore.Options{})
 	default:
@@ -99,10 +103,11 @@ func (c *call) redact(text string) string {
 		if secret, ok := u.User.Password(); ok {
 			secrets = append(secrets, secret, url.QueryEscape(secret), url.PathEscape(secret))
 		}
-	} else if at := strings.LastIndexByte(c.log, '@'); at > 0 { // a URL that is none
+	} else if at := strings.LastIndexByte(c.log, '@'); at > 0 { // an invalid URL
 		_, secret, _ := strings.Cut(c.log[:at], "://")
 		_, secret, _ = strings.Cut(secret, ":")
-		secrets = append(secrets, secret)
+		// A parser's error may quote the password up to or after a delimiter.
+		secrets = append(append(secrets, secret), strings.FieldsFunc(secret, func(r rune) bool { return strings.ContainsRune("/?#@:", r) })...)
 	}
 	for _, found := range password.FindAllStringSubmatch(c.log, -1) {
 		raw := strings.Trim(found[2], "'")

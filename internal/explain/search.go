@@ -258,7 +258,7 @@ func (s Search) Summary(f *Found) string {
 	case s.Hide && s.Text != "":
 		return text + ". The search covered all jobs, but no bodies."
 	case !s.Decided.IsZero():
-		return text + " since " + Clock(s.Decided, time.Now()) + "."
+		return "Since " + Clock(s.Decided, time.Now()) + ": " + text + "."
 	}
 	return text + ". The search covered the whole log."
 }

@@ -42,10 +42,16 @@ type listPage struct {
 }
 
 func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) {
+	// Each of these reads may pass over the whole index, so they run beside that of the groups.
 	var count func() (int, error)
-	if q, err := queryOf(r); err == nil && (q.Job != "" || !q.Before.IsZero()) { // the groups are not filtered by these
-		count = sync.OnceValues(func() (int, error) { return q.Count(r.Context(), p.log) })
-		go func() { _, _ = count() }() // it takes as long as counting the groups
+	var entries func() ([]store.Entry, error)
+	if q, err := queryOf(r); err == nil {
+		if q.Job != "" || !q.Before.IsZero() { // the groups are not filtered by these
+			count = async(func() (int, error) { return q.Count(r.Context(), p.log) })
+		}
+		if q.Auto == nil || q.Reason != "" { // otherwise the list depends on the groups
+			entries = async(func() ([]store.Entry, error) { return q.Entries(r.Context(), p.log, pageRows+1) })
+		}
 	}
 	q, o, ok := p.look(w, r)
 	if !ok {
@@ -59,7 +65,10 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 		}
 	}
 	v.count(q, o)
-	stories, err := v.read(r.Context(), p.log, q, o)
+	if entries == nil {
+		entries = func() ([]store.Entry, error) { return q.Page(r.Context(), p.log, o, pageRows+1) }
+	}
+	stories, err := v.read(r.Context(), p.log, entries)
 	if err == nil && count != nil {
 		v.Count, err = count()
 	}
@@ -79,6 +88,11 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 		p.show(w, r, status, "list", v)
 		return
 	}
+	p.listLargest(w, r, v, q)
+}
+
+// listLargest shows the list ordered by amount.
+func (p *page) listLargest(w http.ResponseWriter, r *http.Request, v *listPage, q explain.Query) {
 	v.Compare = p.reporting(w, r, func(report func(progress)) {
 		stories, err := q.Largest(r.Context(), p.log, pageRows, func(n int) { report(progress{N: n}) })
 		if err != nil {
@@ -91,9 +105,16 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 	p.stream(w, r, "list", v)
 }
 
+// async starts fn, and returns a function that waits for its result.
+func async[T any](fn func() (T, error)) func() (T, error) {
+	result := sync.OnceValues(fn)
+	go func() { _, _ = result() }()
+	return result
+}
+
 // read returns the jobs of this page, ordered by age.
-func (v *listPage) read(ctx context.Context, log store.Store, q explain.Query, o *explain.Overview) (stories []*explain.Story, err error) {
-	entries, err := q.Page(ctx, log, o, pageRows+1)
+func (v *listPage) read(ctx context.Context, log store.Store, list func() ([]store.Entry, error)) (stories []*explain.Story, err error) {
+	entries, err := list()
 	if len(entries) > pageRows {
 		entries = entries[:pageRows]
 		last, next := entries[pageRows-1], maps.Clone(v.Query)

@@ -1,0 +1,58 @@
+package browser
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// paused is a log that waits at the end of a scan, and before an append to its last job.
+type paused struct {
+	store.Store
+	wait func()
+}
+
+func (p paused) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	defer p.wait()
+	return p.Store.Scan(ctx, all, fn)
+}
+
+func (p paused) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
+	if job == "invoice-2100" {
+		p.wait()
+	}
+	return p.Store.Append(ctx, job, after, events, index)
+}
+
+// The latest progress is visible while a page is still loading, and the result replaces it.
+func TestProgress(t *testing.T) {
+	ctx, log, resume := open(t), memstore.New(), make(chan struct{})
+	defer close(resume)
+	require.NoError(t, holds.Fill(t.Context(), log, 2101))
+	_, page := serve(t, paused{log, func() { <-resume }}, nil)
+	shows := func(want, replaced string) {
+		t.Helper()
+		require.Eventually(t, func() bool {
+			text, _ := chromedp.Run(ctx, chromedp.Evaluate[string](`document.querySelector("main").innerText`)) // it fails between two pages
+			return strings.Contains(text, want) && !strings.Contains(text, replaced)
+		}, patience, 20*time.Millisecond, want)
+	}
+	for _, c := range []struct{ name, fill, earlier, progress, result string }{
+		{"find", `f.text.value = "ferrand"`, "… 0 jobs", "2,000 jobs so far", "140 jobs found"},
+		{"list", `f.scope.value = "all"; f.decision.value = "confirm"; f.why.value = "seen"; f.count.value = 2101`, "1,000 of", "2,000 of 2,101", "2,101 decisions saved"},
+	} {
+		do(t, ctx, chromedp.Navigate(page+c.name), chromedp.Evaluate[chromedp.Void](`var f = document.querySelector(".main-button").form; `+c.fill+`; f.submit()`))
+		shows(c.progress, c.earlier)
+		picture(t, ctx, "progress-"+c.name)
+		resume <- struct{}{}
+		shows(c.result, c.progress)
+	}
+}
