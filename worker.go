@@ -288,6 +288,7 @@ func (w *Worker) detached(ctx context.Context, action string, call func(context.
 		defer leave()
 		got := result{err: errors.New("call ended without a result")} // by runtime.Goexit, as in t.FailNow
 		defer func() { done <- got }()
+		growStack(0)
 		got.r, got.err = call(ctx)
 	}()
 	select {
@@ -301,6 +302,15 @@ func (w *Worker) detached(ctx context.Context, action string, call func(context.
 	default:
 		return nil, fmt.Errorf("action %q: %w", action, context.Cause(ctx))
 	}
+}
+
+// growStack gives a new goroutine the stack that a call needs. The runtime would otherwise copy
+// the stack several times, each time with more frames to adjust.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [17 << 10]byte
+	return frame[i]
 }
 
 // ending converts an outcome to a receipt or to one of the package's errors.
