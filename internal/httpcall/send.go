@@ -220,17 +220,17 @@ func (s *Service) timeout(live *Live) time.Duration {
 
 func newIdleTimeout(limit, total time.Duration, end func()) *idleTimeout {
 	t := &idleTimeout{limit: limit, total: total}
-	expire := func(why string) func() {
+	expire := func(why string, d time.Duration) func() {
 		return func() {
-			t.expired.CompareAndSwap(nil, &why)
+			t.expired.CompareAndSwap(nil, new(why+d.String()))
 			end()
 		}
 	}
 	if limit > 0 {
-		t.timer = time.AfterFunc(limit, expire(fmt.Sprintf("no data from the service for %s", limit)))
+		t.timer = time.AfterFunc(limit, expire("no data from the service for ", limit))
 	}
 	if total > 0 {
-		t.last = time.AfterFunc(total, expire(fmt.Sprintf("the response took longer than %s", total)))
+		t.last = time.AfterFunc(total, expire("the response took longer than ", total))
 	}
 	return t
 }

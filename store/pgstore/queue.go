@@ -2,7 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +17,7 @@ const (
 	groupEvents = 256
 	groupBytes  = 8 << 20 // unless one append has more
 
-	gatherMembers = 32 // a larger group isn't worth a wait
+	gatherMembers = 16 // a larger group isn't worth a wait
 	maxGather     = 10 * time.Millisecond
 	maxMisses     = 10
 )
@@ -103,7 +102,7 @@ func (s *Store) commitQueue() {
 		for _, p := range group {
 			close(p.done)
 		}
-		q.gather(full, min(time.Since(begun)/2, maxGather))
+		q.gather(full, min(time.Since(begun), maxGather))
 	}
 }
 
@@ -125,7 +124,6 @@ func (q *queue) expect(n int) <-chan struct{} {
 // as with a slow service, it is tried less and less often.
 func (q *queue) gather(full <-chan struct{}, limit time.Duration) {
 	if full == nil {
-		runtime.Gosched()
 		return
 	}
 	timer := time.NewTimer(limit)

@@ -185,7 +185,7 @@ func (s *Store) poison(err error) {
 		return
 	}
 	s.opts.Logger.Error("log in doubt", "file", s.files.db, "error", err)
-	s.poisoned.Store(&err)
+	s.poisoned.Store(new(err))
 }
 
 // reopen reopens a poisoned store with exclusive access: see [Store.connectWriter]. It

@@ -51,8 +51,8 @@ func (e *sqliteError) Is(target error) bool {
 // hasCode reports whether err is a SQLite error with one of the codes, or with any code
 // if none is given.
 func hasCode(err error, codes ...int32) bool {
-	var e *sqliteError
-	return errors.As(err, &e) && (len(codes) == 0 || slices.Contains(codes, e.code&0xff))
+	e, ok := errors.AsType[*sqliteError](err)
+	return ok && (len(codes) == 0 || slices.Contains(codes, e.code&0xff))
 }
 
 // fatal reports whether SQLite may have rolled back the transaction because of err.
