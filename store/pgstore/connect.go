@@ -20,19 +20,19 @@ type mark struct {
 }
 
 // marks show after a failover or a restore whether the end of the log is missing. An
-// asynchronous standby has all commits up to one of them, so the last ones are
-// enough: the last event that this process wrote, since its writing connection has
-// one commit at a time, and about the last one of others that a Load has proved to
-// be on the standbys.
+// asynchronous standby has all commits up to some point, so the last ones are enough.
 type marks struct {
-	mu          sync.Mutex
-	wrote, read mark
+	mu    sync.Mutex
+	wrote [8]mark // of this process; concurrent commits may be acknowledged out of order
+	next  int     // index in wrote
+	read  mark    // the latest event that a Load has proved to be on the standbys
 }
 
 func (m *marks) written(p *pending) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wrote = mark{p.job, p.last().EventID, p.last().Step, p.nowMS}
+	m.wrote[m.next] = mark{p.job, p.last().EventID, p.last().Step, p.nowMS}
+	m.next = (m.next + 1) % len(m.wrote)
 }
 
 func (m *marks) seen(r *store.Record) {
@@ -43,10 +43,10 @@ func (m *marks) seen(r *store.Record) {
 	}
 }
 
-func (m *marks) both() [2]mark {
+func (m *marks) all() []mark {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return [2]mark{m.wrote, m.read}
+	return append([]mark{m.read}, m.wrote[:]...)
 }
 
 // identity is what a server says of the log, and of itself.
@@ -76,7 +76,7 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 		steps                     []int32
 		times                     []int64
 	)
-	for _, m := range s.marks.both() {
+	for _, m := range s.marks.all() {
 		jobs, steps, events, times = append(jobs, m.job), append(steps, m.step), append(events, m.event), append(times, m.commitMS)
 	}
 	if !s.opts.PgBouncer { // again, since a hook of the program's may have changed them

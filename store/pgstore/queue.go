@@ -10,27 +10,29 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Group commit: each process writes on one connection, because a group costs little more
-// than one append. A caller that finds the connection idle commits by itself. Appends that
-// arrive meanwhile are queued, and one goroutine commits them together.
+// Group commit: a group costs little more than one append. A caller that finds no commit in
+// progress commits by itself. Appends that arrive meanwhile are queued, and one goroutine
+// commits them together. A second one joins it while there are enough for two large groups,
+// so that the server works while the other group waits for the disk.
 const (
 	groupEvents = 256
 	groupBytes  = 8 << 20 // unless one append has more
 
-	gatherMembers = 16 // a larger group isn't worth a wait
-	maxGather     = 10 * time.Millisecond
-	maxMisses     = 10
+	largeGroup = 16 // appends; more aren't worth a wait
+	maxGather  = 10 * time.Millisecond
+	maxMisses  = 10
 )
 
-// queue has the appends that wait for the writing connection.
+// queue has the appends that wait for a commit.
 type queue struct {
 	mu      sync.Mutex
 	waiting []*pending
 	running bool          // a commit is in progress or about to start; if false, nothing waits
-	want    int           // length of waiting that ends a gather; zero if there is none
+	second  bool          // commitLarge is running
+	want    int           // length of waiting that ends the last gather; zero once reached
 	full    chan struct{} // closed at that length
 
-	// Owned by the goroutine that commits.
+	// Owned by commitQueue.
 	misses int // recent gathers that timed out
 	skip   int // groups to commit before the next gather
 }
@@ -64,6 +66,9 @@ func (s *Store) do(ctx context.Context, p *pending) (nowMS int64, err error) {
 	if q.waiting = append(q.waiting, p); len(q.waiting) == q.want {
 		q.want = 0
 		close(q.full)
+	} else if len(q.waiting) > largeGroup && !q.second {
+		q.second = true
+		s.busy.Go(s.commitLarge)
 	}
 	q.mu.Unlock()
 	select {
@@ -93,16 +98,33 @@ func (s *Store) handOver() {
 // commitQueue commits groups until the queue is empty.
 func (s *Store) commitQueue() {
 	q := &s.queue
-	for group := q.take(); group != nil; group = q.take() {
+	for group := q.take(1, &q.running); group != nil; group = q.take(1, &q.running) {
 		begun := time.Now()
-		ctx, cancel := context.WithTimeout(context.Background(), s.patience)
-		s.commit(ctx, s.writer, group)
-		cancel()
+		s.commitGroup(group)
 		full := q.expect(len(group))
-		for _, p := range group {
-			close(p.done)
-		}
+		finish(group)
 		q.gather(full, min(time.Since(begun), maxGather))
+	}
+}
+
+// commitLarge commits groups for as long as they are large.
+func (s *Store) commitLarge() {
+	q := &s.queue
+	for group := q.take(largeGroup, &q.second); group != nil; group = q.take(largeGroup, &q.second) {
+		s.commitGroup(group)
+		finish(group)
+	}
+}
+
+func (s *Store) commitGroup(group []*pending) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.patience)
+	defer cancel()
+	s.commit(ctx, s.writer, group)
+}
+
+func finish(group []*pending) {
+	for _, p := range group {
+		close(p.done)
 	}
 }
 
@@ -111,7 +133,7 @@ func (s *Store) commitQueue() {
 func (q *queue) expect(n int) <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	want := min(len(q.waiting)+n, gatherMembers)
+	want := min(len(q.waiting)+n, largeGroup)
 	if q.skip = max(q.skip-1, 0); q.skip > 0 || want <= max(len(q.waiting), 1) {
 		return nil
 	}
@@ -137,12 +159,13 @@ func (q *queue) gather(full <-chan struct{}, limit time.Duration) {
 }
 
 // take removes a group from the queue: each job once, in the order of the job IDs, in
-// which all groups lock their rows. It returns nil if the queue is empty.
-func (q *queue) take() []*pending {
+// which all groups lock their rows. If fewer than least appends wait, it clears the
+// caller's flag and returns nil.
+func (q *queue) take(least int, running *bool) []*pending {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.want = 0; len(q.waiting) == 0 {
-		q.running = false
+	if len(q.waiting) < least {
+		*running = false
 		return nil
 	}
 	n := min(len(q.waiting), groupEvents)

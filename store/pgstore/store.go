@@ -30,7 +30,7 @@ type Store struct {
 	opts     Options
 	patience time.Duration // with an answer: the server's own limit comes first
 	settings string        // see settingsSQL
-	writer   *pgxpool.Pool // of one connection: see queue
+	writer   *pgxpool.Pool // of two connections: see queue
 	readers  *pgxpool.Pool
 	aside    *pgxpool.Pool // for jobs in locked, and for Options.OnOutcome
 	locked   sync.Map      // jobs that a transaction of the program's keeps locked, by ID
@@ -47,7 +47,7 @@ type Store struct {
 var _ store.Store = (*Store)(nil)
 
 // Open opens the log at a database: a URL or a list of key=value, as libpq takes
-// them. One connection writes; pool_max_conns sets how many read, by default the
+// them. One connection writes, or two under load; pool_max_conns sets how many read, by default the
 // number of processors and at least 4.
 //
 // It creates nothing: a log that is not there is [store.ErrNotFound], and one that
@@ -137,7 +137,7 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 		return err
 	}
 	config = config.Copy()
-	config.MaxConns, config.MinConns, config.MinIdleConns = 1, 0, 0
+	config.MaxConns, config.MinConns, config.MinIdleConns = 2, 0, 0
 	if s.writer, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		s.readers.Close()
 		s.aside.Close()
