@@ -16,18 +16,18 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/store/pgstore"
 )
 
 // payload is the body of each call.
 var payload = []byte(`{"order":"order-1729","amount":1799,"note":"` + strings.Repeat("x", 400) + `"}`)
 
-const dbos = "DBOS Transact Go on SQLite"
-
-// calls measures durable HTTP calls on an embedded log.
+// calls measures durable HTTP calls.
 func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
 	rounds := fs.Int("rounds", 5, "how often ours and the peers take turns")
+	postgres := fs.Bool("postgres", false, "use PostgreSQL instead of SQLite")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -49,7 +49,19 @@ func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 		_, _ = io.WriteString(w, `{"ok":true}`)
 	}))
 	defer srv.Close()
-	st, err := sqlitestore.Open(ctx, filepath.Join(dir, "calls.db"), nil)
+	dbos, ours, theirs := "DBOS Transact Go on SQLite", filepath.Join(dir, "calls.db"), dir
+	if *postgres {
+		server, err := pgtest.Start(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer server.Close()
+		dbos, ours, theirs = "DBOS Transact Go on PostgreSQL", server.URL("postgres"), server.URL("postgres")
+		if err := pgstore.Migrate(ctx, ours, nil); err != nil {
+			return err
+		}
+	}
+	st, err := openLog(ctx, ours)
 	if err != nil {
 		return err
 	}
@@ -72,12 +84,12 @@ func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 	}
 	alone := &contest{work: "call", unit: "us", entrants: []entrant{
 		{call: func() error { return c.durable(ctx) }},
-		{name: dbos, run: func() (float64, error) { return peers.run(ctx, "dbos-call", dir) }},
+		{name: dbos, run: func() (float64, error) { return peers.run(ctx, "dbos-call", theirs) }},
 		{name: "bare HTTP call between two writes that are synced", call: func() error { return errors.Join(write(), c.bare(ctx), write()) }},
 	}}
 	many := &contest{work: "call64", unit: "calls/s", higher: true, entrants: []entrant{
 		{run: func() (float64, error) { return rate(10_000, 64, func(int) error { return c.durable(ctx) }) }},
-		{name: dbos, run: func() (float64, error) { return peers.run(ctx, "dbos-call64", dir) }},
+		{name: dbos, run: func() (float64, error) { return peers.run(ctx, "dbos-call64", theirs) }},
 		{name: "bare HTTP call", run: func() (float64, error) { return rate(20_000, 64, func(int) error { return c.bare(ctx) }) }},
 	}}
 	return errors.Join(alone.hold(*rounds, r), many.hold(*rounds, r))

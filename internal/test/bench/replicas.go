@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,7 +26,8 @@ import (
 )
 
 const (
-	callsLast = 3 * time.Second
+	warmUp    = 500 * time.Millisecond // connections are opened, and statements prepared
+	callsLast = 2 * time.Second
 	callers   = 64 // of all processes together
 )
 
@@ -36,13 +38,14 @@ type replica struct {
 	Work      string  `json:"work"`
 	Processes int     `json:"processes"`
 	Rate      float64 `json:"calls_per_s"`
-	CPU       float64 `json:"cpu_us"` // per call, of the processes and the server together
-	Bare      float64 `json:"bare"`   // the rate as a multiple of that of "inserts"
+	CPU       float64 `json:"cpu_us"`     // per call, of the processes and the server together
+	Bare      float64 `json:"bare"`       // the rate as a multiple of that of "inserts"
+	Growth    float64 `json:"cpu_growth"` // CPU as a multiple of that with one process
 }
 
 // replicas measures 64 callers in 1, 4 and 16 processes on one PostgreSQL.
 func replicas(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
-	rounds := fs.Int("rounds", 3, "how often all take turns")
+	rounds := fs.Int("rounds", 7, "how often all take turns")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -56,13 +59,15 @@ func replicas(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (
 		return err
 	}
 	all := []replica{{Work: "inserts", Processes: 1}}
-	for _, n := range []int{1, 4, 16} {
-		all = append(all, replica{Work: "appends", Processes: n}, replica{Work: "replicas", Processes: n})
+	for _, work := range []string{"replicas", "appends"} {
+		for _, n := range []int{1, 4, 16} {
+			all = append(all, replica{Work: work, Processes: n})
+		}
 	}
 	rates, cpus := make([][]float64, len(all)), make([][]float64, len(all))
 	for round := range *rounds {
 		for i, l := range all {
-			got, err := together(ctx, url, l, fmt.Sprintf("%s-%d-%d", l.Work, l.Processes, round))
+			got, err := together(ctx, url, l, fmt.Sprintf("run-%02d-%d", round, i))
 			if err != nil {
 				return err
 			}
@@ -70,10 +75,22 @@ func replicas(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (
 		}
 	}
 	for i, l := range all {
-		l.Rate, l.CPU, l.Bare = median(rates[i]), median(cpus[i]), median(rates[i])/median(rates[0])
-		r.print(l, "%-8s %2d processes: %7.0f calls/s, %5.0f us of CPU a call, %.2f x bare INSERTs", l.Work, l.Processes, l.Rate, l.CPU, l.Bare)
+		one := slices.IndexFunc(all, func(o replica) bool { return o.Work == l.Work })
+		l.Rate, l.CPU, l.Bare, l.Growth = median(rates[i]), median(cpus[i]), ratio(rates[i], rates[0]), ratio(cpus[i], cpus[one])
+		r.print(l, "%-8s %2d processes: %7.0f calls/s (%.2f x bare INSERTs), %5.0f us of CPU a call (%.2f x one process)",
+			l.Work, l.Processes, l.Rate, l.Bare, l.CPU, l.Growth)
 	}
 	return nil
+}
+
+// ratio returns the median of the ratios within each round, because the machine's speed may
+// change between rounds.
+func ratio(a, b []float64) float64 {
+	ratios := make([]float64, len(a))
+	for i := range a {
+		ratios[i] = a[i] / b[i]
+	}
+	return median(ratios)
 }
 
 // worked is what a process did in the time that calls last.
@@ -85,7 +102,7 @@ func together(ctx context.Context, url string, l replica, name string) (sum work
 	if err != nil {
 		return sum, err
 	}
-	begin := time.Now().Add(time.Second + time.Duration(l.Processes)*100*time.Millisecond) // all are there then
+	begin := time.Now().Add(warmUp + 200*time.Millisecond + time.Duration(l.Processes)*30*time.Millisecond) // all have started by then
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for i := range l.Processes {
@@ -99,9 +116,8 @@ func together(ctx context.Context, url string, l replica, name string) (sum work
 	}
 	time.Sleep(time.Until(begin))
 	before := server()
-	const most = callsLast * 9 / 10 // in the end its processes end too
-	time.Sleep(time.Until(begin.Add(most)))
-	cpu := (server() - before) / float64(most) * float64(callsLast)
+	time.Sleep(time.Until(begin.Add(callsLast)))
+	cpu := server() - before
 	wg.Wait()
 	sum.CPU += cpu
 	return sum, err
@@ -163,8 +179,7 @@ func callOne(ctx context.Context, fs *flag.FlagSet, args []string, r *report) er
 	}
 	defer end()
 	begin := time.UnixMilli(ms)
-	time.Sleep(time.Until(begin))
-	_, before := processorTime("self")
+	time.Sleep(time.Until(begin) - warmUp)
 	var next, done atomic.Int64
 	errs := make(chan error, k)
 	for range k {
@@ -179,10 +194,14 @@ func callOne(ctx context.Context, fs *flag.FlagSet, args []string, r *report) er
 			errs <- nil
 		}()
 	}
+	time.Sleep(time.Until(begin))
+	_, before := processorTime("self")
+	done.Store(0)
 	for range k {
 		err = errors.Join(err, <-errs)
 	}
 	_, after := processorTime("self")
+	time.Sleep(100 * time.Millisecond) // the parent reads the time of the server's processes
 	return errors.Join(err, json.NewEncoder(r.out).Encode(worked{float64(done.Load()), after - before}))
 }
 

@@ -38,7 +38,11 @@ func post(ctx context.Context) (string, error) {
 
 func workflow(c dbos.Context, _ string) (string, error) { return dbos.RunAsStep(c, post) }
 
+// dbosIn measures on SQLite in a directory, or on the PostgreSQL server at a URL.
 func dbosIn(dir string, many bool) (float64, error) {
+	if strings.Contains(dir, "://") {
+		return dbosAt(dir, many)
+	}
 	dir, err := os.MkdirTemp(dir, "dbos")
 	if err != nil {
 		return 0, err

@@ -1,6 +1,6 @@
 // Command peers measures what the library is compared with. It prints one figure:
 //
-//	peers dbos-call|dbos-call64 DIR       microseconds a call | calls per second
+//	peers dbos-call|dbos-call64 DIR|URL   microseconds a call | calls per second
 package main
 
 import (
