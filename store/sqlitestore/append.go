@@ -50,8 +50,11 @@ func (s *Store) checkEnd(ctx context.Context, job string, after store.Head) erro
 // add appends events in the open transaction and returns their commit time.
 func (s *Store) add(c *conn, job string, after store.Head, events []store.Event, checksums []int64, index store.Index) (int64, error) {
 	was, cached := s.jobs[job]
-	if !cached && (job <= s.highest || s.rowsLost.Load()) {
-		was = s.find(c, job, idle, ended).position
+	pending := indexOf(s.tail.pending, job)
+	if pending >= 0 {
+		was = s.tail.pending[pending].position
+	} else if !cached && (job <= s.highest || s.rowsLost.Load()) {
+		was = s.unlessLost(c, c.find(job, idle, ended)).position
 	}
 	c.loadHead(&was)
 	if err := was.check(after); c.err != nil || err != nil {
@@ -61,9 +64,16 @@ func (s *Store) add(c *conn, job string, after store.Head, events []store.Event,
 	now := newEntry(job, position{
 		last: s.state.seq + int64(len(events)), head: store.Head{Events: end.Step, Last: end.EventID}, commitMS: max(time.Now().UnixMilli(), was.commitMS),
 	}, index)
+	row := ""
+	if was.last == 0 || pending >= 0 {
+		row = now.encode()
+	}
+	if row == "" && pending >= 0 {
+		s.flush(c)
+	}
 	if was.last != 0 {
 		s.state.rows.add(was.kind, -1)
-		if was.kind != now.kind {
+		if was.kind != now.kind && row == "" {
 			c.drop(job, was.kind)
 		}
 	}
@@ -71,12 +81,23 @@ func (s *Store) add(c *conn, job string, after store.Head, events []store.Event,
 	before := was.last
 	for i := range events {
 		s.state.seq++
-		c.insert(&event{s.state.seq, before, s.state.rows, store.Record{CommitMS: now.commitMS, Event: events[i]}}, checksums[i])
-		before = s.state.seq
+		e := event{s.state.seq, before, s.state.rows, "", store.Record{CommitMS: now.commitMS, Event: events[i]}}
+		if e.seq == now.last {
+			e.pending = row
+		}
+		c.insert(&e, checksums[i])
+		before, s.tail.events, s.tail.size = e.seq, s.tail.events+1, s.tail.size+len(e.Detail)
 	}
 	s.changes = append(s.changes, change{job, was})
 	s.set(job, now.position)
-	c.put(now)
+	if row == "" {
+		c.put(now)
+	} else {
+		s.tail.pending = with(s.tail.pending, now)
+	}
+	if s.tail.events >= tailEvents || s.tail.size >= tailBytes {
+		s.flush(c)
+	}
 	return now.commitMS, nil
 }
 

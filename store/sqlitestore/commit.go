@@ -128,7 +128,7 @@ func (s *Store) commit(group []*write) {
 }
 
 func (s *Store) transact(group []*write) error {
-	c, before := s.writer, s.state
+	c, state, tail := s.writer, s.state, s.tail
 	clear(s.changes)
 	s.changes = s.changes[:0]
 	c.run("BEGIN IMMEDIATE")
@@ -148,7 +148,7 @@ func (s *Store) transact(group []*write) error {
 		s.poison(err)
 	}
 	if err != nil {
-		s.state = before
+		s.state, s.tail = state, tail
 		for _, change := range slices.Backward(s.changes) {
 			s.set(change.job, change.position)
 		}

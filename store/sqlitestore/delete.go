@@ -30,6 +30,9 @@ func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 // file does not shrink; later appends reuse the free pages.
 func (s *Store) Expire(ctx context.Context, age time.Duration) (n int, err error) {
 	defer wrap(&err, "expire jobs")
+	if err := s.write(ctx, 0, func(c *conn) error { s.flush(c); return nil }); err != nil {
+		return 0, err
+	}
 	for {
 		from, before := s.expired.Load(), time.Now().Add(-age)
 		jobs, next, err := s.oldJobs(ctx, from, before)
@@ -78,9 +81,10 @@ func (s *Store) remove(ctx context.Context, jobs []string, before time.Time) (in
 	var deleted int
 	var kept error
 	err := s.write(ctx, 0, func(c *conn) error {
+		s.flush(c)
 		deleted, kept = 0, nil
 		for _, job := range jobs {
-			e := s.find(c, job, ended, idle, active)
+			e := s.unlessLost(c, c.find(job, ended, idle, active))
 			if c.err == nil && e.last != 0 && e.kind != ended {
 				kept = errors.Join(kept, fmt.Errorf("delete job %q: %w", job, store.ErrJobActive))
 				continue

@@ -18,8 +18,8 @@ const (
   seq INTEGER PRIMARY KEY,
   before INTEGER NOT NULL, -- seq of the job's event before this one, or 0
   commit_ms INTEGER NOT NULL,
-  open INTEGER NOT NULL, -- how many rows open_jobs had then,
-  ended INTEGER NOT NULL, -- and ended_jobs: a lost one would make its job look new
+  open INTEGER NOT NULL, -- how many jobs were open then,
+  ended INTEGER NOT NULL, -- and how many had ended: a lost row would make its job look new
   checksum INTEGER NOT NULL,
   job_id TEXT NOT NULL,
   event_id TEXT NOT NULL,
@@ -29,9 +29,11 @@ const (
   action_id TEXT NOT NULL,
   payload_digest TEXT NOT NULL,
   emitted_at_ms INTEGER NOT NULL,
-  detail TEXT NOT NULL
+  detail TEXT NOT NULL,
+  pending TEXT NOT NULL -- the job's row, until log.seq reaches this event; or empty
 )`
-	// Each job has a row in one of these two tables, which points to its last event.
+	// Each job has a row in one of these two tables, which points to its last event. For
+	// the newest jobs, see [tail].
 	createEnded = `CREATE TABLE ended_jobs (
   job_id TEXT PRIMARY KEY,
   last INTEGER NOT NULL, -- seq of its last event
@@ -65,7 +67,7 @@ const (
   log_id TEXT NOT NULL,
   seq INTEGER NOT NULL, -- the highest that there had been, and
   open INTEGER NOT NULL, -- the numbers of rows,
-  ended INTEGER NOT NULL, -- when jobs were last deleted
+  ended INTEGER NOT NULL, -- when the tables last had the rows of all jobs
   deleted_ms INTEGER NOT NULL, -- no deleted job has a later event
   checksum INTEGER NOT NULL
 )`
@@ -89,10 +91,11 @@ func sum(text string, numbers ...int64) int64 {
 type event struct {
 	seq, before int64
 	rows        rowCounts
+	pending     string
 	store.Record
 }
 
-// rowCounts is the number of rows in open_jobs and ended_jobs.
+// rowCounts is the number of open and ended jobs.
 type rowCounts struct{ open, ended int64 }
 
 // add counts rows of a kind.
@@ -106,14 +109,14 @@ func (t *rowCounts) add(k kind, n int64) {
 
 // sum returns the checksum of the row, given its [store.Event.Checksum].
 func (e *event) sum(checksum int64) int64 {
-	return sum("", e.seq, e.before, e.CommitMS, e.rows.open, e.rows.ended, checksum)
+	return sum(e.pending, e.seq, e.before, e.CommitMS, e.rows.open, e.rows.ended, checksum)
 }
 
 // insert adds an event with the given [store.Event.Checksum].
 func (c *conn) insert(e *event, checksum int64) {
-	c.run(`INSERT INTO job_events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+	c.run(`INSERT INTO job_events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		e.seq, e.before, e.CommitMS, e.rows.open, e.rows.ended, e.sum(checksum), e.JobID, e.EventID, int64(e.Attempt), int64(e.Step),
-		e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, e.Detail)
+		e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, e.Detail, e.pending)
 }
 
 // event reads the event at seq. A missing or altered event is an error.
@@ -129,7 +132,7 @@ func (c *conn) event(seq int64) (e event) {
 
 // event decodes and verifies the current row of job_events.
 func (r *rows) event() event {
-	e := event{r.int(0), r.int(1), rowCounts{r.int(3), r.int(4)}, store.Record{CommitMS: r.int(2), Event: store.Event{
+	e := event{r.int(0), r.int(1), rowCounts{r.int(3), r.int(4)}, r.text(15), store.Record{CommitMS: r.int(2), Event: store.Event{
 		JobID: r.text(6), EventID: r.text(7), Attempt: int32(r.int(8)), Step: int32(r.int(9)), Type: r.text(10),
 		ActionID: r.text(11), PayloadDigest: r.text(12), EmittedAtMS: r.int(13), Detail: r.text(14),
 	}}}
@@ -163,7 +166,16 @@ type state struct {
 
 func (s *state) sum() int64 { return sum(s.logID, s.seq, s.rows.open, s.rows.ended, s.deletedMS) }
 
-func (c *conn) state() (s state) {
+func (c *conn) state() state {
+	s := c.flushed()
+	if last := c.int(`SELECT max(seq) FROM job_events`); last > s.seq {
+		s.seq, s.rows = last, c.event(last).rows
+	}
+	return s
+}
+
+// flushed returns the state before the [tail].
+func (c *conn) flushed() (s state) {
 	r := c.query(`SELECT * FROM log`)
 	if r.next() {
 		s = state{r.text(0), r.int(1), r.int(4), rowCounts{r.int(2), r.int(3)}}
@@ -174,9 +186,6 @@ func (c *conn) state() (s state) {
 	}
 	if s.logID == "" {
 		c.fail(fmt.Errorf("%w: table log is empty", store.ErrCorrupt))
-	}
-	if last := c.int(`SELECT max(seq) FROM job_events`); last > s.seq {
-		s.seq, s.rows = last, c.event(last).rows
 	}
 	return s
 }

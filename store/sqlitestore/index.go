@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,13 +57,18 @@ func (c *conn) filtered(sql string, f *store.Filter, more ...any) *rows {
 // List implements [store.Store].
 func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, err error) {
 	defer wrap(&err, "list open jobs")
+	limit := cmp.Or(max(f.Limit, 0), 100)
 	err = s.view(ctx, func(c *conn) error {
-		for r := c.filtered(selectList, &f, int64(cmp.Or(f.Limit, 100))); r.next(); {
+		for r := c.filtered(selectList, &f, int64(limit)); r.next(); {
 			page = append(page, r.entry(idle).Entry)
+		}
+		for _, e := range c.pendingOpen(&f) {
+			page = append(page, e.Entry)
 		}
 		return nil
 	})
-	return page, err
+	slices.SortFunc(page, func(a, b store.Entry) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Job, b.Job)) })
+	return page[:min(len(page), limit)], err
 }
 
 // Count implements [store.Store].
@@ -74,17 +80,22 @@ func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group
 			target, reason string
 		}
 		known := map[key]int{}
-		for r := c.filtered(selectGroups, &f); r.next(); {
-			k, since := key{r.int(0), r.int(1), r.text(2), r.text(3)}, time.UnixMilli(r.int(4))
+		count := func(k key, since time.Time, n int64) {
 			i, ok := known[k]
 			if !ok {
 				i, known[k] = len(groups), len(groups)
 				groups = append(groups, store.Group{State: store.State(k.state), Target: k.target, Reason: k.reason, Manual: k.manual != 0, Oldest: since})
 			}
-			groups[i].Jobs += int(r.int(5))
+			groups[i].Jobs += int(n)
 			if since.Before(groups[i].Oldest) {
 				groups[i].Oldest = since
 			}
+		}
+		for r := c.filtered(selectGroups, &f); r.next(); {
+			count(key{r.int(0), r.int(1), r.text(2), r.text(3)}, time.UnixMilli(r.int(4)), r.int(5))
+		}
+		for _, e := range c.pendingOpen(&f) {
+			count(key{state: int64(store.Active), target: e.Target}, e.Since, 1)
 		}
 		return nil
 	})
@@ -108,6 +119,19 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 			}
 			found = append(found, e)
 		}
+		if c.err != nil {
+			return nil
+		}
+		for _, e := range c.pendingOpen(&store.Filter{}) {
+			if e.Wait <= 0 && !slices.Contains(skip, e.Target) {
+				found = append(found, *e)
+			}
+		}
+		if err := c.takeErr(nil); err != nil {
+			s.opts.Logger.Error("damaged job skipped", "file", s.files.db, "error", err)
+		}
+		slices.SortStableFunc(found, func(a, b entry) int { return a.Due.Compare(b.Due) })
+		found = found[:min(len(found), max(limit, 0))]
 		return nil
 	})
 	if err != nil || len(found) == 0 {
@@ -115,6 +139,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	}
 	leased := make([]store.Entry, 0, len(found)) // not the result, because the write can outlive the call
 	err = s.write(ctx, 0, func(c *conn) error {
+		s.flush(c)
 		leased = leased[:0]
 		for _, e := range found {
 			if now := c.find(e.Job, e.kind); now.last == e.last && now.Due.Equal(e.Due) {
@@ -135,6 +160,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) (err error) {
 	defer wrap(&err, "postpone job %q", job)
 	return s.write(ctx, 0, func(c *conn) error {
+		s.flush(c)
 		if e := c.find(job, active, idle); c.err == nil && e.last != 0 && e.Events == events {
 			e.dueAfter(wait)
 			c.put(&e)

@@ -89,6 +89,18 @@ func (s *Store) connectWriter(exclusive bool) (err error) {
 			s.set(e.Job, e.position)
 		}
 	}
+	if err := s.writer.takeErr(nil); err != nil {
+		return err
+	}
+	s.tail = s.writer.tail()
+	if err := s.writer.takeErr(nil); fatal(err) {
+		return err
+	} else if err != nil {
+		s.markRowsLost(err)
+	}
+	for _, e := range s.tail.pending {
+		s.set(e.Job, e.position)
+	}
 	// The + makes SQLite test each row of the table, so that a damaged key is not counted.
 	if n := int64(len(s.jobs)) + s.writer.int(`SELECT count(*) FROM open_jobs WHERE +idle = 1`); n != s.state.rows.open {
 		s.markRowsLost(fmt.Errorf("%w: %d open jobs, want %d", store.ErrCorrupt, n, s.state.rows.open))

@@ -118,9 +118,19 @@ func (s *Store) viewJobs(ctx context.Context, fn func(*conn) error) error {
 	return s.view(ctx, fn)
 }
 
-// find returns the row of a job. If the log has lost rows, not finding it is an error.
+// find returns the row of a job, from the tables or the [tail].
 func (s *Store) find(c *conn, job string, kinds ...kind) entry {
 	e := c.find(job, kinds...)
+	if e.last == 0 {
+		if pending := c.tail().pending; indexOf(pending, job) >= 0 {
+			return *pending[indexOf(pending, job)]
+		}
+	}
+	return s.unlessLost(c, e)
+}
+
+// unlessLost returns e. If the log has lost rows, a job that wasn't found is an error.
+func (s *Store) unlessLost(c *conn, e entry) entry {
 	if e.last == 0 && s.rowsLost.Load() {
 		c.fail(fmt.Errorf("%w: the index has lost jobs, possibly this one: run intentctl reindex", store.ErrCorrupt))
 	}
@@ -160,6 +170,19 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 
 func (s *Store) scan(ctx context.Context, c *conn, all bool, fn func(store.History) error) error {
 	var damaged []error
+	visit := func(e *entry) error {
+		if err := s.usable(ctx); err != nil {
+			return err
+		}
+		h, err := c.history(e)
+		if err == nil {
+			return fn(h)
+		}
+		if len(damaged) < maxDamaged {
+			damaged = append(damaged, fmt.Errorf("job %q: %w", e.Job, err))
+		}
+		return nil
+	}
 	for i, sql := range []string{`SELECT * FROM open_jobs`, `SELECT * FROM ended_jobs`} {
 		k := idle + kind(i)
 		if k == ended && !all {
@@ -168,19 +191,17 @@ func (s *Store) scan(ctx context.Context, c *conn, all bool, fn func(store.Histo
 		r := c.query(sql)
 		defer r.reset()
 		for r.next() {
-			if err := s.usable(ctx); err != nil {
+			if err := visit(new(r.entry(k))); err != nil {
 				return err
-			}
-			e := r.entry(k)
-			h, err := c.history(&e)
-			if err == nil {
-				if err := fn(h); err != nil {
-					return err
-				}
-			} else if len(damaged) < maxDamaged {
-				damaged = append(damaged, fmt.Errorf("job %q: %w", e.Job, err))
 			}
 		}
 	}
-	return c.takeErr(errors.Join(damaged...))
+	for _, e := range c.tail().pending {
+		if e.kind != ended || all {
+			if err := visit(e); err != nil {
+				return err
+			}
+		}
+	}
+	return errors.Join(append(damaged, c.takeErr(nil))...)
 }

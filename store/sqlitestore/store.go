@@ -42,9 +42,10 @@ type Store struct {
 	lock  *lock // nil for a reader if there is no lock file
 
 	// Owned by Open, then by commitLoop.
-	writer   *conn               // nil for a reader
-	file     os.FileInfo         // the file that writer has open
-	state    state               // after the last append
+	writer   *conn       // nil for a reader
+	file     os.FileInfo // the file that writer has open
+	state    state       // after the last append
+	tail     tail
 	jobs     map[string]position // the active jobs
 	highest  string              // no other job has a higher ID
 	changes  []change            // undo list of the open transaction
@@ -134,6 +135,10 @@ func (s *Store) Close() error {
 	}
 	s.running.Wait()
 	s.counting.Wait()
+	if s.writer != nil && s.poisoned.Load() == nil && s.tail.events > 0 {
+		// After a failure, the next Open finds the rows in the tail.
+		_ = s.transact([]*write{{ctx: context.Background(), do: func(c *conn) error { s.flush(c); return nil }}})
+	}
 	return s.release(s.writer != nil && s.poisoned.Load() == nil)
 }
 

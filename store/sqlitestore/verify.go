@@ -35,6 +35,9 @@ func (s *Store) Verify(ctx context.Context) (err error) {
 // event.
 func (c *conn) checkRows() error {
 	want, got := c.state().rows, rowCounts{c.int(`SELECT count(*) FROM open_jobs`), c.int(`SELECT count(*) FROM ended_jobs`)}
+	for _, e := range c.tail().pending {
+		got.add(e.kind, 1)
+	}
 	if c.err == nil && got != want {
 		return fmt.Errorf("%w: %d open and %d ended jobs, want %d and %d", store.ErrCorrupt, got.open, got.ended, want.open, want.ended)
 	}
@@ -70,7 +73,7 @@ func Reindex(ctx context.Context, path string, derive func(store.History) (store
 	defer wrap(&err, "reindex log %s", path)
 	var damaged error
 	err = s.write(ctx, 0, func(c *conn) error {
-		damaged, s.state.rows = nil, rowCounts{}
+		damaged, s.state.rows, s.tail = nil, rowCounts{}, tail{}
 		c.run(`DELETE FROM open_jobs`)
 		c.run(`DELETE FROM ended_jobs`)
 		r := c.query(`SELECT job_id, max(seq) FROM job_events GROUP BY job_id`)
