@@ -74,7 +74,8 @@ const (
 
 // Encode encodes the request as the detail of ACTION_REQUESTED.
 func (r Request) Encode() (string, error) {
-	if err := r.check(); err != nil {
+	fields := r.Terms.fields()
+	if err := r.check(fields); err != nil {
 		return "", err
 	}
 	if r.Terms.Key != "" {
@@ -83,7 +84,6 @@ func (r Request) Encode() (string, error) {
 		}
 	}
 	plain := readable(r.Payload)
-	fields := r.Terms.fields()
 	if isTraceparent(r.Trace) {
 		fields = append(fields, [2]string{docTrace, r.Trace})
 	}
@@ -127,7 +127,7 @@ func (r Request) Encode() (string, error) {
 
 // check validates everything that Encode writes: the intent, the other headers, and the
 // terms.
-func (r Request) check() error {
+func (r Request) check(fields [][2]string) error {
 	err := r.Intent.Check()
 	if err == nil && len(r.Also) > 0 {
 		err = intent.Intent{Action: r.Action, Target: r.Target, Header: r.Also}.Check()
@@ -135,7 +135,7 @@ func (r Request) check() error {
 	if err != nil {
 		return err
 	}
-	for _, f := range r.Terms.fields() {
+	for _, f := range fields {
 		err := new(Terms).parse(f[0], f[1])
 		if err == nil && strings.ContainsFunc(f[1], unicode.IsControl) {
 			err = errors.New("value has a control character")
