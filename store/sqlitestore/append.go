@@ -51,7 +51,7 @@ func (s *Store) checkEnd(ctx context.Context, job string, after store.Head) erro
 func (s *Store) add(c *conn, job string, after store.Head, events []store.Event, checksums []int64, index store.Index) (int64, error) {
 	was, cached := s.jobs[job]
 	pending := indexOf(s.tail.pending, job)
-	if pending >= 0 {
+	if !cached && pending >= 0 {
 		was = s.tail.pending[pending].position
 	} else if !cached && (job <= s.highest || s.rowsLost.Load()) {
 		was = s.unlessLost(c, c.find(job, idle, ended)).position

@@ -81,7 +81,9 @@ func (s *Store) remove(ctx context.Context, jobs []string, before time.Time) (in
 	var deleted int
 	var kept error
 	err := s.write(ctx, 0, func(c *conn) error {
-		s.flush(c)
+		if s.flush(c); s.tail.damaged {
+			return errRowsLost
+		}
 		deleted, kept = 0, nil
 		for _, job := range jobs {
 			e := s.unlessLost(c, c.find(job, ended, idle, active))

@@ -9,6 +9,9 @@
 //	SELECT step, event_type FROM job_events WHERE job_id = 'ticket-1042' ORDER BY step;
 //	SELECT job_id, target, reason FROM open_jobs WHERE state = 1; -- on hold
 //
+// While the log is open, or after a crash, open_jobs may lack the newest jobs that are in
+// progress. It always has all holds.
+//
 // The file must be on a local disk. Network file systems don't lock and sync reliably.
 //
 // # Durability

@@ -23,7 +23,8 @@ func TestQueryFromShell(t *testing.T) {
 	add(t, st, "job-2", 2)
 	require.Equal(t, "1 2 ACTION_REQUESTED job-2/charge", query(t, path,
 		`SELECT attempt, step, event_type, action_id FROM job_events WHERE job_id = 'job-2' ORDER BY step DESC`))
-	require.Equal(t, "2 0 worker-1 bank", query(t, path, `SELECT events, state, worker, target FROM open_jobs WHERE job_id = 'job-2'`))
+	require.NoError(t, next(st, "job-2", 2, store.Index{State: store.Held, Worker: "worker-1", Target: "bank"}))
+	require.Equal(t, "3 1 worker-1 bank", query(t, path, `SELECT events, state, worker, target FROM open_jobs WHERE job_id = 'job-2'`))
 	e := history("job-2", 1)[0]
 	require.Equal(t, fmt.Sprintf("%s %s 1 1 %s %s %s %d %s", e.JobID, e.EventID, e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, e.Detail),
 		query(t, path, `SELECT `+strings.Join(store.Columns[:], ", ")+` FROM job_events WHERE job_id = 'job-2' AND step = 1`))
@@ -110,8 +111,8 @@ func TestLoadCorruptRows(t *testing.T) {
 	}{
 		{"DELETE FROM job_events WHERE seq = 1", store.ErrCorrupt, false},
 		{"DELETE FROM job_events WHERE seq = 2", store.ErrCorrupt, false},
-		{"DELETE FROM job_events WHERE seq > 3", store.ErrLogRegressed, false},
-		{"DELETE FROM job_events", store.ErrLogRegressed, false},
+		{"DELETE FROM job_events WHERE seq > 3", store.ErrCorrupt, true},
+		{"DELETE FROM job_events", store.ErrCorrupt, false},
 		{"UPDATE job_events SET detail = detail || ' ' WHERE seq = 2", store.ErrCorrupt, false},
 		{"UPDATE job_events SET event_id = action_id, action_id = event_id WHERE seq = 2", store.ErrCorrupt, false},
 		{"UPDATE job_events SET commit_ms = commit_ms + 1 WHERE seq = 2", store.ErrCorrupt, false},
@@ -121,7 +122,7 @@ func TestLoadCorruptRows(t *testing.T) {
 		{"UPDATE ended_jobs SET last = 2", store.ErrCorrupt, false},
 		{"DELETE FROM open_jobs", store.ErrCorrupt, true},
 		{"UPDATE open_jobs SET events = 2", store.ErrCorrupt, true},
-		{"INSERT INTO job_events SELECT 99, 0, commit_ms, open, ended, checksum, 'x', 'x', 1, 1, 'x', '', '', 0, '' FROM job_events WHERE seq = 1", store.ErrCorrupt, false},
+		{"INSERT INTO job_events SELECT 99, 0, commit_ms, open, ended, checksum, 'x', 'x', 1, 1, 'x', '', '', 0, '', '' FROM job_events WHERE seq = 1", store.ErrCorrupt, false},
 	} {
 		t.Run(c.damage, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "log.db")

@@ -129,10 +129,12 @@ func (s *Store) find(c *conn, job string, kinds ...kind) entry {
 	return s.unlessLost(c, e)
 }
 
+var errRowsLost = fmt.Errorf("%w: the index has lost jobs: run intentctl reindex", store.ErrCorrupt)
+
 // unlessLost returns e. If the log has lost rows, a job that wasn't found is an error.
 func (s *Store) unlessLost(c *conn, e entry) entry {
 	if e.last == 0 && s.rowsLost.Load() {
-		c.fail(fmt.Errorf("%w: the index has lost jobs, possibly this one: run intentctl reindex", store.ErrCorrupt))
+		c.fail(errRowsLost)
 	}
 	return e
 }

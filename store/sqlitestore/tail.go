@@ -26,6 +26,7 @@ const (
 type tail struct {
 	pending      []*entry
 	events, size int
+	damaged      bool // only Reindex may flush it; until then, each Open finds the damage
 }
 
 // indexOf returns the index of a job's row, or -1.
@@ -47,7 +48,7 @@ func with(rows []*entry, e *entry) []*entry {
 // flush moves the pending rows to the tables, in the open transaction. Every write must call it
 // before it changes the row of a job that may be pending, or deletes events.
 func (s *Store) flush(c *conn) {
-	if s.tail.events > 0 {
+	if s.tail.events > 0 && !s.tail.damaged {
 		for _, e := range s.tail.pending {
 			c.put(e)
 		}
@@ -97,7 +98,7 @@ func (c *conn) tail() (t tail) {
 		c.fail(fmt.Errorf("%w: events are missing before seq %d", store.ErrCorrupt, last))
 	}
 	if c.err != nil {
-		return tail{events: tailEvents}
+		return tail{damaged: true}
 	}
 	return t
 }
