@@ -36,6 +36,7 @@ var hugeLengths = [][]byte{
 // HugeLengths calls fn with copies of b, each with a huge length at one position. It returns
 // their number.
 func HugeLengths(b []byte, fn func(damaged []byte)) (count int) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // AtMost stops the world, which is cheap with one thread
 	for at := range b {
 		for _, length := range hugeLengths {
 			damaged := slices.Clone(b)
