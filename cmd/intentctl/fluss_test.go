@@ -30,7 +30,7 @@ func TestFluss(t *testing.T) {
 		MaxSends: 1,
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			if sent <- r.Attempt; r.Attempt == 1 {
-				return nil, errors.New("the answer was lost")
+				return nil, errors.New("response lost")
 			}
 			return nil, nil
 		},

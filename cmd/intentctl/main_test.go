@@ -59,9 +59,9 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// billing pays the invoices that it is called with, through a bank that loses its
-// answers and does not detect repeats. What the bank has a record of stands in the
-// file statement. It goes on until it is interrupted.
+// billing pays the given invoices through a bank that loses its responses and doesn't
+// deduplicate. The file statement has the bank's records. It runs until it is
+// interrupted.
 func billing() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -75,7 +75,7 @@ func pay(ctx context.Context, invoices []string) error {
 	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		note("arrived", r.Header.Get("Idempotency-Key"))
-		panic(http.ErrAbortHandler) // the answer is lost
+		panic(http.ErrAbortHandler) // lose the response
 	}))
 	defer bank.Close()
 	st, err := sqlitestore.Open(ctx, "intents.db", nil)
@@ -101,7 +101,7 @@ func pay(ctx context.Context, invoices []string) error {
 		w.Do(ctx, id, "payout", intent.POST("bank", "/payouts", map[string]string{"amount": "92.50", "to": "Atelier \x1b[31mFerrand\u202e"}))
 	}
 	go w.Run(ctx)
-	for { // the socket is there when Run answers
+	for { // wait until Run serves the socket
 		if _, err := os.Stat("intents.db-ctl"); err == nil {
 			break
 		}

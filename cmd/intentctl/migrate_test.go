@@ -10,7 +10,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-func TestMigrate_withoutServer(t *testing.T) {
+func TestMigrateWithoutServer(t *testing.T) {
 	var out strings.Builder
 	dir, env := filepath.Join(t.TempDir(), "new"), func(string) string { return "" }
 	require.Equal(t, fine, run(t.Context(), []string{"migrate", "-print", "-role", "shop"}, env, &out, &out))

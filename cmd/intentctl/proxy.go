@@ -29,15 +29,15 @@ import (
 func proxyCommand() *command {
 	return &command{
 		name: "proxy", args: "CONFIG", what: "send requests for programs that are not written in Go", least: 1, most: 1,
-		more: "It also performs what programs enqueue by SQL, and settles what they left open.\n" +
+		more: "It also performs what programs enqueue by SQL, and recovers what they left open.\n" +
 			"A program sends POST http://127.0.0.1:7777/TARGET/PATH with the headers Intentlog-Action: JOB/NAME\n" +
 			"and Authorization: Bearer TOKEN. docs/other-languages.md shows the configuration.",
 		examples: []string{"intentctl proxy proxy.json"}, run: runProxy,
 	}
 }
 
-// proxy lets programs use a worker by HTTP. Its callers show a token, and never see the
-// credentials of the services.
+// proxy lets programs use a worker by HTTP. Callers authenticate with a token, and
+// never see the services' credentials.
 type proxy struct {
 	worker *intentlog.Worker
 	client http.RoundTripper // follows no redirects, and puts no URL into errors
@@ -98,7 +98,7 @@ func runProxy(ctx context.Context, c *call) (err error) {
 	return nil
 }
 
-// openProxyLog opens the log for writing. A file that is not there is created: no other
+// openProxyLog opens the log for writing. It creates a missing file, because no other
 // program would.
 func (c *call) openProxyLog(ctx context.Context) (store.Store, error) {
 	if _, err := os.Stat(c.log); c.embedded() && errors.Is(err, os.ErrNotExist) {
@@ -115,7 +115,7 @@ func (c *call) openProxyLog(ctx context.Context) (store.Store, error) {
 
 // ServeHTTP sends a caller's request to its service, once.
 func (p *proxy) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	if !p.knows(r) {
+	if !p.authorized(r) {
 		rw.Header().Set("WWW-Authenticate", "Bearer")
 		refuse(rw, http.StatusUnauthorized, "", errors.New("send the proxy's token: Authorization: Bearer TOKEN"))
 		return
@@ -158,9 +158,8 @@ func (p *proxy) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// knows reports whether a request has the token: where SDKs put their API key, or in a
-// header of its own.
-func (p *proxy) knows(r *http.Request) bool {
+// authorized reports whether a request has the token, as an API key or in a separate header.
+func (p *proxy) authorized(r *http.Request) bool {
 	user, password, _ := r.BasicAuth()
 	bearer := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	return slices.ContainsFunc([]string{bearer, user, password, r.Header.Get("X-Api-Key"), r.Header.Get("Intentlog-Token")}, func(shown string) bool {
@@ -168,7 +167,8 @@ func (p *proxy) knows(r *http.Request) bool {
 	})
 }
 
-// perform sends the request and copies the response. An error says that there is none.
+// perform sends the request and copies the response. It returns an error if there is no
+// response.
 func (p *proxy) perform(rw http.ResponseWriter, r *http.Request, url string) error {
 	send := func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, r.Method, url, r.Body)
@@ -249,7 +249,7 @@ func respond(rw http.ResponseWriter, resp *http.Response) error {
 	}
 }
 
-// refuse answers in place of the service.
+// refuse writes an error response of the proxy itself.
 func refuse(rw http.ResponseWriter, status int, outcome string, err error) {
 	rw.Header().Set("Content-Type", "application/json")
 	if outcome != "" {

@@ -98,12 +98,12 @@ func TestProxy(t *testing.T) {
 			path, token, action string
 			status              int
 		}{
-			"no_token":            {"/payments/charges", "", "order-1/charge", 401},
-			"another_token":       {"/payments/charges", "secret", "order-1/charge", 401},
-			"an_unknown_target":   {"/mail/messages", "shown", "order-1/charge", 404},
-			"no_action":           {"/payments/charges", "shown", "", 400},
-			"a_name_that_is_none": {"/payments/charges", "shown", "order 1/charge", 400},
-			"another_place":       {"/payments/../../admin", "shown", "order-1/charge", 400},
+			"no_token":          {"/payments/charges", "", "order-1/charge", 401},
+			"another_token":     {"/payments/charges", "secret", "order-1/charge", 401},
+			"an_unknown_target": {"/mail/messages", "shown", "order-1/charge", 404},
+			"no_action":         {"/payments/charges", "shown", "", 400},
+			"invalid_name":      {"/payments/charges", "shown", "order 1/charge", 400},
+			"another_place":     {"/payments/../../admin", "shown", "order-1/charge", 400},
 		} {
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, proxy+c.path, strings.NewReader("{}"))
 			require.NoError(t, err)
@@ -121,7 +121,7 @@ func TestProxy(t *testing.T) {
 		if _, err := exec.LookPath("curl"); err != nil {
 			t.Skip("curl is missing")
 		}
-		for range 2 { // the second time the log answers
+		for range 2 { // the second response comes from the log
 			out, err := exec.CommandContext(t.Context(), "curl", "-s", "-i", proxy+"/payments/charges", "-H", "Authorization: Bearer shown",
 				"-H", "Intentlog-Action: order-1/charge", "--json", `{"amount":1799}`).CombinedOutput()
 			require.NoError(t, err, string(out))
@@ -145,8 +145,8 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// TestProxy_enqueuedBySQL adds actions in transactions, in Go and in Python.
-func TestProxy_enqueuedBySQL(t *testing.T) {
+// TestProxyEnqueuedBySQL adds actions in transactions, in Go and in Python.
+func TestProxyEnqueuedBySQL(t *testing.T) {
 	s := pgtest.Run(t, nil)
 	url := s.URL("postgres")
 	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
@@ -176,7 +176,7 @@ func TestProxy_enqueuedBySQL(t *testing.T) {
 	require.False(t, charged("order-1731/charge")(), "it was rolled back")
 }
 
-func TestProxy_invalidConfig(t *testing.T) {
+func TestProxyInvalidConfig(t *testing.T) {
 	for text, want := range map[string]string{
 		`{}`:                     "has no targets",
 		`{"target": {}}`:         `unknown field "target"`,
@@ -194,8 +194,8 @@ func TestProxy_invalidConfig(t *testing.T) {
 	}
 }
 
-// TestProxy_contracts finds the functions of package provider.
-func TestProxy_contracts(t *testing.T) {
+// TestProxyContracts finds the functions of package provider.
+func TestProxyContracts(t *testing.T) {
 	files, err := filepath.Glob("../../receipt/provider/*.go")
 	require.NoError(t, err)
 	n := 0

@@ -20,7 +20,7 @@ import (
 )
 
 // proxyConfig is the file that intentctl proxy reads. In a value, ${NAME} stands for an
-// environment variable, and ${/a/file} for what a file has. A file is read for each request,
+// environment variable, and ${/a/file} for a file's contents. A file is read for each request,
 // so a new credential needs no restart.
 type proxyConfig struct {
 	Listen    string                 `json:"listen"`    // defaults to 127.0.0.1:7777

@@ -47,7 +47,7 @@ func TestPostgres(t *testing.T) {
 				ended <- r.Job
 				return &receipt.Receipt{Reference: "second"}, nil
 			}
-			return nil, errors.New("the answer was lost")
+			return nil, errors.New("response lost")
 		},
 		Contract: receipt.Contract{Lookup: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			if known.Load() && r.Job == "one" {

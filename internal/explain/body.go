@@ -108,11 +108,11 @@ func unquote(token string) string {
 	return text
 }
 
-// telling are parts of names, in the order in which people look for their values.
-var telling = []string{"amount", "total", "price", "name", "beneficiary", "customer", "recipient", "email", "to", "reference", "invoice", "number", "subject"}
+// keyFields are parts of names, in the order in which people look for their values.
+var keyFields = []string{"amount", "total", "price", "name", "beneficiary", "customer", "recipient", "email", "to", "reference", "invoice", "number", "subject"}
 
 // money are the words for an amount, and parties those for a person or a company.
-var money, parties = telling[:3], telling[3:9]
+var money, parties = keyFields[:3], keyFields[3:9]
 
 // rank returns the index of the first word that is part of the field's name, or len(words).
 func (f Field) rank(words []string) int {
@@ -138,7 +138,7 @@ func Party(fields []Field) string {
 // most n.
 func Telling(fields []Field, n int) []Field {
 	all := slices.DeleteFunc(slices.Clone(fields), func(f Field) bool { return f.Value == "" })
-	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.rank(telling), b.rank(telling)) })
+	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.rank(keyFields), b.rank(keyFields)) })
 	return all[:min(n, len(all))]
 }
 

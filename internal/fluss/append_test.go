@@ -38,7 +38,7 @@ func TestAppendAndRead(t *testing.T) {
 	}
 }
 
-// Every code that a server may answer to an append: once, before or after it
+// Every code that a server may return for an append: once, before or after it
 // appended, and always.
 func TestAppendErrorCodes(t *testing.T) {
 	notStored := map[msg.Code]bool{
@@ -116,7 +116,7 @@ func TestAppendRetry(t *testing.T) {
 		{"the response was lost", flusstest.Action{DropResponse: true}},
 		{"the request was lost", flusstest.Action{DropRequest: true}},
 		{"the connection ended after the append", flusstest.Action{Close: true}},
-		{"the connection ended in mid-answer", flusstest.Action{Half: true}},
+		{"the connection ended in mid-response", flusstest.Action{Half: true}},
 		{"the network doubled the request and lost the response", flusstest.Action{Duplicate: true, DropResponse: true}},
 		{"the response is late", flusstest.Action{Delay: time.Minute}},
 	} {

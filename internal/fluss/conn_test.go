@@ -165,7 +165,7 @@ func TestConnLateResponse(t *testing.T) {
 func TestConnCancelledDuringResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
-		answer := func(id int32, m msg.Message) []byte {
+		reply := func(id int32, m msg.Message) []byte {
 			return wire.AppendResponse(nil, wire.KindSuccess, id, m.Append(nil))
 		}
 		dial := pipeServer(func(nc net.Conn) {
@@ -178,16 +178,16 @@ func TestConnCancelledDuringResponse(t *testing.T) {
 				}
 				switch n {
 				case 0:
-					_, _ = nc.Write(answer(req.ID, &msg.ApiVersionsResponse{APIs: []msg.ApiVersion{{Key: msg.KeyTableExists}}}))
+					_, _ = nc.Write(reply(req.ID, &msg.ApiVersionsResponse{APIs: []msg.ApiVersion{{Key: msg.KeyTableExists}}}))
 				case 1: // the first byte of the body, and the rest when the caller has gone
-					late := answer(req.ID, &msg.ExistsResponse{Exists: true})
+					late := reply(req.ID, &msg.ExistsResponse{Exists: true})
 					_, _ = nc.Write(late[:len(late)-1])
 					rest = late[len(late)-1:]
 				default:
 					<-gate
 					_, _ = nc.Write(rest)
 					time.Sleep(time.Second) // let the late response arrive
-					_, _ = nc.Write(answer(req.ID, &msg.ExistsResponse{Exists: false}))
+					_, _ = nc.Write(reply(req.ID, &msg.ExistsResponse{Exists: false}))
 					rest = nil
 				}
 			}
@@ -239,13 +239,13 @@ func TestConnVersions(t *testing.T) {
 				version = r.Version
 			case r.Key == msg.KeyApiVersions:
 				return flusstest.Action{Edit: func(m msg.Message) {
-					answer := m.(*msg.ApiVersionsResponse)
-					for i := range answer.APIs {
-						switch answer.APIs[i].Key {
+					reply := m.(*msg.ApiVersionsResponse)
+					for i := range reply.APIs {
+						switch reply.APIs[i].Key {
 						case msg.KeyLookup:
-							answer.APIs[i].Max = 0
+							reply.APIs[i].Max = 0
 						case msg.KeyPutKv:
-							answer.APIs[i].Min, answer.APIs[i].Max = 7, 9
+							reply.APIs[i].Min, reply.APIs[i].Max = 7, 9
 						}
 					}
 				}}

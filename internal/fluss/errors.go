@@ -23,7 +23,7 @@ var (
 	ErrProtocol = errors.New("fluss: protocol violation")
 	// ErrNoServer means that no server of the cluster could be reached; the errors
 	// of each are joined to it.
-	ErrNoServer = errors.New("fluss: no server answered")
+	ErrNoServer = errors.New("fluss: no server responded")
 )
 
 // ServerError is an error response of a server.

@@ -157,7 +157,7 @@ func (t *Table) lookup(ctx context.Context, b int, keys [][]byte) (values []msg.
 			return err
 		}
 		if len(m.Buckets) != 1 || m.Buckets[0].Bucket != int32(b) {
-			return fmt.Errorf("%w: %s answered for other buckets", ErrProtocol, msg.KeyLookup)
+			return fmt.Errorf("%w: %s responded for other buckets", ErrProtocol, msg.KeyLookup)
 		}
 		r := &m.Buckets[0]
 		if r.Code != msg.None {

@@ -90,7 +90,7 @@ func TestReadWarm(t *testing.T) {
 	})
 }
 
-// Every code that a server may answer to a fetch, once and always, with nothing else
+// Every code that a server may return for a fetch, once and always, with nothing else
 // wrong.
 func TestReadErrorCodes(t *testing.T) {
 	cured := map[msg.Code]bool{
@@ -203,7 +203,7 @@ func TestReadTransientErrors(t *testing.T) {
 	}{
 		{"a response is lost", flusstest.Action{DropResponse: true}},
 		{"the connection ends", flusstest.Action{Close: true}},
-		{"the connection ends in mid-answer", flusstest.Action{Half: true}},
+		{"the connection ends in mid-response", flusstest.Action{Half: true}},
 		{"a response is empty", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = nil })},
 		{"out of range for a moment", flusstest.Refuse(msg.LogOffsetOutOfRange)},
 		{"the last batch is cut", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = r.Records[:len(r.Records)-1] })},
@@ -398,7 +398,7 @@ func TestOffsets(t *testing.T) {
 		fake.SetHook(nth(msg.KeyListOffsets, 1, 1, flusstest.Action{Edit: func(m msg.Message) { m.(*msg.ListOffsetsResponse).Buckets[0].Offset = 4 }}))
 		last, err = table.Offset(t.Context(), 0, fluss.Latest)
 		require.NoError(t, err)
-		require.EqualValues(t, 4, last, "a stale answer looks like any other")
+		require.EqualValues(t, 4, last, "a stale response looks like any other")
 		fake.SetHook(nth(msg.KeyListOffsets, 1, 1, flusstest.Refuse(msg.NotLeaderOrFollower)))
 		_, err = table.Offset(t.Context(), 0, fluss.Latest)
 		require.NoError(t, err)

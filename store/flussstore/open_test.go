@@ -107,11 +107,11 @@ func TestOpenUnfitTable(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, st.Close())
 				fake.SetHook(on(msg.KeyGetTableInfo, flusstest.Action{Edit: func(m msg.Message) {
-					answer := m.(*msg.GetTableInfoResponse)
+					reply := m.(*msg.GetTableInfoResponse)
 					var doc map[string]any
-					require.NoError(t, json.Unmarshal(answer.JSON, &doc))
+					require.NoError(t, json.Unmarshal(reply.JSON, &doc))
 					edit(doc)
-					answer.JSON, err = json.Marshal(doc)
+					reply.JSON, err = json.Marshal(doc)
 					require.NoError(t, err)
 				}}))
 				refused(t, fake, "description")
@@ -195,13 +195,13 @@ func TestOpenUnreachableCluster(t *testing.T) {
 
 func TestOpenRequire(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		answer := []msg.ClusterConfig{
+		reply := []msg.ClusterConfig{
 			{Key: "log.replica.min-in-sync-replicas-number", Value: "2"},
 			{Key: "log.replica.high-watermark.checkpoint-interval", Value: "100 ms"},
 			{Key: "log.flush.interval-messages", Value: "1"},
 		}
 		fake.SetHook(on(msg.KeyDescribeClusterConfigs, flusstest.Action{Edit: func(m msg.Message) {
-			m.(*msg.DescribeClusterConfigsResponse).Configs = answer
+			m.(*msg.DescribeClusterConfigsResponse).Configs = reply
 		}}))
 		open := func(d flussstore.Durability) (*flussstore.Store, error) {
 			return flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Replicas: 3, Dial: fake.Dial, Require: d})
@@ -215,7 +215,7 @@ func TestOpenRequire(t *testing.T) {
 
 		_, err = open(flussstore.Durability{Replicas: 4})
 		require.ErrorIs(t, err, store.ErrNotDurableEnough)
-		answer = answer[:1]
+		reply = reply[:1]
 		for _, want := range []flussstore.Durability{{FlushEvery: 1}, {CheckpointEvery: time.Second}} {
 			_, err = open(want)
 			require.ErrorIs(t, err, store.ErrNotDurableEnough)

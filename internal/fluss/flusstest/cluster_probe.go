@@ -28,10 +28,10 @@ const (
 	fieldServerID      = 1
 )
 
-// maxProbeAnswer is far above the response of any cluster started here.
-const maxProbeAnswer = 1 << 16
+// maxProbeResponse is far above the response of any cluster started here.
+const maxProbeResponse = 1 << 16
 
-var errProbeAnswer = errors.New("unreadable metadata answer")
+var errProbeResponse = errors.New("unreadable metadata response")
 
 // liveTabletServers returns the ids of the tablet servers that the server at addr holds
 // to be alive.
@@ -91,8 +91,8 @@ func exchange(conn net.Conn, request []byte) ([]byte, error) {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(head[:])
-	if size < 5 || size > maxProbeAnswer { // 5: a byte for the kind of answer, four for the request id
-		return nil, fmt.Errorf("%w: length %d", errProbeAnswer, size)
+	if size < 5 || size > maxProbeResponse { // 5: a byte for the kind of response, four for the request id
+		return nil, fmt.Errorf("%w: length %d", errProbeResponse, size)
 	}
 	response := make([]byte, size)
 	if _, err := io.ReadFull(conn, response); err != nil {
@@ -110,12 +110,12 @@ func fields(b []byte, visit func(number int, value uint64, bytes []byte) error) 
 	for len(b) > 0 {
 		tag, n := binary.Uvarint(b)
 		if n <= 0 {
-			return errProbeAnswer
+			return errProbeResponse
 		}
 		b = b[n:]
 		value, n := binary.Uvarint(b)
 		if n <= 0 {
-			return errProbeAnswer
+			return errProbeResponse
 		}
 		b = b[n:]
 		var content []byte
@@ -123,11 +123,11 @@ func fields(b []byte, visit func(number int, value uint64, bytes []byte) error) 
 		case 0:
 		case 2:
 			if value > uint64(len(b)) {
-				return errProbeAnswer
+				return errProbeResponse
 			}
 			content, b = b[:value], b[value:]
 		default:
-			return errProbeAnswer
+			return errProbeResponse
 		}
 		if err := visit(int(tag>>3), value, content); err != nil {
 			return err

@@ -31,7 +31,7 @@ func (s *Server) Addr() string { return s.addr }
 // DataDir returns the directory of a tablet server's logs and tables.
 func (s *Server) DataDir() string { return filepath.Join(s.dir, "data") }
 
-// Running reports whether the server's JVM lives.
+// Running reports whether the server's JVM is running.
 func (s *Server) Running() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -101,7 +101,7 @@ func (f *Fake) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 		}
 		return client, nil
 	}
-	return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("nobody listens at %s", addr)}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("no listener at %s", addr)}
 }
 
 // Close stops the fake and waits for its goroutines.

@@ -25,14 +25,14 @@ type Action struct {
 	// Code, BucketCode or Raw.
 	Skip bool
 	// Duplicate gives the request its effect twice, as if the network had; the
-	// answer is that of the first time.
+	// response is that of the first time.
 	Duplicate bool
 	// Edit, when set, may change the response.
 	Edit func(response msg.Message)
-	// Code, when set, is answered for the request as a whole, after its effect
+	// Code, when set, is returned for the request as a whole, after its effect
 	// unless Skip is set.
 	Code msg.Code
-	// BucketCode, when set, is answered for each bucket of the request, after its
+	// BucketCode, when set, is returned for each bucket of the request, after its
 	// effect unless Skip is set.
 	BucketCode msg.Code
 	// Raw, when set, is written in place of a response.
@@ -53,7 +53,7 @@ type Action struct {
 // what was asked.
 func Refuse(code msg.Code) Action { return Action{Skip: true, BucketCode: code} }
 
-// EditFetch is the Action that changes each bucket of a FetchLog answer.
+// EditFetch is the Action that changes each bucket of a FetchLog response.
 func EditFetch(edit func(*msg.FetchLogResult)) Action {
 	return Action{Edit: func(m msg.Message) {
 		response, ok := m.(*msg.FetchLogResponse)

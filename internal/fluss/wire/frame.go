@@ -188,7 +188,7 @@ func frameLength(b []byte, least, limit int) (int, error) {
 	case (b[0] == 0x15 || b[0] == 0x16) && b[1] == 3:
 		hint = "; these bytes are a TLS record: the peer speaks TLS and this side does not"
 	case string(b) == "HTTP":
-		hint = "; these bytes are the start of an HTTP answer: this is a web server"
+		hint = "; these bytes are the start of an HTTP response: this is a web server"
 	case string(b) == "GET " || string(b) == "POST":
 		hint = "; these bytes are an HTTP request"
 	}

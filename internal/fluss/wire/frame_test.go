@@ -53,7 +53,7 @@ func TestFrameLengthLimit(t *testing.T) {
 		{"no room for an id", "\x00\x00\x00\x04\x00", "correlation id"},
 		{"TLS alert", "\x15\x03\x01\x00\x02", "TLS"},
 		{"TLS handshake", "\x16\x03\x01\x00\x02", "TLS"},
-		{"HTTP answer", "HTTP/1.1 400", "web server"},
+		{"HTTP response", "HTTP/1.1 400", "web server"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var scratch [9]byte
