@@ -191,7 +191,7 @@ func (w *Worker) unreadable(ctx context.Context, job string, err error) decision
 }
 
 func decisionOf(out engine.Outcome, err error) decision {
-	d := decision{Request: out.Request, Kind: recovery.Kind(out.Choice), Receipt: out.Receipt, Err: err}
+	d := decision{Request: out.Request, Kind: recovery.Kind(out.Decision), Receipt: out.Receipt, Err: err}
 	switch {
 	case out.Action.Conflict != "":
 		d.Kind, d.Receipt, d.Reason, d.Message = recovery.HoldUnknown, nil, receipt.ReasonDuplicateEffect, decide.Clip(out.Action.Conflict)

@@ -137,8 +137,8 @@ func (r *recovering) decide(ctx context.Context, s subject) *Decision {
 		return d
 	}
 	e := decide.Evidence{
-		Clashed: s.action.Reason.Reason == string(receipt.ReasonConflict),
-		Refused: s.action.Reason.Reason == string(receipt.ReasonUnclearRefusal) && s.action.Status == history.Held,
+		Conflicted: s.action.Reason.Reason == string(receipt.ReasonConflict),
+		Refused:    s.action.Reason.Reason == string(receipt.ReasonUnclearRefusal) && s.action.Status == history.Held,
 		// A worker sends nothing while the action is held or has no claim.
 		Unsent: s.action.FreeNext() && !s.action.Sent && s.action.Decisions == 0,
 	}

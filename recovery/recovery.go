@@ -31,7 +31,7 @@ const (
 	Reconcile   = Kind(decide.Reconcile)   // the request took effect: record the receipt
 )
 
-func (k Kind) String() string { return decide.Choice(k).String() }
+func (k Kind) String() string { return decide.Decision(k).String() }
 
 // Decision is the decision about one action.
 type Decision struct {

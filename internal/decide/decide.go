@@ -6,19 +6,19 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Choice is the decision about an open action. The zero Choice is HoldUnknown.
-type Choice uint8
+// Decision is the decision about an open action. The zero Decision is HoldUnknown.
+type Decision uint8
 
-// The choices.
+// The decisions.
 const (
-	HoldUnknown Choice = iota // the outcome is unknown: send nothing
-	Retry                     // send the recorded request, with the same key
-	Reconcile                 // the request took effect: record the receipt
+	HoldUnknown Decision = iota // the outcome is unknown: send nothing
+	Retry                       // send the recorded request, with the same key
+	Reconcile                   // the request took effect: record the receipt
 )
 
-var choiceNames = [...]string{"HoldUnknown", "Retry", "Reconcile"}
+var decisionNames = [...]string{"HoldUnknown", "Retry", "Reconcile"}
 
-func (c Choice) String() string { return choiceNames[c] }
+func (c Decision) String() string { return decisionNames[c] }
 
 // Guarantee is the declared reason why a repeated request has no second effect.
 type Guarantee uint8
@@ -37,18 +37,18 @@ func (g Guarantee) String() string { return guaranteeNames[g] }
 
 // Evidence is the input of a decision.
 type Evidence struct {
-	Find      Kind           // result of the lookup
-	Reason    receipt.Reason // for Unknown: why
-	Guarantee Guarantee      // declared by the contract
-	Holds     bool           // whether the guarantee covers a request now
-	Unsent    bool           // no request of the action was sent
-	Allowed   bool           // a recorded decision allows one request under this claim
-	Clashed   bool           // the service has the key with a different request
-	Refused   bool           // the service refused the last request, and the contract doesn't say whether for good
+	Find       Kind           // result of the lookup
+	Reason     receipt.Reason // for Unknown: why
+	Guarantee  Guarantee      // declared by the contract
+	Holds      bool           // whether the guarantee covers a request now
+	Unsent     bool           // no request of the action was sent
+	Allowed    bool           // a recorded decision allows one request under this claim
+	Conflicted bool           // the service has the key with a different request
+	Refused    bool           // the service refused the last request, and the contract doesn't say whether for good
 }
 
 // Decide returns the decision and, for HoldUnknown, its reason.
-func Decide(e Evidence) (Choice, receipt.Reason) {
+func Decide(e Evidence) (Decision, receipt.Reason) {
 	switch {
 	case e.Find == Committed:
 		return Reconcile, ""
@@ -56,7 +56,7 @@ func Decide(e Evidence) (Choice, receipt.Reason) {
 		return HoldUnknown, receipt.ReasonUnclearRefusal
 	case e.Find == Working:
 		return HoldUnknown, receipt.ReasonInFlight
-	case e.Find == Mismatched || e.Clashed && !e.Allowed:
+	case e.Find == Mismatched || e.Conflicted && !e.Allowed:
 		return HoldUnknown, receipt.ReasonConflict // the same request would conflict again
 	case e.Allowed || e.Unsent:
 		return Retry, ""

@@ -42,14 +42,14 @@ var columns = []column{
 		{"unknown", func(e *Evidence) { e.Find, e.Reason = Unknown, other }},
 	}},
 	{"before", []value{
-		{"sent", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = false, false, false, false }},
-		{"unsent", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = true, false, false, false }},
-		{"conflict", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = false, true, false, false }},
-		{"refused", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = false, false, true, false }},
-		{"allowed", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = false, false, false, true }},
-		{"conflict+allowed", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = false, true, false, true }},
-		{"refused+allowed", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = false, false, true, true }},
-		{"unsent+allowed", func(e *Evidence) { e.Unsent, e.Clashed, e.Refused, e.Allowed = true, false, false, true }},
+		{"sent", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, false, false }},
+		{"unsent", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = true, false, false, false }},
+		{"conflict", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, true, false, false }},
+		{"refused", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, true, false }},
+		{"allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, false, true }},
+		{"conflict+allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, true, false, true }},
+		{"refused+allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, true, true }},
+		{"unsent+allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = true, false, false, true }},
 	}},
 	{"contract", []value{
 		{"none", func(e *Evidence) { e.Guarantee, e.Holds = None, false }},
@@ -65,8 +65,8 @@ var columns = []column{
 // decision, and writes "*" for a column that makes no difference.
 func rows(e Evidence, cols []column) (all []string) {
 	if len(cols) == 0 {
-		choice, reason := Decide(e)
-		return []string{choice.String() + "\t" + string(reason)}
+		decision, reason := Decide(e)
+		return []string{decision.String() + "\t" + string(reason)}
 	}
 	type group struct{ values, below []string }
 	var groups []group
@@ -122,22 +122,22 @@ func TestDecideInvariants(t *testing.T) {
 				for bits := range 16 {
 					e := Evidence{
 						Find: find, Reason: reason, Guarantee: guarantee,
-						Holds: bits&1 != 0, Unsent: bits&2 != 0, Allowed: bits&4 != 0, Clashed: bits&8 != 0,
+						Holds: bits&1 != 0, Unsent: bits&2 != 0, Allowed: bits&4 != 0, Conflicted: bits&8 != 0,
 					}
-					choice, why := Decide(e)
-					require.Equal(t, choice == HoldUnknown, why != "", "a hold, and nothing else, has a reason: %+v", e)
-					require.Equal(t, find == Committed, choice == Reconcile, "%+v", e)
-					if choice != Retry {
+					decision, why := Decide(e)
+					require.Equal(t, decision == HoldUnknown, why != "", "a hold, and nothing else, has a reason: %+v", e)
+					require.Equal(t, find == Committed, decision == Reconcile, "%+v", e)
+					if decision != Retry {
 						continue
 					}
 					require.NotContains(t, []Kind{Working, Mismatched, Refusal}, find, "%+v", e)
-					covered := e.Holds && guarantee != None && !e.Clashed && (find == Absent || guarantee == Repeatable || guarantee == Keys && reason == receipt.ReasonNoLookup)
-					first := e.Unsent && !e.Clashed
+					covered := e.Holds && guarantee != None && !e.Conflicted && (find == Absent || guarantee == Repeatable || guarantee == Keys && reason == receipt.ReasonNoLookup)
+					first := e.Unsent && !e.Conflicted
 					require.Contains(t, []bool{e.Allowed, covered, first}, true, "%+v", e)
 				}
 			}
 		}
 	}
-	choice, _ := Decide(Evidence{})
-	require.Equal(t, HoldUnknown, choice, "the zero evidence")
+	decision, _ := Decide(Evidence{})
+	require.Equal(t, HoldUnknown, decision, "the zero evidence")
 }

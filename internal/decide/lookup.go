@@ -71,10 +71,10 @@ func Ask(ctx context.Context, lookup receipt.Lookup, r receipt.Request) LookupRe
 	if lookup == nil {
 		return LookupResult{Reason: receipt.ReasonNoLookup}
 	}
-	answer := make(chan LookupResult, 1)
-	go func() { answer <- ask(ctx, lookup, r) }()
+	done := make(chan LookupResult, 1)
+	go func() { done <- ask(ctx, lookup, r) }()
 	select {
-	case f := <-answer:
+	case f := <-done:
 		return f
 	case <-ctx.Done():
 		return LookupResult{Reason: receipt.ReasonTransport, Err: ctx.Err()}

@@ -103,17 +103,17 @@ func because(what, err error) error {
 func Do(ctx context.Context, send func(context.Context, receipt.Request) (*receipt.Receipt, error), r receipt.Request) Response {
 	const grace = 100 * time.Millisecond // for a result that arrives at the deadline
 	r.Intent.Payload, r.Intent.Header = bytes.Clone(r.Intent.Payload), r.Intent.Header.Clone()
-	answer := make(chan Response, 1)
+	done := make(chan Response, 1)
 	go func() {
-		answer <- Send(ctx, func(ctx context.Context, r receipt.Request) Response { return ResponseOf(send(ctx, r)) }, r)
+		done <- Send(ctx, func(ctx context.Context, r receipt.Request) Response { return ResponseOf(send(ctx, r)) }, r)
 	}()
 	select {
-	case a := <-answer:
+	case a := <-done:
 		return a
 	case <-ctx.Done():
 	}
 	select {
-	case a := <-answer:
+	case a := <-done:
 		return a
 	case <-time.After(grace):
 		return Response{Reason: receipt.ReasonTransport, Err: ctx.Err()}

@@ -129,7 +129,7 @@ func (c *call) learn(ctx context.Context, first string, doubt error) error {
 	if c.j, c.fresh, c.missed = nil, false, true; errors.Is(doubt, store.ErrConflict) {
 		return doubt
 	}
-	for pause := minBackoff / 10; !lasting(doubt); pause = min(2*pause, time.Second) {
+	for pause := minBackoff / 10; !permanent(doubt); pause = min(2*pause, time.Second) {
 		h, err := c.store.Load(ctx, c.job)
 		switch {
 		case err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first }):
@@ -145,7 +145,7 @@ func (c *call) learn(ctx context.Context, first string, doubt error) error {
 			}
 			_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, len(c.past))) // the log may be unavailable
 			return fmt.Errorf("%w, perhaps: %w", store.ErrConflict, doubt)
-		case lasting(err):
+		case permanent(err):
 			c.rename()
 			return err
 		}
@@ -164,8 +164,8 @@ var errLanded = fmt.Errorf("%w: by this call", store.ErrConflict)
 // may still be stored.
 func (c *call) rename() { c.past, c.id = append(c.past, c.id), uuid.NewString() }
 
-// lasting reports whether a retry can't succeed.
-func lasting(err error) bool {
+// permanent reports whether a retry can't succeed.
+func permanent(err error) bool {
 	return slices.ContainsFunc([]error{
 		store.ErrClosed, store.ErrReadOnly, store.ErrTooLarge, store.ErrCorrupt, store.ErrLogRegressed, store.ErrForeign, store.ErrVersion,
 		ErrJobDeleted, detail.ErrMalformed, detail.ErrUnsupported,

@@ -108,7 +108,7 @@ func (c *call) do(ctx context.Context, want *Request) (Outcome, error) {
 		case errors.Is(err, ErrElsewhere):
 			return c.elsewhere(id)
 		case err != nil && open != nil && open.Status == history.Held:
-			out, _ := c.outcome(open) // the caller has left, but operators must hear of the hold
+			out, _ := c.outcome(open) // the caller has left, but operators must be notified of the hold
 			return out, fmt.Errorf("action %q: %w", id, err)
 		case err != nil:
 			return Outcome{}, fmt.Errorf("action %q: %w", id, err)

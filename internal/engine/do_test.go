@@ -76,13 +76,13 @@ func TestDo(t *testing.T) {
 	}
 }
 
-func TestDo_appends_twice(t *testing.T) {
+func TestDoAppendsTwice(t *testing.T) {
 	appends := 0
 	log := memstore.NewWith(&memstore.Options{Fault: func(op, _ string, events []store.Event) (before, after error) {
 		if op == "Append" {
 			appends++
 		} else {
-			t.Errorf("a lone call asks for %s", op)
+			t.Errorf("an uncontended call uses %s", op)
 		}
 		return nil, nil
 	}})
@@ -91,7 +91,7 @@ func TestDo_appends_twice(t *testing.T) {
 	require.Equal(t, 2, appends)
 }
 
-func TestDo_caller_leaves_before_request(t *testing.T) {
+func TestDoCallerLeavesBeforeRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		log := memstore.NewWith(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) { leave(); return nil, nil }})
@@ -101,11 +101,11 @@ func TestDo_caller_leaves_before_request(t *testing.T) {
 		require.Zero(t, s.sends)
 		out, err := engineOn(t, log, s, "other", remote.Service{}).Do(t.Context(), "order-1", charge)
 		require.NoError(t, err)
-		require.Equal(t, history.Confirmed, out.Action.Status, "nothing had left, and the log says so: %v", types(t, log, "order-1"))
+		require.Equal(t, history.Confirmed, out.Action.Status, "the log shows that nothing was sent: %v", types(t, log, "order-1"))
 	})
 }
 
-func TestResolve_retry(t *testing.T) {
+func TestResolveRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, s := memstore.New(), &fakeService{fault: faults(loseRequest, loseRequest)}
 		e := engineOn(t, log, s, "w", remote.Service{})
@@ -162,11 +162,11 @@ func TestPlanBeforeRequestHasSettled(t *testing.T) {
 		synctest.Wait()
 		out, _, _, err := engineOn(t, log, s, "second", svc).Plan(t.Context(), "order-1")
 		require.NoError(t, err)
-		require.Equal(t, decide.HoldUnknown, out.Choice)
+		require.Equal(t, decide.HoldUnknown, out.Decision)
 	})
 }
 
-// The log must show who may have sent a request, before that request leaves.
+// The log must show the claim before the request is sent.
 func TestDoClaimsBeforeRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, s := memstore.New(), &fakeService{keys: true, slow: time.Minute}

@@ -18,7 +18,7 @@ type Outcome struct {
 	Receipt  *receipt.Receipt // if Confirmed
 	Response receipt.Response // the service's last error response, if any
 	Doubt    bool             // an earlier request than that of Response may have taken effect
-	Choice   decide.Choice    // the last decision
+	Decision decide.Decision  // the last decision
 	Waiting  string           // ID of the requested action, if an earlier one is open
 	Worker   string           // the worker that is processing the job, if the call timed out waiting for it
 	Checked  time.Time        // time of the last lookup
@@ -28,7 +28,7 @@ type Outcome struct {
 func (c *call) outcome(a *history.Action) (Outcome, error) {
 	if r := c.last.Receipt; r != nil && c.action == a.ID && a.Status == history.Confirmed && !c.looked {
 		// The caller gets the complete response, not only the recorded part.
-		out := Outcome{Action: *a, Request: remote.Request(c.job, c.j.Attempt, c.req), Receipt: r, Choice: decide.Retry}
+		out := Outcome{Action: *a, Request: remote.Request(c.job, c.j.Attempt, c.req), Receipt: r, Decision: decide.Retry}
 		out.Request.Sends = c.sends + 1
 		return out, nil
 	}
@@ -47,9 +47,9 @@ func (c *call) outcome(a *history.Action) (Outcome, error) {
 	}
 	switch {
 	case c.looked:
-		out.Choice = decide.Reconcile
+		out.Decision = decide.Reconcile
 	case c.sends > 0 || c.verdict:
-		out.Choice = decide.Retry
+		out.Decision = decide.Retry
 	}
 	return out, err
 }
@@ -63,7 +63,7 @@ func Recorded(j *history.Job, a *history.Action) (out Outcome, err error) {
 	}
 	out.Request = remote.Request(j.ID, j.Attempt, req)
 	if a.Status == history.Confirmed {
-		out.Choice = decide.Reconcile
+		out.Decision = decide.Reconcile
 		if a.Receipt == "" {
 			out.Receipt = &receipt.Receipt{Key: out.Request.Key, Digest: a.Digest, Reference: a.Reference, By: a.By}
 			return out, nil

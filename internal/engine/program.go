@@ -76,13 +76,13 @@ func (p *Program) Do(ctx context.Context, want Request) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer unlock()
-	p.c.forget()
+	p.c.dropHeld()
 	return p.c.do(ctx, &want)
 }
 
-// forget drops the state of a held action. Meanwhile an operator or another worker may resolve it,
+// dropHeld drops the state of a held action. Meanwhile an operator or another worker may resolve it,
 // and a lookup may have a new result.
-func (c *call) forget() {
+func (c *call) dropHeld() {
 	if c.found = nil; c.j == nil || c.verdict {
 		return
 	}
@@ -122,7 +122,7 @@ func (p *Program) write(ctx context.Context, ev event, done func(*history.Job) (
 }
 
 func (c *call) writeWhenFree(ctx context.Context, ev event, done func(*history.Job) (bool, error)) (err error) {
-	c.forget()
+	c.dropHeld()
 	for {
 		if err := c.read(ctx, false); err != nil {
 			return err

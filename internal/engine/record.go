@@ -73,7 +73,7 @@ func (c *call) persist(ctx context.Context, record func() error) error {
 		switch {
 		case errors.Is(err, store.ErrConflict): // or an append with an unknown outcome
 			continue
-		case lasting(err):
+		case permanent(err):
 			return err
 		}
 		c.Logger.WarnContext(ctx, "log unavailable", "job", c.job, "error", err)
@@ -95,10 +95,10 @@ func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reaso
 	manual := c.manual(a, reason) && (reason == receipt.ReasonConflict || c.svc.InDoubt == remote.AskPerson)
 	pause := c.again(a, reason)
 	held := a.Status == history.Held
-	news := from == "lookup" && (a.Reason.From == from || message != "") && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
+	changed := from == "lookup" && (a.Reason.From == from || message != "") && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
 	// A worker without the target must not replace a reason that forbids retries.
 	refused := a.Reason.Reason == string(receipt.ReasonUnclearRefusal) || a.Reason.Reason == string(receipt.ReasonConflict)
-	if held && !news && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual ||
+	if held && !changed && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual ||
 		reason == receipt.ReasonNoLookup && a.Reason.Reason != string(receipt.ReasonUnknownTarget)) {
 		if a.Reason.Manual {
 			return nil
@@ -116,8 +116,8 @@ func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reaso
 	return c.appendAs(ctx, c.claim(), pause, c.about(a, store.HoldUnknown, h))
 }
 
-// letGo holds an action whose caller has stopped waiting, so that any worker can continue it.
-func (c *call) letGo(ctx context.Context, a *history.Action) error {
+// release holds an action whose caller has stopped waiting, so that any worker can continue it.
+func (c *call) release(ctx context.Context, a *history.Action) error {
 	if a.Status == history.Held || !c.ours() {
 		return nil
 	}

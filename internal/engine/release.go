@@ -44,7 +44,7 @@ func (e *Engine) Release(ctx context.Context) {
 			}
 			return c.appendAs(ctx, detail.Claim{}, -1)
 		})
-		if err != nil && !lasting(err) {
+		if err != nil && !permanent(err) {
 			e.strand(job)
 			return
 		}

@@ -147,10 +147,10 @@ func (e *Engine) Plan(ctx context.Context, job string) (out Outcome, found decid
 		return out, found, true, nil
 	}
 	c.ask(ctx, a)
-	choice, reason := decide.Decide(c.evidence(a))
+	decision, reason := decide.Decide(c.evidence(a))
 	out, err = c.outcome(a)
-	out.Choice, out.Request.Deadline = choice, c.requestOf(a).Deadline
-	if choice == decide.HoldUnknown && (a.Status != history.Held || reason != receipt.ReasonNoLookup) {
+	out.Decision, out.Request.Deadline = decision, c.requestOf(a).Deadline
+	if decision == decide.HoldUnknown && (a.Status != history.Held || reason != receipt.ReasonNoLookup) {
 		out.Action.Reason = detail.NewHold(reason, cmp.Or(c.found.Message(), a.Reason.Message), receipt.Response{})
 	}
 	return out, *c.found, true, err

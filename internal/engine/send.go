@@ -12,9 +12,9 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// place checks that a request can be sent now: that it has its credentials, and that the limiter
+// acquire checks that a request can be sent now: that it has its credentials, and that the limiter
 // admits it. If not, ok is false, and the caller returns done and err.
-func (c *call) place(ctx context.Context, a *history.Action) (ok, done bool, err error) {
+func (c *call) acquire(ctx context.Context, a *history.Action) (ok, done bool, err error) {
 	if c.svc.Ready != nil {
 		switch err := c.svc.Ready(ctx, c.req); {
 		case err != nil && c.sends > 0: // hold with the last response
@@ -58,7 +58,7 @@ func (c *call) send(ctx context.Context, a *history.Action) (done bool, err erro
 	got := decide.Send(decide.WithMissing(under, c.req.Terms.Missing), c.svc.Send, r)
 	end(got.AsError())
 	if got.Result == decide.Unsent && got.Reason == receipt.ReasonAuth {
-		c.giveBack() // no failure of the service
+		c.releaseSlot() // no failure of the service
 	} else if c.leave != nil {
 		c.leave(got)
 		c.leave = nil

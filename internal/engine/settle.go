@@ -42,11 +42,11 @@ type settling struct {
 func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err error) {
 	defer func() {
 		if done || err != nil {
-			c.giveBack()
+			c.releaseSlot()
 		}
 	}()
 	if !c.free() && !c.verdict {
-		c.giveBack()
+		c.releaseSlot()
 		return false, c.await(ctx)
 	}
 	c.bare = c.bare && (a.Bare() || !c.ours())
@@ -62,14 +62,14 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 		c.found, c.sends, c.sent, c.allowed = nil, 0, 0, a.Settings
 	}
 	if ctx.Err() != nil {
-		return true, errors.Join(c.letGo(ctx, a), ctx.Err())
+		return true, errors.Join(c.release(ctx, a), ctx.Err())
 	}
 	e := c.evidence(a)
 	if c.found == nil && !e.Unsent {
 		c.ask(ctx, a)
 		return false, nil
 	}
-	choice, reason := decide.Decide(e)
+	decision, reason := decide.Decide(e)
 	switch {
 	case e.Find == decide.Refusal:
 		c.last = decide.Response{Result: decide.Refused, Reason: receipt.ReasonUnclearRefusal, Err: c.found.Err}
@@ -77,10 +77,10 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 	case e.Find == decide.Working && c.pause(ctx, c.backoff()):
 		c.found, c.tries = nil, c.tries+1
 		return false, nil
-	case choice == decide.Reconcile:
+	case decision == decide.Reconcile:
 		c.looked = true
 		return true, c.confirm(ctx, a, c.found.Receipt)
-	case choice == decide.HoldUnknown:
+	case decision == decide.HoldUnknown:
 		from, message := "", c.last.Message()
 		if c.found != nil && c.found.Message() != "" {
 			from, message = "lookup", c.found.Message()
@@ -92,7 +92,7 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 	case c.exhausted():
 		return c.inDoubt(ctx, a, cmp.Or(c.last.Reason, receipt.ReasonMaxAttempts), c.last.Message(), "")
 	}
-	if ok, done, err := c.place(ctx, a); !ok { // before claiming the job or ending a hold
+	if ok, done, err := c.acquire(ctx, a); !ok { // before claiming the job or ending a hold
 		return done, err
 	}
 	switch {
@@ -108,8 +108,8 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 	return c.send(ctx, a)
 }
 
-// giveBack returns an unused admission to the limiter.
-func (c *call) giveBack() {
+// releaseSlot returns an unused admission to the limiter.
+func (c *call) releaseSlot() {
 	if c.leave != nil {
 		c.leave(decide.Response{Result: decide.Unsent})
 		c.leave = nil
@@ -147,7 +147,7 @@ func (c *call) evidence(a *history.Action) (e decide.Evidence) {
 	e.Unsent = free && !a.Sent && c.sends == 0
 	e.Allowed = free && !e.Unsent
 	if a.Status == history.Held {
-		e.Clashed = a.Reason.Reason == string(receipt.ReasonConflict)
+		e.Conflicted = a.Reason.Reason == string(receipt.ReasonConflict)
 		e.Refused = a.Reason.Reason == string(receipt.ReasonUnclearRefusal)
 	}
 	if c.found != nil {

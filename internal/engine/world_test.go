@@ -101,11 +101,11 @@ func faults(all ...fault) func(int) fault {
 // engineOn returns an engine for a new process of the worker.
 func engineOn(t testing.TB, log store.Store, s *fakeService, worker string, svc remote.Service, change ...func(*engine.Options)) *engine.Engine {
 	t.Helper()
-	life, err := ids.NewOwner()
+	incarnation, err := ids.NewOwner()
 	require.NoError(t, err)
 	svc.Send = s.send
 	opts := engine.Options{
-		Worker: worker, Incarnation: life, Closing: t.Context().Done(),
+		Worker: worker, Incarnation: incarnation, Closing: t.Context().Done(),
 		Services: func(context.Context, string) (*remote.Service, error) { return &svc, nil },
 	}
 	for _, c := range change {

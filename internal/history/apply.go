@@ -36,7 +36,7 @@ func (j *Job) add(r *store.Record, own bool, decoded any) error {
 
 func (j *Job) apply(r *store.Record, own bool, decoded any) error {
 	e := &r.Event
-	call, err := j.place(e)
+	call, err := j.checkPosition(e)
 	if err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func (j *Job) apply(r *store.Record, own bool, decoded any) error {
 	return a.resolve(r)
 }
 
-// place checks that an event can follow the events before it, and returns the call in its ID.
-func (j *Job) place(e *store.Event) (call string, err error) {
+// checkPosition checks that an event can follow the events before it, and returns the call in its ID.
+func (j *Job) checkPosition(e *store.Event) (call string, err error) {
 	j.ID = cmp.Or(j.ID, e.JobID)
 	call, ok := ids.Owner(e.EventID, e.JobID, e.Attempt, e.Step)
 	switch {

@@ -21,15 +21,15 @@ const (
 	callB = "0b9bb3d4-7d1b-4a6e-9df1-9a46b9c64e01"
 )
 
-// tape builds the events of a job, one second apart.
-type tape struct {
+// eventBuilder builds the events of a job, one second apart.
+type eventBuilder struct {
 	events  []store.Record
 	attempt int32
 	call    string
 	hold    string
 }
 
-func (t *tape) add(typ, action, body string, record any) *tape {
+func (t *eventBuilder) add(typ, action, body string, record any) *eventBuilder {
 	text, ok := record.(string)
 	if !ok {
 		text, _ = detail.Encode(record)
@@ -47,24 +47,24 @@ func (t *tape) add(typ, action, body string, record any) *tape {
 }
 
 // claim starts the next attempt. An empty worker releases the job.
-func (t *tape) claim(call, worker string) *tape {
+func (t *eventBuilder) claim(call, worker string) *eventBuilder {
 	t.attempt, t.call = t.attempt+1, call
 	return t.add(store.Started, "", "", detail.Claim{Worker: worker})
 }
 
-func (t *tape) request(action string) *tape {
+func (t *eventBuilder) request(action string) *eventBuilder {
 	return t.add(store.ActionRequested, action, action, action)
 }
 
 // added adds a request as Enqueue does, without a claim.
-func (t *tape) added(action string) *tape {
+func (t *eventBuilder) added(action string) *eventBuilder {
 	call := t.call
 	t.call = "0c9bb3d4-7d1b-4a6e-9df1-9a46b9c64e01"
 	defer func() { t.call = call }()
 	return t.request(action)
 }
 
-func (t *tape) held(action string, h detail.Hold) *tape {
+func (t *eventBuilder) held(action string, h detail.Hold) *eventBuilder {
 	if h.Reason == "" {
 		h.Reason = "transport"
 	}
@@ -73,53 +73,53 @@ func (t *tape) held(action string, h detail.Hold) *tape {
 	return t
 }
 
-func (t *tape) resolve(action, decision, by string) *tape {
+func (t *eventBuilder) resolve(action, decision, by string) *eventBuilder {
 	return t.add(store.HoldResolved, action, action, detail.Resolution{Decision: decision, By: by, Reason: "because", Hold: t.hold})
 }
 
-func (t *tape) confirm(action, reference string) *tape {
+func (t *eventBuilder) confirm(action, reference string) *eventBuilder {
 	id := ids.Action(job, action)
 	return t.add(store.ActionConfirmed, action, action, detail.EncodeReceipt(id, intent.Digest([]byte(action)), &receipt.Receipt{Reference: reference}))
 }
 
-func (t *tape) read() (*history.Job, error) {
+func (t *eventBuilder) read() (*history.Job, error) {
 	h := store.History{Job: job, Records: t.events}
 	return history.Read(&h)
 }
 
 // Whether a request may be sent depends on earlier requests and decisions.
-func TestWhatMayBeSent(t *testing.T) {
+func TestReadPermissionToSend(t *testing.T) {
 	for name, c := range map[string]struct {
-		tape     *tape
+		log      *eventBuilder
 		status   history.Status
 		free     bool // for the current claim
 		next     bool // for the next claim
 		sent     bool // an earlier request may have taken effect
 		sendable int64
 	}{
-		"a new intent":                          {tape: new(tape).claim(callA, "w").request("pay"), status: history.Requested, free: true, sendable: 2000},
-		"an intent behind a lost worker":        {tape: new(tape).claim(callA, "w").request("pay").claim(callB, "w"), status: history.Requested, sent: true, sendable: 2000},
-		"an intent that nobody sends":           {tape: new(tape).claim(callA, "").request("pay"), status: history.Requested, next: true},
-		"the first claim behind it":             {tape: new(tape).claim(callA, "").request("pay").claim(callB, "w"), status: history.Requested, free: true, sendable: 3000},
-		"held, and nothing had left":            {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}), status: history.Held, free: true, next: true},
-		"held in doubt":                         {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{}), status: history.Held, sent: true, sendable: 2000},
-		"taken over while held, nothing left":   {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}).claim(callB, "w"), status: history.Held, free: true, next: true},
-		"a hold that new evidence ended":        {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}).claim(callB, "w").resolve("pay", detail.Retry, detail.ByLookup), status: history.Requested, free: true, sendable: 5000},
-		"a person's retry":                      {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada"), status: history.Requested, next: true, sent: true, sendable: 2000},
-		"the claim behind a person's retry":     {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w"), status: history.Requested, free: true, sent: true, sendable: 2000},
-		"the second claim behind it":            {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w").claim(callB, "w"), status: history.Requested, sent: true, sendable: 2000},
-		"a person's retry that was not used":    {tape: new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w").held("pay", detail.Hold{Unsent: true}), status: history.Held, free: true, next: true, sent: true, sendable: 2000},
-		"the same call under another ID":        {tape: (&tape{}).claim(callA, "w").request("pay").again(callB), status: history.Requested, free: true, sendable: 2000},
-		"the second of two intents":             {tape: new(tape).claim(callA, "").request("book").request("pay").claim(callB, "w"), status: history.Requested, next: true},
-		"the second, once the first is settled": {tape: new(tape).claim(callA, "").request("book").request("pay").claim(callB, "w").confirm("book", "1"), status: history.Requested, next: true},
-		"the second, claimed by itself":         {tape: new(tape).claim(callA, "").request("book").request("pay").claim(callB, "w").confirm("book", "1").claim(callB, "w"), status: history.Requested, free: true, sendable: 6000},
-		"added while a worker has the job":      {tape: new(tape).claim(callA, "w").request("book").added("pay"), status: history.Requested, next: true},
-		"added behind the end":                  {tape: new(tape).claim(callA, "w").request("book").confirm("book", "1").added("pay"), status: history.Requested, next: true},
-		"the claim behind that":                 {tape: new(tape).claim(callA, "w").request("book").confirm("book", "1").added("pay").claim(callB, "w"), status: history.Requested, free: true, sendable: 5000},
-		"confirmed":                             {tape: new(tape).claim(callA, "w").request("pay").confirm("pay", "1"), status: history.Confirmed, free: true, sendable: 2000},
+		"a new intent":                          {log: new(eventBuilder).claim(callA, "w").request("pay"), status: history.Requested, free: true, sendable: 2000},
+		"an intent after a lost worker":         {log: new(eventBuilder).claim(callA, "w").request("pay").claim(callB, "w"), status: history.Requested, sent: true, sendable: 2000},
+		"an unclaimed intent":                   {log: new(eventBuilder).claim(callA, "").request("pay"), status: history.Requested, next: true},
+		"the first claim after it":              {log: new(eventBuilder).claim(callA, "").request("pay").claim(callB, "w"), status: history.Requested, free: true, sendable: 3000},
+		"held and unsent":                       {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}), status: history.Held, free: true, next: true},
+		"held in doubt":                         {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}), status: history.Held, sent: true, sendable: 2000},
+		"taken over while held and unsent":      {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}).claim(callB, "w"), status: history.Held, free: true, next: true},
+		"a hold that new evidence ended":        {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}).claim(callB, "w").resolve("pay", detail.Retry, detail.ByLookup), status: history.Requested, free: true, sendable: 5000},
+		"an operator's retry":                   {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada"), status: history.Requested, next: true, sent: true, sendable: 2000},
+		"the claim after an operator's retry":   {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w"), status: history.Requested, free: true, sent: true, sendable: 2000},
+		"the second claim after it":             {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w").claim(callB, "w"), status: history.Requested, sent: true, sendable: 2000},
+		"an operator's retry that was not used": {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w").held("pay", detail.Hold{Unsent: true}), status: history.Held, free: true, next: true, sent: true, sendable: 2000},
+		"the same call under another ID":        {log: (&eventBuilder{}).claim(callA, "w").request("pay").again(callB), status: history.Requested, free: true, sendable: 2000},
+		"the second of two intents":             {log: new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w"), status: history.Requested, next: true},
+		"the second, once the first is settled": {log: new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w").confirm("book", "1"), status: history.Requested, next: true},
+		"the second, claimed by itself":         {log: new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w").confirm("book", "1").claim(callB, "w"), status: history.Requested, free: true, sendable: 6000},
+		"added while a worker has the job":      {log: new(eventBuilder).claim(callA, "w").request("book").added("pay"), status: history.Requested, next: true},
+		"added after the end":                   {log: new(eventBuilder).claim(callA, "w").request("book").confirm("book", "1").added("pay"), status: history.Requested, next: true},
+		"the claim after that":                  {log: new(eventBuilder).claim(callA, "w").request("book").confirm("book", "1").added("pay").claim(callB, "w"), status: history.Requested, free: true, sendable: 5000},
+		"confirmed":                             {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1"), status: history.Confirmed, free: true, sendable: 2000},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j, err := c.tape.read()
+			j, err := c.log.read()
 			require.NoError(t, err)
 			a := j.Action("order-1/pay")
 			require.Equal(t, c.status, a.Status)
@@ -132,23 +132,23 @@ func TestWhatMayBeSent(t *testing.T) {
 }
 
 // again adds a claim of the same call under another ID.
-func (t *tape) again(call string) *tape {
+func (t *eventBuilder) again(call string) *eventBuilder {
 	t.attempt, t.call = t.attempt+1, call
 	return t.add(store.Started, "", "", detail.Claim{Worker: "w", Unsent: true})
 }
 
-func TestEvidenceThatDoesNotGoTogether(t *testing.T) {
+func TestReadConflictingEvidence(t *testing.T) {
 	for name, c := range map[string]struct {
-		tape     *tape
+		log      *eventBuilder
 		conflict string
 	}{
-		"the same receipt twice":     {tape: new(tape).claim(callA, "w").request("pay").confirm("pay", "1").confirm("pay", "1")},
-		"a receipt that says more":   {tape: new(tape).claim(callA, "w").request("pay").confirm("pay", "").confirm("pay", "1")},
-		"receipts of two effects":    {tape: new(tape).claim(callA, "w").request("pay").confirm("pay", "1").confirm("pay", "2"), conflict: "two effects"},
-		"a receipt behind a refusal": {tape: new(tape).claim(callA, "w").request("pay").add(store.ActionRejected, "pay", "pay", detail.Hold{Reason: "x"}).confirm("pay", "1"), conflict: "rejected"},
+		"the same receipt twice":    {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1").confirm("pay", "1")},
+		"a receipt that says more":  {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "").confirm("pay", "1")},
+		"receipts of two effects":   {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1").confirm("pay", "2"), conflict: "two effects"},
+		"a receipt after a refusal": {log: new(eventBuilder).claim(callA, "w").request("pay").add(store.ActionRejected, "pay", "pay", detail.Hold{Reason: "x"}).confirm("pay", "1"), conflict: "rejected"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j, err := c.tape.read()
+			j, err := c.log.read()
 			require.NoError(t, err)
 			require.Equal(t, history.Confirmed, j.Actions[0].Status)
 			if c.conflict == "" {
@@ -162,23 +162,23 @@ func TestEvidenceThatDoesNotGoTogether(t *testing.T) {
 	}
 }
 
-func TestEventsThatCannotStandWhereTheyStand(t *testing.T) {
-	begun := func() *tape { return new(tape).claim(callA, "w").request("pay") }
-	for name, c := range map[string]*tape{
-		"no claim before":               (&tape{attempt: 1, call: callA}).request("pay"),
-		"a claim is missing":            (&tape{attempt: 1}).claim(callA, "w"),
-		"another call's event":          func() *tape { t := begun(); t.call = callB; return t.confirm("pay", "1") }(),
+func TestReadMalformed(t *testing.T) {
+	begun := func() *eventBuilder { return new(eventBuilder).claim(callA, "w").request("pay") }
+	for name, c := range map[string]*eventBuilder{
+		"no claim before":               (&eventBuilder{attempt: 1, call: callA}).request("pay"),
+		"a claim is missing":            (&eventBuilder{attempt: 1}).claim(callA, "w"),
+		"another call's event":          func() *eventBuilder { t := begun(); t.call = callB; return t.confirm("pay", "1") }(),
 		"requested twice":               begun().confirm("pay", "1").request("pay"),
 		"never requested":               begun().confirm("book", "1"),
 		"a receipt for another payload": begun().add(store.ActionConfirmed, "pay", "pay", `{"action_id":"order-1/pay","payload_digest":"x"}`),
-		"a payload of another digest":   new(tape).claim(callA, "w").add(store.ActionRequested, "pay", "pay", "other"),
-		"held behind its receipt":       begun().confirm("pay", "1").held("pay", detail.Hold{}),
+		"a payload of another digest":   new(eventBuilder).claim(callA, "w").add(store.ActionRequested, "pay", "pay", "other"),
+		"held after its receipt":        begun().confirm("pay", "1").held("pay", detail.Hold{}),
 		"the end of another hold":       begun().held("pay", detail.Hold{}).add(store.HoldResolved, "pay", "pay", detail.Resolution{Decision: detail.Retry, By: "ada", Reason: "r", Hold: "x"}),
-		"a decision by nobody":          begun().held("pay", detail.Hold{}).resolve("pay", detail.Retry, ""),
+		"a decision without a name":     begun().held("pay", detail.Hold{}).resolve("pay", detail.Retry, ""),
 		"completed while open":          begun().add(store.Completed, "", "", ""),
-		"requested behind the end":      new(tape).claim(callA, "w").add(store.Completed, "", "", "").request("pay"),
-		"a text that is no JSON":        begun().add(store.HoldUnknown, "pay", "pay", "x"),
-		"a result of another digest":    new(tape).claim(callA, "w").add(store.ComputeFinished, "", "x", detail.NewComputation("sum", []byte("y"))),
+		"requested after the end":       new(eventBuilder).claim(callA, "w").add(store.Completed, "", "", "").request("pay"),
+		"invalid JSON":                  begun().add(store.HoldUnknown, "pay", "pay", "x"),
+		"a result of another digest":    new(eventBuilder).claim(callA, "w").add(store.ComputeFinished, "", "x", detail.NewComputation("sum", []byte("y"))),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := c.read()
@@ -194,8 +194,8 @@ func TestEventsThatCannotStandWhereTheyStand(t *testing.T) {
 }
 
 // A request that was recorded without terms gets those of the first claim that has them.
-func TestFirstClaimTellsTerms(t *testing.T) {
-	tp := new(tape).claim(callA, "").request("pay").claim(callB, "w")
+func TestReadTermsOfFirstClaim(t *testing.T) {
+	tp := new(eventBuilder).claim(callA, "").request("pay").claim(callB, "w")
 	j, err := tp.read()
 	require.NoError(t, err)
 	require.True(t, j.Open().Bare())
@@ -211,37 +211,37 @@ func TestFirstClaimTellsTerms(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, r.Terms)
 
-	tp = new(tape).claim(callA, "w").request("pay")
+	tp = new(eventBuilder).claim(callA, "w").request("pay")
 	tp.attempt++
 	j, err = tp.add(store.Started, "", "", detail.Claim{Worker: "w", Terms: &want}).read()
 	require.NoError(t, err)
 	r, err = j.Open().Request()
 	require.NoError(t, err)
-	require.Zero(t, r.Terms, "a worker that promised nothing stays by it")
+	require.Zero(t, r.Terms, "empty terms are final too")
 }
 
 func TestIndex(t *testing.T) {
-	program := func() *tape {
-		t := &tape{attempt: 1, call: callA}
+	program := func() *eventBuilder {
+		t := &eventBuilder{attempt: 1, call: callA}
 		return t.add(store.Started, "", "", detail.Claim{Worker: "w", Program: true})
 	}
 	for name, c := range map[string]struct {
-		tape *tape
+		log  *eventBuilder
 		want store.Index
 	}{
-		"under way":               {new(tape).claim(callA, "w").request("pay"), store.Index{State: store.Active, Worker: "w", Wait: history.Look}},
-		"for any worker":          {new(tape).claim(callA, "").request("pay"), store.Index{State: store.Active}},
-		"added behind the end":    {new(tape).claim(callA, "w").request("pay").confirm("pay", "1").added("mail"), store.Index{State: store.Active}},
-		"added behind COMPLETED":  {program().add(store.Completed, "", "", "").added("mail"), store.Index{State: store.Active}},
-		"added under way":         {new(tape).claim(callA, "w").request("pay").added("mail"), store.Index{State: store.Active, Worker: "w", Wait: history.Look}},
-		"held":                    {new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: history.Look}},
-		"held for a person":       {new(tape).claim(callA, "w").request("pay").held("pay", detail.Hold{Manual: true}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: store.Never}},
-		"over":                    {new(tape).claim(callA, "w").request("pay").confirm("pay", "1"), store.Index{State: store.Ended}},
-		"its own code must go on": {program().request("pay").confirm("pay", "1"), store.Index{State: store.Waiting, Worker: "w", Wait: store.Never}},
-		"its own code has ended":  {program().request("pay").confirm("pay", "1").add(store.Completed, "", "", ""), store.Index{State: store.Ended}},
+		"in progress":              {new(eventBuilder).claim(callA, "w").request("pay"), store.Index{State: store.Active, Worker: "w", Wait: history.Look}},
+		"for any worker":           {new(eventBuilder).claim(callA, "").request("pay"), store.Index{State: store.Active}},
+		"added after the end":      {new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1").added("mail"), store.Index{State: store.Active}},
+		"added after COMPLETED":    {program().add(store.Completed, "", "", "").added("mail"), store.Index{State: store.Active}},
+		"added in progress":        {new(eventBuilder).claim(callA, "w").request("pay").added("mail"), store.Index{State: store.Active, Worker: "w", Wait: history.Look}},
+		"held":                     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: history.Look}},
+		"held for an operator":     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Manual: true}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: store.Never}},
+		"over":                     {new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1"), store.Index{State: store.Ended}},
+		"Worker.Job must continue": {program().request("pay").confirm("pay", "1"), store.Index{State: store.Waiting, Worker: "w", Wait: store.Never}},
+		"Worker.Job has finished":  {program().request("pay").confirm("pay", "1").add(store.Completed, "", "", ""), store.Index{State: store.Ended}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := store.History{Job: job, Records: c.tape.events}
+			h := store.History{Job: job, Records: c.log.events}
 			got, err := history.IndexOf(&h)
 			require.NoError(t, err)
 			got.Since, got.Target = c.want.Since, c.want.Target
@@ -259,7 +259,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte("arcC"), "pay", `{"worker":"w"}`)
 	f.Add([]byte("arhbsg"), "pay", `{"reason":"x","unsent":true}`)
 	f.Fuzz(func(t *testing.T, steps []byte, body, text string) {
-		tp := &tape{attempt: 1, call: callA}
+		tp := &eventBuilder{attempt: 1, call: callA}
 		for _, s := range steps[:min(len(steps), 100)] {
 			switch s {
 			case 'a':

@@ -8,7 +8,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// pending is an append that waits.
+// pending is a queued append.
 type pending struct {
 	job    string
 	after  store.Head
@@ -19,9 +19,9 @@ type pending struct {
 	size   int
 	done   chan struct{} // closed when the fields below are set
 
-	impatient bool // it hardly waits for a lock
+	impatient bool // use a minimal lock timeout
 
-	nowMS int64 // when the log took the events; 0 without an error: the guards refused them
+	nowMS int64 // commit time; 0 without an error means that the guards refused the events
 	err   error
 }
 
@@ -59,7 +59,7 @@ func (s *Store) append(ctx context.Context, job string, after store.Head, events
 		if _, err := s.checkEnd(ctx, job, after); err != nil {
 			return 0, err
 		}
-		// The history ends there: its row of open_jobs came or went between the guards.
+		// The head matches, so the job's row in open_jobs changed between the guards.
 	}
 	return 0, fmt.Errorf("%w: open_jobs has another end: see Store.Reindex", store.ErrCorrupt)
 }

@@ -9,18 +9,17 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// A transaction of the program's that adds an intent keeps its job locked until it
-// ends. Appends to other jobs must not wait for it: those to such a job have a
-// connection of their own, and give up at once if it is still locked.
+// A user's transaction that enqueues an intent locks the job until it ends. Appends to
+// such a job use a separate connection and fail at once if it is still locked, so that
+// they don't delay other jobs.
 
-// isLocked reports whether a statement has waited for a lock in vain. Nothing of it is
-// stored.
+// isLocked reports whether a statement timed out on a lock. It then stored nothing.
 func isLocked(err error) bool {
 	e := (*pgconn.PgError)(nil)
 	return errors.As(err, &e) && e.Code == "55P03"
 }
 
-// doAside is do for a job that was locked, and for outcomes that the program is told.
+// doAside is like do, for a job that was locked and for appends that call OnOutcome.
 func (s *Store) doAside(ctx context.Context, p *pending, outcomes []Outcome) (nowMS int64, err error) {
 	s.queue.mu.Lock()
 	if s.closed.Load() {
@@ -30,11 +29,11 @@ func (s *Store) doAside(ctx context.Context, p *pending, outcomes []Outcome) (no
 	s.busy.Add(1)
 	s.queue.mu.Unlock()
 	defer s.busy.Done()
-	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	ctx, cancel := context.WithTimeout(ctx, s.idleTimeout)
 	defer cancel()
 	p.impatient = true
 	if len(outcomes) > 0 {
-		p.nowMS, p.err = s.tell(ctx, p, outcomes)
+		p.nowMS, p.err = s.appendWithOutcomes(ctx, p, outcomes)
 	} else {
 		s.commit(ctx, s.aside, []*pending{p})
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// Each benchmark counts calls: a job's intent, and then its receipt. The floor is
-// /bare, two rows that a program inserts into a table of its own.
+// Each benchmark measures calls: a job's intent, then its receipt. The baseline /bare
+// inserts two rows into a plain table.
 
 var filler = strings.Repeat("0123456789", 46)
 
@@ -37,7 +37,7 @@ func call(ctx context.Context, st *pgstore.Store, job string, after store.Head) 
 
 func name() string { return fmt.Sprintf("order-%010d", serial.Add(1)) }
 
-// bare returns a pool for a table without any of our care.
+// bare returns a pool for the baseline's table.
 func bare(b *testing.B, s *pgtest.Server, conns int) func() error {
 	b.Helper()
 	exec(b, s.URL("postgres"), "CREATE TABLE IF NOT EXISTS bare (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, job_id text, detail text)")

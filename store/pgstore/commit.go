@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// commit appends a group in one transaction, and in a second one those jobs that
-// turned out to be over.
+// commit appends a group in one transaction. Jobs that turn out to have ended need a
+// second one.
 func (s *Store) commit(ctx context.Context, pool *pgxpool.Pool, group []*pending) {
 	for len(group) > 0 {
 		run := func(row func([][]byte) error, steps ...step) error { return s.run(ctx, pool, row, steps...) }

@@ -19,8 +19,8 @@ type mark struct {
 	commitMS   int64
 }
 
-// marks show after a failover or a restore whether the end of the log is missing. An
-// asynchronous standby has all commits up to some point, so the last ones are enough.
+// marks detect lost events after a failover or a restore. An asynchronous standby has a
+// prefix of all commits, so the most recent events suffice.
 type marks struct {
 	mu    sync.Mutex
 	wrote [8]mark // of this process; concurrent commits may be acknowledged out of order
@@ -49,14 +49,14 @@ func (m *marks) all() []mark {
 	return append([]mark{m.read}, m.wrote[:]...)
 }
 
-// identity is what a server says of the log, and of itself.
+// identity describes a server and its log.
 type identity struct {
 	logID, table string
 	durability   Durability
 }
 
-// greetSQL also asks whether events are missing. An event that was deleted is not.
-const greetSQL = `SELECT log_id::text, version, min_version, {table}::regclass::oid::text, pg_is_in_recovery(),
+// checkServerSQL also checks for missing events. Deleted events don't count as missing.
+const checkServerSQL = `SELECT log_id::text, version, min_version, {table}::regclass::oid::text, pg_is_in_recovery(),
   CASE WHEN NOT pg_is_in_recovery() THEN {server} ELSE '' END,
   current_setting('fsync'), current_setting('synchronous_standby_names'),
   current_setting('default_transaction_isolation'), current_setting('server_version_num')::int,
@@ -64,9 +64,8 @@ const greetSQL = `SELECT log_id::text, version, min_version, {table}::regclass::
     WHERE ms > deleted_ms AND NOT EXISTS (SELECT FROM {schema}.job_events WHERE job_id = job AND step = m.step AND event_id = event))
 FROM {schema}.log`
 
-// greet looks at the server behind each new connection before anything is asked of
-// it.
-func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
+// checkServer validates the server of each new connection before its first use.
+func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	var (
 		id                        identity
 		version, needed, server   int
@@ -79,13 +78,13 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 	for _, m := range s.marks.all() {
 		jobs, steps, events, times = append(jobs, m.job), append(steps, m.step), append(events, m.event), append(times, m.commitMS)
 	}
-	if !s.opts.PgBouncer { // again, since a hook of the program's may have changed them
+	if !s.opts.PgBouncer { // again, because the user's hook may have changed them
 		if _, err := c.Exec(ctx, s.settings); err != nil {
 			return err
 		}
 	}
 	ses := sessionOf(c.PgConn())
-	err := c.QueryRow(ctx, expand(greetSQL, s.opts.Schema), jobs, steps, events, times).Scan(&id.logID, &version, &needed, &id.table,
+	err := c.QueryRow(ctx, expand(checkServerSQL, s.opts.Schema), jobs, steps, events, times).Scan(&id.logID, &version, &needed, &id.table,
 		&standby, &ses.server, &fsync, &standbys, &isolated, &server, &missing)
 	if err != nil {
 		return denied(notFound(err))
@@ -117,7 +116,7 @@ func (s *Store) greet(ctx context.Context, c *pgx.Conn) error {
 	return nil
 }
 
-// notFound names the kind of an error that says that there are no tables.
+// notFound converts an error about missing tables to [store.ErrNotFound].
 func notFound(err error) error {
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && (e.Code == "42P01" || e.Code == "3F000") || errors.Is(err, pgx.ErrNoRows) {
 		return fmt.Errorf("%w: run pgstore.Migrate: %w", store.ErrNotFound, err)
@@ -125,7 +124,7 @@ func notFound(err error) error {
 	return err
 }
 
-// denied adds to an error about a missing right how to grant it.
+// denied adds a hint to a permission error.
 func denied(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
 		return fmt.Errorf("%w: grant the rights with MigrateOptions.Role, or intentctl migrate -role", err)

@@ -12,20 +12,20 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// deleteStep is how many jobs go in one transaction.
+// deleteStep limits the jobs that one transaction deletes.
 const deleteStep = 200
 
-// anyAge chooses jobs whatever the server's clock did.
+// anyAge matches all jobs, even if the server's clock was set back.
 const anyAge = -1 << 50
 
 var (
-	// Jobs that began first come first, and most of them have ended first.
+	// Jobs are ordered by their start, which is roughly the order of their end.
 	oldSQL = &statement{"old", fmt.Sprintf(`SELECT {server}, job_id, commit_ms FROM {schema}.job_events e
 WHERE step = 1 AND commit_ms <= {now} - $1 AND (commit_ms, job_id) > ($2, $3) AND (SELECT true FROM {schema}.open_jobs o WHERE o.job_id = e.job_id) IS NULL
   AND (SELECT l.commit_ms FROM {schema}.job_events l WHERE l.job_id = e.job_id ORDER BY l.step DESC LIMIT 1) <= {now} - $1
 ORDER BY commit_ms, job_id LIMIT %d`, deleteStep)}
 
-	// Its snapshot must be younger than the locks of lockSQL, which each append to an
+	// Its snapshot must be taken after the locks of lockSQL, which each append to an
 	// ended job takes too.
 	deleteSQL = &statement{"delete", `WITH j AS MATERIALIZED (
   SELECT job, (SELECT true FROM {schema}.open_jobs o WHERE o.job_id = job) AS open,
@@ -65,21 +65,20 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	return n, nil
 }
 
-// place is where a search for old jobs has come to, in the order of their first
-// events.
-type place struct {
+// cursor is the position of the search for old jobs, in the order of their first events.
+type cursor struct {
 	commitMS int64
 	job      string
 }
 
-// expire goes on where the last search ended: jobs that stay for long, and rows that
-// PostgreSQL has not removed yet, would otherwise be passed in each step.
+// expire resumes the previous search. Otherwise each step would rescan long-lived jobs
+// and rows that were not vacuumed yet.
 func (s *Store) expire(ctx context.Context, ageMS int64) (int, error) {
 	for {
 		var old []string
-		from, next := *s.expired.Load(), place{} // after the last job it begins again
+		from, next := *s.expired.Load(), cursor{} // wraps around after the last job
 		err := s.run(ctx, s.readers, func(c [][]byte) error {
-			next = place{int8Of(c[1]), string(c[0])}
+			next = cursor{int8Of(c[1]), string(c[0])}
 			old = append(old, next.job)
 			return nil
 		}, step{oldSQL, s.params().int8(ageMS).int8(from.commitMS).text(from.job)})
@@ -94,7 +93,7 @@ func (s *Store) expire(ctx context.Context, ageMS int64) (int, error) {
 	}
 }
 
-// delete deletes those of the jobs that ended so long ago, and appends the open ones
+// delete deletes the given jobs that ended long enough ago, and appends the open ones
 // to active.
 func (s *Store) delete(ctx context.Context, jobs []string, ageMS int64, active *[]string) (n int, err error) {
 	err = s.run(ctx, s.readers, func(c [][]byte) error {

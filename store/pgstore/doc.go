@@ -18,9 +18,9 @@
 //
 // # Your own transactions
 //
-// [Enqueue] adds an intent in a transaction of your own, so that an order and its charge
-// exist together or not at all. [Options.OnOutcome] runs in the transaction that records
-// how an action ended, so that the order is paid when the log says so.
+// [Enqueue] adds an intent in your own transaction, so that an order and its charge are
+// committed together. [Options.OnOutcome] runs in the transaction that records an
+// action's outcome, so that your rows agree with the log.
 //
 // # Durability
 //
@@ -29,19 +29,18 @@
 // [Options.Require] insists on it. The store sets synchronous_commit itself, and it
 // refuses a server that runs with fsync=off.
 //
-// PostgreSQL reports a commit that no longer waits for a standby as a success with a
-// warning. An append that comes with any warning therefore returns an error, and its
-// events may be in the log.
+// If the wait for a standby is canceled, PostgreSQL reports success with a warning. So
+// any warning makes an append fail, although its events may be stored.
 //
 // # Failover and restore
 //
-// Each process remembers the last events that it wrote and read. It looks for them
-// on every new connection, and returns [store.ErrLogRegressed] if one is missing: a
-// standby took over that was behind, or an older copy was restored. Events that only
-// dead processes knew can be lost unnoticed.
+// Each process remembers the last events that it wrote and read, and checks them on
+// every new connection. If one is missing, as after a restore or a failover to a
+// lagging standby, it returns [store.ErrLogRegressed]. Events that only dead processes
+// knew can be lost unnoticed.
 //
-// Load and Append wait for synchronous standbys even if they store nothing, so the
-// old primary of a split brain cannot answer them. With several hosts in the URL set
+// Load and Append wait for synchronous standbys even if they store nothing, so they
+// fail on the old primary of a split brain. With several hosts in the URL, set
 // target_session_attrs=read-write.
 //
 // A restore that empties and refills the same tables goes unnoticed by open
@@ -57,9 +56,4 @@
 //
 // In transaction mode set [Options.PgBouncer]. The role must have the default
 // default_transaction_isolation.
-//
-// # Performance
-//
-// Job IDs that ascend, such as order numbers, keep the index in memory. With random
-// IDs and a log larger than memory, appends are several times slower.
 package pgstore

@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// Enqueue returns a statement that adds an intent to a job. Execute it in the transaction
-// that has the reason for it:
+// Enqueue returns a statement that adds an intent to a job. Execute it in your own
+// transaction:
 //
 //	query, args, err := pgstore.Enqueue(pgstore.DefaultSchema, "order-1729", "charge",
 //		intent.POST("payments", "/charges", charge))
@@ -20,11 +20,11 @@ import (
 // once after Worker.Wake. If it rolls back, nothing happens. The actions of one job are
 // performed one after the other, in the order of their statements.
 //
-// An action is added once, so a transaction may be repeated. Under the name of another
-// request it is an error, with SQLSTATE 23505.
+// Enqueueing the same request again has no effect, so the transaction can be retried. A
+// different request under the same name fails with SQLSTATE 23505.
 //
-// Until the transaction ends, others wait who add to the same job, or record what became of
-// it. Keep it short, or give each intent a job of its own.
+// The job is locked until the transaction ends. Keep the transaction short, or use a
+// separate job for each intent.
 //
 // In other languages the function intentlog.enqueue does the same:
 //

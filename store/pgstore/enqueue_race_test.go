@@ -20,10 +20,10 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// TestEnqueue_besideWorkers adds to a few jobs in transactions of every kind, while workers
-// perform what is there, callers use the same jobs, and jobs that are over are deleted. The
-// service does not deduplicate: each action that was committed happens once.
-func TestEnqueue_besideWorkers(t *testing.T) {
+// Transactions of every isolation level enqueue actions while workers perform them,
+// callers use the same jobs, and ended jobs are deleted. Each committed action must
+// take effect once, although the service doesn't deduplicate.
+func TestEnqueueBesideWorkers(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	url, schema := asRole(s.URL("postgres")), migrate(t, s)

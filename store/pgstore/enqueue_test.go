@@ -42,7 +42,7 @@ func jobOf(t *testing.T, st *pgstore.Store, id string) *history.Job {
 
 var charge = intent.POST("payments", "/charges?a=%20", map[string]int{"amount": 1799}).WithHeader("Stripe-Version", "2026")
 
-func TestEnqueue_transactions(t *testing.T) {
+func TestEnqueueTransactions(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	url, schema := asRole(s.URL("postgres")), migrate(t, s)
@@ -101,8 +101,8 @@ func TestEnqueue_transactions(t *testing.T) {
 	require.Error(t, inPgx(fmt.Sprintf(`SELECT %q.enqueue_request('a b', 'c', 't', '', '')`, schema)))
 }
 
-// TestEnqueue_existingJob adds to jobs in every state.
-func TestEnqueue_existingJob(t *testing.T) {
+// TestEnqueueExistingJob adds to jobs in every state.
+func TestEnqueueExistingJob(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	url, schema := asRole(s.URL("postgres")), migrate(t, s)
@@ -162,9 +162,9 @@ func TestEnqueue_existingJob(t *testing.T) {
 	}
 }
 
-// TestEnqueue_sqlFunction compares the function for other languages with what Go refuses and writes.
+// TestEnqueueSqlFunction compares the function for other languages with what Go refuses and writes.
 // Its role may do nothing else.
-func TestEnqueue_sqlFunction(t *testing.T) {
+func TestEnqueueSqlFunction(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -231,7 +231,7 @@ func TestEnqueue_sqlFunction(t *testing.T) {
 }
 
 // The cost of an intent, in pages that the server reads, doesn't grow with its job.
-func TestEnqueue_longJob(t *testing.T) {
+func TestEnqueueLongJob(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)

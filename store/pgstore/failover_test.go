@@ -24,7 +24,7 @@ func put(t *testing.T, st *pgstore.Store, job string, after store.Head, n int, s
 	return end(all)
 }
 
-// cancelStandbyWait cancels what waits for a standby, once there is something.
+// cancelStandbyWait waits until a commit waits for a standby, and cancels it.
 func cancelStandbyWait(t *testing.T, c *pgx.Conn) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -34,7 +34,7 @@ func cancelStandbyWait(t *testing.T, c *pgx.Conn) {
 	}, 10*time.Second, 5*time.Millisecond)
 }
 
-func TestAppend_standbyWaitCanceled(t *testing.T) {
+func TestAppendStandbyWaitCanceled(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	schema := migrate(t, s)
@@ -44,7 +44,7 @@ func TestAppend_standbyWaitCanceled(t *testing.T) {
 	require.Equal(t, 1, st.Durability().Standbys)
 	c := connect(t, s.URL("postgres"))
 
-	answer := make(chan error, 1)
+	result := make(chan error, 1)
 	for name, do := range map[string]func() error{
 		"append": func() error {
 			_, err := st.Append(t.Context(), "job", store.Head{}, events("job", store.Head{}, 2), store.Index{})
@@ -55,9 +55,9 @@ func TestAppend_standbyWaitCanceled(t *testing.T) {
 			return err
 		},
 	} {
-		go func() { answer <- do() }()
+		go func() { result <- do() }()
 		cancelStandbyWait(t, c)
-		err := <-answer
+		err := <-result
 		require.ErrorContains(t, err, "canceling wait for synchronous replication", name)
 		require.NotErrorIs(t, err, store.ErrConflict, name)
 	}
@@ -66,7 +66,7 @@ func TestAppend_standbyWaitCanceled(t *testing.T) {
 	require.Equal(t, 2, n, "they are on this server, and on no other")
 }
 
-func TestLoad_splitBrain(t *testing.T) {
+func TestLoadSplitBrain(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	schema := migrate(t, s)
@@ -86,7 +86,7 @@ func TestLoad_splitBrain(t *testing.T) {
 	exec(t, follower.URL("postgres"), "SELECT pg_reload_conf()")
 	put(t, open(t, asRole(follower.URL("postgres")), schema), "job", after, 1, store.Active)
 
-	// The old one still believes to be the primary, and answers those who only read.
+	// The old server still acts as a primary, and serves reads.
 	h, err := old.View(t.Context(), "job")
 	require.NoError(t, err)
 	require.Equal(t, after, h.Head)
@@ -114,12 +114,12 @@ func add(ctx context.Context, st *pgstore.Store, job string, after store.Head) e
 	return err
 }
 
-func TestFailover_eventsLost(t *testing.T) {
+func TestFailoverEventsLost(t *testing.T) {
 	const kept, lost = 2, 3
 	for _, filled := range []int{0, lost - 1, lost, lost + 2} {
 		t.Run(fmt.Sprintf("lost=%d/filled=%d", lost, filled), func(t *testing.T) {
 			t.Parallel()
-			if filled != lost { // as many as were lost is the hard case: no number shows it
+			if filled != lost { // the hardest case: the event count is the same as before
 				testenv.Long(t)
 			}
 			s := run(t)
@@ -172,9 +172,8 @@ func TestFailover_eventsLost(t *testing.T) {
 	}
 }
 
-// TestRestore_openConnections puts other tables in the place of the
-// log's, as pg_restore --clean does.
-func TestRestore_openConnections(t *testing.T) {
+// The log's tables are replaced, as by pg_restore --clean.
+func TestRestoreOpenConnections(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -194,5 +193,5 @@ func TestRestore_openConnections(t *testing.T) {
 	}
 	require.ErrorIs(t, err, store.ErrLogRegressed)
 	_, err = open(t, asRole(s.URL("postgres")), schema).Load(t.Context(), "job")
-	require.NoError(t, err, "a program that begins now knows no better")
+	require.NoError(t, err, "a new process can't detect the loss")
 }

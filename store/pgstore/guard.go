@@ -9,24 +9,24 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// guard is what makes sure that the writer has seen all events of a job.
+// guard is how a statement checks that the writer has seen all events of a job.
 type guard int32
 
 const (
-	// newJob: the key refuses a second first event.
+	// newJob: the primary key refuses a second first event.
 	newJob guard = iota
-	// openJob: the append takes the job's row of open_jobs away, if it names the last
-	// event that the writer has seen.
+	// openJob: the append deletes the job's row in open_jobs, provided that the row has
+	// the writer's head.
 	openJob
-	// anyJob: if there is no such row, the append looks for the event itself.
-	// [Store.Delete] could take it away meanwhile, so both lock the job, in a step of
-	// its own: a statement does not see what happened while it waited.
+	// anyJob: without such a row, the append looks for the last event itself.
+	// [Store.Delete] could remove it concurrently, so both lock the job. Locking is a
+	// separate statement, because a statement doesn't see what was committed while it
+	// waited.
 	anyJob
 )
 
-// guardOf returns the guard for an append. An open job that looks like one that has
-// ended, as when a worker takes it over, costs a lock. The other way round it costs
-// a try.
+// guardOf guesses the guard for an append. Mistaking an open job for an ended one, as
+// in a takeover, costs a lock. The opposite mistake costs a retry.
 func guardOf(after store.Head, events []store.Event) guard {
 	switch {
 	case after.Events == 0:
@@ -37,7 +37,7 @@ func guardOf(after store.Head, events []store.Event) guard {
 	return openJob
 }
 
-// tagOf returns what stands for an event ID in open_jobs. tagSQL is the same for
+// tagOf returns the short form of an event ID in open_jobs. tagSQL computes it for
 // l.event_id.
 func tagOf(eventID string) int64 {
 	sum := sha256.Sum256(append(make([]byte, 0, 256), eventID...))

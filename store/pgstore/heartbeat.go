@@ -8,9 +8,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// A heartbeat need not be durable: the next one follows. An incarnation that was
-// silent for a week has ended. One that was seen in the future, by a clock that was
-// ahead, is silent from now on.
+// A heartbeat need not be durable, because the next one follows. An incarnation expires
+// after a week without one. A heartbeat from the future is reset to the current time.
 var heartbeatSQL = &statement{"heartbeat", `WITH me AS (
   INSERT INTO {schema}.workers (incarnation, worker, seen_ms, note) SELECT $1, $2, {now}, $4 WHERE $3 = 0
   ON CONFLICT (incarnation) DO UPDATE SET seen_ms = excluded.seen_ms, note = excluded.note
@@ -22,8 +21,8 @@ var heartbeatSQL = &statement{"heartbeat", `WITH me AS (
 )
 SELECT {server}, incarnation, worker, {now} - seen_ms, note FROM {schema}.workers WHERE incarnation <> $1 AND seen_ms >= {now} - 604800000`}
 
-// Heartbeat implements [store.Store]. Silence counts by the server's clock, also
-// while the server was down.
+// Heartbeat implements [store.Store]. A heartbeat ages by the server's clock, even
+// while the server is down.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	var others []store.Incarnation
 	closed := int32(0)

@@ -8,7 +8,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-func TestHeartbeat_notes(t *testing.T) {
+func TestHeartbeatNotes(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	st := open(t, asRole(s.URL("postgres")), migrate(t, s))

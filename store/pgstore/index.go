@@ -16,7 +16,7 @@ WHERE (cardinality($1) = 0 OR state = ANY($1)) AND ($2 = '' OR target = $2) AND 
   AND ($5 = 0 OR due_ms IS NULL) AND ($6 = '' OR strpos(job_id, $6) > 0) AND (since_ms, job_id) > ($7, $8) AND since_ms <= $9`
 
 var (
-	// Rows that another caller takes at this moment are passed over.
+	// Rows that another caller has locked are skipped.
 	dueSQL = &statement{"due", `UPDATE {schema}.open_jobs SET due_ms = {now} + $2 WHERE job_id = ANY(ARRAY(
   SELECT job_id FROM {schema}.open_jobs WHERE due_ms <= {now} AND target <> ALL($3)
   ORDER BY due_ms, job_id LIMIT $1 FOR UPDATE SKIP LOCKED))
@@ -114,7 +114,7 @@ func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error
 	return all, nil
 }
 
-// stateOf returns the state that String spells so.
+// stateOf parses the result of [store.State.String].
 func stateOf(name []byte) (store.State, error) {
 	for s := store.Active; s <= store.Ended; s++ {
 		if s.String() == string(name) {
@@ -124,7 +124,7 @@ func stateOf(name []byte) (store.State, error) {
 	return 0, fmt.Errorf("%w: open_jobs has the state %q", store.ErrCorrupt, name)
 }
 
-// waitMS is a wait as open_jobs has it, with -1 for ever.
+// waitMS encodes a wait for open_jobs. It returns -1 for [store.Never].
 func waitMS(wait time.Duration) int64 {
 	if wait == store.Never {
 		return -1

@@ -18,7 +18,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// ledger is what the writers were told, beside the log.
+// ledger records the results that the writers received.
 type ledger struct {
 	mu      sync.Mutex
 	batches []batch
@@ -29,7 +29,7 @@ type batch struct {
 	err    error
 }
 
-// write appends batches to jobs that other writers want too, until ctx ends.
+// write appends batches to contended jobs until ctx ends.
 func (l *ledger) write(ctx context.Context, st *pgstore.Store) {
 	for ctx.Err() == nil {
 		job := fmt.Sprint("job-", rand.IntN(40))
@@ -55,7 +55,7 @@ func (l *ledger) write(ctx context.Context, st *pgstore.Store) {
 	}
 }
 
-// audit reads the log and returns what does not fit to what the writers were told.
+// audit returns the differences between the log and the ledger.
 func (l *ledger) audit(t *testing.T, st *pgstore.Store) (wrong []error) {
 	t.Helper()
 	there := map[string]bool{}
@@ -99,8 +99,8 @@ func (l *ledger) audit(t *testing.T, st *pgstore.Store) (wrong []error) {
 	return wrong
 }
 
-// harm is what happens to a server while others write to it.
-func harm(t *testing.T, s *pgtest.Server, schema string, crashes int) {
+// serverFault injects a fault into a server under load.
+func serverFault(t *testing.T, s *pgtest.Server, schema string, crashes int) {
 	t.Helper()
 	for range crashes {
 		c := connect(t, s.URL("postgres"))
@@ -122,15 +122,15 @@ func harm(t *testing.T, s *pgtest.Server, schema string, crashes int) {
 	}
 }
 
-// underHarm lets several programs write to a log whose server is harmed.
-func underHarm(t *testing.T, s *pgtest.Server, url, schema string, opts pgstore.Options) []error {
+// underFaults runs several writers while faults are injected into the server.
+func underFaults(t *testing.T, s *pgtest.Server, url, schema string, opts pgstore.Options) []error {
 	t.Helper()
 	var l ledger
 	opts.Schema, opts.Timeout = schema, 500*time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())
 	var writers sync.WaitGroup
 	var stores [4]*pgstore.Store
-	for i := range stores { // all before anybody writes, as Open has no more patience
+	for i := range stores { // open all stores first: Open could time out under load
 		st, err := pgstore.Open(ctx, url, &opts)
 		for tries := 0; err != nil && tries < 50; tries++ { // on a slow machine
 			st, err = pgstore.Open(ctx, url, &opts)
@@ -143,7 +143,7 @@ func underHarm(t *testing.T, s *pgtest.Server, url, schema string, opts pgstore.
 		for range 4 {
 			writers.Go(func() { l.write(ctx, st) })
 		}
-		writers.Go(func() { // the index is moved on all the time
+		writers.Go(func() { // keep changing the index
 			for ctx.Err() == nil {
 				if _, err := st.Due(ctx, 5, 0, nil); err != nil {
 					<-time.After(20 * time.Millisecond)
@@ -160,13 +160,13 @@ func underHarm(t *testing.T, s *pgtest.Server, url, schema string, opts pgstore.
 		defer l.mu.Unlock()
 		return slices.ContainsFunc(l.batches, func(b batch) bool { return errors.Is(b.err, store.ErrConflict) })
 	}, time.Minute, 10*time.Millisecond)
-	harm(t, s, schema, crashes)
+	serverFault(t, s, schema, crashes)
 	cancel()
 	writers.Wait()
 	return l.audit(t, open(t, asRole(s.URL("postgres")), schema))
 }
 
-func TestAppend_serverKilled(t *testing.T) {
+func TestAppendServerKilled(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	for name, url := range map[string]string{"direct": s.URL("postgres"), "pgbouncer": s.Bouncer(t, "postgres", role)} {
@@ -174,15 +174,14 @@ func TestAppend_serverKilled(t *testing.T) {
 			if name != "direct" {
 				testenv.Long(t)
 			}
-			wrong := underHarm(t, s, asRole(url), migrate(t, s), pgstore.Options{PgBouncer: name == "pgbouncer"})
+			wrong := underFaults(t, s, asRole(url), migrate(t, s), pgstore.Options{PgBouncer: name == "pgbouncer"})
 			require.NoError(t, errors.Join(wrong...))
 		})
 	}
 }
 
-// TestAppend_serverKilledWithoutSync shows that the test above can fail: a
-// trigger takes from each commit what the store asks for.
-func TestAppend_serverKilledWithoutSync(t *testing.T) {
+// A trigger makes commits asynchronous, to show that the test above can fail.
+func TestAppendServerKilledWithoutSync(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
 	s := run(t, "wal_writer_delay = 10s")

@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// stateSQL is what the first row of a history says of its job, so that all is of one
-// moment: the time, the youngest deletion, and the row of open_jobs if there is one.
+// stateSQL adds the job's state to the first row of its history, so that both come from
+// one snapshot: the time, the latest deletion, and the row in open_jobs, if any.
 const stateSQL = `int8send({now}) || int8send((SELECT deleted_ms FROM {schema}.log)) || coalesce((
   SELECT int4send(step) || int8send(tag) || textsend(job_id) FROM {schema}.open_jobs WHERE job_id = %s), '')`
 
@@ -42,8 +42,8 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 	return h, err
 }
 
-// View implements [store.Store]. Only the old primary of a split brain misses
-// something.
+// View implements [store.Store]. Its result is stale only on the old primary of a split
+// brain.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	return s.load(ctx, job, viewSQL)
 }
@@ -76,7 +76,7 @@ func (s *Store) checkEnd(ctx context.Context, job string, after store.Head) (now
 	return nowMS, err
 }
 
-// reader puts histories together from rows with the columns state and {event}.
+// reader assembles histories from rows with the columns state and {event}.
 type reader struct {
 	h    store.History
 	open store.Head // as open_jobs has it, with the tag for the ID
@@ -114,7 +114,7 @@ func (r *reader) record(c [][]byte) (store.Record, error) {
 		r.room = append(r.room, c[i]...)
 	}
 	rec := store.Record{CommitMS: int8Of(c[10])}
-	e, text := &rec.Event, string(r.room) // one piece of memory for all
+	e, text := &rec.Event, string(r.room) // one allocation for all columns
 	for k, field := range [...]*string{&e.JobID, &e.EventID, &e.Type, &e.ActionID, &e.PayloadDigest, &e.Detail} {
 		n := len(c[texts[k]])
 		*field, text = text[:n], text[n:]

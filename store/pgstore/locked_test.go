@@ -15,7 +15,7 @@ import (
 
 // An open transaction has added to jobs in every state. If each of them waited for its lock
 // as long as the first, the appends to other jobs would time out.
-func TestAppend_besideOpenTransaction(t *testing.T) {
+func TestAppendBesideOpenTransaction(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	url, schema := asRole(s.URL("postgres")), migrate(t, s)

@@ -15,8 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// role is whom the tests' programs connect as: it has the rights that Migrate
-// grants.
+// role is the tests' database user. It has the rights that Migrate grants.
 const role = "app"
 
 // asRole changes the superuser's URL to that of role.
@@ -80,7 +79,7 @@ func open(tb testing.TB, url, schema string) *pgstore.Store {
 	return st
 }
 
-// events returns n events of a call behind the end of a job.
+// events returns n events that continue a job.
 func events(job string, after store.Head, n int) []store.Event {
 	all := make([]store.Event, n)
 	for i := range all {
@@ -95,7 +94,7 @@ func events(job string, after store.Head, n int) []store.Event {
 
 var serial atomic.Int64
 
-// end returns the head behind events.
+// end returns the head after events.
 func end(events []store.Event) store.Head {
 	last := events[len(events)-1]
 	return store.Head{Events: last.Step, Last: last.EventID}

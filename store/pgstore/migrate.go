@@ -13,15 +13,15 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// MigrateOptions are the options of [Migrate]; nil and zero mean the defaults.
+// MigrateOptions configures [Migrate]. The zero value selects the defaults.
 type MigrateOptions struct {
 	Schema string // created where it does not exist; defaults to DefaultSchema
 
 	// Role gets the rights that the user of [Open] needs, and no others. Empty grants
 	// nothing.
 	Role string
-	// Delete lets Role delete jobs too, as [Store.Delete] and [Store.Expire] do.
-	// Without it the events are append-only for Role, whatever its program does.
+	// Delete also allows Role to use [Store.Delete] and [Store.Expire]. Without it,
+	// Role can only append events.
 	Delete bool
 }
 
@@ -73,10 +73,9 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 	return qualify(strings.ReplaceAll(grants, "{role}", pgx.Identifier{role}.Sanitize()), schema)
 }
 
-// Migrate creates the tables of a log, or brings them up to date, and grants rights.
-// Call it when you deploy: its user needs the right to create tables, and the
-// programs do not. It does everything in one transaction. Two calls at the same time
-// wait for each other.
+// Migrate creates or upgrades the tables of a log, and grants rights, in one
+// transaction. Call it when you deploy, as a user who may create tables. Workers don't
+// need that right. Concurrent calls run one at a time.
 func Migrate(ctx context.Context, url string, opts *MigrateOptions) error {
 	var o MigrateOptions
 	if opts != nil {

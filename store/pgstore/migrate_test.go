@@ -34,8 +34,8 @@ func TestMigrate(t *testing.T) {
 	open(t, asRole(url), "theirs")
 }
 
-// TestMigrations_otherTools applies the files as a migration tool does.
-func TestMigrations_otherTools(t *testing.T) {
+// TestMigrationsOtherTools applies the files as a migration tool does.
+func TestMigrationsOtherTools(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	for _, schema := range []string{pgstore.DefaultSchema, `the "log"`} {

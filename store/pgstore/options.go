@@ -14,24 +14,23 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// DefaultSchema is the schema of the log's tables unless options say otherwise.
+// DefaultSchema is the default schema for the log's tables.
 const DefaultSchema = "intentlog"
 
-// Options are the options of [Open] and [New]; nil and zero mean the defaults.
+// Options configures [Open] and [New]. The zero value selects the defaults.
 type Options struct {
 	Schema string // defaults to DefaultSchema
 
-	// Require refuses a server that promises less than this. The zero value requires
-	// the least that there is: an acknowledged append survives the crash of its server.
+	// Require is the minimum durability that the server must provide. Defaults to
+	// surviving a crash of the server.
 	Require Durability
 
-	// PgBouncer says that PgBouncer, or another pooler, gives each transaction any of
-	// its connections. The store then prepares no statements, which makes an append
-	// slower.
+	// PgBouncer must be true behind a pooler in transaction mode. The store then
+	// prepares no statements, which makes appends slower.
 	PgBouncer bool
 
-	// Timeout bounds each statement, and an append as a whole. Defaults to 20 s, which
-	// is also the most.
+	// Timeout limits each statement, and each append as a whole. Defaults to 20
+	// seconds, which is also the maximum.
 	Timeout time.Duration
 
 	// UnsafeNoFsync accepts a server that runs with fsync=off, for tests on a server
@@ -39,8 +38,8 @@ type Options struct {
 	// and requests may be sent again.
 	UnsafeNoFsync bool
 
-	// OnOutcome runs in the transaction that records how an action ended, so that the
-	// program's own rows say the same as the log:
+	// OnOutcome runs in the transaction that records an action's outcome, so that your
+	// own rows agree with the log:
 	//
 	//	OnOutcome: func(ctx context.Context, tx pgx.Tx, o pgstore.Outcome) error {
 	//		if o.Action != "charge" || !o.Confirmed {
@@ -50,20 +49,20 @@ type Options struct {
 	//		return err
 	//	},
 	//
-	// After an error or a panic the transaction is repeated until it succeeds: the
-	// action is over only then. So an error that lasts keeps the job open. The outcome of an
-	// action may be told again, with a second receipt. Such appends are slower, since each
-	// has a transaction of its own. If nil, outcomes are only in the log.
+	// After an error or a panic the transaction is retried, and the action stays open
+	// until it succeeds. OnOutcome may be called again for an action that gets a second
+	// receipt. Appends that call it are slower, because each needs its own transaction.
+	// If nil, outcomes are only recorded in the log.
 	//
 	// The function runs in the process that records the outcome. So set it in every worker,
 	// and let operators decide on a console in your program: intentctl can't call it.
 	OnOutcome func(ctx context.Context, tx pgx.Tx, o Outcome) error
 
-	Logger *slog.Logger // nil discards
+	Logger *slog.Logger // if nil, logging is disabled
 }
 
-// maxTimeout keeps the promise of [store.Landing]: a caller may leave as soon as his
-// append is taken, it may be sent a timeout later, and run for another one.
+// maxTimeout enforces [store.Landing]. After its caller has left, an append may wait
+// for one timeout, and run for another.
 const maxTimeout = store.Landing / 3
 
 func (o *Options) orDefaults() (Options, error) {
@@ -94,7 +93,7 @@ type Durability struct {
 	Standbys int
 }
 
-// String returns the promise in one line.
+// String describes the durability in one line.
 func (d Durability) String() string {
 	if d.Standbys == 0 {
 		return "an acknowledged append survives the crash of its server, not its loss"

@@ -17,12 +17,12 @@ import (
 // abandoned, it had no effect.
 type Outcome struct {
 	Job, Action string
-	Confirmed   bool             // the effect exists
-	Abandoned   bool             // Target.InDoubt gave up, and the effect may exist
+	Confirmed   bool             // the request took effect
+	Abandoned   bool             // Target.InDoubt abandoned it; it may have taken effect
 	Receipt     *receipt.Receipt // nil unless Confirmed
 }
 
-// outcomesOf returns what events say about how actions ended, if anybody wants to know.
+// outcomesOf returns the outcomes among the events, if OnOutcome is set.
 func (s *Store) outcomesOf(events []store.Event) (all []Outcome, err error) {
 	if s.opts.OnOutcome == nil {
 		return nil, nil
@@ -59,13 +59,12 @@ func (s *Store) outcomesOf(events []store.Event) (all []Outcome, err error) {
 	return all, nil
 }
 
-// forProgram undoes the settings of a connection that are only good for the log's own
-// statements.
+// forProgram resets the settings that suit only the log's own statements.
 const forProgram = `SELECT set_config('enable_seqscan', 'on', true), set_config('enable_bitmapscan', 'on', true),
   set_config('plan_cache_mode', 'auto', true), set_config('lock_timeout', '500ms', true)`
 
-// tell appends p, and runs the program's function in the same transaction.
-func (s *Store) tell(ctx context.Context, p *pending, outcomes []Outcome) (nowMS int64, err error) {
+// appendWithOutcomes appends p, and calls OnOutcome in the same transaction.
+func (s *Store) appendWithOutcomes(ctx context.Context, p *pending, outcomes []Outcome) (nowMS int64, err error) {
 	c, err := s.acquire(ctx, s.aside)
 	if err != nil {
 		return 0, err

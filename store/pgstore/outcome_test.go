@@ -68,7 +68,7 @@ func testOnOutcome(t *testing.T, pooled bool) {
 }
 
 // OnOutcome and the view actions say the same, however an action ends.
-func TestOnOutcome_everyEnding(t *testing.T) {
+func TestOnOutcomeEveryEnding(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	url, schema := asRole(s.URL("postgres")), migrate(t, s)
@@ -83,18 +83,18 @@ func TestOnOutcome_everyEnding(t *testing.T) {
 		}
 	}))
 	defer service.Close()
-	told := map[string]string{}
+	reported := map[string]string{}
 	var calls atomic.Int32
 	st, err := pgstore.Open(t.Context(), url, &pgstore.Options{Schema: schema, OnOutcome: func(_ context.Context, _ pgx.Tx, o pgstore.Outcome) error {
 		switch {
 		case calls.Add(1) == 1:
 			panic("once")
 		case o.Confirmed && o.Receipt != nil:
-			told[o.Job] = "confirmed"
+			reported[o.Job] = "confirmed"
 		case o.Abandoned:
-			told[o.Job] = "abandoned"
+			reported[o.Job] = "abandoned"
 		default:
-			told[o.Job] = "rejected"
+			reported[o.Job] = "rejected"
 		}
 		return nil
 	}})
@@ -132,8 +132,8 @@ func TestOnOutcome_everyEnding(t *testing.T) {
 			require.NoError(t, w.Resolve(t.Context(), held.ID, row.operator, "ada", "by the statement"))
 		}
 		require.Equal(t, row.want, view(job), job)
-		require.Equal(t, row.want, told[job], job)
+		require.Equal(t, row.want, reported[job], job)
 	}
 	_, _ = w.Do(t.Context(), "login", "charge", intent.POST("pay", "/token", nil))
-	require.NotContains(t, told, "login")
+	require.NotContains(t, reported, "login")
 }

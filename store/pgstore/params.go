@@ -6,9 +6,9 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// params are the parameters of a statement in PostgreSQL's binary format, with their
-// types: a pooler cannot tell them, and most statements have arrays of a group's
-// events, for which pgx is slow.
+// params holds a statement's parameters in PostgreSQL's binary format. It includes
+// their types, which unprepared statements need. It bypasses pgx, which encodes arrays
+// slowly.
 type params struct {
 	buf  []byte
 	ends []int // of each parameter in buf

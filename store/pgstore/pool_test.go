@@ -13,7 +13,7 @@ import (
 )
 
 // The hooks of the program's pool can't take away what durability needs.
-func TestNew_hooksChangeSettings(t *testing.T) {
+func TestNewHooksChangeSettings(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	config, err := pgxpool.ParseConfig("postgres://expired@127.0.0.1:1/none")

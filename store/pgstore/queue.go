@@ -56,7 +56,7 @@ func (s *Store) do(ctx context.Context, p *pending) (nowMS int64, err error) {
 		q.running = true
 		s.busy.Add(1)
 		q.mu.Unlock()
-		ctx, cancel := context.WithTimeout(ctx, s.patience)
+		ctx, cancel := context.WithTimeout(ctx, s.idleTimeout)
 		defer cancel()
 		s.commit(ctx, s.writer, []*pending{p})
 		s.handOver()
@@ -117,7 +117,7 @@ func (s *Store) commitLarge() {
 }
 
 func (s *Store) commitGroup(group []*pending) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), s.idleTimeout)
 	defer cancel()
 	s.commit(ctx, s.writer, group)
 }

@@ -7,10 +7,9 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// reindexSQL sets the rows of open_jobs for jobs that still end where their
-// histories did. An append takes the row away, and then there is nothing to update.
-// Where a row is missing, the locks of lockSQL keep appends off, as they do for
-// those to ended jobs.
+// reindexSQL updates open_jobs for the jobs that are unchanged since they were read. A
+// concurrent append deletes the row, so the update finds nothing. If a row is missing,
+// the locks of lockSQL exclude appends.
 var reindexSQL = &statement{"reindex", `WITH k AS MATERIALIZED (
   SELECT m.*, l.commit_ms, coalesce(nullif(m.since, 0), l.commit_ms) AS since_ms, {now} + nullif(m.wait, -1) AS due_ms
   FROM unnest($1, $2, $3, $4, $5, $6, $7, $8, $9) AS m(job_id, step, tag, state, worker, target, reason, since, wait),
@@ -26,9 +25,9 @@ RETURNING {server}`}
 // reindexStep is how many jobs are set in one transaction.
 const reindexStep = 200
 
-// Reindex derives the index again, with a function that returns the index of a
-// history. It reads all events, and may run while others append. A job whose events
-// are fewer than the index had counted is [store.ErrCorrupt]: its row stays, so that
+// Reindex rebuilds the index, using a function that derives an entry from a history. It
+// reads all events, and may run concurrently with appends. If a job has fewer events
+// than the index counted, Reindex returns [store.ErrCorrupt] and keeps its row, so that
 // no append can hide the loss.
 func (s *Store) Reindex(ctx context.Context, index func(store.History) (store.Index, error)) error {
 	var group []*pending

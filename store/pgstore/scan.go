@@ -8,14 +8,13 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// ignore is for statements whose rows tell nothing.
+// ignore discards a row.
 func ignore([][]byte) error { return nil }
 
 var barrierSQL = &statement{"barrier", `SELECT {server}, {barrier}`}
 
-// Scan implements [store.Store]. One statement reads everything, so it sees one
-// moment, and its rows come as fn takes them. PostgreSQL removes no old rows until
-// it ends, whatever the table.
+// Scan implements [store.Store]. It streams the rows of one statement, which is a
+// consistent snapshot. Until it returns, PostgreSQL can't vacuum any table.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	var fnErr error
 	err := s.scan(ctx, all, func(r *reader) error {

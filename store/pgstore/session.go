@@ -15,7 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// session is what the store knows of a connection.
+// session is the store's state for a connection.
 type session struct {
 	server   string         // which log on which timeline, as {here} returns it
 	warning  *pgconn.Notice // the last one
@@ -32,8 +32,8 @@ func sessionOf(c *pgconn.PgConn) *session {
 	return ses
 }
 
-// onNotice keeps warnings. PostgreSQL reports a commit whose wait for a standby was
-// cancelled as a success, and says the truth in a warning.
+// onNotice records warnings. If the wait for a standby is canceled, PostgreSQL reports
+// a successful commit, with only a warning.
 func onNotice(c *pgconn.PgConn, n *pgconn.Notice) {
 	if n.SeverityUnlocalized == "WARNING" {
 		sessionOf(c).warning = n
@@ -41,11 +41,11 @@ func onNotice(c *pgconn.PgConn, n *pgconn.Notice) {
 }
 
 var (
-	// errBroken is a connection that ended before the answer did.
+	// errBroken reports that the connection ended before the response was complete.
 	errBroken = errors.New("the connection broke")
-	// errMoved is an answer of another server than before, behind a pooler, or from
-	// other tables. The next connection finds out whether events are missing there.
-	errMoved = errors.New("the server is another one, or its tables were restored")
+	// errMoved reports that a pooler has switched servers, or that the tables were
+	// replaced. The next connection checks for lost events.
+	errMoved = errors.New("server has changed, or its tables were restored")
 )
 
 // step is a statement with its parameters, which belong to the step.
@@ -56,12 +56,12 @@ type step struct {
 
 // run runs steps as one transaction in one round trip, and calls row for each row of
 // the last one, without its first column {server}. The columns are valid during the
-// call. Whatever goes to the readers may be repeated: a connection that had died
-// gets another try.
+// call. Statements for the readers must be safe to repeat, because run retries them on
+// a dead connection.
 func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, row func(columns [][]byte) error, steps ...step) error {
 	defer func() {
 		for _, st := range steps {
-			s.rooms.Put(st.params)
+			s.paramPool.Put(st.params)
 		}
 	}()
 	rows := 0
@@ -99,16 +99,16 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, row func(columns [][
 	ses.warning = nil
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(s.patience, cancel)
-	defer silence.Stop()
+	idle := time.AfterFunc(s.idleTimeout, cancel)
+	defer idle.Stop()
 	var rowErr error
 	err := s.exec(limited, pg, ses, steps, func(columns [][]byte) bool {
-		silence.Stop() // row may take its time
+		idle.Stop() // row may take its time
 		if rowErr = errMoved; string(columns[0]) == ses.server {
 			rowErr = row(columns[1:])
 		}
-		if silence.Reset(s.patience); rowErr != nil {
-			cancel() // the connection is closed rather than read to the end of the answer
+		if idle.Reset(s.idleTimeout); rowErr != nil {
+			cancel() // close the connection instead of draining the response
 		}
 		return rowErr == nil
 	})
@@ -123,7 +123,7 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, row func(columns [][
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
-		// The server may be gone, and each other connection would cost a caller an answer.
+		// The server may be down, and then each pooled connection would fail one more call.
 		s.readers.Reset()
 		s.writer.Reset()
 		return fmt.Errorf("%w: %w", errBroken, err)
@@ -155,8 +155,8 @@ func (s *Store) prepare(ctx context.Context, pg *pgconn.PgConn, ses *session, st
 	return nil
 }
 
-// exec calls take for each row of the last step, until it returns false. Only the
-// end of the answer says that the transaction committed.
+// exec calls take for each row of the last step, until it returns false. Only the end
+// of the response proves that the transaction committed.
 func (s *Store) exec(ctx context.Context, pg *pgconn.PgConn, ses *session, steps []step, take func(columns [][]byte) bool) error {
 	if err := s.prepare(ctx, pg, ses, steps); err != nil {
 		return err
@@ -184,8 +184,8 @@ func (s *Store) exec(ctx context.Context, pg *pgconn.PgConn, ses *session, steps
 	return results.Close()
 }
 
-// discard drops what a dead connection has not sent yet. Without it the system goes
-// on trying, and an append could arrive after [store.Landing].
+// discard drops a dead connection's unsent data. Otherwise the kernel would keep
+// retransmitting it, and an append could arrive after [store.Landing].
 func discard(c net.Conn) {
 	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // TLS
 		c = t.NetConn()
@@ -195,11 +195,10 @@ func discard(c net.Conn) {
 	}
 }
 
-// faultOfOne reports whether an error may be the fault of one append of a group, and
-// proves that none is stored. An ERROR of the server rolls back. But poolers make up
-// errors of class 08, 40003 says itself that it does not know, and 57014 is a
-// timeout, which would come again with each of them. FATAL may come after the
-// commit.
+// faultOfOne reports whether one append of a group may have caused the error, and the
+// group was certainly rolled back. That holds for a server's ERROR, with exceptions:
+// class 08 may come from a pooler, 40003 means an unknown outcome, and 57014 is a
+// timeout that each append would hit again. A FATAL may follow the commit.
 func faultOfOne(err error) bool {
 	e := (*pgconn.PgError)(nil)
 	return errors.As(err, &e) && e.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(e.Code, "08") && e.Code != "40003" && e.Code != "57014"

@@ -9,8 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// statement is a statement and the name under which it is prepared. The names of
-// parts in braces stand for them.
+// statement is a SQL statement and its prepared name. Names in braces are replaced by parts.
 type statement struct{ name, sql string }
 
 var parts = map[string]string{

@@ -24,36 +24,35 @@ const (
 	oldestServer  = 140000 // as server_version_num has it
 )
 
-// Store is an open log. Its methods may be called by many goroutines at once, and
-// many processes may use one log.
+// Store is an open log. It is safe for concurrent use, and many processes may share one log.
 type Store struct {
-	opts     Options
-	patience time.Duration // with an answer: the server's own limit comes first
-	settings string        // see settingsSQL
-	writer   *pgxpool.Pool // of two connections: see queue
-	readers  *pgxpool.Pool
-	aside    *pgxpool.Pool // for jobs in locked, and for Options.OnOutcome
-	locked   sync.Map      // jobs that a transaction of the program's keeps locked, by ID
-	identity atomic.Pointer[identity]
-	marks    marks
-	expired  atomic.Pointer[place]
-	queue    queue
-	rooms    sync.Pool      // for the parameters of a statement, as *params
-	texts    sync.Map       // of statements, by *statement
-	busy     sync.WaitGroup // appends
-	closed   atomic.Bool
+	opts        Options
+	idleTimeout time.Duration // for a response; longer than the server's own timeout
+	settings    string        // see settingsSQL
+	writer      *pgxpool.Pool // of two connections: see queue
+	readers     *pgxpool.Pool
+	aside       *pgxpool.Pool // for jobs in locked, and for Options.OnOutcome
+	locked      sync.Map      // jobs that a transaction of the program's keeps locked, by ID
+	identity    atomic.Pointer[identity]
+	marks       marks
+	expired     atomic.Pointer[cursor]
+	queue       queue
+	paramPool   sync.Pool      // for the parameters of a statement, as *params
+	texts       sync.Map       // of statements, by *statement
+	busy        sync.WaitGroup // appends
+	closed      atomic.Bool
 }
 
 var _ store.Store = (*Store)(nil)
 
-// Open opens the log at a database: a URL or a list of key=value, as libpq takes
-// them. One connection writes, or two under load; pool_max_conns sets how many read, by default the
-// number of processors and at least 4.
+// Open opens the log in a database, given a URL or key=value pairs as for libpq. One
+// connection writes, or two under load. pool_max_conns sets the number that read, which
+// defaults to the number of processors, and at least 4.
 //
-// It creates nothing: a log that is not there is [store.ErrNotFound], and one that
-// [Migrate] must bring up to date [store.ErrVersion]. [store.ErrReadOnly] is a
-// standby server, and [store.ErrNotDurableEnough] one that does not sync its commits
-// or promises less than [Options.Require].
+// Open never changes the schema. It returns [store.ErrNotFound] if there is no log,
+// [store.ErrVersion] if the log needs [Migrate], and [store.ErrReadOnly] for a standby.
+// It returns [store.ErrNotDurableEnough] if the server doesn't sync commits or doesn't
+// meet [Options.Require].
 func Open(ctx context.Context, url string, opts *Options) (*Store, error) {
 	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
@@ -62,11 +61,10 @@ func Open(ctx context.Context, url string, opts *Options) (*Store, error) {
 	return start(ctx, config, opts)
 }
 
-// New is [Open] for a program that has a pool already. The log's connections are its
-// own, since they need settings that others should not have. They are made as those
-// of the pool are, with its hooks BeforeConnect and AfterConnect, its dialer and its
-// TLS settings. Its tracer sees the connections and the queries of [Options.OnOutcome],
-// but not the log's own statements.
+// New is like [Open], with the configuration of an existing pool: its BeforeConnect and
+// AfterConnect hooks, its dialer and its TLS settings. The log opens its own
+// connections, because they need special settings. The pool's tracer sees these
+// connections and the queries of [Options.OnOutcome], but not the log's own statements.
 func New(pool *pgxpool.Pool, opts *Options) (*Store, error) {
 	config := pool.Config()
 	config.PrepareConn = func(context.Context, *pgx.Conn) (bool, error) { return true, nil }
@@ -78,8 +76,8 @@ func New(pool *pgxpool.Pool, opts *Options) (*Store, error) {
 
 func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, error) {
 	s := &Store{}
-	s.expired.Store(&place{})
-	s.rooms.New = func() any { return &params{buf: make([]byte, 0, 2048)} }
+	s.expired.Store(&cursor{})
+	s.paramPool.New = func() any { return &params{buf: make([]byte, 0, 2048)} }
 	var err error
 	if s.opts, err = opts.orDefaults(); err == nil {
 		err = s.connect(ctx, config)
@@ -90,7 +88,7 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 	return s, nil
 }
 
-// configure gives a connection what the store needs of it.
+// configure applies the store's settings to a connection.
 func (s *Store) configure(conn *pgx.ConnConfig) {
 	conn.OnNotice = onNotice
 	conn.DefaultQueryExecMode = pgx.QueryExecModeExec
@@ -109,7 +107,7 @@ func (s *Store) configure(conn *pgx.ConnConfig) {
 
 func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error) {
 	config.PingTimeout = s.opts.Timeout
-	s.patience = s.opts.Timeout + s.opts.Timeout/8
+	s.idleTimeout = s.opts.Timeout + s.opts.Timeout/8
 	s.settings = settingsSQL(strconv.FormatInt(s.opts.Timeout.Milliseconds(), 10), s.opts.PgBouncer)
 	before, after := config.BeforeConnect, config.AfterConnect
 	config.BeforeConnect = func(ctx context.Context, conn *pgx.ConnConfig) error {
@@ -127,7 +125,7 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 				return err
 			}
 		}
-		return s.greet(ctx, c)
+		return s.checkServer(ctx, c)
 	}
 	if s.readers, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return err
@@ -158,14 +156,14 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 // Durability returns what the server promised when the log was opened.
 func (s *Store) Durability() Durability { return s.identity.Load().durability }
 
-// params returns room for the parameters of a step.
+// params returns an empty buffer for the parameters of a step.
 func (s *Store) params() *params {
-	p := s.rooms.Get().(*params)
+	p := s.paramPool.Get().(*params)
 	p.buf, p.ends, p.oids = p.buf[:0], p.ends[:0], p.oids[:0]
 	return p
 }
 
-// Close implements [store.Store]. It waits for what is under way.
+// Close implements [store.Store]. It waits for appends in progress.
 func (s *Store) Close() error {
 	if s.closed.Swap(true) {
 		return nil

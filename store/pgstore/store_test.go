@@ -19,7 +19,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-func TestOpen_refused(t *testing.T) {
+func TestOpenRefused(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	admin, url := s.URL("postgres"), asRole(s.URL("postgres"))
@@ -62,7 +62,7 @@ func TestOpen_refused(t *testing.T) {
 	require.NoError(t, st.Close())
 }
 
-func TestOpen_durabilityWarning(t *testing.T) {
+func TestOpenDurabilityWarning(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	var log strings.Builder
@@ -72,9 +72,9 @@ func TestOpen_durabilityWarning(t *testing.T) {
 	require.Contains(t, log.String(), "survives the crash of its server, not its loss")
 }
 
-// TestNew_busyPool opens a log with a pool whose hook changes the role,
+// TestNewBusyPool opens a log with a pool whose hook changes the role,
 // and which has no connection to spare.
-func TestNew_busyPool(t *testing.T) {
+func TestNewBusyPool(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -101,8 +101,8 @@ func TestNew_busyPool(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestGrants_appendOnly tries what a program could do with its rights.
-func TestGrants_appendOnly(t *testing.T) {
+// TestGrantsAppendOnly tries what a program could do with its rights.
+func TestGrantsAppendOnly(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	require.NoError(t, pgstore.Migrate(t.Context(), s.URL("postgres"), &pgstore.MigrateOptions{Role: role}))
@@ -136,8 +136,8 @@ func TestGrants_appendOnly(t *testing.T) {
 	}
 }
 
-// TestAppend_groupWithLockedJob appends beside a transaction that holds one of the jobs.
-func TestAppend_groupWithLockedJob(t *testing.T) {
+// TestAppendGroupWithLockedJob appends beside a transaction that holds one of the jobs.
+func TestAppendGroupWithLockedJob(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -165,9 +165,9 @@ func TestAppend_groupWithLockedJob(t *testing.T) {
 	require.NoError(t, add(t.Context(), st, "job-7", store.Head{}))
 }
 
-// TestAppend_groupGuards appends to open and ended jobs at once, by writers that
+// TestAppendGroupGuards appends to open and ended jobs at once, by writers that
 // look like those of either, and half of which have seen other events.
-func TestAppend_groupGuards(t *testing.T) {
+func TestAppendGroupGuards(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	st := open(t, asRole(s.URL("postgres")), migrate(t, s))
@@ -199,9 +199,9 @@ func TestAppend_groupGuards(t *testing.T) {
 	all.Wait()
 }
 
-// TestLoad_corruptRows damages a log in each way that would let a request leave
+// TestLoadCorruptRows damages a log in each way that would let a request leave
 // again.
-func TestLoad_corruptRows(t *testing.T) {
+func TestLoadCorruptRows(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	for name, damage := range map[string]string{
@@ -299,8 +299,8 @@ func TestReindexBesideWriters(t *testing.T) {
 	}
 }
 
-// TestDelete_besideAppends deletes jobs that get late events all the time.
-func TestDelete_besideAppends(t *testing.T) {
+// TestDeleteBesideAppends deletes jobs that get late events all the time.
+func TestDeleteBesideAppends(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -337,7 +337,7 @@ func TestDelete_besideAppends(t *testing.T) {
 	}
 }
 
-func TestExpire_manyJobs(t *testing.T) {
+func TestExpireManyJobs(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -362,7 +362,7 @@ func TestExpire_manyJobs(t *testing.T) {
 	require.EqualValues(t, 500, h.Deleted.UnixMilli())
 }
 
-func TestHeartbeat_clockAhead(t *testing.T) {
+func TestHeartbeatClockAhead(t *testing.T) {
 	t.Parallel()
 	s := share(t)
 	schema := migrate(t, s)
@@ -387,7 +387,7 @@ func TestHeartbeat_clockAhead(t *testing.T) {
 	require.Empty(t, beat("b"))
 }
 
-func TestLoad_serverRestarted(t *testing.T) {
+func TestLoadServerRestarted(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	st := open(t, asRole(s.URL("postgres")), migrate(t, s))

@@ -92,6 +92,7 @@ func TestAppendInDoubt(t *testing.T) {
 }
 
 func TestReopenBlockedByReader(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	require.NoError(t, put(s, "job", 0, ""))
 	reader, err := s.connectReader() // like that of another process

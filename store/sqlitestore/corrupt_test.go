@@ -134,10 +134,12 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 }
 
 func TestOpenTruncatedFile(t *testing.T) {
+	t.Parallel()
 	sweep(t, func(whole []byte, at int) []byte { return whole[:at] })
 }
 
 func TestOpenFlippedByte(t *testing.T) {
+	t.Parallel()
 	sweep(t, func(whole []byte, at int) []byte {
 		damaged := slices.Clone(whole)
 		damaged[at] ^= 1 << (at % 8)

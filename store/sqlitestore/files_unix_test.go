@@ -34,6 +34,7 @@ func TestOpenHardLink(t *testing.T) {
 }
 
 func TestAppendFileReplaced(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	add(t, st, "job", 1)

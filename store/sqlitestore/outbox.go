@@ -20,7 +20,7 @@ const OutboxTable = `CREATE TABLE IF NOT EXISTS intentlog_outbox (
   request TEXT NOT NULL
 )`
 
-// Enqueue returns a statement that asks for an action in a transaction of the program's own:
+// Enqueue returns a statement that enqueues an action in your own transaction:
 //
 //	query, args, err := sqlitestore.Enqueue("order-1729", "charge", intent.POST("payments", "/charges", charge))
 //	...
@@ -51,8 +51,9 @@ func Enqueue(job, action string, in intent.Intent) (query string, args []any, er
 //
 //	go sqlitestore.Relay(ctx, db, worker.Enqueue, logger)
 //
-// A row is deleted once the log has it. If the process dies between the two, it is moved
-// again, and the log knows it. The rows of a job are moved in order, and jobs take turns.
+// Relay deletes a row once the log has it. After a crash in between, it enqueues the
+// row again, which has no effect. The rows of a job are moved in order, and jobs take
+// turns.
 //
 // Relay logs errors and retries. A nil logger means slog.Default. If the log has another
 // request under a row's name, the row holds up its own job until you delete it.

@@ -65,10 +65,10 @@ func TestOutbox(t *testing.T) {
 			require.NoError(t, tx.Rollback())
 		}
 	}
-	_, err = w.Do(t.Context(), "clash", "charge", intent.POST("payments", "/", 2))
+	_, err = w.Do(t.Context(), "conflict", "charge", intent.POST("payments", "/", 2))
 	require.NoError(t, err)
 	<-got
-	place("clash", true) // the log refuses its first row, which holds up no other job
+	place("conflict", true) // the log refuses its first row, which holds up no other job
 	place("order-0", false)
 	place("order-1", true)
 	for _, want := range []string{"order-1/charge1", "order-1/mail1"} {

@@ -175,7 +175,7 @@ func (c *conn) withContext(ctx context.Context, fn func() error) error {
 //	for r := c.query("SELECT ...", job); r.next(); {
 //		...
 //	}
-//	return c.take(nil)
+//	return c.takeErr(nil)
 //
 // A loop that ends early must call reset.
 type rows struct {

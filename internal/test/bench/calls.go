@@ -26,7 +26,7 @@ var payload = []byte(`{"order":"order-1729","amount":1799,"note":"` + strings.Re
 
 // calls measures durable HTTP calls.
 func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
-	rounds := fs.Int("rounds", 5, "how often ours and the peers take turns")
+	rounds := fs.Int("rounds", 5, "number of rounds")
 	postgres := fs.Bool("postgres", false, "use PostgreSQL instead of SQLite")
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (c *caller) bare(ctx context.Context) error {
 	defer resp.Body.Close()
 	_, err = io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusCreated {
-		err = fmt.Errorf("the service answered %s", resp.Status)
+		err = fmt.Errorf("the service returned %s", resp.Status)
 	}
 	return err
 }

@@ -5,34 +5,33 @@ import (
 	"time"
 )
 
-// contest is a work with those who take turns at it, ours first.
+// contest compares several implementations of one workload. The first is intentlog.
 type contest struct {
 	work, unit string
 	higher     bool // more is better
 	entrants   []entrant
 }
 
-// entrant takes part in a contest: with single calls, which are timed one by one,
-// or with a run that measures itself.
+// entrant is one implementation. It has either single calls, which are timed one by
+// one, or a run that measures itself.
 type entrant struct {
 	name string
 	call func() error
 	run  func() (float64, error)
 }
 
-// callsARound is how many calls of each entrant make one round; inARow is how many
-// it makes at each of its turns, after warming unmeasured ones: a caller that has
-// just called finds its own code and its server's awake.
+// callsARound is the number of calls of each entrant in a round. In each turn an
+// entrant makes warming unmeasured calls, to warm the caches, and then inARow measured
+// ones.
 const (
 	callsARound = 600
 	inARow      = 50
 	warming     = 5
 )
 
-// hold lets all take turns, once to warm up and then in rounds, and reports the
-// medians. On a machine that others use too, ratios mean something only if all see
-// the same load: single calls take turns in short rows, and the order of the runs
-// turns round in each round.
+// hold runs a warm-up and the rounds, and reports the medians. On a shared machine,
+// ratios are meaningful only under equal load. So single calls alternate in short
+// turns, and the order of the runs changes in each round.
 func (c *contest) hold(rounds int, r *report) error {
 	figures := make([][]float64, len(c.entrants))
 	for round := range rounds + 1 {

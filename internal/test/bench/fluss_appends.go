@@ -26,7 +26,7 @@ import (
 // flussAppends compares appends of one event with raw round trips of a prebuilt request, which
 // has a row for each caller. Only a fetch tells the commit time, which the store must return.
 func flussAppends(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
-	rounds := fs.Int("rounds", 9, "how often all take turns")
+	rounds := fs.Int("rounds", 9, "number of rounds")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}

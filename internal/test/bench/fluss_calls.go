@@ -17,7 +17,7 @@ import (
 // flussCalls compares the processor time of one worker with that of four whose queues are
 // partitioned.
 func flussCalls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
-	rounds := fs.Int("rounds", 3, "how often all take turns")
+	rounds := fs.Int("rounds", 3, "number of rounds")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}

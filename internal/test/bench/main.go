@@ -1,5 +1,5 @@
-// Command bench measures this library beside its peers, in one run and on one machine:
-// an absolute figure says little on a machine that others use too.
+// Command bench compares this library with its peers, in one run on one machine.
+// Absolute figures mean little on a shared machine.
 //
 //	go run ./internal/test/bench calls      # a call alone and 64 at once, beside DBOS and a bare HTTP call
 //	go run ./internal/test/bench replicas   # CPU per call with 1, 4 and 16 processes on one PostgreSQL
@@ -61,7 +61,7 @@ type report struct {
 	json bool
 }
 
-// print prints an object, or the line that says the same to people.
+// print prints a result as JSON or as text.
 func (r *report) print(object any, format string, args ...any) {
 	if r.json {
 		_ = json.NewEncoder(r.out).Encode(object)

@@ -31,9 +31,10 @@ const (
 	callers   = 64 // of all processes together
 )
 
-// replica is a figure for so many processes that work on one log. The work "replicas" is
-// calls of a service that answers at once, "appends" only what the log does for them, and
-// "inserts" two bare INSERTs for each call, over 64 connections of one process.
+// replica is the result for a number of processes on one log. The workload "replicas"
+// calls a service that responds at once. "appends" makes only the log's writes for such
+// calls. "inserts" makes two bare INSERTs for each call, over 64 connections of one
+// process.
 type replica struct {
 	Work      string  `json:"work"`
 	Processes int     `json:"processes"`
@@ -45,7 +46,7 @@ type replica struct {
 
 // replicas measures 64 callers in 1, 4 and 16 processes on one PostgreSQL.
 func replicas(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
-	rounds := fs.Int("rounds", 7, "how often all take turns")
+	rounds := fs.Int("rounds", 7, "number of rounds")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -93,10 +94,10 @@ func ratio(a, b []float64) float64 {
 	return median(ratios)
 }
 
-// worked is what a process did in the time that calls last.
+// worked is the result of one process.
 type worked struct{ Calls, CPU float64 }
 
-// together lets so many processes work at once, and adds up what they and the server did.
+// together runs the processes concurrently, and adds up their results and the server's.
 func together(ctx context.Context, url string, l replica, name string) (sum worked, err error) {
 	server, err := serverOf(ctx, url)
 	if err != nil {
@@ -123,8 +124,7 @@ func together(ctx context.Context, url string, l replica, name string) (sum work
 	return sum, err
 }
 
-// serverOf returns a function that tells the processor time of a PostgreSQL server on this
-// machine.
+// serverOf returns a function that reads the CPU time of a local PostgreSQL server.
 func serverOf(ctx context.Context, url string) (func() float64, error) {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
@@ -159,8 +159,8 @@ func processorTime(pid string) (parent string, us float64) {
 	return fields[1], us
 }
 
-// callOne is a process: URL, work, name, moment, callers. From that moment on it makes calls
-// for as long as they last.
+// callOne is a child process that makes calls. Its arguments are the URL, the workload,
+// its name, the start time and the number of callers.
 func callOne(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -205,7 +205,7 @@ func callOne(ctx context.Context, fs *flag.FlagSet, args []string, r *report) er
 	return errors.Join(err, json.NewEncoder(r.out).Encode(worked{float64(done.Load()), after - before}))
 }
 
-// callsOf returns what one call of a work does.
+// callsOf returns the function for one call of a workload.
 func callsOf(ctx context.Context, url, work, name string) (call func(job string) error, end func(), err error) {
 	if work == "inserts" {
 		pool, err := pgxpool.New(ctx, fmt.Sprintf("%s&pool_max_conns=%d", url, callers))

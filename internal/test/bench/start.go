@@ -23,9 +23,9 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// started is what a start costs: the time until a worker can take calls, and the memory of
-// its process above one that does nothing, once it has run for a second. All open jobs are
-// due, and wait for a service that is away.
+// started is the cost of a start: the time until a worker accepts calls, and its memory
+// after a second, less that of an idle process. All open jobs are due, and their
+// service is down.
 type started struct {
 	Work   string  `json:"work"`
 	Store  string  `json:"store"`
@@ -36,7 +36,7 @@ type started struct {
 	MB     float64 `json:"mb"`
 }
 
-// start measures starts on logs whose jobs are nearly all over.
+// start measures starts on logs in which most jobs have ended.
 func start(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
 	events := fs.Int("events", 300_000, "of history; 10,000,000 take some minutes to write, and 8 GB of disk")
 	open := fs.Int("open", 1000, "jobs that are open")
@@ -81,7 +81,7 @@ func start(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 	return nil
 }
 
-// fill appends jobs that are over, and then some that are open.
+// fill appends ended jobs, and then open ones.
 func fill(ctx context.Context, st store.Store, events, open int) error {
 	const perJob = 3
 	_, err := rate(events/perJob, 256, func(i int) error { return add(ctx, st, fmt.Sprintf("done-%09d", i), true) })

@@ -4,7 +4,7 @@ CREATE TABLE intentlog.log (
   log_id uuid NOT NULL DEFAULT gen_random_uuid(),
   version int NOT NULL,                 -- the last migration that was applied
   min_version int NOT NULL,             -- a program written for an earlier one cannot use the log
-  deleted_ms bigint NOT NULL DEFAULT 0  -- the youngest last event of all jobs that were deleted
+  deleted_ms bigint NOT NULL DEFAULT 0  -- the latest event of any deleted job
 );
 INSERT INTO intentlog.log (version, min_version) VALUES (2, 2);
 
@@ -20,7 +20,7 @@ CREATE TABLE intentlog.job_events (
   action_id text COLLATE "C" NOT NULL,
   payload_digest text COLLATE "C" NOT NULL,
   emitted_at_ms bigint NOT NULL,        -- the writer's clock
-  commit_ms bigint NOT NULL,            -- the server's clock; never falls within a job
+  commit_ms bigint NOT NULL,            -- the server's clock; never decreases within a job
   checksum bigint NOT NULL,             -- of the other columns but commit_ms
   detail bytea NOT NULL,                -- text, but text refuses a NUL
   PRIMARY KEY (job_id, step)
@@ -28,14 +28,14 @@ CREATE TABLE intentlog.job_events (
 CREATE INDEX job_events_age ON intentlog.job_events (commit_ms, job_id) WHERE step = 1;
 CREATE INDEX job_events_resolved ON intentlog.job_events (commit_ms) WHERE event_type = 'HOLD_RESOLVED';
 
--- The jobs that are not over. An append takes the row away, or puts another in its place,
+-- The open jobs. An append deletes or replaces the row,
 -- only if it still names the last event that the writer has seen.
 CREATE TABLE intentlog.open_jobs (
   job_id text COLLATE "C" PRIMARY KEY,
   step int NOT NULL,                    -- of the last event
   tag bigint NOT NULL,                  -- the first 8 bytes of the SHA-256 of its event_id
   commit_ms bigint NOT NULL,            -- of the last event
-  since_ms bigint NOT NULL,             -- when the log took the intent of the open action
+  since_ms bigint NOT NULL,             -- commit time of the open action's request
   due_ms bigint,                        -- when a worker should look at the job; NULL: never
   state text COLLATE "C" NOT NULL,      -- active, held or waiting
   worker text COLLATE "C" NOT NULL,

@@ -40,7 +40,7 @@ DECLARE
   id text := job || '/' || action;
   call uuid := gen_random_uuid();
   now_ms bigint := (extract(epoch FROM clock_timestamp()) * 1000)::bigint;
-  first boolean := false; -- the job is over, and has no row of open_jobs
+  first boolean := false; -- the job has ended, and has no row of open_jobs
   last record;
   entry record;
   known record;
@@ -53,7 +53,7 @@ BEGIN
   END IF;
   LOOP
     SELECT e.tag, e.state INTO entry FROM intentlog.open_jobs e WHERE e.job_id = job FOR UPDATE;
-    IF FOUND THEN -- nobody else can append before this transaction ends
+    IF FOUND THEN -- the job is locked until this transaction ends
       SELECT e.step, e.attempt, e.commit_ms INTO STRICT last FROM intentlog.job_events e WHERE e.job_id = job ORDER BY e.step DESC LIMIT 1;
       EXIT;
     END IF;
@@ -64,7 +64,7 @@ BEGIN
       VALUES (job, 2, 0, now_ms, now_ms, now_ms, 'active', '', target, '');
       RETURN true;
     END IF;
-    -- The job is over. This lock keeps others from deleting it, or adding to it.
+    -- The job has ended. This lock keeps others from deleting it, or adding to it.
     PERFORM pg_advisory_xact_lock(hashtextextended(job, 5811));
     SELECT e.step, e.attempt, e.commit_ms INTO last FROM intentlog.job_events e WHERE e.job_id = job ORDER BY e.step DESC LIMIT 1 FOR KEY SHARE;
     CONTINUE WHEN NOT FOUND;
