@@ -95,9 +95,10 @@ func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reaso
 	manual := c.manual(a, reason) && (reason == receipt.ReasonConflict || c.svc.InDoubt == remote.AskPerson)
 	pause := c.again(a, reason)
 	held := a.Status == history.Held
-	changed := from == "lookup" && (a.Reason.From == from || message != "") && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
-	// A worker without the target must not replace a reason that forbids retries.
+	// A worker without the target must not replace a reason that forbids retries. Nor may a
+	// lookup's message replace the service's refusal.
 	refused := a.Reason.Reason == string(receipt.ReasonUnclearRefusal) || a.Reason.Reason == string(receipt.ReasonConflict)
+	changed := from == "lookup" && (a.Reason.From == from || message != "" && !refused) && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
 	if held && !changed && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual ||
 		reason == receipt.ReasonNoLookup && a.Reason.Reason != string(receipt.ReasonUnknownTarget)) {
 		if a.Reason.Manual {
