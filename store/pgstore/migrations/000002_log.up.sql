@@ -43,7 +43,9 @@ CREATE TABLE intentlog.open_jobs (
   reason text COLLATE "C" NOT NULL
 ) WITH (fillfactor = 70);
 CREATE INDEX open_jobs_due ON intentlog.open_jobs (due_ms, job_id) WHERE due_ms IS NOT NULL;
-CREATE INDEX open_jobs_since ON intentlog.open_jobs (since_ms, job_id);
+-- The condition is always true. It keeps searches by job_id off this index: a plan made while
+-- no job is open would read all of it for each append.
+CREATE INDEX open_jobs_since ON intentlog.open_jobs (since_ms, job_id) WHERE since_ms IS NOT NULL;
 
 -- The incarnations of workers that were not closed.
 CREATE TABLE intentlog.workers (
