@@ -78,6 +78,11 @@ func (s *Store) copyTo(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	// The copy has no lock file, so only rows in the tables can show that it has lost its end.
+	got.tail = w.tail()
+	w.run("BEGIN")
+	got.flush(w)
+	w.run("COMMIT")
 	w.run("PRAGMA journal_mode=WAL")
 	return errors.Join(w.takeErr(nil), w.close())
 }

@@ -82,3 +82,34 @@ func TestOpenDamagedTail(t *testing.T) {
 		})
 	}
 }
+
+// A backup has no lock file that would show the loss.
+func TestBackupLosesLastEvent(t *testing.T) {
+	st := open(t, filepath.Join(t.TempDir(), "log.db"), nil)
+	add(t, st, "job", 2)
+	path := st.Path() + "-copy"
+	require.NoError(t, sqlitestore.Backup(t.Context(), st.Path(), path))
+	require.NoError(t, shell(path, "DELETE FROM job_events WHERE seq = 2"))
+	_, err := open(t, path, nil).Load(t.Context(), "job")
+	require.ErrorIs(t, err, store.ErrCorrupt)
+}
+
+// Reindex removes the evidence of the loss, so it must report it.
+func TestReindexLostEvent(t *testing.T) {
+	st := open(t, filepath.Join(t.TempDir(), "log.db"), nil)
+	add(t, st, "job", 2)
+	add(t, st, "other", 1)
+	inTail := killed(t, st)
+	require.NoError(t, st.Close())
+	for _, path := range []string{inTail, st.Path()} {
+		require.NoError(t, shell(path, "DELETE FROM job_events WHERE seq = 2"))
+		err := sqlitestore.Reindex(t.Context(), path, func(store.History) (store.Index, error) { return active, nil })
+		require.ErrorContains(t, err, "no event at seq 2")
+		st := open(t, path, nil)
+		require.NoError(t, next(st, "new", 0, active))
+		if path != inTail { // its row shows which job has lost the event
+			_, err := st.Load(t.Context(), "job")
+			require.ErrorIs(t, err, store.ErrCorrupt)
+		}
+	}
+}

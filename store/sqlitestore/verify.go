@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/intentlog/intentlog/store"
 )
@@ -64,6 +66,9 @@ func (s *Store) markRowsLost(err error) {
 //
 // If jobs are damaged, Reindex rebuilds the tables and returns an error that names
 // those jobs. Reading them still fails. If the rebuild fails, the tables are unchanged.
+//
+// If one of the last events before a crash is lost, its job is unknown. The error names the
+// event's position, and the job continues without that event, so it may repeat a request.
 func Reindex(ctx context.Context, path string, derive func(store.History) (store.Index, error)) (err error) {
 	s, err := Open(ctx, path, &Options{MustExist: true})
 	if err != nil {
@@ -73,9 +78,22 @@ func Reindex(ctx context.Context, path string, derive func(store.History) (store
 	defer wrap(&err, "reindex log %s", path)
 	var damaged error
 	err = s.write(ctx, 0, func(c *conn) error {
-		damaged, s.state.rows, s.tail = nil, rowCounts{}, tail{}
+		c.tail()
+		if damaged = c.takeErr(nil); fatal(damaged) {
+			return damaged
+		}
+		lost := c.lostEnds()
+		if err := c.takeErr(nil); fatal(err) {
+			return err
+		}
+		s.state.rows, s.tail = rowCounts{}, tail{}
 		c.run(`DELETE FROM open_jobs`)
 		c.run(`DELETE FROM ended_jobs`)
+		for _, job := range slices.Sorted(maps.Keys(lost)) {
+			damaged = errors.Join(damaged, fmt.Errorf("job %q: %w: it has no event at seq %d", job, store.ErrCorrupt, lost[job]))
+			s.state.rows.add(ended, 1)
+			c.put(&entry{position{last: lost[job], kind: ended}, store.Entry{Job: job}})
+		}
 		r := c.query(`SELECT job_id, max(seq) FROM job_events GROUP BY job_id`)
 		defer r.reset()
 		for r.next() {
@@ -83,6 +101,9 @@ func Reindex(ctx context.Context, path string, derive func(store.History) (store
 				return ctx.Err()
 			}
 			e := &entry{position{last: r.int(1), kind: ended}, store.Entry{Job: r.text(0)}}
+			if lost[e.Job] != 0 {
+				continue
+			}
 			if h, err := c.history(e); fatal(err) {
 				return err
 			} else if err != nil {
@@ -102,4 +123,18 @@ func Reindex(ctx context.Context, path string, derive func(store.History) (store
 		return err
 	}
 	return damaged
+}
+
+// lostEnds returns the jobs whose row is intact but whose last event is gone, with its seq.
+// Without the row, such a job would look shorter or new.
+func (c *conn) lostEnds() map[string]int64 {
+	lost := map[string]int64{}
+	for i, table := range []string{"open_jobs", "ended_jobs"} {
+		for r := c.query(`SELECT * FROM ` + table + ` j WHERE job_id IS NOT (SELECT job_id FROM job_events WHERE seq = j.last)`); r.next(); {
+			if e := r.entry(idle + kind(i)); c.takeErr(nil) == nil {
+				lost[e.Job] = e.last
+			}
+		}
+	}
+	return lost
 }
