@@ -102,3 +102,31 @@ func TestRecoverWithShortRead(t *testing.T) {
 	require.ErrorIs(t, err, errReset)
 	require.Empty(t, all)
 }
+
+// The key is kept for an hour. The log's clock differs from the writer's.
+func TestRecoverClockSkew(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for name, row := range map[string]struct {
+		then, now, age time.Duration // skew at the request and at the recovery, and the time between
+		want           recovery.Kind
+	}{
+		"ahead":          {year, year, time.Minute, recovery.Retry},
+		"behind":         {-year, -year, time.Minute, recovery.Retry},
+		"ahead/expired":  {year, year, time.Hour, recovery.HoldUnknown},
+		"behind/expired": {-year, -year, time.Hour, recovery.HoldUnknown},
+		"set_back":       {year, 0, time.Hour, recovery.HoldUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				skew := row.then
+				log := memstore.NewWith(&memstore.Options{Now: func() time.Time { return time.Now().Add(skew) }})
+				require.NoError(t, performed(t, log, receipt.Contract{KeyTTL: time.Hour}, errReset).Close())
+				skew = row.now
+				time.Sleep(row.age)
+				all, err := recovery.Recover(t.Context(), log, finds(receipt.ErrAbsent, 0), nil)
+				require.NoError(t, err)
+				require.Equal(t, row.want, all[0].Kind)
+			})
+		})
+	}
+}

@@ -153,6 +153,26 @@ func TestLiveEncodedResponse(t *testing.T) {
 	require.Empty(t, c.responses[0].Receipt.Header.Get("Content-Encoding"))
 }
 
+func TestResponseGzipBomb(t *testing.T) {
+	var z bytes.Buffer
+	w := gzip.NewWriter(&z)
+	_, _ = w.Write(make([]byte, 1<<20))
+	_ = w.Close()
+	bomb := bytes.Repeat(z.Bytes(), 300)
+	c := &client{s: serve(t, httpcall.Service{MaxResponse: int64(len(bomb))}, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Encoding", "gzip")
+		_, _ = w.Write(bomb)
+	})}
+	_, err := c.s.Get(t.Context(), receipt.Request{}, "/") // the transport unpacks it
+	require.ErrorContains(t, err, "more than 268435456 bytes")
+
+	resp, err := c.post(t, "", "Accept-Encoding", "gzip")
+	require.NoError(t, err)
+	_, err = io.Copy(io.Discard, resp.Body)
+	require.NoError(t, err)
+	require.Equal(t, len(bomb), len(c.responses[0].Receipt.Body), "it stays packed")
+}
+
 func TestLiveLongResponse(t *testing.T) {
 	long := strings.Repeat("0123456789abcdef", 1<<16)
 	c := &client{s: serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, long) })}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 func TestMain(m *testing.M) {
@@ -36,6 +37,16 @@ func open(t *testing.T, log store.Store, name string, target intentlog.Target, m
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	return w
+}
+
+// openFile opens a SQLite log and hides its path. Run would otherwise listen on a socket, which
+// stops the clock of a bubble.
+func openFile(t *testing.T, path string) store.Store {
+	t.Helper()
+	log, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = log.Close() })
+	return struct{ store.Store }{log}
 }
 
 // startRun runs a worker until the test ends, or until stop is called.

@@ -96,3 +96,14 @@ func TestOpenWithBookmark(t *testing.T) {
 		})
 	}
 }
+
+func TestOpenBookmarkTooOld(t *testing.T) {
+	log := memstore.New()
+	w := open(t, log, "w", (&fakeService{}).target(receipt.Contract{}))
+	_, err := w.Do(t.Context(), "order", "charge", pay(1))
+	require.NoError(t, err)
+	deleteJobs(t, log, "order")
+	_, err = intentlog.Open(t.Context(), log, &intentlog.Options{Bookmark: w.Bookmark()})
+	require.ErrorContains(t, err, "too old")
+	require.NotErrorIs(t, err, store.ErrLogRegressed)
+}

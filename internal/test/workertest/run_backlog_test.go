@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"path/filepath"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -71,5 +74,37 @@ func TestRunEnqueued(t *testing.T) {
 		w.Wake()
 		synctest.Wait()
 		require.Equal(t, 1, b.sent())
+	})
+}
+
+func TestRunKeepsNothingForWaitingJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs = 1000
+		log := openFile(t, filepath.Join(t.TempDir(), "log.db")) // not on the heap
+		inFlight := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			return nil, receipt.ErrInFlight
+		}
+		w := open(t, log, "w", intentlog.Target{Send: inFlight, Contract: receipt.Contract{Lookup: inFlight}})
+		var wg sync.WaitGroup
+		for i := range jobs {
+			wg.Go(func() { _ = w.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", pay(1)) })
+		}
+		wg.Wait()
+		used := func() (goroutines, heap int) {
+			var m runtime.MemStats
+			synctest.Wait()
+			runtime.GC()
+			runtime.GC() // empties the pools
+			runtime.ReadMemStats(&m)
+			return runtime.NumGoroutine(), int(m.HeapAlloc)
+		}
+		goroutines, heap := used()
+		startRun(t, w)
+		time.Sleep(2 * time.Second)
+		goroutinesNow, heapNow := used()
+		t.Log(goroutinesNow-goroutines, heapNow-heap)
+		require.Len(t, mustHolds(t, w), jobs)
+		require.Less(t, goroutinesNow-goroutines, jobs/10)
+		require.Less(t, heapNow-heap, jobs<<10)
 	})
 }

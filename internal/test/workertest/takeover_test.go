@@ -2,8 +2,10 @@ package workertest
 
 import (
 	"context"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 // slowTarget returns a target whose service may take hours.
@@ -84,6 +87,22 @@ func TestTakeover(t *testing.T) {
 		startRun(t, open(t, st.Reopen(), "", slowTarget(svc), unnamed))
 		require.NoError(t, <-done)
 		require.Zero(t, countEvents(t, st, store.HoldUnknown), "another process on the host")
+	})
+	runBubble(t, "log_for_one_process", func(t *testing.T) {
+		t.Setenv("POD_NAME", "")
+		svc, dir := (&fakeService{dedupes: true}).next(slowly(time.Second)), t.TempDir()
+		start := func(file string) *intentlog.Worker {
+			return open(t, openFile(t, filepath.Join(dir, file)), "", svc.target(keysForDay))
+		}
+		go start("log.db").Do(t.Context(), "order", "charge", pay(1))
+		synctest.Wait() // the copy is what a process leaves if it is killed during the request
+		require.NoError(t, sqlitestore.Backup(t.Context(), filepath.Join(dir, "log.db"), filepath.Join(dir, "killed.db")))
+		w := start("killed.db")
+		startRun(t, w)
+		time.Sleep(3 * time.Second)
+		_, err := w.Receipt(t.Context(), "order", "charge")
+		require.NoError(t, err)
+		require.Equal(t, 1, svc.effectCount("order/charge"))
 	})
 	runBubble(t, "same_worker_ID", func(t *testing.T) {
 		svc, st := &fakeService{dedupes: true}, memstore.New()
