@@ -102,7 +102,6 @@ func TestRunKeepsNothingForWaitingJobs(t *testing.T) {
 		startRun(t, w)
 		time.Sleep(2 * time.Second)
 		goroutinesNow, heapNow := used()
-		t.Log(goroutinesNow-goroutines, heapNow-heap)
 		require.Len(t, mustHolds(t, w), jobs)
 		require.Less(t, goroutinesNow-goroutines, jobs/10)
 		require.Less(t, heapNow-heap, jobs<<10)
