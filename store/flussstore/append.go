@@ -35,7 +35,7 @@ func (s *Store) append(ctx context.Context, job string, after store.Head, events
 		return now, err
 	}
 	j, err := s.find(ctx, job)
-	if err == nil && (len(events) == 0 || j.Events < after.Events || s.mayHaveExpired(&j)) {
+	if err == nil && (len(events) == 0 || j.Events < after.Events || s.mayHaveExpired(p, &j)) {
 		j, now, err = s.current(ctx, job)
 	}
 	if err == nil {

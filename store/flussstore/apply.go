@@ -19,6 +19,7 @@ func (s *Store) apply(ctx context.Context, p *follower, batch []record) error {
 	r := &batch[len(batch)-1]
 	p.next, p.last = r.offset+1, record{r.offset, store.Record{CommitMS: r.CommitMS, Event: store.Event{EventID: strings.Clone(r.EventID)}}}
 	s.clock.hear(r.CommitMS)
+	p.clock.hear(r.CommitMS)
 	s.spillLaterLocked(p)
 	size := p.size
 	s.mu.Unlock()

@@ -160,7 +160,7 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 		if err := errors.Join(s.poll(ctx, p), s.reindex(ctx, p)); err != nil {
 			return err
 		}
-		list, err := s.endedBefore(ctx, p, s.now().Add(-age).UnixMilli())
+		list, err := s.olderThan(ctx, p, age)
 		if err == nil {
 			err = s.writeDeletion(ctx, p, list)
 		}
@@ -177,6 +177,24 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 		return n, fmt.Errorf("expire: %w", err)
 	}
 	return n, nil
+}
+
+// olderThan returns up to maxDeletions jobs of a bucket that ended more than age ago. A barrier
+// confirms the time, because the estimate stays ahead after a server's clock is set back.
+func (s *Store) olderThan(ctx context.Context, p *follower, age time.Duration) ([]tombstone, error) {
+	estimate := s.now(p)
+	list, err := s.endedBefore(ctx, p, estimate.Add(-age).UnixMilli())
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	now, err := s.barrier(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if now.Before(estimate) {
+		return s.endedBefore(ctx, p, now.Add(-age).UnixMilli())
+	}
+	return list, nil
 }
 
 // endedBefore returns up to maxDeletions jobs of a bucket that ended before a time.

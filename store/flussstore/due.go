@@ -59,6 +59,9 @@ func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration
 		return nil
 	}
 	err := s.poll(ctx, p)
+	if unreadable(err) { // Due doesn't fail for it
+		s.log.ErrorContext(ctx, "bucket not read", "bucket", p.bucket, "error", err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -120,11 +123,11 @@ func due(now time.Time, wait time.Duration) time.Time {
 	return now.Add(wait)
 }
 
-// now returns a lower bound of the log's time.
-func (s *Store) now() time.Time {
+// now estimates the time of a bucket. Other buckets may have leaders with other clocks.
+func (s *Store) now(p *follower) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.clock.now()
+	return p.clock.now()
 }
 
 // clock is a lower bound of the log's clock, which showed ms at or before the local time at.

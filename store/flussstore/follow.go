@@ -14,6 +14,7 @@ type follower struct {
 	jobs
 	next     int64               // offset of the next record to apply
 	last     record              // offset, ID and time of the previous record
+	clock    clock               // of this bucket alone
 	reading  chan struct{}       // closed when the current read ends; nil if there is none
 	synced   bool                // the follower has reached an append of this store
 	pending  map[string]*pending // appends that wait to be read back, by their last event ID

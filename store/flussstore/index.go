@@ -40,10 +40,15 @@ func (s *Store) poll(ctx context.Context, p *follower) error {
 	if err == nil {
 		err = s.follow(ctx, p, end)
 	}
-	if fatal(err) {
+	if unreadable(err) || fatal(err) {
 		return err
 	}
 	return ctx.Err()
+}
+
+// unreadable reports whether an error stops the reading of a bucket until an operator acts.
+func unreadable(err error) bool {
+	return errors.Is(err, store.ErrCorrupt) || errors.Is(err, store.ErrVersion) || errors.Is(err, store.ErrLogRegressed)
 }
 
 // refresh brings the index up to date.

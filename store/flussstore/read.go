@@ -75,7 +75,7 @@ func (s *Store) view(ctx context.Context, name string) (h store.History, err err
 	if err != nil {
 		return h, err
 	}
-	expired, err := s.hasExpired(ctx, name, &j, s.now())
+	expired, err := s.hasExpired(ctx, name, &j, s.now(s.follower(name)))
 	if err != nil {
 		return h, err
 	}

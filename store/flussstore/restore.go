@@ -122,6 +122,7 @@ func (s *Store) adopt(ctx context.Context, p *follower, content []byte) error {
 	}
 	p.jobs, p.next, p.last, p.saved, p.savedMS = known, c.Next, last, c.Next, c.LastMS
 	s.clock.hear(c.LastMS)
+	p.clock.hear(c.LastMS)
 	return nil
 }
 

@@ -52,8 +52,8 @@ func (s *Store) isOld(j *job, now time.Time) bool {
 }
 
 // mayHaveExpired is like hasExpired, but makes no request.
-func (s *Store) mayHaveExpired(j *job) bool {
-	return (j.stale || j.hasEnded()) && s.isOld(j, s.now())
+func (s *Store) mayHaveExpired(p *follower, j *job) bool {
+	return (j.stale || j.hasEnded()) && s.isOld(j, s.now(p))
 }
 
 // hasExpired reports whether a job ended more than the retention before now.

@@ -1,9 +1,11 @@
 package flussstore_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -263,4 +265,29 @@ func TestOpenWorkerRetention(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The leader of one bucket has a clock that is far ahead. That expires no job of another bucket.
+func TestRetentionClockAhead(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Buckets: 2, Retention: day, Dial: fake.Dial})
+		require.NoError(t, err)
+		defer st.Close()
+		begin(t, st, jobIn(1, 0))
+		ahead := slices.Clone(fake.Batches(logPath, 1)[0])
+		record.Stamp(ahead, 2, time.Now().Add(2*day).UnixMilli())
+		fake.AppendRaw(logPath, 1, 2, 2, ahead)
+		for bucket := range 2 { // nor one that ends after the clock was corrected
+			finish(t, st, jobIn(bucket, 1), begin(t, st, jobIn(bucket, 1)))
+		}
+		h, err := st.View(t.Context(), jobIn(0, 1))
+		require.NoError(t, err)
+		assert.Len(t, h.Records, 4)
+		time.Sleep(day - time.Minute)
+		for bucket := range 2 {
+			job := jobIn(bucket, 1)
+			_, err = st.Append(t.Context(), job, store.Head{}, call(job, store.Head{}), store.Index{})
+			assert.ErrorIs(t, err, store.ErrConflict, "bucket %d", bucket)
+		}
+	})
 }

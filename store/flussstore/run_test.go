@@ -1,9 +1,12 @@
 package flussstore_test
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
@@ -119,5 +122,31 @@ func TestRunLost(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.NotEmpty(t, fake.Batches(endedPath, 0))
 		check()
+	})
+}
+
+// A store can't read past an event of a job in a lost run. It must not hide the later jobs silently.
+func TestRunLostStopsBucket(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, other *flussstore.Store) {
+		var logged strings.Builder
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		require.NoError(t, err)
+		defer st.Close()
+		fillRuns(t, st, 1)
+		fake.Truncate(endedPath, 0, 0)
+		h, err := other.Load(t.Context(), jobIn(0, 0))
+		require.NoError(t, err)
+		finish(t, other, h.Job, h.Head)
+		begin(t, other, jobIn(0, 50))
+		begin(t, other, jobIn(1, 0))
+
+		_, err = st.View(t.Context(), jobIn(0, 50))
+		assert.ErrorIs(t, err, store.ErrCorrupt)
+		_, err = st.List(t.Context(), store.Filter{})
+		assert.ErrorIs(t, err, store.ErrCorrupt)
+		due, err := st.Due(t.Context(), 9, time.Minute, nil)
+		require.NoError(t, err)
+		require.Equal(t, []string{jobIn(1, 0)}, jobsOf(due))
+		require.Contains(t, logged.String(), "table of ended jobs")
 	})
 }

@@ -104,7 +104,7 @@ func (s *Store) scanEnded(ctx context.Context, p *follower, snap snapshot, fn fu
 			if partial[k] = appendRecord(partial[k], r.Record); r.offset < j.lastOffset() {
 				continue
 			}
-			h := store.History{Job: r.JobID, Head: store.Head{Events: j.Events, Last: r.EventID}, Records: partial[k], Now: s.now()}
+			h := store.History{Job: r.JobID, Head: store.Head{Events: j.Events, Last: r.EventID}, Records: partial[k], Now: s.now(p)}
 			delete(partial, k)
 			delete(snap.ended, k)
 			if err := h.CheckWhole(); err != nil {

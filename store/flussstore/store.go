@@ -54,7 +54,9 @@ func newStore(t table, buckets int, o Options) *Store {
 	}
 	s.background, s.end = context.WithCancel(context.Background())
 	for b := range buckets {
-		s.followers = append(s.followers, &follower{bucket: b, jobs: newJobs(), pending: map[string]*pending{}, indexing: make(chan struct{}, 1), jitter: rand.Float64()})
+		s.followers = append(s.followers, &follower{
+			bucket: b, jobs: newJobs(), clock: s.clock, pending: map[string]*pending{}, indexing: make(chan struct{}, 1), jitter: rand.Float64(),
+		})
 	}
 	return s
 }
