@@ -154,7 +154,7 @@ func (c *sdkCall) recorded(ctx context.Context, svc *remote.Service, in intent.I
 
 // perform sends a request as an action, and returns the response for the client.
 func (c *sdkCall) perform(req *http.Request, svc *service, want engine.Request) (*http.Response, error) {
-	const maxRefusals = 200 * time.Millisecond
+	const yield = 200 * time.Millisecond
 	for met := -1; ; {
 		if err := c.begin(req.Context()); err != nil {
 			return nil, err
@@ -183,7 +183,7 @@ func (c *sdkCall) perform(req *http.Request, svc *service, want engine.Request) 
 		// Concurrent requests of fn arrive in any order. Let the others go first, as
 		// long as new ones arrive.
 		met = now
-		time.Sleep(maxRefusals)
+		time.Sleep(yield)
 	}
 }
 
