@@ -17,8 +17,8 @@ import (
 
 var long = flag.Bool("long", false, "run the cases on every release line of Flink")
 
-// play runs the program, and returns the rows of each case.
-func play(t *testing.T, v flinktest.Version, args ...string) map[string]int64 {
+// runCases runs the program, and returns the rows of each case.
+func runCases(t *testing.T, v flinktest.Version, args ...string) map[string]int64 {
 	t.Helper()
 	testenv.Long(t)
 	flinktest.Require(t, v)
@@ -40,7 +40,7 @@ func TestRun(t *testing.T) {
 	t.Run("lake", func(t *testing.T) {
 		require.Equal(t, map[string]int64{
 			"tiering": 8, "lake": 8, "union": 8, "expiry": 4, "lake-after-expiry": 8, "union-after-expiry": 8,
-		}, play(t, flinktest.Flink120, "-lake"))
+		}, runCases(t, flinktest.Flink120, "-lake"))
 	})
 	for name, v := range versions {
 		t.Run(name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestRun(t *testing.T) {
 			require.Equal(t, map[string]int64{
 				"trace.sql": 8, "import": 18, "fresh-taskmanager": 18, "kv-snapshot": 18, "jobs": 1,
 				"open_intents.sql": 2, "held_intents.sql": 1, "effects_per_hour.sql": 1,
-			}, play(t, v, "-flink", name))
+			}, runCases(t, v, "-flink", name))
 		})
 	}
 }
