@@ -10,14 +10,14 @@ import (
 	"github.com/intentlog/intentlog"
 )
 
-// command is one verb of the tool.
+// command is a subcommand of intentctl.
 type command struct {
 	alias       string // a second name; may be empty
 	name, args  string
-	what        string // in one line
-	more        string // what else there is to know
+	what        string // one-line summary
+	more        string // further help text
 	examples    []string
-	least, most int // arguments
+	least, most int // number of arguments
 	noLog       bool
 	flags       func(*call, *flag.FlagSet)
 	run         func(context.Context, *call) error
@@ -25,7 +25,7 @@ type command struct {
 
 const many = 1 << 20
 
-// commands are all verbs, in the order of the help.
+// commands returns all commands, in the order in which help lists them.
 func commands() []*command {
 	choose := func(c *call, fs *flag.FlagSet) {
 		fs.StringVar(&c.target, "target", "", "only requests to this service")
@@ -161,7 +161,7 @@ func find(name string) *command {
 	return nil
 }
 
-// help tells about one command, or about all.
+// help prints the help for one command, or lists all commands.
 func (c *call) help(one *command) {
 	w := c.out
 	if one == nil {

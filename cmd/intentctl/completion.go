@@ -12,8 +12,8 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// completion prints a script for a shell. The script asks the tool itself, so it
-// also knows the services of the log.
+// completion prints a shell completion script. The script calls intentctl, so it can
+// also complete the log's targets.
 func completion(ctx context.Context, c *call) error {
 	const ask = "intentctl completion line"
 	switch c.args[0] {

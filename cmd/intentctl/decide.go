@@ -15,8 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// chosen returns the held requests that a command is about: those of the named jobs,
-// or those that the flags choose.
+// chosen returns the holds that the arguments name or the flags select.
 func (c *call) chosen(ctx context.Context, log store.Store) (all explain.Selection, err error) {
 	switch filtered := c.target != "" || c.reason != "" || c.job != "" || c.older > 0; {
 	case filtered == (len(c.args) > 0):
@@ -48,7 +47,7 @@ func (c *call) named(ctx context.Context, log store.Store) (all explain.Selectio
 				return all, s.Err
 			case !ok && s.Case() != nil:
 				return all, fmt.Errorf("no decision is possible about %q: see intentctl trace. Nothing was done", some[i])
-			case !ok, some[i] != s.Job && some[i] != s.Open().ID: // another action of the job may be
+			case !ok, some[i] != s.Job && some[i] != s.Open().ID: // the job's hold may be on another action
 				return all, fmt.Errorf("%q is not on hold. Nothing was done", some[i])
 			}
 		}
@@ -56,7 +55,7 @@ func (c *call) named(ctx context.Context, log store.Store) (all explain.Selectio
 	return all, nil
 }
 
-// resolve is the command that records a decision.
+// resolve returns the command that records a decision.
 func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) (err error) {
 		if c.reference != "" && len(c.args) != 1 {
@@ -78,8 +77,8 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 		if r == intentlog.Retry {
 			c.warn(all.Risks)
 		}
-		// With a filter, the operator must repeat the count. Nothing else shows
-		// that both mean the same.
+		// With a filter, the operator must repeat the count, to confirm that the filter
+		// selects the intended holds.
 		switch {
 		case len(c.args) == 0 && c.count == 0:
 			fmt.Fprintf(c.out, "%s, such as %s.\nNothing was done. To decide about all of them, add: -count %d\n", explain.Count(n, "request", "requests"), all.Job(0), n)
@@ -96,12 +95,12 @@ func resolve(r intentlog.Resolution) func(context.Context, *call) error {
 	}
 }
 
-// record saves a decision about each hold. Even if it is interrupted, it prints the
-// sum.
+// record saves a decision about each hold. It prints a summary even if it is
+// interrupted.
 func (c *call) record(ctx context.Context, d *session, all explain.Selection, r intentlog.Resolution) error {
 	const atOnce = 1000
-	// A batch that has begun is finished. Otherwise the sum would miss decisions that
-	// a worker still records.
+	// Finish the current batch. Otherwise the summary would miss decisions that a
+	// worker is still recording.
 	batch := context.WithoutCancel(ctx)
 	sum := &explain.Saved{Of: len(all.Holds)}
 	for at := 0; at < len(all.Holds) && ctx.Err() == nil; at += atOnce {
@@ -130,7 +129,7 @@ func (c *call) record(ctx context.Context, d *session, all explain.Selection, r 
 	return nil
 }
 
-// warn says where a retry can make an effect happen twice.
+// warn prints the risks of a duplicate effect after a retry.
 func (c *call) warn(risks map[string]int) {
 	for _, risk := range slices.Sorted(maps.Keys(risks)) {
 		fmt.Fprintf(c.out, "%s can happen twice. %s\n", explain.Count(risks[risk], "request", "requests"), risk)

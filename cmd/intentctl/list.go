@@ -15,7 +15,7 @@ import (
 
 var states = []string{store.Active.String(), store.Held.String(), store.Waiting.String()}
 
-// query is what the flags choose.
+// query returns the query that the flags describe.
 func (c *call) query() (q explain.Query, err error) {
 	q = explain.Query{Target: c.target, Reason: c.reason, Job: c.job}
 	if c.largest && (c.csv || c.json) {
@@ -37,8 +37,8 @@ func (c *call) query() (q explain.Query, err error) {
 	return q, nil
 }
 
-// checkTarget reports a service that the log does not know. To say that nothing of
-// it is on hold would be a false all-clear.
+// checkTarget returns an error if the target is not in the log. Otherwise a
+// misspelled target would appear to have no holds.
 func (c *call) checkTarget(ctx context.Context, log store.Store, o *explain.Overview) error {
 	if c.target == "" || slices.Contains(o.Targets, c.target) {
 		return nil
@@ -50,7 +50,7 @@ func (c *call) checkTarget(ctx context.Context, log store.Store, o *explain.Over
 	return misuse(fmt.Sprintf("no open job has the target %q%s", c.target, explain.Nearest(c.target, append(targets, o.Targets...))))
 }
 
-// few is how many jobs are printed at most.
+// few is the maximum number of jobs to print.
 const few = 50
 
 func list(ctx context.Context, c *call) (err error) {
@@ -147,7 +147,7 @@ func (c *call) printEntries(ctx context.Context, log store.Store, q explain.Quer
 func (c *call) printRow(w *tabwriter.Writer, s *explain.Story) {
 	what := "the job waits for its program"
 	if a := s.Last(); a != nil {
-		req, _ := a.Request() // it was read when the history was
+		req, _ := a.Request() // already validated with the history
 		what = explain.Route(req.Intent) + "\t" + explain.Title(req.Intent, c.hide)
 	}
 	if s.Err != nil {

@@ -1,14 +1,14 @@
-// Command intentctl is the operator's tool: it shows what a log holds, tells what
-// happened in a job, and records what an operator decides about it.
+// Command intentctl is the operator's tool. It lists held requests, shows the
+// history of a job, and records an operator's decisions.
 //
 //	export INTENTLOG_LOG=intents.db
 //	intentctl list
 //	intentctl trace invoice-20817
 //	intentctl confirm invoice-20817 -by ada -why "on the statement"
 //
-// It works while the service runs. If the log is a file, it reaches the running worker
-// by a socket beside the file. Commands that only look write nothing to the log. For
-// the others see intentctl help.
+// It works while the service runs. If the log is a file, it reaches the running
+// worker through a socket beside the file. Commands that only display information
+// don't write to the log. Run intentctl help for a list of commands.
 package main
 
 import (
@@ -45,7 +45,7 @@ type status int
 
 func (s status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 
-// misuse is a mistake in how the tool was called.
+// misuse is a usage error.
 type misuse string
 
 func (m misuse) Error() string { return string(m) }
@@ -110,7 +110,7 @@ func (c *call) run(ctx context.Context, args []string) error {
 		rest = []string{rest[1], "-help"}
 	}
 	if rest[0] == "completion" {
-		rest = rest[:min(2, len(rest))] // shells add words that stand in COMP_LINE too
+		rest = rest[:min(2, len(rest))] // shells append words that are also in COMP_LINE
 	}
 	if c.cmd = find(rest[0]); c.cmd == nil {
 		return misuse(fmt.Sprintf("there is no command %q%s: see intentctl help", rest[0], explain.Nearest(rest[0], names())))
@@ -145,7 +145,7 @@ func (c *call) flags(name string, more func(*call, *flag.FlagSet)) *flag.FlagSet
 	return fs
 }
 
-// parse reads flags wherever they stand, or only those before the first word.
+// parse parses flags in any position, or only those before the first argument.
 func parse(fs *flag.FlagSet, args []string, before bool) (words []string, err error) {
 	for {
 		if err := fs.Parse(args); err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// isPostgres reports whether the log is in PostgreSQL: a URL, or words such as
-// service=shop.
+// isPostgres reports whether the log's address is a PostgreSQL URL, or key=value
+// pairs such as service=shop.
 func (c *call) isPostgres() bool {
 	scheme, _, isURL := strings.Cut(c.log, "://")
 	if isURL {
@@ -59,9 +59,9 @@ func (c *call) openLog(ctx context.Context, write bool) (st store.Store, err err
 	return st, nil
 }
 
-// keyFile is what -keys names.
+// keyFile is the format of the -keys file.
 type keyFile struct {
-	Log  string            `json:"log"`  // its name, as the program gives it to sealed.New
+	Log  string            `json:"log"`  // the log's name, as passed to sealed.New
 	Use  string            `json:"use"`  // the ID of the current key
 	Keys map[string][]byte `json:"keys"` // in base64
 }
@@ -82,7 +82,7 @@ func (c *call) unseal(st store.Store) (store.Store, error) {
 	return out, nil
 }
 
-// name is the log as people may see it: no user, no password, no query.
+// name returns the log's address for display, without user, password or query.
 func (c *call) name() string {
 	if u, err := url.Parse(c.log); err == nil && u.Host != "" {
 		return u.Host + u.Path
@@ -95,8 +95,7 @@ func (c *call) name() string {
 
 var password = regexp.MustCompile(`(?i)((?:^|[?&\s])(?:ssl)?password\s*=\s*)('(?:[^'\\]|\\.)*'|[^\s&]*)`)
 
-// redact takes the passwords of the log's address out of a text, however they stand
-// there.
+// redact removes the passwords in the log's address from a text.
 func (c *call) redact(text string) string {
 	var secrets []string
 	if u, err := url.Parse(c.log); err == nil {

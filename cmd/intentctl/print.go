@@ -12,8 +12,8 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// print writes a document as JSON in which nothing can move the cursor of a terminal
-// or turn the direction of its text.
+// print writes a document as JSON. It escapes characters that could move a
+// terminal's cursor or change the text direction.
 func (c *call) print(doc any) error {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
@@ -29,7 +29,7 @@ func (c *call) print(doc any) error {
 		switch {
 		case r == '\n' || unicode.IsGraphic(r):
 			out.Write(text[:n])
-		default: // it can only stand in a string
+		default: // can occur only inside a string
 			for _, unit := range utf16.Encode([]rune{r}) {
 				fmt.Fprintf(&out, `\u%04x`, unit)
 			}

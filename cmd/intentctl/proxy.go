@@ -47,7 +47,7 @@ type proxy struct {
 
 // runProxy serves until it is interrupted.
 func runProxy(ctx context.Context, c *call) (err error) {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM) // as a pod is ended
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM) // sent when a pod is terminated
 	defer stop()
 	config, err := readProxyConfig(c.args[0])
 	if err != nil {
@@ -190,7 +190,7 @@ func (p *proxy) perform(rw http.ResponseWriter, r *http.Request, url string) err
 		return respond(rw, resp)
 	}
 	action := r.Header.Get("Intentlog-Action")
-	if action == "" { // what an SDK can set
+	if action == "" { // fall back to a header that SDKs can set
 		action = r.Header.Get("Idempotency-Key")
 	}
 	r.Header.Del("Idempotency-Key")
@@ -215,7 +215,7 @@ func (p *proxy) perform(rw http.ResponseWriter, r *http.Request, url string) err
 	return err
 }
 
-// respond copies a response to the caller as it comes.
+// respond streams a response to the caller.
 func respond(rw http.ResponseWriter, resp *http.Response) error {
 	if resp.Header.Get(intentlog.OutcomeHeader) != "" { // not a stream
 		if _, err := resp.Body.Read(nil); err != nil && !errors.Is(err, io.EOF) {
@@ -236,15 +236,15 @@ func respond(rw http.ResponseWriter, resp *http.Response) error {
 		n, err := resp.Body.Read(room)
 		if n > 0 {
 			if _, err := rw.Write(room[:n]); err != nil {
-				panic(http.ErrAbortHandler) // the caller has left
+				panic(http.ErrAbortHandler) // the caller has disconnected
 			}
-			_ = http.NewResponseController(rw).Flush() // an error comes again with the next write
+			_ = http.NewResponseController(rw).Flush() // the next write reports any error
 		}
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			panic(http.ErrAbortHandler) // the caller must see that it was cut
+			panic(http.ErrAbortHandler) // the caller must notice the truncation
 		}
 	}
 }
@@ -256,5 +256,5 @@ func refuse(rw http.ResponseWriter, status int, outcome string, err error) {
 		rw.Header().Set(intentlog.OutcomeHeader, outcome)
 	}
 	rw.WriteHeader(status)
-	_ = json.NewEncoder(rw).Encode(map[string]string{"error": err.Error()}) // the caller may have left
+	_ = json.NewEncoder(rw).Encode(map[string]string{"error": err.Error()}) // the caller may have disconnected
 }

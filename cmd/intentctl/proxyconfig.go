@@ -24,7 +24,7 @@ import (
 // so a new credential needs no restart.
 type proxyConfig struct {
 	Listen    string                 `json:"listen"`    // defaults to 127.0.0.1:7777
-	Token     string                 `json:"token"`     // that callers show; empty: a new one is printed
+	Token     string                 `json:"token"`     // authenticates callers; if empty, one is generated and printed
 	Retention age                    `json:"retention"` // such as "30d"; empty keeps all jobs
 	Targets   map[string]proxyTarget `json:"targets"`
 }
@@ -43,7 +43,7 @@ type proxyTarget struct {
 	FinalStatuses []int             `json:"final_statuses"` // refusals without an effect, such as 402
 }
 
-// contracts are those of package provider that need no argument.
+// contracts lists the contracts of package provider that take no argument.
 var contracts = map[string]func() receipt.Contract{
 	"Adyen": provider.Adyen, "Anthropic": provider.Anthropic, "FIFO": provider.FIFO, "GitHub": provider.GitHub, "InfluxDB": provider.InfluxDB,
 	"Kubernetes": provider.Kubernetes, "OpenAI": provider.OpenAI, "PagerDuty": provider.PagerDuty, "PayPalOrders": provider.PayPalOrders,
@@ -51,7 +51,7 @@ var contracts = map[string]func() receipt.Contract{
 	"Slack": provider.Slack, "Square": provider.Square, "Stripe": provider.Stripe, "Twilio": provider.Twilio,
 }
 
-// UnmarshalJSON reads a duration as flags have it.
+// UnmarshalJSON parses a duration in the format of the flags.
 func (a *age) UnmarshalJSON(text []byte) error {
 	var s string
 	if err := json.Unmarshal(text, &s); err != nil {
@@ -132,7 +132,7 @@ func (t proxyTarget) target() (out intentlog.Target, err error) {
 	}
 	if len(t.Headers)+len(t.BodyFields) > 0 || t.Basic != "" {
 		out.Auth = t.sign
-		return out, t.sign(&http.Request{Header: http.Header{}}) // what is missing shows at the start
+		return out, t.sign(&http.Request{Header: http.Header{}}) // report missing credentials at startup
 	}
 	return out, nil
 }
@@ -168,7 +168,7 @@ func (t proxyTarget) sign(r *http.Request) error {
 
 var variable = regexp.MustCompile(`\$\{[^}]*\}`)
 
-// expand puts variables and files into a value.
+// expand substitutes environment variables and file contents in a value.
 func expand(value string) (text string, err error) {
 	text = variable.ReplaceAllStringFunc(value, func(name string) string {
 		name = name[2 : len(name)-1]

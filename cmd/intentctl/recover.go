@@ -11,8 +11,8 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// recoverHeld has held requests checked with their services. Of those that flags
-// choose, it does what the check has shown, and no more.
+// recoverHeld checks held requests with their services. If flags select the
+// requests, it carries out only the plan that the check has shown.
 func recoverHeld(ctx context.Context, c *call) (err error) {
 	d, err := c.session(ctx, false)
 	if err != nil {
@@ -54,8 +54,8 @@ func recoverHeld(ctx context.Context, c *call) (err error) {
 	return err
 }
 
-// check prints what a worker would do about the jobs. It returns that if the user has
-// agreed to it, and nil otherwise.
+// check prints a worker's plan for the jobs. It returns the plan if the user has
+// approved it, and nil otherwise.
 func (c *call) check(ctx context.Context, d *session, jobs []string) (checked *explain.Checked, err error) {
 	checked = &explain.Checked{}
 	for checked.At < len(jobs) && err == nil {
@@ -64,7 +64,7 @@ func (c *call) check(ctx context.Context, d *session, jobs []string) (checked *e
 	}
 	c.progress(len(jobs), len(jobs))
 	if errors.Is(err, errors.ErrUnsupported) {
-		if c.yes { // then whichever worker runs does it
+		if c.yes { // leave the jobs to any running worker
 			return &explain.Checked{Safe: jobs}, nil
 		}
 		return nil, fmt.Errorf("%w. To have the next worker that runs check them, add: -yes", err)
@@ -90,7 +90,7 @@ func (c *call) check(ctx context.Context, d *session, jobs []string) (checked *e
 	return nil, nil
 }
 
-// printResolved tells how many of the jobs have an outcome now.
+// printResolved prints how many of the jobs now have an outcome.
 func (c *call) printResolved(ctx context.Context, d *session, jobs []string) {
 	n := explain.Resolved(context.WithoutCancel(ctx), d.log, jobs)
 	c.progress(len(jobs), len(jobs))

@@ -13,9 +13,9 @@ import (
 	"github.com/intentlog/intentlog/recovery/console"
 )
 
-// serve shows the page until it is interrupted. Other people on this machine can
-// connect to a port too, and other sites can make a browser do so: the page opens
-// only with the key in the printed address.
+// serve serves the console until it is interrupted. Access requires the key in the
+// printed URL, because other local users can connect to the port, and other sites
+// can make a browser do so.
 func serve(ctx context.Context, c *call) (err error) {
 	d, err := c.session(ctx, false)
 	if err != nil {
@@ -48,7 +48,7 @@ func serve(ctx context.Context, c *call) (err error) {
 	return nil
 }
 
-// locked lets a browser in that once had the key in its address.
+// locked admits only browsers that have presented the key in a URL.
 func locked(next http.Handler, key string) http.Handler {
 	cookie := "intentctl-" + rand.Text()[:6] // a browser shares cookies among all ports of a host
 	same := func(s string) bool { return subtle.ConstantTimeCompare([]byte(s), []byte(key)) == 1 }

@@ -14,16 +14,17 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// session is a log and the means to change it: the running worker of a log in a file,
-// or an engine without services. It is a console.Worker.
+// session is an open log that implements console.Worker. It makes changes through
+// the running worker if the log is a file, or else through an engine without
+// services.
 type session struct {
 	log      store.Store
 	call     *call
 	writable bool // log is open for writing
 }
 
-// session opens the log. With write, it does so for writing unless a running worker has
-// a file open: reading is quicker then too.
+// session opens the log. If write is true, it opens a file for writing unless a
+// worker is using it. That also makes reads faster.
 func (c *call) session(ctx context.Context, write bool) (d *session, err error) {
 	d = &session{call: c, writable: !c.embedded()}
 	if write && c.embedded() {
@@ -41,7 +42,7 @@ func (c *call) session(ctx context.Context, write bool) (d *session, err error) 
 // Log returns the log.
 func (d *session) Log() store.Store { return d.log }
 
-// act has the running worker do something, or does it on the log.
+// act performs an operation through the running worker, or directly on the log.
 func (d *session) act(ctx context.Context, ask func(*control.Client) error, do func(store.Store) error) error {
 	if d.writable {
 		return do(d.log)
@@ -51,7 +52,7 @@ func (d *session) act(ctx context.Context, ask func(*control.Client) error, do f
 		defer worker.Close()
 		return ask(worker)
 	}
-	alone, err := d.call.session(ctx, true) // and no longer than needed: a service may want to start
+	alone, err := d.call.session(ctx, true) // lock the file only briefly, so that a service can start
 	if err != nil {
 		return err
 	}
@@ -71,8 +72,8 @@ func (d *session) Plan(ctx context.Context, jobs ...string) (all []recovery.Deci
 	return worker.Plan(ctx, jobs...)
 }
 
-// Recover asks the running worker. Without one that it can reach, it leaves the jobs
-// to whichever worker looks at the log next.
+// Recover calls the running worker. If none is reachable, it leaves the jobs to the
+// next worker that polls the log.
 func (d *session) Recover(ctx context.Context, jobs ...string) (all []recovery.Decision, err error) {
 	err = d.act(ctx, func(worker *control.Client) error {
 		all, err = worker.Recover(ctx, jobs...)
@@ -80,7 +81,8 @@ func (d *session) Recover(ctx context.Context, jobs ...string) (all []recovery.D
 	}, func(log store.Store) error {
 		for _, job := range jobs {
 			s, err := explain.Read(ctx, log, job)
-			// With a due time, a hold that needs a decision would pass for one that resolves itself.
+			// A due time would make a hold that needs a decision appear to resolve
+			// automatically.
 			if err == nil && s.Facts.Index().Wait != store.Never {
 				err = log.Postpone(ctx, job, s.Events, 0)
 			}

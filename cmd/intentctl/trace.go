@@ -56,7 +56,7 @@ func trace(ctx context.Context, c *call) (err error) {
 	return nil
 }
 
-// explain tells why the job is held, and what can be done about it.
+// explain prints why the job is held, and what the operator can do.
 func (c *call) explain(s *explain.Story, k *explain.Case) {
 	fmt.Fprintf(c.out, "%s\n", k.Title)
 	if a := s.Last(); a != nil {
@@ -92,7 +92,7 @@ func (c *call) explain(s *explain.Story, k *explain.Case) {
 	fmt.Fprintln(c.out)
 }
 
-// clues tells where an operator can find out what happened.
+// clues prints where an operator can find the request at the service.
 func (c *call) clues(k *explain.Case) {
 	fmt.Fprintf(c.out, "\nCheck the records of %s\n", k.Service)
 	if where := k.Clues.Words + k.Clues.Link; where != "" {
@@ -127,7 +127,8 @@ func (c *call) request(action, text, indent string) {
 	}
 }
 
-// document is a story for programs: every event as recorded, but without credentials in URLs.
+// document is the machine-readable form of a story. It has every event as recorded,
+// except for credentials in URLs.
 func (c *call) document(s *explain.Story) any {
 	events := []map[string]any{}
 	for _, r := range s.Records {

@@ -108,10 +108,10 @@ func unquote(token string) string {
 	return text
 }
 
-// keyFields are parts of names, in the order in which people look for their values.
+// keyFields lists substrings of field names, the most useful to an operator first.
 var keyFields = []string{"amount", "total", "price", "name", "beneficiary", "customer", "recipient", "email", "to", "reference", "invoice", "number", "subject"}
 
-// money are the words for an amount, and parties those for a person or a company.
+// money lists the words for an amount, and parties those for a person or a company.
 var money, parties = keyFields[:3], keyFields[3:9]
 
 // rank returns the index of the first word that is part of the field's name, or len(words).
@@ -134,8 +134,7 @@ func Party(fields []Field) string {
 	return best.Value
 }
 
-// Telling returns the fields by which people tell a request from others like it: at
-// most n.
+// Telling returns at most n fields that distinguish a request from similar ones.
 func Telling(fields []Field, n int) []Field {
 	all := slices.DeleteFunc(slices.Clone(fields), func(f Field) bool { return f.Value == "" })
 	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.rank(keyFields), b.rank(keyFields)) })
@@ -164,7 +163,8 @@ func Amount(fields []Field) (amount float64, text, currency string) {
 	return amount, text, currency
 }
 
-// Title tells one request from others like it. hide leaves out what the body says.
+// Title returns a label that distinguishes a request from similar ones. If hide is
+// true, it omits values from the body.
 func Title(in intent.Intent, hide bool) string {
 	var parts []string
 	if !hide {

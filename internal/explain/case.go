@@ -15,39 +15,39 @@ import (
 
 // Case is a held request, and what an operator must know to decide about it.
 type Case struct {
-	ID          string // of the hold; empty: no decision is possible
+	ID          string // the hold's ID; empty if no decision is possible
 	Service     string
 	Reason      receipt.Reason
 	Who         Who
 	Title, Next string   // what is wrong, and what to do
-	Why         []string // what is known, one fact after the other
+	Why         []string // the known facts, in order
 	Since       time.Time
 	Unsent      bool // the service has processed no request, so there is nothing to find out
 	Request     detail.Request
 	Clues       Clues
-	Check       string // what follows when a worker asks the service; empty: that tells nothing
+	Check       string // what a check with the service leads to; empty if a check can't help
 	Safe, Risk  string // why a retry cannot take effect twice, or how it can
 	Choices     []Choice
 }
 
-// Clues are what an operator can search the service's own records by.
+// Clues help an operator find a request in the service's records.
 type Clues struct {
 	Words, Link string  // where to look, by the contract: a sentence, or a URL
-	Key         string  // the key as the service has seen it; empty: it has not
-	In          string  // where it stood in the request
-	Caution     string  // goes with the key
+	Key         string  // the key as sent to the service; empty if it was not sent
+	In          string  // the part of the request that had the key
+	Caution     string  // a warning to show with the key
 	Fields      []Field // of the body
 }
 
 // Choice is a decision that an operator can make.
 type Choice struct {
 	Value, Label, Button string
-	Effect               string // what follows
-	Safe, Risk           string // why a retry cannot happen twice, or how it can
+	Effect               string // the consequence
+	Safe, Risk           string // why a retry cannot take effect twice, or how it can
 	IfWrong              string // how to repair it
 }
 
-// Case returns what is held in the job, or nil if nothing is.
+// Case returns the job's hold, or nil if it has none.
 func (s *Story) Case() *Case {
 	if s.Err != nil {
 		return &Case{
@@ -60,7 +60,7 @@ func (s *Story) Case() *Case {
 		return nil
 	}
 	c := &Case{ID: a.Hold, Service: Service(a.Target()), Reason: receipt.Reason(a.Reason.Reason), Since: time.UnixMilli(a.HeldMS).UTC()}
-	c.Request, _ = a.Request() // it was read when the history was
+	c.Request, _ = a.Request() // already validated with the history
 	if a.Conflict != "" {
 		c.ID, c.Reason, c.Since = "", receipt.ReasonDuplicateEffect, time.UnixMilli(a.SettledMS).UTC()
 		c.Why = []string{Line(a.Conflict, 300)}
@@ -74,7 +74,7 @@ func (s *Story) Case() *Case {
 	return c
 }
 
-// explain says what is known, and what each decision leads to.
+// explain fills in the known facts and the consequences of each decision.
 func (c *Case) explain(s *Story, a *history.Action) {
 	saved := Clock(time.UnixMilli(a.EmittedMS), s.Now) + ": The request was saved."
 	switch {
@@ -122,7 +122,7 @@ func (c *Case) explain(s *Story, a *history.Action) {
 		c.Check = "If " + c.Service + " has a record, the request is marked as done. If not, " + otherwise
 	}
 	c.Choices = Choices(c.Service, c.Safe, c.Risk)
-	if c.Reason == receipt.ReasonConflict { // a retry would meet the same conflict
+	if c.Reason == receipt.ReasonConflict { // a retry would cause the same conflict
 		c.Choices = c.Choices[:2]
 	}
 }
@@ -151,7 +151,7 @@ func IfWrong(decision, service string) string {
 	return "If it happens twice, undo one of the two at " + service + "."
 }
 
-// sent reports whether a request of the action has surely left.
+// sent reports whether a request of the action is known to have been sent.
 func (s *Story) sent(action string) bool {
 	for i := range s.Records {
 		e := &s.Records[i].Event
@@ -166,9 +166,9 @@ func (s *Story) sent(action string) bool {
 
 var password = regexp.MustCompile(`(?i)pass(w|$)|pwd|secret|api.?key|access.?token`)
 
-// cluesOf returns what an operator can look for. The action's ID is no clue where the
-// service has never seen it: an operator would find nothing, and take that as
-// proof.
+// cluesOf returns the values that an operator can search for. It omits the action's
+// ID if the service never received it, because the operator could mistake an empty
+// result for proof that the request had no effect.
 func cluesOf(a *history.Action, req *detail.Request) (c Clues) {
 	key := cmp.Or(req.Terms.Key, a.ID)
 	switch {

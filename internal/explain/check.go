@@ -19,23 +19,23 @@ type Recoverer interface {
 	Recover(ctx context.Context, jobs ...string) ([]recovery.Decision, error)
 }
 
-// Checked is what a check of held requests with their services has found.
+// Checked is the result of checking held requests with their services.
 type Checked struct {
 	At            int      // number of jobs passed to the worker
 	Found, Safe   []string // the jobs that it would mark as done, and those that it would send again
 	Unclear, Gone int
 }
 
-// Asked returns for how many jobs the check has a result.
+// Asked returns the number of jobs that have a result.
 func (c *Checked) Asked() int { return len(c.Found) + len(c.Safe) + c.Unclear + c.Gone }
 
-// Tally is a part of a sum.
+// Tally is one line of a summary.
 type Tally struct {
 	N          int
 	What, Then string
 }
 
-// atOnce is how many checks begin together.
+// atOnce is the number of jobs in a batch.
 const atOnce = 64
 
 // Check checks the next batch of jobs.
@@ -59,9 +59,9 @@ func (c *Checked) Check(ctx context.Context, w Recoverer, jobs []string) error {
 	return nil
 }
 
-// Apply carries out a part of what the check has shown: Found, then Safe. It returns
-// where the next part starts. A request that was to be marked as done is looked up once
-// more, and is left alone if the worker would now send it.
+// Apply carries out one batch of the plan, first Found and then Safe, and returns
+// the start of the next batch. It looks up each request in Found again, and skips it
+// if the worker would now send it.
 func (c *Checked) Apply(ctx context.Context, w Recoverer, from int) (to int, err error) {
 	var jobs []string
 	if from < len(c.Found) {
@@ -72,13 +72,13 @@ func (c *Checked) Apply(ctx context.Context, w Recoverer, from int) (to int, err
 		to = min(from+atOnce, len(c.Found)+len(c.Safe))
 		jobs = c.Safe[from-len(c.Found) : to-len(c.Found)]
 	}
-	if len(jobs) > 0 { // none would mean all
+	if len(jobs) > 0 { // an empty list would select all jobs
 		_, err = w.Recover(ctx, jobs...)
 	}
 	return to, err
 }
 
-// Lines sums up a check of so many jobs.
+// Lines summarizes a check of the given number of jobs.
 func (c *Checked) Lines(of int) (lines []Tally) {
 	for _, l := range []Tally{
 		{len(c.Found), "It happened", "Would be marked as done."},
@@ -106,7 +106,7 @@ func Resolved(ctx context.Context, log store.Store, jobs []string) (n int) {
 	return n
 }
 
-// Recovered tells the result of a worker's check of one request.
+// Recovered describes the result of a worker's check of one request.
 func Recovered(d recovery.Decision) string {
 	switch {
 	case d.Kind == recovery.Reconcile && d.Err == nil:
@@ -127,7 +127,7 @@ type Audit struct {
 	Broken                    []error
 }
 
-// AuditLog reads every event, and judges every job by the rules that workers follow.
+// AuditLog reads every event, and validates every job as a worker would.
 func AuditLog(ctx context.Context, log store.Store, before time.Time) (*Audit, error) {
 	c := &Audit{}
 	err := log.Scan(ctx, true, func(h store.History) error {

@@ -61,7 +61,7 @@ func (q Query) Select(ctx context.Context, log store.Store, until int64) (all Se
 type Saved struct {
 	Of, Saved int
 	Late      int   // no longer on hold
-	Unsure    int   // failed, and may be in the log all the same
+	Unsure    int   // failed, but may have been recorded
 	Err       error // why they failed
 }
 
@@ -79,7 +79,7 @@ func (s *Saved) Add(errs []error) {
 	}
 }
 
-// String is the sum, in a line.
+// String returns a one-line summary.
 func (s *Saved) String() string {
 	text := Count(s.Saved, "decision", "decisions") + " saved"
 	if rest := s.Of - s.Saved - s.Unsure; rest > 0 {

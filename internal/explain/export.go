@@ -14,18 +14,18 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// columns are the columns of an export, one row a job.
+// columns lists the columns of an export, which has one row per job.
 var columns = []string{
 	"service", "state", "reason", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
 	"reference", "message", "decision", "decided_by", "decided_at", "why",
 }
 
-// row returns what an export says of a job. hide leaves out what requests and
-// responses say.
+// row returns the exported values of a job. If hide is true, it omits the contents
+// of requests and responses.
 func (s *Story) row(hide bool) map[string]string {
 	row := map[string]string{"state": string(s.State()), "job": s.Job}
 	if a := s.Last(); a != nil {
-		req, _ := a.Request() // it was read when the history was
+		req, _ := a.Request() // already validated with the history
 		row["service"], row["id_at_service"], row["method"], row["path"] = req.Target, cluesOf(a, &req).Key, req.Method, req.Path
 		row["requested"] = time.UnixMilli(a.EmittedMS).UTC().Format(time.RFC3339)
 		if a.Status == history.Held {
@@ -59,8 +59,9 @@ func (s *Story) row(hide bool) map[string]string {
 	return row
 }
 
-// Export writes jobs: as CSV, or as an array of JSON objects. each calls its
-// argument for every one of them. hide leaves out what requests and responses say.
+// Export writes jobs as CSV or as an array of JSON objects. each must call its
+// argument once per job. If hide is true, Export omits the contents of requests and
+// responses.
 func Export(w io.Writer, asJSON, hide bool, each func(func(*Story) error) error) error {
 	if asJSON {
 		before, end := "[\n", "[]\n"
@@ -92,7 +93,7 @@ func Export(w io.Writer, asJSON, hide bool, each func(func(*Story) error) error)
 	return errors.Join(err, table.Error())
 }
 
-// harmless keeps a spreadsheet from taking a text for a formula.
+// harmless escapes a text that a spreadsheet would interpret as a formula.
 func harmless(text string) string {
 	if text != "" && strings.ContainsRune("=+-@", rune(text[0])) {
 		if _, err := strconv.ParseFloat(text, 64); err != nil {

@@ -14,20 +14,19 @@ import (
 
 // Overview counts the open jobs of a log.
 type Overview struct {
-	Need, Auto         []*Group // held: some need a decision, others the worker may end by itself
-	Needing, Resolving int      // jobs in them
-	Active, Waiting    int      // jobs with a worker at work, and jobs whose own code must go on
+	Need, Auto         []*Group // holds that need a decision, and holds that may resolve automatically
+	Needing, Resolving int      // number of jobs in Need and in Auto
+	Active, Waiting    int      // jobs in progress, and jobs that wait for a call of Worker.Job
 	Targets            []string // of all open jobs, sorted
 
-	// Stalls are the requests that are not on hold, or should not stay there, and that no
-	// worker continues.
+	// Stalls lists requests that need a worker, but that no worker is processing.
 	Stalls []Stall
 }
 
 // Stall describes requests that no worker is processing.
 type Stall struct{ Target, Text string }
 
-// Group is what is held at one service for one reason.
+// Group describes the holds with the same target and reason.
 type Group struct {
 	Target string
 	Reason receipt.Reason
@@ -37,7 +36,7 @@ type Group struct {
 	manual bool
 }
 
-// Service is the target as people name it.
+// Service returns the target's display name.
 func (g *Group) Service() string { return Service(g.Target) }
 
 // Title says what is wrong.
@@ -46,12 +45,12 @@ func (g *Group) Title() string { return named(wordsOf(g.Reason, g.manual).title,
 // Next says what to do about it.
 func (g *Group) Next() string { return named(wordsOf(g.Reason, g.manual).next, g.Target) }
 
-// Query chooses the holds of the group.
+// Query returns the query that selects the group's holds.
 func (g *Group) Query() Query {
 	return Query{Target: g.Target, Reason: string(g.Reason), Auto: new(g.Who == Worker)}
 }
 
-// Look counts what is open. It reads the index only.
+// Look counts the open jobs. It reads only the index.
 func Look(ctx context.Context, log store.Store) (*Overview, error) {
 	all, err := log.Count(ctx, store.Filter{})
 	if err != nil {
@@ -59,7 +58,7 @@ func Look(ctx context.Context, log store.Store) (*Overview, error) {
 	}
 	o := &Overview{}
 	for _, c := range all {
-		if strings.Contains(c.Target, " ") { // no name has one
+		if strings.Contains(c.Target, " ") { // only sealed targets contain spaces
 			return nil, ErrSealed
 		}
 		if c.Target != "" {
@@ -100,7 +99,7 @@ func (o *Overview) add(c store.Group) {
 	*groups = append(*groups, &Group{c.Target, reason, who, c.Jobs, c.Oldest, c.Manual})
 }
 
-// late is how long a job can wait for its turn while a worker runs.
+// late is how long a job may be overdue before it counts as stalled.
 const late = 5 * time.Minute
 
 // findStalls looks at the oldest jobs of the groups that a worker should continue.
@@ -141,8 +140,8 @@ func (o *Overview) Rest() string {
 	return text + "."
 }
 
-// Targets looks for a service in up to 2,000 jobs of the log, open or not. If it is not
-// there, Targets returns those that are.
+// Targets searches up to 2,000 jobs, open or ended, for the target want. It also
+// returns the targets that it saw.
 func Targets(ctx context.Context, log store.Store, want string) (others []string, found bool, err error) {
 	left := 2000
 	err = log.Scan(ctx, true, func(h store.History) error {

@@ -16,12 +16,12 @@ import (
 
 // Query selects open jobs. The zero Query selects all holds.
 type Query struct {
-	States         []store.State // nil: held
+	States         []store.State // defaults to held
 	Target, Reason string
-	Auto           *bool       // whether the worker may end the hold by itself; nil: both
+	Auto           *bool       // whether the hold may resolve automatically; nil selects both
 	Job            string      // a part of the job ID
 	Before         time.Time   // if set, only requests recorded up to then
-	After          store.Entry // the last entry before
+	After          store.Entry // the last entry of the previous page
 }
 
 func (q Query) filter() store.Filter {
@@ -91,7 +91,7 @@ func (q Query) Count(ctx context.Context, log store.Store) (n int, err error) {
 	return n, err
 }
 
-// Groups returns the groups with holds that the query may choose.
+// Groups returns the groups whose holds may match the query.
 func (q Query) Groups(o *Overview) []*Group {
 	return slices.DeleteFunc(slices.Concat(o.Need, o.Auto), func(g *Group) bool {
 		return q.Target != "" && q.Target != g.Target || q.Reason != "" && q.Reason != string(g.Reason) || q.Auto != nil && *q.Auto != (g.Who == Worker)
@@ -162,7 +162,8 @@ func (q Query) Largest(ctx context.Context, log store.Store, n int, progress fun
 	return top, err
 }
 
-// amountOf returns the size of the amount in a recorded request. A large refund is large too.
+// amountOf returns the absolute amount of a recorded request, so that refunds sort
+// by size too.
 func amountOf(action, request string) float64 {
 	req, _ := detail.ParseRequest(action, request) // a damaged request has no amount
 	amount, _, _ := Amount(Fields(req.Intent))

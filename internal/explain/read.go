@@ -38,8 +38,8 @@ func Tell(h store.History) *Story {
 	return &Story{History: h, Facts: j, Err: err, unread: errors.Is(err, ErrSealed)}
 }
 
-// viewed is the result of reading a job. Interpreting it costs as much again, so that is a
-// separate step.
+// viewed is the result of reading a job. Interpreting it takes as long as reading
+// it, so that is a separate step.
 type viewed struct {
 	store.History
 	err error
@@ -98,8 +98,7 @@ func Read(ctx context.Context, log store.Store, job string) (*Story, error) {
 	return s, nil
 }
 
-// Find reads the job that an operator names: by its ID, or by the ID of one of its
-// actions, which logs and alerts show.
+// Find reads a job by its ID, or by an action ID as shown in logs and alerts.
 func Find(ctx context.Context, log store.Store, id string) (*Story, error) {
 	s, err := Read(ctx, log, id)
 	slash := strings.LastIndexByte(id, '/')

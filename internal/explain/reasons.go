@@ -14,8 +14,8 @@ type Who uint8
 const (
 	Operator  Who = iota // finds out what happened, and decides
 	Settings             // must be repaired; then the worker continues
-	Developer            // must look before a decision can help
-	Worker               // asks again by itself
+	Developer            // must investigate before a decision can help
+	Worker               // checks again automatically
 )
 
 // words describe a reason. A # stands for the service.
@@ -73,8 +73,8 @@ func Reasons() (all []string) {
 	return all
 }
 
-// wordsOf returns what to say of a reason. Manual tells that no worker can end the
-// hold.
+// wordsOf returns the description of a reason. manual means that no worker can
+// resolve the hold.
 func wordsOf(reason receipt.Reason, manual bool) words {
 	w, known := byReason[reason]
 	switch {
@@ -86,5 +86,5 @@ func wordsOf(reason receipt.Reason, manual bool) words {
 	return w
 }
 
-// named puts the service in the place of each #.
+// named replaces each # with the service's name.
 func named(text, target string) string { return strings.ReplaceAll(text, "#", Service(target)) }

@@ -23,7 +23,7 @@ type Search struct {
 
 	// The remaining fields apply only to [Search.Run].
 	Limit    int                                // maximum number of results
-	Time     time.Duration                      // after which the search ends, even if it is incomplete
+	Time     time.Duration                      // maximum duration; the result may be incomplete
 	Progress func(searched int, first []*Story) // if not nil, gets each of the first few results once
 }
 
@@ -204,8 +204,9 @@ func (c *collector) add(hits ...hit) error {
 	return nil
 }
 
-// fold reports whether d is only counted. One decision about 8,000 requests must not hide all
-// others. A search for its text shows its requests.
+// fold reports whether d should be counted instead of listed, so that a bulk
+// decision doesn't crowd out all others. A search for the decision's text still
+// lists its requests.
 func (c *collector) fold(d *Decision) bool {
 	const shown = 3
 	if d == nil || c.search.Text != "" {

@@ -15,17 +15,17 @@ import (
 // Step is one thing that happened in a job.
 type Step struct {
 	At        time.Time
-	Worker    string // the process that went on from here, if it is another one
+	Worker    string // set if another process took over at this step
 	Text      string
 	IfWrong   string // how to repair an operator's decision
 	Gap       bool   // what happened here is not known
 	State     State
-	Reference string            // the service's own name for the effect
+	Reference string            // the service's ID for the effect
 	Response  *receipt.Response // of the service
 	Request   *store.Event      // the request that was saved
 }
 
-// Steps tells what happened, in order.
+// Steps returns the steps of the job, in order.
 func (s *Story) Steps() (all []Step) {
 	t := teller{Job: history.Job{ID: s.Job}}
 	for i := range s.Records {
@@ -41,10 +41,10 @@ func (s *Story) Steps() (all []Step) {
 	return all
 }
 
-// teller makes steps of events.
+// teller converts events to steps.
 type teller struct {
 	history.Job
-	worker string // that the last steps are about
+	worker string // the worker of the latest steps
 	broken bool
 	found  string // the action whose receipt a lookup has just found
 }
@@ -83,7 +83,7 @@ func (t *teller) tell(r *store.Record) (steps []Step) {
 	return steps
 }
 
-// step puts an event into words.
+// step describes an event.
 func (t *teller) step(e *store.Event) Step {
 	a, service := t.Action(e.ActionID), "The service"
 	if a != nil {
@@ -106,7 +106,7 @@ func (t *teller) step(e *store.Event) Step {
 	case store.ActionConfirmed:
 		if t.found == e.ActionID {
 			t.found = ""
-			return Step{} // the same receipt once more
+			return Step{} // a repeated receipt
 		}
 		return received(e, service+" did it.")
 	case store.ActionRejected:
@@ -142,7 +142,7 @@ func responseOf(h *detail.Hold) *receipt.Response {
 	return &r
 }
 
-// seen is what was seen, as the end of a sentence.
+// seen formats a hold's message or status as the end of a sentence.
 func seen(h *detail.Hold) string {
 	switch {
 	case h.Message != "":
@@ -153,7 +153,7 @@ func seen(h *detail.Hold) string {
 	return ""
 }
 
-// held says what led to a hold.
+// held describes the cause of a hold.
 func held(a *history.Action, service string) string {
 	h, text := &a.Reason, ""
 	asked := h.From == "lookup"

@@ -7,7 +7,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// State is where something stands, in a word that people know.
+// State is the status of a job or an action, as shown to an operator.
 type State string
 
 // The states.
@@ -43,19 +43,19 @@ func stateOf(a *history.Action) State {
 	return InProgress
 }
 
-// Story is all that the log has about a job.
+// Story is the interpreted history of a job.
 type Story struct {
 	store.History
-	Facts *history.Job // as far as the events can be read
-	Err   error        // the rule that the next one breaks
+	Facts *history.Job // derived from the valid events
+	Err   error        // why the remaining events can't be read
 
 	unread  bool            // Err is from the store, and says nothing about the job
 	about   *history.Action // the action that a search has found; nil for the whole job
 	decided *Decision       // the decision that it has found
 }
 
-// Open returns the action that the job waits for, or of which the evidence
-// contradicts itself, or nil.
+// Open returns the action that is open or has contradictory evidence, or nil if
+// there is none.
 func (s *Story) Open() *history.Action {
 	if a := s.Facts.Conflicted(); a != nil {
 		return a
@@ -75,7 +75,7 @@ func (s *Story) Last() *history.Action {
 	return &s.Facts.Actions[len(s.Facts.Actions)-1]
 }
 
-// State is where the job stands.
+// State returns the job's state.
 func (s *Story) State() State {
 	a := s.Last()
 	switch {
@@ -95,7 +95,8 @@ func (s *Story) State() State {
 	return InProgress
 }
 
-// Age tells how long ago [Story.Last] was requested. It is empty if the job can't be read.
+// Age formats the time since [Story.Last] was requested. It returns an empty string
+// if the job can't be read.
 func (s *Story) Age() string {
 	ms := s.Facts.FirstMS
 	if a := s.Last(); a != nil {
@@ -107,7 +108,7 @@ func (s *Story) Age() string {
 	return Age(time.Since(time.UnixMilli(ms)))
 }
 
-// JobsOf are the jobs of some entries.
+// JobsOf returns the job IDs of the entries.
 func JobsOf(entries []store.Entry) []string {
 	jobs := make([]string, len(entries))
 	for i, e := range entries {

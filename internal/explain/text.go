@@ -12,7 +12,7 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 )
 
-// Service is a target as people name it: bank is Bank.
+// Service returns a target's display name, such as Bank for bank.
 func Service(target string) string {
 	if target == "" {
 		return "The other service"
@@ -75,7 +75,7 @@ func hidden(r rune) bool {
 	return !unicode.IsGraphic(r) || unicode.Is(unicode.Zl, r) || unicode.Is(unicode.Zp, r)
 }
 
-// Line is Plain, cut to about n characters.
+// Line is like Plain, but truncates the text to about n characters.
 func Line(s string, n int) string {
 	s, cut := Redact(s), false // a URL that is cut off is not recognized
 	for i, count := 0, 0; i < len(s); count++ {
@@ -121,7 +121,7 @@ func Clock(t, now time.Time) string {
 	return t.Format("2 January 2006, 15:04 UTC")
 }
 
-// Count is a number with its noun.
+// Count formats a number with its noun.
 func Count(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -129,7 +129,7 @@ func Count(n int, one, many string) string {
 	return Number(n) + " " + many
 }
 
-// Number puts commas between thousands.
+// Number formats a number with thousands separators.
 func Number(n int) string {
 	s := strconv.Itoa(n)
 	for i := len(s) - 3; i > 0; i -= 3 {
@@ -138,7 +138,7 @@ func Number(n int) string {
 	return s
 }
 
-// Nearest asks whether another name was meant, or returns nothing.
+// Nearest suggests a similar name. It returns an empty string if there is none.
 func Nearest(name string, names []string) string {
 	best, least := "", 1+len(name)/3
 	for _, other := range names {
@@ -152,7 +152,7 @@ func Nearest(name string, names []string) string {
 	return fmt.Sprintf(" (did you mean %q?)", best)
 }
 
-// distance is how many letters differ, are missing or are too many.
+// distance returns the edit distance between two strings.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -9,7 +9,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// TableDescriptor is what a table is created with.
+// TableDescriptor describes a table to create.
 type TableDescriptor struct {
 	Schema     row.Schema
 	PrimaryKey []string          // column names; empty for a log table
@@ -50,30 +50,30 @@ func (d TableDescriptor) MarshalJSON() ([]byte, error) {
 	return json.Marshal(t)
 }
 
-// CreateDatabase creates a database. An existing one is an error with code
-// DatabaseAlreadyExist unless ignoreIfExists is set.
+// CreateDatabase creates a database. If it exists, the error has the code
+// DatabaseAlreadyExist, unless ignoreIfExists is set.
 func (c *Client) CreateDatabase(ctx context.Context, name string, ignoreIfExists bool) error {
 	err := c.coordinate(ctx, &msg.CreateDatabaseRequest{Name: name, IgnoreIfExists: ignoreIfExists}, &msg.Empty{})
 	return wrap(err, "create database %s", name)
 }
 
-// DropDatabase drops a database, with its tables when cascade is set. One that does
-// not exist is an error with code DatabaseNotExist.
+// DropDatabase drops a database, and its tables if cascade is set. If the database
+// doesn't exist, the error has the code DatabaseNotExist.
 func (c *Client) DropDatabase(ctx context.Context, name string, cascade bool) error {
 	err := c.coordinate(ctx, &msg.DropDatabaseRequest{Name: name, Cascade: cascade}, &msg.Empty{})
 	return wrap(err, "drop database %s", name)
 }
 
-// DatabaseExists asks whether a database exists and may be seen.
+// DatabaseExists reports whether a database exists and is visible to the user.
 func (c *Client) DatabaseExists(ctx context.Context, name string) (bool, error) {
 	var have msg.ExistsResponse
 	err := c.query(ctx, &msg.DatabaseExistsRequest{Name: name}, &have)
 	return have.Exists, wrap(err, "look for database %s", name)
 }
 
-// CreateTable creates a table. An existing one is an error with code
-// TableAlreadyExist; its schema is not compared with d. When it returns, servers may
-// still be busy opening the buckets: calls on the table wait for that.
+// CreateTable creates a table. If it exists, the error has the code
+// TableAlreadyExist, regardless of its schema. The servers may still be opening the
+// buckets when CreateTable returns; calls on the table wait for them.
 func (c *Client) CreateTable(ctx context.Context, path Path, d TableDescriptor) error {
 	doc, err := d.MarshalJSON()
 	if err != nil {
@@ -83,22 +83,22 @@ func (c *Client) CreateTable(ctx context.Context, path Path, d TableDescriptor) 
 	return wrap(err, "create table %s", path)
 }
 
-// DropTable drops a table. One that does not exist is an error with code
+// DropTable drops a table. If it doesn't exist, the error has the code
 // TableNotExist.
 func (c *Client) DropTable(ctx context.Context, path Path) error {
 	err := c.coordinate(ctx, &msg.DropTableRequest{Path: path.wire()}, &msg.Empty{})
 	return wrap(err, "drop table %s", path)
 }
 
-// TableExists asks whether a table exists and may be seen.
+// TableExists reports whether a table exists and is visible to the user.
 func (c *Client) TableExists(ctx context.Context, path Path) (bool, error) {
 	var have msg.ExistsResponse
 	err := c.query(ctx, &msg.TableExistsRequest{Path: path.wire()}, &have)
 	return have.Exists, wrap(err, "look for table %s", path)
 }
 
-// TableInfo describes a table as it is now. One that does not exist is an error with
-// code TableNotExist.
+// TableInfo returns the current description of a table. If the table doesn't exist,
+// the error has the code TableNotExist.
 func (c *Client) TableInfo(ctx context.Context, path Path) (*TableInfo, error) {
 	var m msg.GetTableInfoResponse
 	if err := c.query(ctx, &msg.GetTableInfoRequest{Path: path.wire()}, &m); err != nil {

@@ -25,8 +25,8 @@ type call struct {
 	err    error
 }
 
-// errWait marks a wait that ended before the call did: the request may still be
-// answered.
+// errWait reports that a wait ended before the call did. The response may still
+// arrive.
 var errWait = errors.New("no response in time")
 
 // wait returns the body of a call's response. If ctx ends or the timeout passes first, it

@@ -64,8 +64,8 @@ func New(o Options) *Client {
 	return &Client{o: o.withDefaults(), ctx: ctx, close: cancel, conns: map[string]*slot{}}
 }
 
-// Close ends all connections and waits until everything the client started has
-// ended. Calls in flight fail; the outcome of appends in flight is unknown.
+// Close closes all connections and waits for the client's goroutines. Calls in
+// flight fail; the outcome of appends in flight is unknown.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -198,7 +198,7 @@ func (c *Client) address(n msg.ServerNode) (string, error) {
 	return addr, c.o.AllowAddr(addr)
 }
 
-// tabletAddr is the address of a tablet server, "" when it is not known.
+// tabletAddr returns the address of a tablet server, or "" if it is unknown.
 func (c *Client) tabletAddr(id int32) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,7 +37,7 @@ type conn struct {
 	pending map[int32]*call
 	nextID  int32
 	free    []*call // finished calls; kept per connection, so that channels never cross a synctest bubble
-	err     error   // why the connection ended, nil while it lives
+	err     error   // why the connection was closed; nil while it is open
 }
 
 func newConn(addr string, nc net.Conn, o *Options) *conn {
@@ -95,8 +95,8 @@ func (c *conn) failure(r *bufio.Reader, h wire.Header) error {
 	if err := e.Decode(body); err != nil {
 		return err
 	}
-	// Not a ServerError: it answers none of the requests in flight, so nothing may
-	// be concluded about them from its code.
+	// This is not a ServerError: it belongs to no request, so its code proves nothing
+	// about those in flight.
 	return fmt.Errorf("the server ended the connection: %s (%d): %.256q", e.Code, int32(e.Code), e.Message)
 }
 
@@ -192,8 +192,8 @@ func (c *conn) start(ctx context.Context, req msg.Request, buf []byte) (*call, e
 	return cl, err
 }
 
-// startFrame is start for a frame that is encoded already. Its header is set in
-// place; the body is sent as it is.
+// startFrame is like start for an encoded frame. It sets the header in place, and
+// sends the body unchanged.
 func (c *conn) startFrame(ctx context.Context, api msg.Key, frame []byte) (*call, error) {
 	v, err := c.version(api)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 var (
 	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("fluss: client is closed")
-	// ErrPlaintextCredentials means that a password would have crossed a network in
-	// clear.
+	// ErrPlaintextCredentials means that a password would have been sent unencrypted
+	// over a network.
 	ErrPlaintextCredentials = errors.New("fluss: refusing to send a password without TLS to an address that is not loopback")
 	// ErrUntrustedAddr means that the password was not sent to an address that the cluster
 	// announced. See Options.Credentials.
@@ -68,8 +68,8 @@ func CodeOf(err error) msg.Code {
 type TransportError struct {
 	API  msg.Key
 	Addr string
-	// Sent reports whether any byte of the request may have left this process. While
-	// it is false the server cannot have acted.
+	// Sent reports whether any part of the request may have been sent. If it is false,
+	// the request had no effect.
 	Sent bool
 	Err  error
 }
@@ -88,8 +88,7 @@ func (e *TransportError) Error() string {
 
 func (e *TransportError) Unwrap() error { return e.Err }
 
-// SafeToRetry reports whether err proves that the request had no effect because not
-// a byte of it was sent.
+// SafeToRetry reports whether err proves that no part of the request was sent.
 func SafeToRetry(err error) bool {
 	var t *TransportError
 	return errors.As(err, &t) && !t.Sent

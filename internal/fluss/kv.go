@@ -58,8 +58,8 @@ func (t *Table) Put(ctx context.Context, values []row.Value) error {
 	return t.change(ctx, values, func(r []row.Value) ([]byte, error) { return t.info.Schema.AppendCompacted(nil, r) })
 }
 
-// Delete removes rows of a table with a primary key. The rows are whole, but only
-// their key columns count; the others may be NULL. It is otherwise like Put.
+// Delete is like Put, but removes the rows. Each row must have all columns. Only the
+// key columns are used, and the others may be NULL.
 func (t *Table) Delete(ctx context.Context, values []row.Value) error {
 	return t.change(ctx, values, func([]row.Value) ([]byte, error) { return nil, nil })
 }
@@ -108,9 +108,9 @@ func (t *Table) key(r []row.Value) (key []byte, b int, err error) {
 	return key, bucket.Of(of, t.info.Buckets), nil
 }
 
-// Lookup returns the rows with the primary keys of keys, in no order. keys are whole
-// rows, back to back, of which only the key columns count. It sees every put that
-// was acknowledged before.
+// Lookup returns the rows with the given primary keys, in any order. keys has
+// consecutive complete rows; only their key columns are used. The result reflects
+// every put that was acknowledged before the call.
 func (t *Table) Lookup(ctx context.Context, keys []row.Value) ([][]row.Value, error) {
 	if len(t.keys.primary) == 0 {
 		return nil, errNoPrimaryKey
@@ -172,9 +172,9 @@ func (t *Table) lookup(ctx context.Context, b int, keys [][]byte) (values []msg.
 	return values, err
 }
 
-// LimitScan returns up to limit rows of a bucket of a table with a primary key, in
-// no order. It sees every put that was acknowledged before; a limit of math.MaxInt32
-// returns all rows, as far as they fit into one frame.
+// LimitScan returns up to limit rows from a bucket of a primary-key table, in any
+// order. The result reflects every put that was acknowledged before the call. A
+// limit of math.MaxInt32 returns all rows, provided that they fit in one frame.
 func (t *Table) LimitScan(ctx context.Context, bucket int, limit int32) ([][]row.Value, error) {
 	if len(t.keys.primary) == 0 {
 		return nil, errNoPrimaryKey

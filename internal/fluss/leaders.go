@@ -84,8 +84,9 @@ func (t *Table) reach(ctx context.Context, r *routes) error {
 	return err
 }
 
-// missedByCoordinator reports whether the coordinator doesn't know the table. For a known table it
-// reports an epoch forevery bucket, which is -1 before the first leader.
+// missedByCoordinator reports whether the coordinator doesn't know the table. For a
+// known table, the coordinator returns an epoch for every bucket, which is -1 before
+// the first leader.
 func (t *Table) missedByCoordinator(ctx context.Context) bool {
 	t.c.mu.Lock()
 	coordinator := t.c.coordinator
@@ -169,7 +170,7 @@ func (t *Table) ServerConfigs(ctx context.Context) ([][]ClusterConfig, error) {
 		return nil
 	})
 	if len(all) > 0 && CodeOf(err) == msg.None {
-		return all, nil // a server that is gone leads nothing
+		return all, nil // an unreachable server is not a leader
 	}
 	return nil, wrap(err, "describe the cluster's options")
 }

@@ -12,8 +12,8 @@ import (
 
 // Options configure a client. Only Bootstrap is required.
 type Options struct {
-	// Bootstrap are host:port addresses of any servers of the cluster, tried in
-	// order until the cluster is known.
+	// Bootstrap lists host:port addresses of servers in the cluster. The client tries
+	// them in order until one returns the cluster's metadata.
 	Bootstrap []string
 	// Dial opens connections. Defaults to a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -31,14 +31,14 @@ type Options struct {
 	// nil.
 	AllowAddr func(addr string) error
 
-	// ConnectTimeout bounds dialing, negotiation and authentication together; 0
-	// means 10 s.
+	// ConnectTimeout limits the total time to dial, negotiate and authenticate.
+	// Defaults to 10 s.
 	ConnectTimeout time.Duration
-	// RequestTimeout bounds one request on one connection. Defaults to 15 s. The server
-	// is told to wait for replicas two thirds of it.
+	// RequestTimeout limits one request on one connection. The server waits for
+	// replicas for two thirds of that time. Defaults to 15 s.
 	RequestTimeout time.Duration
-	// RetryTimeout bounds a call with all of its retries, also when its context has
-	// no deadline. Defaults to 60 s.
+	// RetryTimeout limits a call with all its retries, even if its context has no
+	// deadline. Defaults to 60 s.
 	RetryTimeout time.Duration
 	// ProgressTimeout limits how long a read may make no progress. Defaults to 15 s.
 	ProgressTimeout time.Duration
@@ -46,10 +46,10 @@ type Options struct {
 	// MaxFrame is the largest frame in bytes that is sent or accepted. Defaults to 64
 	// MiB.
 	MaxFrame int
-	// MaxBatchBytes is the size in bytes at which a batch takes no further calls; 0
-	// means 1 MiB.
+	// MaxBatchBytes is the size at which a batch accepts no more calls. Defaults to 1
+	// MiB.
 	MaxBatchBytes int
-	// FetchBytes is how much one fetch asks for. Defaults to 2 MiB.
+	// FetchBytes is the number of bytes that one fetch requests. Defaults to 2 MiB.
 	FetchBytes int
 	// FetchWait is how long the server delays an empty response. With one replica it waits
 	// that long even if rows arrive. Defaults to 100 ms.

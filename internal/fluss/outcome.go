@@ -59,8 +59,8 @@ func OutcomeOf(err error) Outcome {
 }
 
 var (
-	// ErrBaseOffset means that a server acknowledged a batch without saying where it
-	// is, as Fluss does for bytes that it dropped.
+	// ErrBaseOffset means that a server acknowledged a batch without an offset. Fluss
+	// does that when it discards the data.
 	ErrBaseOffset = errors.New("acknowledged without an offset")
 	// ErrBatchTooLarge means that the rows of one call do not fit into one frame.
 	ErrBatchTooLarge = errors.New("rows of one call exceed the frame limit")
@@ -90,8 +90,8 @@ func classify(code msg.Code) verdict {
 		msg.InvalidRequiredAcks, msg.NonPrimaryKeyTable, msg.InvalidTargetColumn, msg.PartitionNotExists, msg.Authenticate,
 		msg.Authorization, msg.InvalidBucketRouting:
 		return verdict{absent: true}
-	// This copy was refused by its sequence. An earlier copy may be in; without one,
-	// a new writer ID may try.
+	// The server refused this copy because of its sequence. An earlier copy may be
+	// stored. If there is none, the batch can be retried with a new writer ID.
 	case msg.OutOfOrderSequence, msg.UnknownWriterID:
 		return verdict{absent: true, renew: true}
 	// The batch may have been appended, and may still be committed.

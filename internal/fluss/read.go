@@ -32,9 +32,9 @@ func (t *Table) Read(ctx context.Context, bucket int, from, to int64, f func(*Re
 	return r.run(ctx, f)
 }
 
-// ReadPast is like Read, but also delivers what arrives together with the last
-// records of the range, and asks for less where the range is short. It suits a
-// caller that follows a log, or looks for single records.
+// ReadPast is like Read, but also delivers the records after the range that arrive
+// in the same response. It uses smaller fetches for a short range. Use it to follow
+// a log or to read single records.
 func (t *Table) ReadPast(ctx context.Context, bucket int, from, to int64, f func(*Records) error) error {
 	if err := t.check(bucket); err != nil || from >= to {
 		return err
@@ -56,21 +56,21 @@ type reader struct {
 	t        *Table
 	bucket   int
 	next, to int64
-	limit    int64 // nothing from here on is delivered
+	limit    int64 // exclusive end of the offsets to deliver
 	high     int64
 
 	progress time.Time     // when next last moved
-	failures int           // attempts since then that failed
-	ranges   int           // of them, how often the offset was out of range
+	failures int           // failed attempts since then
+	ranges   int           // out-of-range errors among those failures
 	empty    int           // responses since then without anything new
 	size     int           // how many bytes a fetch asks for
 	hold     time.Duration // how long the server may hold an empty response back
 	want     batchID       // the batch to verify; zero means the last seen one
-	bulk     bool          // responses are large: give the next ones a buffer of full size at once
+	bulk     bool          // responses are large, so allocate full-size buffers
 
 	spare    []byte // buffer for the next fetch
 	batches  []record.Batch
-	rec      Records // what f is given
+	rec      Records // the argument of f
 	decoders map[int16]*record.Decoder
 }
 
@@ -186,7 +186,7 @@ func (r *reader) scan(ctx context.Context, body []byte) error {
 			return r.fail(Regressed, err)
 		}
 		if b.NextOffset() <= next {
-			continue // wholly before what was asked for
+			continue // ends before the requested offset
 		}
 		if b.BaseOffset > next || (b.Count > 0 && !b.Dense()) || (b.Count == 0 && b.LastOffsetDelta != 0) {
 			r.next = next
@@ -217,7 +217,7 @@ func (r *reader) result(body []byte) (*msg.FetchLogResult, error) {
 	return nil, fmt.Errorf("%w: %s named no bucket %d of table %d", ErrProtocol, msg.KeyFetchLog, r.bucket, r.t.info.ID)
 }
 
-// deliver hands the scanned batches to f and moves on.
+// deliver passes the scanned batches to f and advances the reader.
 func (r *reader) deliver(ctx context.Context, f func(*Records) error) error {
 	for _, b := range r.batches {
 		if b.Count > 0 {

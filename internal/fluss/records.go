@@ -13,15 +13,15 @@ type Reason uint8
 const (
 	// NoProgress means that no records arrived for Options.ProgressTimeout.
 	NoProgress Reason = 1
-	// OutOfRange means that the log does not hold the offset: it was deleted, or the
-	// log became shorter. It was asked for several times, since a server may say so
-	// for a moment while it moves segments.
+	// OutOfRange means that the offset was deleted, or that the log was truncated. The
+	// client retries first, because a server may briefly report this while it moves
+	// segments.
 	OutOfRange Reason = 2
 	// Remote means that the offset is in remote storage only, and could not be read
 	// there: see Options.ReadRemote.
 	Remote Reason = 3
-	// Gap means that batches do not follow each other, or hold other than one record
-	// per offset.
+	// Gap means that batches are not contiguous, or don't have exactly one record per
+	// offset.
 	Gap Reason = 4
 	// Corrupt means that a batch fails its checksum or breaks the format.
 	Corrupt Reason = 5
@@ -29,8 +29,7 @@ const (
 	UnknownSchema Reason = 6
 	// Refused means that the server refused the fetch with a permanent error.
 	Refused Reason = 7
-	// Regressed means that the log holds another batch where one was seen: see
-	// ErrRegressed.
+	// Regressed means that a batch that the client saw was replaced. See ErrRegressed.
 	Regressed Reason = 8
 )
 
@@ -50,7 +49,7 @@ type ReadError struct {
 	Bucket        int
 	Reason        Reason
 	Offset        int64 // the next offset that was wanted
-	HighWatermark int64 // as the leader last said, -1 when it never did
+	HighWatermark int64 // as last reported by the leader; -1 if unknown
 	Err           error // may be nil
 }
 
@@ -75,9 +74,9 @@ type Records struct {
 	last bool
 }
 
-// Next moves to the next record of the range. It returns false at the end and at a
-// record that cannot be decoded; the read then returns that error, so a caller need
-// not ask for it.
+// Next advances to the next record of the range. It returns false at the end, or if
+// a record can't be decoded. The read then returns that error, so the caller need
+// not check Err.
 func (r *Records) Next() bool {
 	if r.last || !r.dec.Next() {
 		return false

@@ -123,8 +123,8 @@ func (c *Client) coordinate(ctx context.Context, req msg.Request, resp msg.Messa
 	}
 }
 
-// backoff grows from 10 ms to 1 s, with jitter so that clients that failed together
-// do not come back together.
+// backoff grows from 10 ms to 1 s. Jitter keeps clients from retrying at the same
+// time.
 func backoff(attempt int) time.Duration {
 	d := min(10*time.Millisecond<<min(attempt, 10), time.Second)
 	return d/2 + rand.N(d/2+1)

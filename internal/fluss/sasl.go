@@ -11,8 +11,8 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// Password is a secret that does not print: every fmt verb, slog and encoding/json
-// show a fixed text.
+// Password is a secret. Packages fmt, slog and encoding/json print a placeholder
+// instead.
 type Password string
 
 const redacted = "[redacted]"
@@ -29,8 +29,8 @@ func (Password) Format(s fmt.State, _ rune) { _, _ = s.Write([]byte(redacted)) }
 // MarshalText hides the password from text and JSON encoders.
 func (Password) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
-// Credentials are a user and a password for SASL/PLAIN. They cross the wire in
-// clear: see Options.AllowPlaintextCredentials.
+// Credentials are a user and a password for SASL/PLAIN, which doesn't encrypt them.
+// See Options.AllowPlaintextCredentials.
 type Credentials struct {
 	User     string
 	Password Password

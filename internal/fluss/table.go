@@ -14,9 +14,9 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// Table is a table that was opened, pinned by its ID: calls on it fail with a
-// *TableChangedError once it was dropped, also when another one took its name. It is
-// safe for concurrent use and needs no closing.
+// Table is an open table, identified by its ID. After the table is dropped, calls
+// return a *TableChangedError, even if a new table has the same name. A Table is
+// safe for concurrent use and need not be closed.
 type Table struct {
 	c      *Client
 	info   *TableInfo
@@ -32,7 +32,7 @@ type Table struct {
 	refreshing chan struct{} // has a token that guards replacing routes
 
 	mu      sync.Mutex
-	schemas map[int16]row.Schema // schemas that batches were met with
+	schemas map[int16]row.Schema // cached by schema ID
 }
 
 // routes has the leaders of a table's buckets. It is immutable.
@@ -86,8 +86,8 @@ func (c *Client) Table(ctx context.Context, path Path) (*Table, error) {
 // Info describes the table as it was when it was opened.
 func (t *Table) Info() *TableInfo { return t.info }
 
-// Changed asks whether the table is still the one that was opened; it returns a
-// *TableChangedError when it is not.
+// Changed returns a *TableChangedError if the table was dropped or replaced after it
+// was opened.
 func (t *Table) Changed(ctx context.Context) error {
 	_, err := t.refresh(ctx, t.routes.Load())
 	return err
@@ -99,9 +99,9 @@ type OffsetKind int32
 const (
 	// Earliest is the first offset that can still be read.
 	Earliest OffsetKind = msg.OffsetEarliest
-	// Latest is the end of what is committed, as the answering replica knows it. It
-	// is not linearizable: after a restart it may be too low, after a failover too
-	// high. The offset of an own append is the only sure bound.
+	// Latest is the high watermark of the responding replica. It may be too low after a
+	// restart, and too high after a failover. Only the offset of an append is a
+	// reliable bound.
 	Latest OffsetKind = msg.OffsetLatest
 )
 
@@ -158,9 +158,9 @@ func (t *Table) check(bucket int) error {
 	return nil
 }
 
-// leader returns a connection to the leader of a bucket. bad, when not nil, are the
-// routes with which the last attempt failed; they are replaced first. It returns the
-// routes that it used.
+// leader returns a connection to the leader of a bucket, and the routes that it
+// used. If bad is not nil, it has the routes of a failed attempt, and leader
+// refreshes them first.
 func (t *Table) leader(ctx context.Context, api msg.Key, bucket int, bad *routes) (*conn, *routes, error) {
 	r := t.routes.Load()
 	if r == nil || r == bad {
@@ -206,8 +206,8 @@ func (t *Table) refresh(ctx context.Context, seen *routes) (*routes, error) {
 		}
 	}
 	if found == nil || found.TableID != t.info.ID {
-		// Another id is another table, or a server that has not heard of this one
-		// yet.
+		// A different ID means that the table was replaced, or that the server's metadata
+		// is stale.
 		return nil, t.missing(ctx, nil)
 	}
 	r := &routes{leaders: make([]string, t.info.Buckets), epochs: make([]int32, t.info.Buckets)}
@@ -228,9 +228,9 @@ func (t *Table) refresh(ctx context.Context, seen *routes) (*routes, error) {
 	return r, nil
 }
 
-// missing finds out why metadata do not know the table: a table that is gone makes
-// the whole request fail with UnknownServerError, one that the user may not see is
-// left out, and a server's metadata may be older than the table.
+// missing determines why the metadata lacks the table. A dropped table fails the
+// whole request with UnknownServerError. A table that the user may not see is
+// omitted. The server's metadata may also be stale.
 func (t *Table) missing(ctx context.Context, cause error) error {
 	info, err := t.c.TableInfo(ctx, t.info.Path)
 	switch {
@@ -243,7 +243,7 @@ func (t *Table) missing(ctx context.Context, cause error) error {
 	case cause != nil:
 		return cause
 	}
-	// The table exists, but the server that was asked has not heard of it yet.
+	// The table exists, so the server's metadata is stale.
 	return serverError(msg.KeyGetMetadata, "", msg.LeaderNotAvailable, "the table is not in the response")
 }
 
@@ -273,8 +273,7 @@ func (t *Table) onLeader(ctx context.Context, bucket int, f func(context.Context
 	}
 }
 
-// maxUnknownServerErrors bounds how often a request is repeated that a server
-// refuses without a reason.
+// maxUnknownServerErrors limits the retries after an UnknownServerError.
 const maxUnknownServerErrors = 3
 
 // retryable reports whether an idempotent request should be retried after err.

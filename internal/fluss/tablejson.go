@@ -55,15 +55,14 @@ type TableInfo struct {
 	Schema     row.Schema
 	PrimaryKey []string // empty for a log table
 	BucketKey  []string
-	Partitions []string // names of partition columns; this client reads and writes only tables without
+	Partitions []string // names of partition columns; partitioned tables are not supported
 	Buckets    int
 	Properties map[string]string
 	Custom     map[string]string
 	Created    time.Time
 }
 
-// Format is how the table's log is encoded; an error names a format that this client
-// does not know.
+// Format returns the encoding of the table's log, or an error if it is unsupported.
 func (i *TableInfo) Format() (record.Format, error) {
 	switch f := i.Properties["table.log.format"]; strings.ToUpper(f) {
 	case "", "ARROW":
@@ -75,7 +74,7 @@ func (i *TableInfo) Format() (record.Format, error) {
 	}
 }
 
-// Replicas is the table's replication factor, 0 when the server does not say.
+// Replicas returns the table's replication factor, or 0 if it is unknown.
 func (i *TableInfo) Replicas() int {
 	n, _ := strconv.Atoi(i.Properties["table.replication.factor"])
 	return n

@@ -12,7 +12,7 @@ type waiter struct {
 	puts   []record.Put
 	size   int // estimate in bytes
 	count  int64
-	wake   chan struct{} // one token: the outcome is there, or lead is true
+	wake   chan struct{} // gets a token when the outcome or lead is set
 
 	lead bool // set under appender.mu: the waiter leads now
 	base int64

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	checkTime = 20 * time.Second // after which no other check begins
-	maxJobs   = 10_000           // that one form can name
+	checkTime = 20 * time.Second // no new check starts after this time
+	maxJobs   = 10_000           // per form
 )
 
 // plan asks the services about held requests, and shows what a worker would do about
@@ -57,8 +57,8 @@ func (p *page) plan(w http.ResponseWriter, r *http.Request) {
 	p.run(w, r, t)
 }
 
-// chosen returns the jobs that a form is about, and how many there are with those
-// that it has no room for.
+// chosen returns the jobs that a form selects, and their total including those
+// beyond the limit.
 func (p *page) chosen(r *http.Request, f form) (jobs []string, total int, err error) {
 	if f.Scope != "all" {
 		return f.jobs(), len(f.Holds), nil
@@ -72,11 +72,11 @@ func (p *page) chosen(r *http.Request, f form) (jobs []string, total int, err er
 		return nil, 0, err
 	}
 	entries, err := q.Entries(r.Context(), p.log, maxJobs)
-	// No worker has a way to ask about a job without a due time.
+	// A worker can't check a job that has no due time.
 	return explain.JobsOf(slices.DeleteFunc(entries, func(e store.Entry) bool { return e.Due.IsZero() })), total, err
 }
 
-// recover has a worker resolve the jobs that a form names, and no others.
+// recover asks the worker to resolve exactly the jobs in a form.
 func (p *page) recover(w http.ResponseWriter, r *http.Request) {
 	shown := &explain.Checked{Found: r.Form["found"], Safe: r.Form["safe"]}
 	jobs, ctx := slices.Concat(shown.Found, shown.Safe), context.WithoutCancel(r.Context())
@@ -102,7 +102,7 @@ func (p *page) recover(w http.ResponseWriter, r *http.Request) {
 	p.run(w, r, t)
 }
 
-// checkOne has a worker resolve one job now.
+// checkOne asks the worker to resolve one job now.
 func (p *page) checkOne(w http.ResponseWriter, r *http.Request) {
 	job := r.FormValue("job")
 	const later = "A running worker checks it, if it is still on hold. Reload the page to see what it found."

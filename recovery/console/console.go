@@ -33,18 +33,18 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Worker is what the page needs. *intentlog.Worker implements it.
+// Worker has the methods that the console calls. *intentlog.Worker implements it.
 type Worker interface {
 	Log() store.Store
-	// Plan returns an errors.ErrUnsupported if it cannot reach a worker. Recover then
-	// leaves the jobs to whichever worker runs, and returns no decisions.
+	// Plan returns errors.ErrUnsupported if it cannot reach a worker. Recover then
+	// leaves the jobs to any running worker, and returns no decisions.
 	Plan(ctx context.Context, jobs ...string) ([]recovery.Decision, error)
 	Recover(ctx context.Context, jobs ...string) ([]recovery.Decision, error)
 	ResolveAll(ctx context.Context, holds []string, r intentlog.Resolution, by, why string) []error
 	Confirm(ctx context.Context, hold, reference, by, why string) error
 }
 
-// Options are the options of [Handler]; nil and zero mean the defaults.
+// Options configures [Handler]. A nil or zero Options selects the defaults.
 type Options struct {
 	// User returns the name of the signed-in user, or an empty string for read-only access.
 	// If nil, the page is read-only for all users.
@@ -53,13 +53,14 @@ type Options struct {
 	HidePayloads bool
 	// Name is shown at the top of each page, such as "billing". Defaults to "Requests".
 	Name   string
-	Logger *slog.Logger // if nil, nothing is logged
+	Logger *slog.Logger // if nil, logging is disabled
 }
 
 //go:embed html static
 var files embed.FS
 
-// policy allows nothing that is not a file of this package, whatever a payload says.
+// policy is the Content-Security-Policy. It allows only this package's files, so a
+// payload can't load or run anything.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // page is the handler. All its links are relative: it does not know where it is
@@ -70,7 +71,7 @@ type page struct {
 	log     store.Store
 	views   map[string]*template.Template
 	version string        // of the static files
-	reading chan struct{} // has a value for each long read
+	reading chan struct{} // semaphore for long reads
 }
 
 // Handler returns the page of a worker.
@@ -120,11 +121,11 @@ func (p *page) serveStatic(mux *http.ServeMux) {
 	for _, name := range []string{"console.css", "console.js", "icon.svg"} {
 		text, err := fs.ReadFile(files, "static/"+name)
 		if err != nil {
-			panic(err) // it is embedded
+			panic(err) // the file is embedded
 		}
 		sum.Write(text)
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Cache-Control", "max-age=86400") // the pages name the version
+			w.Header().Set("Cache-Control", "max-age=86400") // links include the version
 			http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(text))
 		})
 	}
@@ -141,7 +142,7 @@ func (p *page) parse() {
 	}
 }
 
-// user returns who is signed in, if that person may decide.
+// user returns the signed-in user's name, or an empty string for read-only access.
 func (p *page) user(r *http.Request) string {
 	if p.User == nil {
 		return ""

@@ -17,18 +17,18 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// form is what the operator has filled in, and what is wrong with it. What was typed is
-// never lost.
+// form has the operator's input and its validation error. The input is shown again
+// after an error.
 type form struct {
 	Decision, Why, Reference, Scope, Count string
 
 	Holds        []string // the selected ones
 	Field, Error string   // which field is wrong, and how
 	Risks        []string // of a retry, including those beyond the rows of the page
-	Notice       string   // what has just been done
+	Notice       string   // result of the last operation
 }
 
-// At returns what is wrong with a field.
+// At returns the error message for a field.
 func (f form) At(field string) string {
 	if f.Field != field {
 		return ""
@@ -43,7 +43,7 @@ func formOf(r *http.Request) form {
 	}
 }
 
-// check reports the first thing that is missing.
+// check validates the form, and reports the first missing value.
 func (f *form) check() {
 	wrong := func(field, text string) { f.Field, f.Error = field, "Nothing was done. "+text }
 	switch d := intentlog.Resolution(f.Decision); {
@@ -124,9 +124,8 @@ func (p *page) decide(w http.ResponseWriter, r *http.Request) {
 	p.decideMany(w, r, f)
 }
 
-// pickAll finds the holds that the page has shown: those of the query that were
-// there then. If they are not as many any more, the operator has not seen what
-// would be decided.
+// pickAll selects the holds that matched the query when the page was shown. It fails
+// if their number has changed, because the operator has not seen the new selection.
 func (p *page) pickAll(r *http.Request, f *form) error {
 	q, err := queryOf(r)
 	if err != nil {
@@ -146,7 +145,7 @@ func (p *page) pickAll(r *http.Request, f *form) error {
 	return err
 }
 
-// atOnce is how many decisions are recorded between two signs of progress.
+// atOnce is the number of decisions between two progress reports.
 const atOnce = 1000
 
 func (p *page) decideMany(w http.ResponseWriter, r *http.Request, f form) {
@@ -195,7 +194,7 @@ func (p *page) decideOne(w http.ResponseWriter, r *http.Request, f form) {
 		f.Field, f.Error = "decision", "The decision may not have been saved. Reload the page before you repeat it. "+explain.Line(err.Error(), 300)
 		p.job(w, r, http.StatusServiceUnavailable, job, f)
 		return
-	case f.Decision == string(intentlog.Retry): // any worker carries it out; this one can do so now
+	case f.Decision == string(intentlog.Retry): // retry now instead of waiting for Run
 		patiently(r, "", func(ctx context.Context) string { _, _ = p.worker.Recover(ctx, job); return "" })
 	}
 	follow(w, jobLink(job)+"&saved=1")

@@ -57,7 +57,7 @@ func (p *page) find(w http.ResponseWriter, r *http.Request) {
 	p.stream(w, r, "find", v)
 }
 
-// Spans are what the form offers.
+// Spans returns the time spans that the form offers.
 func (v *findPage) Spans() [][2]string {
 	return including(v.Decided, [][2]string{{"12h", "Last 12 hours"}, {"72h", "Last 3 days"}, {"720h", "Last 30 days"}})
 }

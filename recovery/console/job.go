@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// jobPage is all about one job.
+// jobPage shows one job.
 type jobPage struct {
 	frame
 	Job     string
@@ -25,13 +25,13 @@ type jobPage struct {
 	Form    form
 }
 
-// choices are what the form offers.
+// choices has the decisions that the form offers.
 type choices struct {
 	Choices []explain.Choice
 	Form    form
 }
 
-// With is for the template of the choices.
+// With returns the data for the choices template.
 func (v jobPage) With(c *explain.Case) choices { return choices{c.Choices, v.Form} }
 
 // request is a saved request as the page shows it.
@@ -48,7 +48,7 @@ type step struct {
 	Saved       *request
 }
 
-// job shows a job, with what was typed into its form.
+// job shows a job, and keeps the operator's input in its form.
 func (p *page) job(w http.ResponseWriter, r *http.Request, status int, id string, f form) {
 	s, err := explain.Find(r.Context(), p.log, strings.TrimSpace(id))
 	if err != nil {
@@ -65,7 +65,7 @@ func (p *page) job(w http.ResponseWriter, r *http.Request, status int, id string
 	}
 	earlier := func(r store.Record) bool { return slices.Contains(f.Holds, r.EventID) && r.ActionID != s.Last().ID }
 	if v.Case != nil && v.Case.ID != "" && slices.ContainsFunc(s.Records, earlier) {
-		// The job has gone on to its next request. What was typed is not about that one.
+		// The job has moved on to its next request, so the input no longer applies.
 		v.Form, v.Notice = form{}, "The request that you decided about is no longer on hold. This is another one. You had typed: “"+explain.Line(f.Why, 2000)+"”"
 	}
 	switch c := v.Case; {
@@ -112,7 +112,7 @@ func (p *page) request(action, text, digest string) *request {
 	return out
 }
 
-// body shows bytes, and says how they are shown.
+// body formats a body for display, and describes the format.
 func body(b []byte) (text, how string) {
 	const most = 64 << 10
 	how = "All " + explain.Count(len(b), "byte", "bytes")
@@ -137,7 +137,7 @@ func body(b []byte) (text, how string) {
 	return text, how + ", exactly as saved."
 }
 
-// step leaves out the request that the page has at its top.
+// step prepares a step for display. It omits a request that the page already shows.
 func (p *page) step(s explain.Step, shown bool) step {
 	out := step{Step: s, Clock: s.At.Format("2 Jan 15:04:05")}
 	if s.Response != nil {

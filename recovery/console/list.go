@@ -22,12 +22,12 @@ const pageRows = 100
 // listPage shows the holds of a query, with the form to decide about them.
 type listPage struct {
 	frame
-	Query                 url.Values // what it shows
+	Query                 url.Values // the current filter
 	Service, Reason, Next string
 	Count                 int
 	Rows                  []row
-	More                  string // the next page
-	Until                 int64  // when the log was read, by its clock: what is held later was not shown
+	More                  string // link to the next page
+	Until                 int64  // time of the read, by the log's clock; later holds were not shown
 	Choices               []explain.Choice
 	Form                  form
 	Targets               []string
@@ -42,7 +42,8 @@ type listPage struct {
 }
 
 func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) {
-	// Each of these reads may pass over the whole index, so they run beside that of the groups.
+	// Each of these reads may scan the whole index, so run them while the groups are
+	// read.
 	var count func() (int, error)
 	var entries func() ([]store.Entry, error)
 	if q, err := queryOf(r); err == nil {
@@ -128,8 +129,8 @@ func (v *listPage) read(ctx context.Context, log store.Store, list func() ([]sto
 	return stories, err
 }
 
-// count sums up the groups that the query chooses. If it is one, the page says what
-// is wrong.
+// count adds up the groups that match the query. If only one matches, the page also
+// explains its reason.
 func (v *listPage) count(q explain.Query, o *explain.Overview) {
 	v.Targets, v.Total = o.Targets, o.Needing+o.Resolving
 	if q.Reason != "" {
@@ -164,12 +165,13 @@ func (v *listPage) fill(stories []*explain.Story, rows []row) {
 	v.Rows, v.Choices = rows, explain.Choices(cmp.Or(v.Service, "the service"), "", risk)[:offered]
 }
 
-// Ages are what the filter offers.
+// Ages returns the ages that the filter offers.
 func (v *listPage) Ages() [][2]string {
 	return including(v.Query.Get("older"), [][2]string{{"1h", "An hour"}, {"24h", "A day"}, {"168h", "A week"}})
 }
 
-// including adds a value from the address to a menu, so that the form shows the filter in use.
+// including adds a value from the URL to a menu, so that the form shows the current
+// filter.
 func including(value string, menu [][2]string) [][2]string {
 	if value == "" || slices.ContainsFunc(menu, func(item [2]string) bool { return item[0] == value }) {
 		return menu
@@ -177,7 +179,7 @@ func including(value string, menu [][2]string) [][2]string {
 	return append(menu, [2]string{value, value})
 }
 
-// Export is where the whole list is in a format.
+// Export returns the link that downloads the whole list in a format.
 func (v *listPage) Export(format string) string {
 	q := maps.Clone(v.Query)
 	q.Set("as", format)

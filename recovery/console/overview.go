@@ -7,21 +7,21 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// overviewPage is the first page: what is held, in groups.
+// overviewPage is the start page. It shows the holds in groups.
 type overviewPage struct {
 	frame
 	*explain.Overview
-	Few map[*explain.Group][]row // the holds of each group, where there are few in all
+	Few map[*explain.Group][]row // the holds of each group, if the total is small
 }
 
-// groupView is a group with its page, and with its holds where there are few.
+// groupView is a group with its page. It includes the holds if there are only a few.
 type groupView struct {
 	*explain.Group
 	Link string
 	Rows []row
 }
 
-// With is for the template of a group.
+// With returns the data for the group template.
 func (v overviewPage) With(g *explain.Group) groupView {
 	return groupView{g, "list?" + valuesOf(g.Query()).Encode(), v.Few[g]}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// queryOf reads a query from the address or a form.
+// queryOf parses a query from the URL or a form.
 func queryOf(r *http.Request) (q explain.Query, err error) {
 	q = explain.Query{Target: r.FormValue("target"), Reason: r.FormValue("reason"), Job: strings.TrimSpace(r.FormValue("job"))}
 	if auto := r.FormValue("auto"); auto == "0" || auto == "1" {
@@ -23,7 +23,7 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 		return q, badAddress("The parameter auto must be 0 or 1.")
 	}
 	before, older := r.FormValue("before"), r.FormValue("older")
-	if ms, err := strconv.ParseInt(before, 10, 64); err == nil { // what was an hour old when the page was made
+	if ms, err := strconv.ParseInt(before, 10, 64); err == nil { // the cutoff at the time the page was rendered
 		q.Before = time.UnixMilli(ms)
 	} else if age, err := time.ParseDuration(older); err == nil {
 		q.Before = time.Now().Add(-age)
@@ -40,7 +40,7 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 	return q, nil
 }
 
-// valuesOf is what queryOf reads, without the place in the list.
+// valuesOf is the inverse of queryOf, but omits the position in the list.
 func valuesOf(q explain.Query) url.Values {
 	v := url.Values{}
 	for name, value := range map[string]string{"target": q.Target, "reason": q.Reason, "job": q.Job} {
@@ -57,9 +57,9 @@ func valuesOf(q explain.Query) url.Values {
 	return v
 }
 
-// look reads the query of a list, and the groups of the log. It reports false if it has shown
-// an error instead. A service or a reason without open jobs is one, since an empty list for
-// a misspelled name would be a false all-clear.
+// look reads the query of a list, and the groups of the log. It returns false if it
+// has shown an error instead. A target or a reason without open jobs is an error,
+// because a misspelled name would otherwise appear to have no holds.
 func (p *page) look(w http.ResponseWriter, r *http.Request) (q explain.Query, o *explain.Overview, ok bool) {
 	q, err := queryOf(r)
 	if err == nil {
@@ -107,6 +107,6 @@ func (p *page) download(w http.ResponseWriter, r *http.Request, name string, eac
 	})
 	if err != nil {
 		p.Logger.WarnContext(r.Context(), "export cut off", "error", err)
-		panic(http.ErrAbortHandler) // a file that ends early must not look whole
+		panic(http.ErrAbortHandler) // a truncated file must not look complete
 	}
 }

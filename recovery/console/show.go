@@ -12,7 +12,7 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// frame is what every page shows.
+// frame has the data that all pages share.
 type frame struct {
 	Name, Version, At, Title, User, Notice string
 
@@ -23,7 +23,7 @@ func (p *page) frame(r *http.Request, at, title string) frame {
 	return frame{Name: p.Name, Version: p.version, At: at, Title: title, User: p.user(r), Now: time.Now().UTC()}
 }
 
-// show writes a page, or an error if it cannot be made: never half of one.
+// show writes a complete page, or an error if rendering fails.
 func (p *page) show(w http.ResponseWriter, r *http.Request, status int, view string, data any) {
 	var b bytes.Buffer
 	if err := p.views[view].Execute(&b, data); err != nil {
@@ -36,14 +36,14 @@ func (p *page) show(w http.ResponseWriter, r *http.Request, status int, view str
 	w.Write(b.Bytes())
 }
 
-// follow sends the browser to another page. http.Redirect would make the link
-// absolute, and does not know what was cut off the path before this handler.
+// follow redirects to a relative URL. http.Redirect would make it absolute, without
+// the prefix that was stripped from the path.
 func follow(w http.ResponseWriter, link string) {
 	w.Header().Set("Location", link)
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-// sorry says what went wrong.
+// sorry shows an error page.
 func (p *page) sorry(w http.ResponseWriter, r *http.Request, status int, title, text string) {
 	p.show(w, r, status, "sorry", struct {
 		frame
@@ -51,12 +51,12 @@ func (p *page) sorry(w http.ResponseWriter, r *http.Request, status int, title, 
 	}{p.frame(r, "", title), text})
 }
 
-// badAddress is a mistake in the parameters of a page.
+// badAddress reports an invalid URL parameter.
 type badAddress string
 
 func (b badAddress) Error() string { return string(b) }
 
-// failed says why a page has no content.
+// failed shows the error that prevented a page from loading.
 func (p *page) failed(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.As(err, new(badAddress)) {
 		p.sorry(w, r, http.StatusBadRequest, "This address is invalid", err.Error())
@@ -86,7 +86,7 @@ func (p *page) rows(stories []*explain.Story) (all []row) {
 			out.Hold = c.ID
 		}
 		if a := s.Last(); a != nil {
-			req, _ := a.Request() // it was read when the history was
+			req, _ := a.Request() // already validated with the history
 			out.Title, out.Route, out.Service = explain.Title(req.Intent, p.HidePayloads), explain.Route(req.Intent), explain.Service(req.Target)
 			if fields := explain.Fields(req.Intent); !p.HidePayloads {
 				_, amount, currency := explain.Amount(fields)

@@ -10,16 +10,17 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 )
 
-// task is work on many jobs. The browser shows how far it is, and then the result.
+// task is an operation on many jobs. The browser shows its progress, and then the
+// result.
 type task struct {
 	frame
 	Of    int
-	Each  func(from int) (to int) // works on some of them
+	Each  func(from int) (to int) // processes one batch
 	End   func() result
 	flush func()
 }
 
-// result says the result of a task.
+// result is the result of a task.
 type result struct {
 	Title, Text string
 	Lines       []explain.Tally

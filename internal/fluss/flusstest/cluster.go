@@ -29,24 +29,24 @@ var s3Jars = javatest.Bundle{
 // ClusterOptions says what kind of cluster to start. The zero value is one tablet
 // server, replication factor 1, no authentication.
 type ClusterOptions struct {
-	// TabletServers is their number. Defaults to 1.
+	// TabletServers is the number of tablet servers. Defaults to 1.
 	TabletServers int
-	// ReplicationFactor is that of tables which do not say otherwise. Defaults to 1.
+	// ReplicationFactor applies to tables that don't set their own. Defaults to 1.
 	ReplicationFactor int
 	// MinISR is how many replicas must have a record before it is acknowledged. Defaults to 1.
 	MinISR int
-	// Users are names and passwords for SASL/PLAIN. When there are any, each server has
-	// a second listener that demands it; see Cluster.SASLBootstrap.
+	// Users maps names to passwords for SASL/PLAIN. If it is not empty, each server has
+	// a second listener that requires authentication; see Cluster.SASLBootstrap.
 	Users map[string]string
-	// Config are further entries of every server's configuration file, such as
-	// "log.segment.file-size": "64kb". They win over those that the cluster chooses.
+	// Config has additional settings for every server, such as "log.segment.file-size":
+	// "64kb". They override the cluster's defaults.
 	Config map[string]string
 	// Lake gives the cluster a lakehouse: a Paimon warehouse in a directory.
 	Lake bool
 	// S3 adds the servers' plugin for S3. Config must have remote.data.dir and its settings.
 	S3 bool
-	// QuickStart lets the JVMs compile with the fast compiler only: less work at the
-	// start, and a lower speed ever after. Tests want it, benchmarks do not.
+	// QuickStart limits the JVMs to the fast compiler, so they start sooner but run
+	// more slowly. Use it for tests, not for benchmarks.
 	QuickStart bool
 }
 
@@ -60,16 +60,14 @@ type Cluster struct {
 	release   []func()
 }
 
-// startTimeout bounds the start of one server. A quiet machine needs 2 seconds; one
-// that compiles several packages and runs other clusters meanwhile needs a multiple of
-// that.
+// startTimeout limits the start of one server. That takes 2 seconds on an idle
+// machine, and much longer on a busy one.
 const startTimeout = 5 * time.Minute
 
-// StartCluster fetches the jars if they are not in the cache, starts all servers and
-// returns when each tablet server knows all the others, that is, when tables can be
-// made. An error shows the end of the failed server's log, and nothing is left running.
-// The end of ctx afterwards does not stop the cluster: Close does, and on Linux the end
-// of the process.
+// StartCluster downloads missing jars, starts all servers, and waits until tables
+// can be created. If it fails, it stops the servers and returns an error with the
+// end of the failed server's log. ctx limits only the start. The cluster runs until
+// Close is called or, on Linux, the process exits.
 func StartCluster(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	o.TabletServers = max(o.TabletServers, 1)
 	o.ReplicationFactor = max(o.ReplicationFactor, 1)
@@ -142,8 +140,8 @@ func (c *Cluster) start(ctx context.Context, classPath string, o ClusterOptions)
 	return nil
 }
 
-// layOut writes all configuration files and makes the servers, none of them started. Of
-// the ports the first is ZooKeeper's; each Fluss server takes two.
+// layOut writes the configuration files and creates the servers without starting
+// them. ZooKeeper uses the first port, and each Fluss server uses two.
 func (c *Cluster) layOut(classPath string, ports []int, o ClusterOptions) error {
 	args := []string{"--add-opens=java.base/java.nio=ALL-UNNAMED", "-Dorg.slf4j.simpleLogger.showDateTime=true"}
 	if o.QuickStart {

@@ -15,8 +15,8 @@ var lakeJars = javatest.Bundle{Name: "fluss-lake", POM: lakePOM, Whole: []string
 // LakeDir returns the directory of the warehouse: see ClusterOptions.Lake.
 func (c *Cluster) LakeDir() string { return filepath.Join(c.dir, "lake") }
 
-// LakeConfig returns what makes a cluster one with a lakehouse. The job that moves
-// tables into it takes the same entries.
+// LakeConfig returns the settings that enable the lakehouse. The tiering job needs
+// the same settings.
 func (c *Cluster) LakeConfig() map[string]string {
 	return map[string]string{
 		"datalake.format": "paimon", "datalake.paimon.metastore": "filesystem", "datalake.paimon.warehouse": c.LakeDir(),

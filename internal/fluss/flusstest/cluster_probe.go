@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The probe asks a server for metadata by hand-made bytes. It does not use the client
-// of this module: the harness must not depend on the code that is tested with it.
+// The probe encodes its metadata request by hand, because the harness must not
+// depend on the client under test.
 
 // metadataRequest is GET_METADATA (1012) version 0 with request id 1 and an empty body,
 // which asks about the servers and no table.
@@ -33,8 +33,8 @@ const maxProbeResponse = 1 << 16
 
 var errProbeResponse = errors.New("unreadable metadata response")
 
-// liveTabletServers returns the ids of the tablet servers that the server at addr holds
-// to be alive.
+// liveTabletServers returns the IDs of the tablet servers that the server at addr
+// considers alive.
 func liveTabletServers(ctx context.Context, addr string) (map[int]bool, error) {
 	conn, err := dialProbe(ctx, addr)
 	if err != nil {
@@ -44,7 +44,7 @@ func liveTabletServers(ctx context.Context, addr string) (map[int]bool, error) {
 	return askTabletServers(conn)
 }
 
-// dialProbe connects to a server and bounds all that happens on the connection.
+// dialProbe connects to a server and sets a deadline on the connection.
 func dialProbe(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -9,9 +9,8 @@ import (
 	"github.com/intentlog/intentlog/internal/test/javatest"
 )
 
-// Server is one server of a [Cluster]: its coordinator or a tablet server. It keeps its
-// address and its data over a kill and a start. Its methods may be called from several
-// goroutines.
+// Server is the coordinator or a tablet server of a [Cluster]. It keeps its address
+// and data across restarts. Its methods are safe for concurrent use.
 type Server struct {
 	cluster  *Cluster
 	name     string
@@ -21,7 +20,7 @@ type Server struct {
 	dir      string
 	command  javatest.Command
 
-	mu   sync.Mutex        // serialises starts and ends
+	mu   sync.Mutex        // serializes starting and stopping
 	proc *javatest.Process // the last one started, perhaps ended; nil before the first
 }
 
@@ -55,8 +54,8 @@ func (s *Server) Kill() {
 	}
 }
 
-// Stop ends the server in good order, by SIGTERM, and returns when its process is gone.
-// It is killed when that takes too long.
+// Stop sends SIGTERM and waits for the server to exit. It kills the server after a
+// timeout.
 func (s *Server) Stop(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +84,7 @@ func (s *Server) Restart(ctx context.Context) error {
 	return nil
 }
 
-// LogTail returns the last n lines of what the server has written.
+// LogTail returns the last n lines of the server's log.
 func (s *Server) LogTail(n int) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,10 +24,10 @@ func NewCluster(tb testing.TB, o ClusterOptions) *Cluster {
 	return c
 }
 
-// SharedCluster returns the one cluster that all tests of a test binary share, and
-// starts it for the first. It has one tablet server, so tests choose names of their own
-// for databases and kill nothing. It is not closed: it ends, on Linux, with the test
-// binary, in whatever way that ends.
+// SharedCluster returns a cluster with one tablet server that all tests of a binary
+// share. The first call starts it. Tests must use unique database names and must not
+// kill its servers. The cluster is never closed; on Linux it exits with the test
+// binary.
 func SharedCluster(tb testing.TB) *Cluster {
 	tb.Helper()
 	RequireCluster(tb)
@@ -47,9 +47,8 @@ var shared = sync.OnceValues(func() (*Cluster, error) {
 	})
 })
 
-// RequireCluster skips or fails the test where a cluster cannot be started: without
-// Java, or where Maven cannot fetch the jars. The first time they are 86 megabytes; go
-// test -short fetches nothing.
+// RequireCluster skips or fails the test if Java is missing or Maven can't download
+// the jars. The first download is 86 MB. With go test -short, nothing is downloaded.
 func RequireCluster(tb testing.TB) {
 	tb.Helper()
 	testenv.Feature(tb, testenv.Fluss, func() error { return clusterJars.Available(tb.Context()) })

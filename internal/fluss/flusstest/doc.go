@@ -1,13 +1,10 @@
-// Package flusstest gives tests and example programs a Fluss to talk to: a real one
-// or a fake one.
+// Package flusstest provides real and fake Fluss clusters for tests and examples.
 //
-// A [Cluster] is real: ZooKeeper, a coordinator and tablet servers of Apache Fluss,
-// each a JVM of its own, on free loopback ports. The jars come from Maven once and
-// are kept in the user's cache directory. Tests share one cluster of one tablet
-// server by [SharedCluster], or start their own with [NewCluster]; both skip the
-// test where there is no Java (see package needs). Other programs call
-// [StartCluster].
+// A [Cluster] runs ZooKeeper, a coordinator and tablet servers in separate JVMs, on
+// free loopback ports. Maven downloads the jars once, to the user's cache directory.
+// Tests use [SharedCluster], or start their own with [NewCluster]. Both skip the
+// test if Java is missing; see package testenv. Other programs call [StartCluster].
 //
-// The fake speaks the same frames inside the test's process, in no time, and can be
-// told to answer wrongly, late or not at all.
+// A [Fake] implements the same protocol in the test's process. A test can make it
+// corrupt, delay or drop responses.
 package flusstest

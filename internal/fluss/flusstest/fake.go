@@ -18,9 +18,9 @@ type FakeOptions struct {
 	TCP     bool              // listen on loopback ports; otherwise only Dial reaches the fake
 }
 
-// Fake is a Fluss cluster inside this process. It speaks the real frames, keeps its
-// tables in memory, assigns offsets, checks leaders, remembers the last five batches
-// of each writer as a real server does, and does to any request what its hook says.
+// Fake is an in-memory Fluss cluster that implements the real protocol. Like a real
+// server, it assigns offsets, checks leaders, and remembers the last five batches of
+// each writer. A hook can inject a fault into any request.
 //
 // Without TCP its connections are net.Pipe ends that Dial makes, and every wait in
 // it is on a channel or a timer, so that it works in a testing/synctest bubble.
@@ -144,9 +144,9 @@ func (f *Fake) Start(tablet int) {
 	f.nodes[tablet+1].down = false
 }
 
-// SetHook makes hook decide about every request from now on, but for those that have
-// been read already. hook is called by one goroutine per connection; nil removes it.
-// It must not call the client it serves.
+// SetHook sets the function that chooses the Action for each request that is read
+// from now on. A nil hook removes it. The hook runs in one goroutine per connection,
+// and must not call the client that it serves.
 func (f *Fake) SetHook(hook func(Request) Action) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -203,7 +203,7 @@ func (f *Fake) ForgetWriters(path msg.TablePath, bucket int) {
 	clear(f.tables[path].buckets[bucket].writers)
 }
 
-// SetSchema gives a table a further schema, which becomes its current one.
+// SetSchema adds a schema to a table and makes it the current one.
 func (f *Fake) SetSchema(path msg.TablePath, id int32, schemaJSON string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -221,8 +221,8 @@ func (f *Fake) Batches(path msg.TablePath, bucket int) [][]byte {
 	return out
 }
 
-// AppendRaw puts bytes into the log of a bucket as they are, as a batch from base on
-// that takes n offsets.
+// AppendRaw appends unchecked bytes to a bucket, as a batch of n offsets that starts
+// at base.
 func (f *Fake) AppendRaw(path msg.TablePath, bucket int, base, n int64, bytes []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -241,7 +241,7 @@ func (f *Fake) accept(n *node) {
 	}
 }
 
-// serve starts to answer on a connection. It returns false when the server is down.
+// serve starts serving a connection. It returns false if the server is down.
 func (f *Fake) serve(n *node, nc net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -256,7 +256,7 @@ func (f *Fake) serve(n *node, nc net.Conn) bool {
 	return true
 }
 
-// pause waits, but not longer than the fake lives.
+// pause sleeps, and returns early if the fake is closed.
 func (f *Fake) pause(d time.Duration, until <-chan struct{}) bool {
 	if d > 0 {
 		t := time.NewTimer(d)

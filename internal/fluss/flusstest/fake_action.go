@@ -10,22 +10,21 @@ import (
 type Request struct {
 	Serial  int    // position among all requests of the fake, from 1
 	Nth     int    // position among the requests of the same API, from 1
-	Addr    string // the server that it came to
+	Addr    string // the server that received it
 	Key     msg.Key
 	Version int16
 	Message msg.Request // nil when the fake does not know the API or cannot decode the request
 }
 
-// Action is what happens to a request. The zero Action lets the fake answer as a
-// real server would. What is set is done in the order of the fields.
+// Action determines how the fake handles a request. With the zero Action, it
+// responds like a real server. The fields apply in order.
 type Action struct {
-	// DropRequest forgets the request: it has no effect and no response.
+	// DropRequest discards the request, without an effect or a response.
 	DropRequest bool
-	// Skip leaves out the effect of the request; what is answered is then up to
-	// Code, BucketCode or Raw.
+	// Skip prevents the request's effect. Code, BucketCode or Raw determines the
+	// response.
 	Skip bool
-	// Duplicate gives the request its effect twice, as if the network had; the
-	// response is that of the first time.
+	// Duplicate applies the request twice, and sends the first response.
 	Duplicate bool
 	// Edit, when set, may change the response.
 	Edit func(response msg.Message)
@@ -41,7 +40,7 @@ type Action struct {
 	// held up.
 	Delay time.Duration
 	Until <-chan struct{}
-	// DropResponse keeps the response to itself.
+	// DropResponse discards the response.
 	DropResponse bool
 	// Half writes only the first half of the response and closes the connection.
 	Half bool
@@ -49,8 +48,8 @@ type Action struct {
 	Close bool
 }
 
-// Refuse is the Action that answers every bucket with an error code without doing
-// what was asked.
+// Refuse returns an Action that skips the request and responds with an error code
+// for every bucket.
 func Refuse(code msg.Code) Action { return Action{Skip: true, BucketCode: code} }
 
 // EditFetch is the Action that changes each bucket of a FetchLog response.
@@ -68,7 +67,7 @@ func EditFetch(edit func(*msg.FetchLogResult)) Action {
 	}}
 }
 
-// refuseBuckets makes the response to req that has the code in each bucket; false when
+// refuseBuckets returns a response to req with the code in each bucket, or false if
 // the API has no buckets.
 func refuseBuckets(req msg.Request, code msg.Code) (msg.Message, bool) {
 	fail := msg.Failure{Code: code, Message: "as the hook wants it"}

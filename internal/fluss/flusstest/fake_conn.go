@@ -16,7 +16,7 @@ type fakeConn struct {
 	f       *Fake
 	node    *node
 	nc      net.Conn
-	writing chan struct{} // one token; who has it may write to nc
+	writing chan struct{} // has a token that guards writes to nc
 	user    bool          // authenticated; used by loop only
 }
 
@@ -39,7 +39,7 @@ func (c *fakeConn) loop() {
 	}
 }
 
-// handle acts on one request. It returns false when the connection is to end.
+// handle handles one request. It returns false if the connection should be closed.
 func (c *fakeConn) handle(in wire.Request) bool {
 	req := c.f.observe(c.node, in)
 	act := Action{}
@@ -57,7 +57,7 @@ func (c *fakeConn) handle(in wire.Request) bool {
 		var known bool
 		kind, response, after, known = c.f.apply(c, req)
 		if !known {
-			return true // as a real server: no response to what it cannot read
+			return true // a real server also ignores unreadable requests
 		}
 		if act.Duplicate {
 			_, _, _, _ = c.f.apply(c, req)
@@ -104,7 +104,7 @@ func (c *fakeConn) handle(in wire.Request) bool {
 	return true
 }
 
-// respond writes a response. It returns false when the connection is to end.
+// respond writes a response. It returns false if the connection should be closed.
 func (c *fakeConn) respond(frame []byte, act Action) bool {
 	switch {
 	case act.Close:
@@ -138,8 +138,8 @@ func (f *Fake) observe(n *node, in wire.Request) Request {
 	return req
 }
 
-// apply gives a request its effect. known is false when nothing is to be answered.
-// When after is not nil, it waits for the response.
+// apply executes a request. known is false if the request gets no response. If after
+// is not nil, it waits for the response.
 func (f *Fake) apply(c *fakeConn, req Request) (kind wire.Kind, response msg.Message, after func() msg.Message, known bool) {
 	if req.Message == nil {
 		return 0, nil, nil, false
@@ -173,8 +173,8 @@ func (f *Fake) apply(c *fakeConn, req Request) (kind wire.Kind, response msg.Mes
 	return wire.KindSuccess, response, nil, true
 }
 
-// longPoll answers a fetch as soon as there is something to say, at the latest when
-// its time is over.
+// longPoll responds to a fetch as soon as it has a result, or when its wait time
+// ends.
 func (f *Fake) longPoll(n *node, req *msg.FetchLogRequest) msg.Message {
 	var over <-chan time.Time
 	for {

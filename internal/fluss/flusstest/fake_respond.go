@@ -11,8 +11,8 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/msg"
 )
 
-// respondLocked gives a request its effect and answers it. A code means that the
-// request fails as a whole.
+// respondLocked executes a request and returns its response. A nonzero code means
+// that the whole request failed.
 func (f *Fake) respondLocked(n *node, req msg.Request) (msg.Message, msg.Code, string) {
 	switch m := req.(type) {
 	case *msg.ApiVersionsRequest:
@@ -208,8 +208,8 @@ func (f *Fake) produce(n *node, m *msg.ProduceLogRequest) msg.Message {
 	return out
 }
 
-// fetchLocked answers a fetch as things stand. some is false when there is nothing
-// to say yet; changed is then closed when there may be.
+// fetchLocked responds to a fetch without waiting. some is false if there is no
+// result yet; changed is then closed when there may be one.
 func (f *Fake) fetchLocked(n *node, m *msg.FetchLogRequest) (out *msg.FetchLogResponse, changed <-chan struct{}, some bool) {
 	out = &msg.FetchLogResponse{}
 	for _, t := range m.Tables {
@@ -229,7 +229,7 @@ func (f *Fake) fetchLocked(n *node, m *msg.FetchLogRequest) (out *msg.FetchLogRe
 	return out, changed, some
 }
 
-// offsets does not ask who leads, as a real server does not.
+// offsets doesn't check leadership, and neither does a real server.
 func (f *Fake) offsets(m *msg.ListOffsetsRequest) msg.Message {
 	out := &msg.ListOffsetsResponse{}
 	for _, id := range m.Buckets {

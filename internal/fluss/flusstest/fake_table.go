@@ -58,8 +58,7 @@ func (t *fakeTable) describe() []byte {
 // window is how many batches of a writer a bucket remembers.
 const window = 5
 
-// fakeBucket is the log of a bucket, and the rows of one of a table with a primary
-// key.
+// fakeBucket has the log of a bucket and, for a primary-key table, its rows.
 type fakeBucket struct {
 	leader  int32
 	epoch   int32 // of the leader
@@ -86,8 +85,8 @@ func newFakeBucket(leader int32) *fakeBucket {
 	return &fakeBucket{leader: leader, writers: map[int64][]sequence{}, rows: map[string][]byte{}, changed: make(chan struct{})}
 }
 
-// produce appends one batch and returns its base offset. Bytes that are no batch at
-// all are acknowledged with -1, as they really are.
+// produce appends one batch and returns its base offset. Like a real server, it
+// acknowledges data that is not a batch with -1.
 func (b *fakeBucket) produce(records []byte) (int64, msg.Code) {
 	if len(records) == 0 {
 		return -1, msg.None
@@ -145,8 +144,8 @@ func (b *fakeBucket) truncate(to int64) {
 	}
 }
 
-// fetch returns the log from the batch that holds an offset on. The first batch
-// comes whole, the last is cut where the limit falls.
+// fetch returns the log, starting with the batch that contains an offset. The first
+// batch is always complete, and the last is truncated at the limit.
 func (b *fakeBucket) fetch(offset int64, limit int) ([]byte, msg.Code) {
 	if offset == -2 {
 		offset = b.start

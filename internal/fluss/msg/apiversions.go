@@ -2,7 +2,7 @@ package msg
 
 import "github.com/intentlog/intentlog/internal/fluss/wire"
 
-// ApiVersionsRequest asks which APIs a server has. Any server answers it, also
+// ApiVersionsRequest asks which APIs a server supports. Any server accepts it, even
 // before authentication.
 type ApiVersionsRequest struct {
 	Software, Version string

@@ -87,7 +87,7 @@ func (m *FetchLogTable) Decode(b []byte) error {
 type FetchLogBucket struct {
 	Bucket   int32
 	Offset   int64
-	MaxBytes int32 // the first batch comes whole, even when it is larger
+	MaxBytes int32 // the first batch is complete even if it is larger
 }
 
 // Append implements Message.

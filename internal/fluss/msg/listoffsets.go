@@ -5,7 +5,7 @@ import "github.com/intentlog/intentlog/internal/fluss/wire"
 // The values of ListOffsetsRequest.Type.
 const (
 	OffsetEarliest  = 0
-	OffsetLatest    = 1 // the high watermark of whichever replica answers
+	OffsetLatest    = 1 // the high watermark of the responding replica
 	OffsetTimestamp = 2
 )
 
@@ -52,7 +52,7 @@ func (m *ListOffsetsRequest) Decode(b []byte) error {
 	return r.Done(1, 2, 3)
 }
 
-// ListOffsetsResponse answers per bucket, in any order.
+// ListOffsetsResponse has a result for each bucket, in any order.
 type ListOffsetsResponse struct {
 	Buckets []ListOffsetsResult
 }

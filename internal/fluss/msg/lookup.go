@@ -67,7 +67,7 @@ func (m *LookupBucket) Decode(b []byte) error {
 	return r.Done(2)
 }
 
-// LookupResponse answers per bucket.
+// LookupResponse has a result for each bucket.
 type LookupResponse struct {
 	Buckets []LookupResult
 }

@@ -78,7 +78,7 @@ func (m *MetadataResponse) Decode(b []byte) error {
 	return r.Done()
 }
 
-// TableMetadata is where a table's buckets are.
+// TableMetadata locates the buckets of a table.
 type TableMetadata struct {
 	Path              TablePath
 	TableID           int64
@@ -128,10 +128,10 @@ func (m *TableMetadata) Decode(b []byte) error {
 	return r.Done(1, 2, 3)
 }
 
-// BucketMetadata is where one bucket is.
+// BucketMetadata has the leader and the replicas of a bucket.
 type BucketMetadata struct {
 	Bucket   int32
-	Leader   *int32 // nil while one is elected
+	Leader   *int32 // nil during an election
 	Replicas []int32
 	Epoch    *int32 // of the leader, -1 before the first; nil where the server does not know the table
 }

@@ -42,7 +42,7 @@ const (
 	KeyDescribeClusterConfigs Key = 1045
 )
 
-// api is what is known of one API.
+// api describes one API.
 type api struct {
 	name     string
 	max      int16 // highest version this client speaks; the lowest is 0

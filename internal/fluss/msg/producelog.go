@@ -6,9 +6,8 @@ import "github.com/intentlog/intentlog/internal/fluss/wire"
 // uses another value.
 const AcksAll = -1
 
-// ProduceLogRequest appends to the log of buckets; it goes to their leader. One
-// batch per bucket and request: a duplicate beside a new batch makes the server drop
-// both.
+// ProduceLogRequest asks a leader to append to its buckets. It must have only one
+// batch per bucket: if a duplicate accompanies a new batch, the server drops both.
 type ProduceLogRequest struct {
 	Acks      int32
 	TableID   int64
@@ -116,8 +115,8 @@ func (m *ProduceLogResponse) Decode(b []byte) (err error) {
 	return err
 }
 
-// ProduceLogResult is the response for one bucket. BaseOffset is -1 when the server
-// named none: then nothing was appended, even without an error code.
+// ProduceLogResult is the response for one bucket. BaseOffset is -1 if the server
+// returned none. In that case nothing was appended, even if there is no error code.
 type ProduceLogResult struct {
 	Partition *int64
 	Bucket    int32

@@ -2,9 +2,8 @@ package msg
 
 import "github.com/intentlog/intentlog/internal/fluss/wire"
 
-// PutKvRequest writes all columns of rows of a primary-key table; it goes to the
-// leader of the buckets. The aggregation mode is never sent: it lets a writer get
-// round the table's merge engine.
+// PutKvRequest asks a leader to write complete rows to a primary-key table. It omits
+// the aggregation mode, which would let a writer bypass the table's merge engine.
 type PutKvRequest struct {
 	Acks      int32
 	TableID   int64

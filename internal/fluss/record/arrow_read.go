@@ -17,14 +17,14 @@ type column struct {
 	kind     row.Kind
 	nullable bool // there are nulls, and validity says where
 	width    int  // bytes of a value; 0 for texts and booleans
-	validity int  // one bit a row, 0 for NULL
+	validity int  // one bit per row, 0 for NULL
 	offsets  int  // texts: int32 for each row and one more
 	data     int
 	size     int // of data
 }
 
-// value puts the value of row i into v. It is false when a text lies outside its
-// buffer.
+// value stores the value of row i in v. It returns false if a string is out of
+// bounds.
 func (c *column) value(body string, i int, v *row.Value) bool {
 	if c.nullable && body[c.validity+i>>3]>>(i&7)&1 == 0 {
 		*v = row.Value{}
@@ -137,8 +137,7 @@ func (d *Decoder) locate(m arrowMessage, body []byte) {
 	d.body = string(body)
 }
 
-// bufferList hands out the buffers of an ARROW body in order: offset and length as
-// the metadata has them.
+// bufferList iterates over the offsets and lengths of the buffers in an ARROW body.
 type bufferList struct {
 	entries []byte // pairs of int64
 	size    int    // of the body

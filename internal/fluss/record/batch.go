@@ -87,9 +87,9 @@ type Scanner struct {
 // records and does not modify it.
 func NewScanner(records []byte) *Scanner { return &Scanner{rest: records} }
 
-// Next returns the next batch. The error is io.EOF at a clean end, ErrCut when the
-// rest is the beginning of a batch, and else a *CorruptError or *UnsupportedError;
-// it stays the same on further calls.
+// Next returns the next batch. It returns io.EOF at the end, ErrCut for a truncated
+// batch, and a *CorruptError or *UnsupportedError for an unreadable one. Later calls
+// return the same error.
 func (s *Scanner) Next() (Batch, error) {
 	if s.err != nil {
 		return Batch{}, s.err
@@ -174,8 +174,8 @@ func parse(p []byte) (Batch, error) {
 // Checksum is the checksum in the header of a whole batch of magic 0.
 func Checksum(batch []byte) uint32 { return binary.LittleEndian.Uint32(batch[crcAt:]) }
 
-// Stamp sets, in a whole batch of magic 0, what a server sets when it appends: base
-// offset and commit time.
+// Stamp sets the base offset and commit time of a complete batch with magic 0, as a
+// server does on append.
 func Stamp(batch []byte, base, commitMillis int64) {
 	binary.LittleEndian.PutUint64(batch, uint64(base))
 	binary.LittleEndian.PutUint64(batch[commitAt:], uint64(commitMillis))

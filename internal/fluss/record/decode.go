@@ -35,7 +35,7 @@ type Decoder struct {
 	inflater
 
 	batch   Batch
-	changes string // one byte a record of an ARROW batch that is not append-only
+	changes string // one byte per record, for an ARROW batch that is not append-only
 	columns []column
 	body    string        // ARROW: the data that the columns point into
 	records byteio.Reader // INDEXED: what is unread

@@ -22,8 +22,7 @@ type Meta struct {
 	Sequence int32 // per writer and bucket: 0, then one more for each batch; -1 without idempotence
 }
 
-// An Encoder makes log batches of one schema. It is immutable and may be used by
-// several goroutines.
+// An Encoder encodes log batches of one schema. It is safe for concurrent use.
 type Encoder struct {
 	schema row.Schema
 	format Format
@@ -65,9 +64,9 @@ func (e *Encoder) Append(dst []byte, m Meta, rows []row.Value) ([]byte, error) {
 		}
 	}
 	count := len(rows) / columns
-	// An upper bound on everything but the texts, taken before any byte is written:
-	// 8 bytes of value, 4 of length or offset and 1 of null bits a cell, and per
-	// batch and column the header, the template and padding.
+	// Compute an upper bound for the size without strings before writing. Each cell
+	// needs 8 bytes for its value, 4 for a length or offset, and 1 for null bits. The
+	// header, the template and padding add a fixed amount per batch and column.
 	bound := headerSize + len(e.arrow.message) + 32*columns + 5*count + 13*len(rows) + text
 	if bound > math.MaxInt32 {
 		return dst, ErrTooLarge

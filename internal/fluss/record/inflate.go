@@ -11,9 +11,9 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// Arrow compresses each buffer by itself: int64 size of the plain bytes, then one
-// frame; size -1 means that the plain bytes follow as they are. An empty buffer has
-// no size either.
+// Arrow compresses each buffer separately, as an int64 uncompressed size followed by
+// one frame. A size of -1 means that the data is not compressed. An empty buffer has
+// no size prefix.
 
 var errSize = errors.New("other size than declared")
 
@@ -69,8 +69,8 @@ func (f *inflater) inflate(codec int, list, body []byte, limit, offset int64) (p
 // buffer is a parsed compressed buffer.
 type buffer struct {
 	content []byte
-	size    int64 // when plain, as declared
-	stored  bool  // content is plain
+	size    int64 // declared uncompressed size
+	stored  bool  // content is not compressed
 }
 
 func parseBuffer(b []byte) (buffer, error) {

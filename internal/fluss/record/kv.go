@@ -86,7 +86,7 @@ type ValueScanner struct {
 	err     error
 }
 
-// NewValueScanner returns a scanner of one value batch. No bytes at all are an empty
+// NewValueScanner returns a scanner of one value batch. Empty input is an empty
 // batch.
 func NewValueScanner(records string) *ValueScanner {
 	s := &ValueScanner{}
@@ -109,9 +109,9 @@ func NewValueScanner(records string) *ValueScanner {
 	return s
 }
 
-// Next returns the next value's schema ID and COMPACTED row. The error is io.EOF
-// after the last, and else a *CorruptError or *UnsupportedError; it stays the same
-// on further calls.
+// Next returns the next value's schema ID and COMPACTED row. It returns io.EOF at
+// the end, and a *CorruptError or *UnsupportedError for unreadable input. Later
+// calls return the same error.
 func (s *ValueScanner) Next() (schemaID int16, compacted string, err error) {
 	if s.err != nil {
 		return 0, "", s.err

@@ -91,8 +91,8 @@ func (s Schema) variable() int {
 	return n
 }
 
-// nullBytes is the size of the null bits: one a column, least significant first, 1
-// for NULL.
+// nullBytes returns the size of the null bitmap. It has one bit per column, least
+// significant first; 1 means NULL.
 func (s Schema) nullBytes() int { return (len(s) + 7) / 8 }
 
 func isNull(bits string, column int) bool { return bits[column>>3]>>(column&7)&1 == 1 }

@@ -50,12 +50,11 @@ func (k Kind) Width() int {
 	return 0
 }
 
-// Variable reports whether values of the kind have a length of their own.
+// Variable reports whether values of the kind vary in length.
 func (k Kind) Variable() bool { return k == STRING || k == BYTES }
 
-// A Value is one field of a row. It holds no interface and points to at most one
-// string, so a slice of values is a row that can be filled again and again without
-// allocation. The zero Value is NULL.
+// A Value is one field of a row. It contains no interface, so a slice of values can
+// be reused without allocation. The zero Value is NULL.
 type Value struct {
 	text string
 	bits uint64
@@ -121,8 +120,8 @@ func (v Value) IsNull() bool { return v.kind == NULL }
 // Text is the content of a STRING or BYTES value, else "".
 func (v Value) Text() string { return v.text }
 
-// Int64 is the number of a TINYINT, SMALLINT, INT or BIGINT value, 0 or 1 of a
-// BOOLEAN, and 0 of NULL.
+// Int64 returns the value of a TINYINT, SMALLINT, INT or BIGINT. It returns 0 or 1
+// for a BOOLEAN, and 0 for NULL.
 func (v Value) Int64() int64 { return int64(v.bits) }
 
 // Float64 is the number of a FLOAT or DOUBLE value.

@@ -95,9 +95,9 @@ func AppendResponse(b []byte, kind Kind, id int32, body []byte) []byte {
 	return append(b, body...)
 }
 
-// ReadHeader reads the header of the next response frame. A frame longer than limit
-// bytes is refused before anything is allocated for it. It returns [io.EOF] only
-// when not even one byte of a frame was there.
+// ReadHeader reads the header of the next response frame. It rejects a frame longer
+// than limit bytes without allocating. It returns [io.EOF] only if no bytes were
+// read.
 func ReadHeader(r io.Reader, scratch *[9]byte, limit int) (Header, error) {
 	if _, err := io.ReadFull(r, scratch[:lengthLen+1]); err != nil {
 		return Header{}, err
@@ -161,7 +161,7 @@ func ReadBody(r io.Reader, n int, buf []byte) ([]byte, error) {
 	buf = buf[:0]
 	for len(buf) < n {
 		have := len(buf)
-		// Each step at most doubles what has really arrived.
+		// Grow to at most twice the size of the data received.
 		step := min(n-have, max(have, bodyChunk))
 		if cap(buf) < have+step {
 			grown := make([]byte, have, have+step)

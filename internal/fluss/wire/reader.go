@@ -25,7 +25,7 @@ var ErrMessage = errors.New("malformed message")
 type Reader struct {
 	b     []byte
 	err   error
-	seen  uint64 // fields below 64 that were met
+	seen  uint64 // bit set of the fields below 64 that were present
 	field int
 	typ   int
 	open  bool // the value of field has not been consumed

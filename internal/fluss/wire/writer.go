@@ -20,8 +20,8 @@ func AppendInt64(b []byte, field int, v int64) []byte {
 	return binary.AppendUvarint(b, uint64(v))
 }
 
-// AppendInt32 appends an int32 field. It is sign-extended first, so that a negative
-// value takes ten bytes, as protobuf wants it.
+// AppendInt32 appends an int32 field. Protobuf requires sign extension, so a
+// negative value takes ten bytes.
 func AppendInt32(b []byte, field int, v int32) []byte { return AppendInt64(b, field, int64(v)) }
 
 // AppendBool appends a bool field.
@@ -66,8 +66,8 @@ func Begin(b []byte, field int) (out []byte, at int) {
 	return append(b, 0), len(b) + 1
 }
 
-// End writes the length of the nested message that Begin started at, moving the
-// content where the length needs more than one byte.
+// End writes the length of the nested message that Begin started. It moves the
+// content if the length needs more than one byte.
 func End(b []byte, at int) []byte {
 	n := len(b) - at
 	if n < 0x80 {
