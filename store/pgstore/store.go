@@ -47,7 +47,8 @@ var _ store.Store = (*Store)(nil)
 
 // Open opens the log in a database, given a URL or key=value pairs as for libpq. One
 // connection writes, or two under load. pool_max_conns sets the number that read, which
-// defaults to the number of processors, and at least 4.
+// defaults to the number of processors, and at least 4. Appends that call
+// [Options.OnOutcome] or wait for a locked job use another pool of that size.
 //
 // Open never changes the schema. It returns [store.ErrNotFound] if there is no log,
 // [store.ErrVersion] if the log needs [Migrate], and [store.ErrReadOnly] for a standby.
