@@ -3,6 +3,7 @@ package workertest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -17,24 +18,29 @@ import (
 
 // holdRecorder records the calls of OnHold.
 type holdRecorder struct {
-	mu       sync.Mutex
-	messages [][]intentlog.Hold
+	mu   sync.Mutex
+	seen [][]intentlog.Hold
 }
 
 func (p *holdRecorder) option(o *intentlog.Options) {
 	o.OnHold = func(_ context.Context, all []intentlog.Hold) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.messages = append(p.messages, all)
+		p.seen = append(p.seen, all)
 	}
+}
+
+// messages returns the holds of each call so far.
+func (p *holdRecorder) messages() [][]intentlog.Hold {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.seen)
 }
 
 // counts returns the number of notifications for each action or corrupt job.
 func (p *holdRecorder) counts() map[string]int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	n := map[string]int{}
-	for _, all := range p.messages {
+	for _, all := range p.messages() {
 		for _, h := range all {
 			if h.Intent.Action == "" {
 				n[h.Job]++
@@ -114,7 +120,7 @@ func TestOnHold(t *testing.T) {
 		require.Equal(t, map[string]int{"order/charge": 1}, p.counts())
 		time.Sleep(5 * time.Hour) // the service has forgotten the key
 		require.Equal(t, map[string]int{"order/charge": 2}, p.counts())
-		require.False(t, p.messages[1][0].AutoResolves)
+		require.False(t, p.messages()[1][0].AutoResolves)
 	})
 	runBubble(t, "resolved_early", func(t *testing.T) {
 		svc, p := &fakeService{}, &holdRecorder{}
@@ -150,7 +156,7 @@ func TestOnHold(t *testing.T) {
 		}
 		time.Sleep(2 * time.Hour) // each probe of the service loses its response
 		people := map[string]int{}
-		for _, all := range p.messages {
+		for _, all := range p.messages() {
 			for _, h := range all {
 				if !h.AutoResolves {
 					people[h.Intent.Action]++
@@ -161,7 +167,7 @@ func TestOnHold(t *testing.T) {
 		for action, n := range people {
 			require.Equal(t, 1, n, action)
 		}
-		require.Less(t, len(p.messages), 20)
+		require.Less(t, len(p.messages()), 20)
 		require.LessOrEqual(t, countEvents(t, st, store.HoldResolved), svc.sent(), "a hold ends only if a request is sent")
 	})
 	runBubble(t, "owner_closes", func(t *testing.T) {
