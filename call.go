@@ -101,7 +101,7 @@ func (c *sdkCall) begin(ctx context.Context) error {
 	case c.turn <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("action %q: %w", ids.Action(c.job, c.name), context.Cause(ctx))
+		return canceled(ctx, ids.Action(c.job, c.name))
 	}
 }
 

@@ -27,7 +27,7 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 		select {
 		case c.turn <- struct{}{}:
 		default:
-			return err // a request continues in the background
+			return whole(err) // a request continues in the background
 		}
 	}
 	defer c.end()

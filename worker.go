@@ -300,8 +300,18 @@ func (w *Worker) detached(ctx context.Context, action string, call func(context.
 	case got := <-done: // both were ready: prefer the result
 		return got.r, got.err
 	default:
-		return nil, fmt.Errorf("action %q: %w", action, context.Cause(ctx))
+		return nil, canceled(ctx, action)
 	}
+}
+
+// canceled returns the error of an action whose context has ended. It doesn't wrap the context's
+// cause, which may be the outcome of another action, as in an errgroup.
+func canceled(ctx context.Context, action string) error {
+	err := ctx.Err()
+	if errors.Is(context.Cause(ctx), context.DeadlineExceeded) { // see [transport.RoundTrip]
+		err = context.DeadlineExceeded
+	}
+	return fmt.Errorf("action %q: %w", action, err)
 }
 
 // growStack gives a new goroutine the stack that a call needs. The runtime would otherwise copy

@@ -3,6 +3,7 @@ package workertest
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -142,5 +143,54 @@ func TestJobDeletedDuringRun(t *testing.T) {
 		require.Equal(t, 1, svc.effectCount("order/ship"))
 		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
 		require.Zero(t, countEvents(t, st, ""))
+	})
+}
+
+// An errgroup cancels its context with the first error as the cause. That error is the outcome
+// of another action.
+func TestDoCanceledByRefusal(t *testing.T) {
+	cause := &intentlog.RejectedError{Action: "other/charge"}
+	for _, call := range []string{"Do", "Call", "Call/returns_cause", "Call/ignores_error"} {
+		runBubble(t, call, func(t *testing.T) {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
+			w := open(t, memstore.New(), "w", intentlog.Target{Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+				cancel(cause)
+				time.Sleep(time.Second)
+				return status(201), nil
+			})})
+			var err error
+			if call == "Do" {
+				_, err = w.Do(ctx, "order", "charge", pay(1))
+			} else {
+				err = w.Call(ctx, "order", "charge", func(ctx context.Context) error {
+					_, _, _, err := post(ctx, w.Client(), "https://bank.example/payments", "a=1")
+					return map[string]error{"Call": err, "Call/returns_cause": context.Cause(ctx)}[call]
+				})
+			}
+			require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+			if call != "Call/returns_cause" {
+				require.ErrorIs(t, err, context.Canceled)
+				require.False(t, intentlog.Permanent(err))
+			}
+			time.Sleep(time.Minute)
+			_, err = w.Receipt(t.Context(), "order", "charge")
+			require.NoError(t, err)
+		})
+	}
+}
+
+func TestClientForDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, memstore.New(), "w", intentlog.Target{Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+			time.Sleep(time.Minute)
+			return status(201), nil
+		})})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, w.Call(ctx, "order", "charge", func(ctx context.Context) error {
+			_, _, _, err := post(t.Context(), w.ClientFor(ctx), "https://bank.example/payments", "a=1")
+			return err
+		}), context.DeadlineExceeded)
 	})
 }
