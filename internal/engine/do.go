@@ -181,12 +181,12 @@ func (c *call) read(ctx context.Context, whole bool) error {
 		return fmt.Errorf("read history: %w", err)
 	}
 	// Events are lost by a deletion, or if an older copy of the log is restored.
-	n, since := c.seen.Events, passed(c.called)
+	n, since, a := c.seen.Events, passed(c.called), j.Action(c.action)
 	switch lost := n > j.Events || n > 0 && h.Records[n-1].EventID != c.seen.Last; {
 	case lost && !whole:
 		c.j = nil
 		return c.read(ctx, true)
-	case c.verdict && j.Action(c.action) != nil: // the outcome can still be recorded
+	case lost && c.verdict && a != nil && a.Digest == intent.Digest(c.req.Payload): // the outcome can still be recorded
 	case lost, h.Events == 0 && since > store.Landing && !h.Deleted.Before(h.Now.Add(-since)):
 		c.j = &history.Job{ID: c.job}
 		return fmt.Errorf("job %q: %w", c.job, ErrJobDeleted)
@@ -238,7 +238,7 @@ func (c *call) await(ctx context.Context) error {
 		if err := backoff.Sleep(ctx, backoff.Jitter(pause)); err != nil {
 			return err
 		}
-		c.j, c.fresh = nil, false
+		c.j, c.fresh, c.found = nil, false, nil
 		if err := c.read(ctx, false); err != nil || c.j.Events != events || c.free() {
 			return err
 		}

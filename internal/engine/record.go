@@ -29,6 +29,9 @@ func (c *call) confirm(ctx context.Context, a *history.Action, r *receipt.Receip
 		if a := c.j.Action(done.ID); a != nil && a.Status == history.Confirmed && !detail.Another(a.Receipt, text) {
 			return nil // already recorded
 		}
+		if next := c.j.Open(); next != nil && next.ID != done.ID && next.Unclaimed() { // leave it to any worker
+			return c.appendAs(ctx, detail.Claim{Program: c.program}, -1, events...)
+		}
 		return c.append(ctx, events...)
 	})
 	if err == nil && c.j.Action(done.ID).Conflict != "" {
@@ -48,10 +51,11 @@ func (c *call) confirm(ctx context.Context, a *history.Action, r *receipt.Receip
 // the request since.
 func (c *call) reject(ctx context.Context, a *history.Action) (done bool, err error) {
 	id, sure := a.ID, c.replays(a) || c.found != nil // a lookup covers all requests
+	attempt := c.j.Attempt                           // but not those of a later claim
 	err = c.persist(ctx, func() error {
 		a := c.j.Action(id)
-		if done = a != nil && a.Status.Open() && (sure || !c.doubt(a)); !done {
-			c.verdict = false
+		if done = a != nil && a.Status.Open() && (sure && c.j.Attempt == attempt || !c.doubt(a)); !done {
+			c.verdict, c.found = false, nil
 			return nil
 		}
 		return c.append(ctx, c.about(a, store.ActionRejected, detail.NewHold(c.last.Reason, c.last.Message(), c.last.Reply)))

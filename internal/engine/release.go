@@ -14,10 +14,10 @@ import (
 // outage are those whose claims can have been stored.
 const maxStranded = 4096
 
-// end notes the job if the call lost contact with the log. Its claim may then outlive it, and
-// other workers would wait for as long as this one runs.
+// end notes the job if the call's claim may outlive it: after an outage of the log, or after a late
+// receipt. Other workers would wait for as long as this one runs.
 func (c *call) end() {
-	if c.j == nil && c.claimed {
+	if c.claimed && (c.j == nil || c.ours() && !c.j.Idle()) {
 		c.strand(c.job)
 	}
 }
@@ -29,8 +29,8 @@ func (e *Engine) strand(job string) {
 	}
 }
 
-// Release gives up the claims of calls that ended during an outage of the log, so that any
-// worker can continue their jobs. It stops at the first error; the next call continues.
+// Release gives up the claims that calls have left behind, so that any worker can continue their
+// jobs. It stops at the first error; the next call continues.
 func (e *Engine) Release(ctx context.Context) {
 	for range len(e.stranded) {
 		job := <-e.stranded

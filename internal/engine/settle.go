@@ -141,7 +141,7 @@ func (c *call) begin(ctx context.Context, a *history.Action) error {
 // evidence returns the input of [decide.Decide].
 func (c *call) evidence(a *history.Action) (e decide.Evidence) {
 	free := a.FreeNext()
-	if c.ours() && !a.Unclaimed() {
+	if c.ours() && !free {
 		free = a.Free && c.sent != c.j.Attempt
 	}
 	e.Unsent = free && !a.Sent && c.sends == 0

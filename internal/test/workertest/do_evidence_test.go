@@ -182,3 +182,109 @@ func TestDoRejectedDuringFindTarget(t *testing.T) {
 		require.ErrorIs(t, err, intentlog.ErrNoEffect)
 	})
 }
+
+// A refusal says nothing about a request that an operator has allowed since.
+func TestDoRetriedDuringRefusal(t *testing.T) {
+	// retry sends the request once more. It takes effect, and its response is lost.
+	retry := func(t *testing.T, svc *fakeService, w *intentlog.Worker) {
+		_, err := w.Recover(t.Context(), "order")
+		require.NoError(t, err)
+		svc.next(loseResponse)
+		require.NoError(t, w.Resolve(t.Context(), mustHolds(t, w)[0].ID, intentlog.Retry, "ada", "the card has money"))
+	}
+	check := func(t *testing.T, svc *fakeService, w *intentlog.Worker) {
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.Equal(t, 1, svc.effectCount("order/charge"))
+		require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+	}
+	for name, inFlight := range map[string]time.Duration{"held": 0, "owner_returns": time.Second} {
+		runBubble(t, "by_lookup/"+name, func(t *testing.T) {
+			svc, st := &fakeService{}, memstore.New()
+			svc.next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) {
+				time.Sleep(inFlight)
+				return nil, errReset
+			})
+			owner := open(t, st.Reopen(), "owner", svc.target(receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+				return nil, errReset
+			}}))
+			go owner.Do(t.Context(), "order", "charge", pay(1))
+			time.Sleep(time.Second / 2)
+			log := &takesOver{Store: st.Reopen()}
+			check(t, svc, open(t, log, "w", svc.target(receipt.Contract{Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				if svc.effectCount(r.Key) > 0 {
+					return svc.lookup(ctx, r)
+				}
+				log.sees.Store(true)
+				time.Sleep(3 * time.Second) // for a heartbeat
+				retry(t, svc, owner)
+				return nil, receipt.ErrRejected
+			}}), func(o *intentlog.Options) { o.TakeoverAfter = 8 * time.Second }))
+		})
+	}
+	runBubble(t, "by_response", func(t *testing.T) {
+		svc, log := (&fakeService{}).next(refuse), newHookStore(memstore.New())
+		target := svc.target(receipt.Contract{KeyTTL: time.Hour, Replays: true})
+		log.onAppend(func(events []store.Event, do func() error) error {
+			if hasEvent(events, store.ActionRejected) {
+				log.onAppend(nil)
+				time.Sleep(time.Hour) // the key expires
+				retry(t, svc, open(t, &takesOver{Store: log.Reopen()}, "other", target))
+			}
+			return do()
+		})
+		check(t, svc, open(t, log, "w", target))
+	})
+}
+
+// The first response is lost, and the service refuses the retry.
+func TestDoRetryRefused(t *testing.T) {
+	for _, code := range []int{400, 402} {
+		for _, replays := range []bool{false, true} {
+			runBubble(t, fmt.Sprint(code, "/Replays=", replays), func(t *testing.T) {
+				sent := 0
+				w := open(t, memstore.New(), "w", intentlog.Target{
+					Base:     "https://bank.example",
+					Contract: receipt.Contract{KeyTTL: time.Hour, Replays: replays, HTTP: receipt.HTTP{FinalStatuses: []int{code}}},
+					Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+						if sent++; sent == 1 {
+							return nil, errReset
+						}
+						return status(code), nil
+					}),
+				})
+				_, err := w.Do(t.Context(), "order", "charge", pay(1))
+				require.Equal(t, 2, sent)
+				require.Equal(t, replays, errors.Is(err, intentlog.ErrNoEffect), err)
+				require.Equal(t, !replays, isHeld(err), err)
+			})
+		}
+	}
+}
+
+// An enqueued action is held before any request. The same run of the job still sends it.
+func TestJobEnqueuedActionHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, found := &fakeService{}, false
+		target := slowTarget(svc)
+		target.InDoubt = intentlog.AtMostOnce
+		w := open(t, memstore.New(), "w", target, func(o *intentlog.Options) {
+			o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
+				if !found {
+					return intentlog.Target{}, errReset
+				}
+				return target, nil
+			}
+		})
+		svc.next(respondLate("tx", func() { _ = w.Enqueue(t.Context(), "order", "mail", intent.POST("mailer", "/", nil)) }))
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			_, err := j.Do(ctx, "charge", pay(1))
+			require.NoError(t, err)
+			_, err = j.Do(ctx, "ship", pay(1))
+			require.ErrorIs(t, err, receipt.ReasonUnknownTarget)
+			found = true
+			_, err = j.Do(ctx, "ship", pay(1))
+			return err
+		}))
+		require.Equal(t, 1, svc.effectCount("order/mail"))
+	})
+}

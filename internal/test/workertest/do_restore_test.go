@@ -87,6 +87,18 @@ func TestDoLogRestored(t *testing.T) {
 			require.NoError(t, err)
 		}
 	})
+	runBubble(t, "name_used_again", func(t *testing.T) {
+		svc, log := &fakeService{}, newRestorable()
+		w, other := open(t, log, "w", slowTarget(svc)), open(t, log, "other", slowTarget(svc))
+		svc.next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) {
+			log.now.Store(memstore.New())
+			_, _ = other.Do(t.Context(), "order", "charge", pay(2))
+			return nil, receipt.ErrRejected
+		})
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.JSONEq(t, `{"amount":2}`, svc.bodies["order/charge"])
+		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
+	})
 	run("in_job", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
 		svc.next(log.dump(t, respond))
 		require.ErrorIs(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {

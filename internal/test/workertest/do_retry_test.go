@@ -148,19 +148,20 @@ func TestDoLookupFindsRefusal(t *testing.T) {
 func TestDoClockSkew(t *testing.T) {
 	for name, skew := range map[string]time.Duration{"year_ahead": 365 * 24 * time.Hour, "year_behind": -365 * 24 * time.Hour} {
 		runBubble(t, name, func(t *testing.T) {
-			svc := (&fakeService{dedupes: true}).next(loseResponse)
+			svc := &fakeService{dedupes: true}
 			st := memstore.NewWith(&memstore.Options{Now: func() time.Time { return time.Now().Add(skew) }})
 			w := open(t, st.Reopen(), "w", svc.target(keysForDay))
-			ctx, leave := context.WithTimeout(t.Context(), time.Millisecond)
-			defer leave()
-			_, err := w.Do(ctx, "order", "charge", pay(1))
-			require.Error(t, err)
+			leaveOpen(t, w, svc, "order", "later")
 			require.NoError(t, w.Close())
 			time.Sleep(time.Hour)
-			_, err = open(t, st.Reopen(), "w", svc.target(keysForDay)).Do(t.Context(), "order", "charge", pay(1))
+			w = open(t, st.Reopen(), "w", svc.target(keysForDay))
+			_, err := w.Do(t.Context(), "order", "charge", pay(1))
 			require.NoError(t, err)
 			require.Equal(t, 1, svc.effectCount("order/charge"))
-			time.Sleep(30 * time.Hour)
+			require.NoError(t, w.Close())
+			time.Sleep(24 * time.Hour)
+			_, err = open(t, st.Reopen(), "w", svc.target(keysForDay)).Do(t.Context(), "later", "charge", pay(1))
+			require.ErrorIs(t, err, receipt.ReasonKeyExpired)
 		})
 	}
 }

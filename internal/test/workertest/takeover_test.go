@@ -64,10 +64,12 @@ func TestTakeover(t *testing.T) {
 	})
 	runBubble(t, "owner_closed", func(t *testing.T) {
 		svc, st := &fakeService{dedupes: true}, memstore.New()
-		owner := open(t, st.Reopen(), "owner", svc.target(keysForDay))
+		log := newHookStore(st)
+		owner := open(t, log, "owner", svc.target(keysForDay))
 		require.Error(t, owner.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 			_, err := j.Do(ctx, "charge", pay(1))
 			require.NoError(t, err)
+			log.onAppend(func([]store.Event, func() error) error { return store.ErrClosed }) // the claim stays
 			return errReset
 		}))
 		require.NoError(t, owner.Close())
@@ -165,4 +167,50 @@ func TestDoAfterOutage(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 1, svc.sent())
 	})
+}
+
+// takesOver is a log whose worker takes all others for dead, until sees is true.
+type takesOver struct {
+	store.Store
+	sees atomic.Bool
+}
+
+func (s *takesOver) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
+	if s.sees.Load() {
+		return s.Store.Heartbeat(ctx, me)
+	}
+	return nil, nil
+}
+
+// A worker without Run records a late receipt. That must not keep others from the next action.
+func TestTakeoverAfterLateReceipt(t *testing.T) {
+	for _, next := range []string{"enqueued", "in_flight"} {
+		runBubble(t, next, func(t *testing.T) {
+			svc, st := (&fakeService{}).next(slowly(time.Second)), memstore.New()
+			target := slowTarget(svc)
+			target.InDoubt = intentlog.AtMostOnce
+			go open(t, st.Reopen(), "without-run", target).Do(t.Context(), "order", "charge", pay(1))
+			synctest.Wait()
+			hasty := open(t, &takesOver{Store: st.Reopen()}, "hasty", target)
+			_, err := hasty.Do(t.Context(), "order", "charge", pay(1))
+			require.ErrorIs(t, err, intentlog.ErrAbandoned)
+			var want error
+			if next == "enqueued" {
+				require.NoError(t, hasty.Enqueue(t.Context(), "order", "mail", pay(2)))
+			} else {
+				want = intentlog.ErrAbandoned
+				svc.next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) {
+					<-t.Context().Done() // as if the process was killed
+					return nil, errReset
+				})
+				go hasty.Do(t.Context(), "order", "mail", pay(2))
+			}
+			time.Sleep(2 * time.Second)
+			other := open(t, st.Reopen(), "other", target)
+			startRun(t, other)
+			time.Sleep(2 * time.Minute)
+			_, err = other.Receipt(t.Context(), "order", "mail")
+			require.ErrorIs(t, err, want)
+		})
+	}
 }
