@@ -170,12 +170,12 @@ func (w *Worker) notify(ctx context.Context) {
 // process.
 func (w *Worker) inherit(ctx context.Context, f store.Filter) {
 	f.States = []store.State{store.Held}
-	w.listHolds(ctx, f, w.adopt)
+	w.listHolds(ctx, f, func(e store.Entry) { w.adopt(ctx, e) })
 }
 
 // adopt queues a held job for OnHold, unless another running worker reports it.
-func (w *Worker) adopt(e store.Entry) {
-	if e.Worker == "" || !w.heartbeat.Alive(e.Worker) {
+func (w *Worker) adopt(ctx context.Context, e store.Entry) {
+	if !w.elsewhere(ctx, e) {
 		w.holds.note(notice{job: e.Job, since: e.Since, auto: !e.Due.IsZero() && autoResolves(receipt.Reason(e.Reason))})
 	}
 }
@@ -200,7 +200,7 @@ func (w *Worker) refreshNotices(ctx context.Context) {
 	complete := w.listHolds(ctx, open, func(e store.Entry) {
 		delete(ended, e.Job)
 		if e.State == store.Held && e.Due.IsZero() {
-			w.adopt(e)
+			w.adopt(ctx, e)
 		}
 	})
 	if !complete {

@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -140,12 +141,27 @@ func (w *Worker) Unfinished(ctx context.Context) (jobs []string, err error) {
 	}
 	defer leave()
 	err = w.list(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
-		if !w.engine.Running(e.Job) && (e.Worker == "" || !w.heartbeat.Alive(e.Worker)) {
+		if !w.engine.Running(e.Job) && !w.elsewhere(ctx, e) {
 			jobs = append(jobs, e.Job)
 		}
 	})
 	slices.Sort(jobs)
 	return jobs, err
+}
+
+// elsewhere reports whether another running worker has the job.
+func (w *Worker) elsewhere(ctx context.Context, e store.Entry) bool {
+	alive := e.Worker != "" && w.heartbeat.Alive(e.Worker)
+	if !alive || e.Worker != w.opts.WorkerID {
+		return alive
+	}
+	// Processes on one host share the default ID. Only the claim tells them apart.
+	h, err := w.log.View(ctx, e.Job)
+	if err != nil {
+		return true
+	}
+	j, err := history.Read(&h)
+	return err != nil || j.Claim.Incarnation != w.heartbeat.Me.ID && !w.heartbeat.Ended(j.Claim)
 }
 
 // Holds returns the held actions of all workers, oldest first. [Worker.Resolve] accepts only

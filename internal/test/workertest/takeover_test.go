@@ -214,3 +214,42 @@ func TestTakeoverAfterLateReceipt(t *testing.T) {
 		})
 	}
 }
+
+// Processes on one host share the default worker ID. One of them ends, and two go on.
+func TestTakeoverOnOneHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Setenv("POD_NAME", "")
+		svc, st, notified := &fakeService{}, memstore.New(), make(chan string, 10)
+		log := newHookStore(st)
+		ended, sibling := open(t, log, "", slowTarget(svc)), open(t, st.Reopen(), "", slowTarget(svc))
+		job := func(w *intentlog.Worker, id string, then func()) {
+			_ = w.Job(t.Context(), id, func(ctx context.Context, j *intentlog.Job) error {
+				_, _ = j.Do(ctx, "charge", pay(1))
+				then()
+				return errReset
+			})
+		}
+		leaveOpen(t, ended, svc, "held")
+		leaveOpen(t, sibling, svc, "held-by-sibling")
+		job(ended, "left", func() {
+			log.onAppend(func([]store.Event, func() error) error { return store.ErrClosed })
+		})
+		require.NoError(t, ended.Close())
+		go job(sibling, "running", func() { <-t.Context().Done() })
+		w := open(t, st.Reopen(), "", slowTarget(svc), func(o *intentlog.Options) {
+			o.OnHold = func(_ context.Context, all []intentlog.Hold) {
+				for _, h := range all {
+					notified <- h.Job
+				}
+			}
+		})
+		startRun(t, w)
+		time.Sleep(time.Minute)
+
+		jobs, err := w.Unfinished(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"left"}, jobs)
+		require.Len(t, notified, 1)
+		require.Equal(t, "held", <-notified)
+	})
+}
