@@ -67,9 +67,6 @@ type Target struct {
 	// PerSecond limits the requests per second to the target, across all workers of
 	// the log. Defaults to no limit.
 	PerSecond float64
-	// MaxBody is the largest body of an SDK's request, in bytes. Longer ones are
-	// rejected before they are recorded. Defaults to 1 MiB, which is also the maximum.
-	MaxBody int64
 	// MaxResponse is the largest response body to record, in bytes. Longer responses
 	// are recorded without their body. Defaults to 256 KiB; the maximum is 1 MiB.
 	MaxResponse int64
@@ -140,7 +137,7 @@ func (t Target) service(name string) (*service, error) {
 	}
 	s.web = &httpcall.Service{
 		Base: t.Base, HTTP: t.Contract.HTTP, Auth: t.Auth, Transport: t.Transport, Timeout: t.Timeout, MaxDuration: t.MaxDuration,
-		MaxBody: t.MaxBody, MaxResponse: t.MaxResponse,
+		MaxResponse: t.MaxResponse,
 	}
 	if err := s.web.Check(); err != nil {
 		return nil, fmt.Errorf("target %q: %w", name, err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpcall/wire"
@@ -34,7 +35,7 @@ func (s *Service) Save(req *http.Request, target, path string) (detail.Request, 
 	if req.URL.Opaque != "" || req.URL.User != nil {
 		return saved, invalid("URL contains credentials: use Target.Auth instead")
 	}
-	body, err := s.readBody(req)
+	body, err := readBody(req)
 	if err != nil {
 		return saved, err
 	}
@@ -156,16 +157,16 @@ func checkQuery(u *url.URL, missing []string) error {
 }
 
 // readBody buffers the body, even if its length is unknown.
-func (s *Service) readBody(req *http.Request) ([]byte, error) {
+func readBody(req *http.Request) ([]byte, error) {
 	if req.Body == nil || req.Body == http.NoBody {
 		return nil, nil
 	}
-	body, err := io.ReadAll(io.LimitReader(req.Body, s.MaxBody+1))
+	body, err := io.ReadAll(io.LimitReader(req.Body, intent.MaxPayload+1))
 	switch {
 	case err != nil:
 		return nil, invalid("read the body: %w", err)
-	case int64(len(body)) > s.MaxBody:
-		return nil, invalid("body exceeds %d bytes", s.MaxBody)
+	case len(body) > intent.MaxPayload:
+		return nil, invalid("body exceeds %d bytes", intent.MaxPayload)
 	case req.ContentLength > 0 && int64(len(body)) != req.ContentLength:
 		return nil, invalid("body has %d bytes, but ContentLength is %d", len(body), req.ContentLength)
 	}

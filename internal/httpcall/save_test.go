@@ -126,7 +126,8 @@ func TestSaveSignedURL(t *testing.T) {
 }
 
 func TestSaveBodyLengths(t *testing.T) {
-	s := service(t, httpcall.Service{MaxBody: 8})
+	s := service(t, httpcall.Service{})
+	longest := strings.Repeat("x", intent.MaxPayload)
 	for name, row := range map[string]struct {
 		length int64
 		body   string
@@ -135,7 +136,8 @@ func TestSaveBodyLengths(t *testing.T) {
 		"declared":              {8, "12345678", true},
 		"length is unknown":     {-1, "12345678", true},
 		"a length of 0":         {0, "12345678", true}, // what http.NewRequest makes of a pipe
-		"too long":              {-1, "123456789", false},
+		"longest":               {-1, longest, true},
+		"too long":              {-1, longest + "x", false},
 		"shorter than declared": {8, "1234567", false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,6 @@ type Service struct {
 	Transport   http.RoundTripper         // defaults to http.DefaultTransport
 	Timeout     time.Duration             // idle timeout; defaults to 30 s, or 10 min for an SDK
 	MaxDuration time.Duration             // limits a whole response; defaults to 1 hour
-	MaxBody     int64                     // of a client's request; zero means intent.MaxPayload
 	MaxResponse int64                     // longest body to record; defaults to 256 KiB
 
 	base   *url.URL
@@ -53,9 +52,6 @@ func (s *Service) Check() error {
 	}
 	if s.MaxDuration <= 0 {
 		s.MaxDuration = time.Hour
-	}
-	if s.MaxBody <= 0 || s.MaxBody > intent.MaxPayload {
-		s.MaxBody = intent.MaxPayload
 	}
 	if s.MaxResponse <= 0 {
 		s.MaxResponse = 256 << 10

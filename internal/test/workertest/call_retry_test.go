@@ -183,7 +183,6 @@ func TestCallEndlessSDKRetries(t *testing.T) {
 func TestCallBodyTooLarge(t *testing.T) {
 	pay := intenttest.NewService(t, keysForHour)
 	target := pay.Target()
-	target.MaxBody = 10
 	target.Contract.HTTP.IsQuery = func(intent.Intent) bool { return false }
 	w := intenttest.Open(t, intentlog.Targets{"pay": target})
 	again := func(ctx context.Context, name, body string) error {
@@ -198,10 +197,11 @@ func TestCallBodyTooLarge(t *testing.T) {
 			return err
 		})
 	}
+	tooLong := strings.Repeat("x", intent.MaxPayload+1)
 	require.NoError(t, again(t.Context(), "charge", "1"))
-	require.ErrorIs(t, again(t.Context(), "other", "a body of many bytes"), intentlog.ErrNoEffect)
+	require.ErrorIs(t, again(t.Context(), "other", tooLong), intentlog.ErrNoEffect)
 
-	err := again(t.Context(), "charge", "a body of many bytes")
+	err := again(t.Context(), "charge", tooLong)
 	require.ErrorIs(t, err, intentlog.ErrMismatch)
 	require.NotErrorIs(t, err, intentlog.ErrNoEffect)
 	ended, cancel := context.WithCancel(t.Context())
