@@ -145,6 +145,14 @@ func TestOpenMissingTable(t *testing.T) {
 	})
 }
 
+func TestOpenTableWithoutLeader(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {
+		fake.Forget(logPath)
+		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
+		require.ErrorIs(t, err, flussstore.ErrNoLeader)
+	})
+}
+
 func TestOpenExpiredPrefix(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		begin(t, st, jobIn(1, 0))

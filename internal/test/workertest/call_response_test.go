@@ -64,6 +64,21 @@ func TestCallOversizedResponse(t *testing.T) {
 	require.Equal(t, 1, sends)
 }
 
+func TestCallLongResponseWithinMaxResponse(t *testing.T) {
+	long := strings.Repeat("x", 300<<10)
+	pay := intenttest.NewService(t, keysForHour)
+	pay.Body = func(int) string { return long }
+	target := pay.Target()
+	target.MaxResponse = int64(len(long))
+	w := intenttest.Open(t, intentlog.Targets{"pay": target})
+	for range 2 {
+		a := callSDK(t.Context(), w, "charge", pay.URL(), "")
+		require.NoError(t, a.err)
+		require.Equal(t, long, a.text)
+	}
+	require.Equal(t, 1, pay.Requests())
+}
+
 func TestCallOversizedRefusal(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusPaymentRequired)
