@@ -200,9 +200,9 @@ func withoutURL(err error) error {
 // idleTimeout cancels a request if the service sends no data for too long, or if the
 // whole request takes too long.
 type idleTimeout struct {
-	limit, total time.Duration
-	timer, last  *time.Timer
-	expired      atomic.Pointer[string] // why the request was canceled
+	limit       time.Duration
+	timer, last *time.Timer
+	expired     atomic.Pointer[string] // why the request was canceled
 }
 
 // timeout returns the idle timeout. The default for SDKs is long, because some
@@ -219,7 +219,7 @@ func (s *Service) timeout(live *Live) time.Duration {
 }
 
 func newIdleTimeout(limit, total time.Duration, end func()) *idleTimeout {
-	t := &idleTimeout{limit: limit, total: total}
+	t := &idleTimeout{limit: limit}
 	expire := func(why string, d time.Duration) func() {
 		return func() {
 			t.expired.CompareAndSwap(nil, new(why+d.String()))

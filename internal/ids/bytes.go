@@ -33,6 +33,3 @@ func (set *Bytes) Hold(s string) bool {
 	}
 	return true
 }
-
-// IsHex reports whether s has n lower-case hex digits and nothing else.
-func IsHex(s string, n int) bool { return len(s) == n && hexByte.Hold(s) }

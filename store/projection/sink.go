@@ -6,9 +6,6 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Table is the name of the table in every sink.
-const Table = "events_by_id"
-
 // Sink is a table events_by_id. Implementations are [SQLite] and flussstore.Projection.
 type Sink interface {
 	// Get returns the rows that the table has under the given event IDs, in any order.

@@ -189,14 +189,8 @@ func (c *Cluster) Bootstrap() string { return c.coord.addr }
 // SASL/PLAIN. Nothing listens there unless ClusterOptions.Users is set.
 func (c *Cluster) SASLBootstrap() string { return c.coord.saslAddr }
 
-// Coordinator returns the coordinator.
-func (c *Cluster) Coordinator() *Server { return c.coord }
-
 // TabletServer returns the tablet server with the given id, from 0.
 func (c *Cluster) TabletServer(id int) *Server { return c.tablets[id] }
-
-// TabletServers returns all tablet servers in the order of their ids, running or not.
-func (c *Cluster) TabletServers() []*Server { return append([]*Server(nil), c.tablets...) }
 
 // RemoteDir returns the directory that stands in for remote storage: tiered log
 // segments and snapshots.

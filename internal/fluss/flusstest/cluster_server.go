@@ -30,13 +30,6 @@ func (s *Server) Addr() string { return s.addr }
 // DataDir returns the directory of a tablet server's logs and tables.
 func (s *Server) DataDir() string { return filepath.Join(s.dir, "data") }
 
-// Running reports whether the server's JVM is running.
-func (s *Server) Running() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.proc != nil && s.proc.Running()
-}
-
 // Pid returns the ID of the server's process.
 func (s *Server) Pid() int {
 	s.mu.Lock()
@@ -82,16 +75,6 @@ func (s *Server) Restart(ctx context.Context) error {
 		return fmt.Errorf("restart %s: %w", s.name, err)
 	}
 	return nil
-}
-
-// LogTail returns the last n lines of the server's log.
-func (s *Server) LogTail(n int) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.proc == nil {
-		return ""
-	}
-	return s.proc.LogTail(n)
 }
 
 func (s *Server) launch() error {

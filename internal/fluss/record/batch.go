@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
-	"time"
 )
 
 // A log batch, little-endian. In magic 2 a leader epoch of four bytes comes before
@@ -61,9 +60,6 @@ type Batch struct {
 
 // NextOffset is the offset after the batch: where the next batch of the log begins.
 func (b *Batch) NextOffset() int64 { return b.BaseOffset + int64(b.LastOffsetDelta) + 1 }
-
-// CommitTime is CommitMillis as a time.
-func (b *Batch) CommitTime() time.Time { return time.UnixMilli(b.CommitMillis) }
 
 // AppendOnly reports whether all records are Append; otherwise the batch carries a
 // change for each.

@@ -178,9 +178,6 @@ func (c *Cluster) start(ctx context.Context) error {
 	})
 }
 
-// Version returns the release line that the cluster runs.
-func (c *Cluster) Version() Version { return c.options.Version }
-
 // Close kills all processes of the cluster and removes its files. It may be called again.
 func (c *Cluster) Close() {
 	for _, tm := range c.taskManagers() {
@@ -197,9 +194,6 @@ func (c *Cluster) Close() {
 	}
 	c.release = nil
 }
-
-// JobManagerLog returns the log of the JobManager.
-func (c *Cluster) JobManagerLog() ([]byte, error) { return c.jobs.Log() }
 
 func (c *Cluster) confDir() string { return filepath.Join(c.dir, "conf") }
 

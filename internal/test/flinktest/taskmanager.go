@@ -66,16 +66,6 @@ func (c *Cluster) FreshTaskManager(ctx context.Context) (*TaskManager, error) {
 	return fresh, nil
 }
 
-// TaskManager returns the TaskManager with the given id, or nil.
-func (c *Cluster) TaskManager(id string) *TaskManager {
-	for _, tm := range c.taskManagers() {
-		if tm.id == id {
-			return tm
-		}
-	}
-	return nil
-}
-
 func (c *Cluster) launchTaskManager() (*TaskManager, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,12 +121,6 @@ func (tm *TaskManager) ID() string { return tm.id }
 
 // Kill ends the TaskManager as kill -9 does and returns when its process is gone.
 func (tm *TaskManager) Kill() { tm.proc.Kill() }
-
-// Log returns what the TaskManager has written so far.
-func (tm *TaskManager) Log() ([]byte, error) { return tm.proc.Log() }
-
-// LogSize returns the length of the log in bytes, for a later WaitLog.
-func (tm *TaskManager) LogSize() int64 { return tm.proc.LogSize() }
 
 // WaitLog returns the first line at or after byte offset from of the log that contains
 // text, and waits for it until ctx ends.

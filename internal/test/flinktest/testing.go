@@ -8,19 +8,6 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// New starts a cluster for one test and closes it when the test ends. If Flink is not
-// available, package testenv skips or fails the test.
-func New(tb testing.TB, v Version) *Cluster {
-	tb.Helper()
-	Require(tb, v)
-	c, err := Start(tb.Context(), Options{Version: v, QuickStart: true})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(c.Close)
-	return c
-}
-
 // Shared returns the one cluster of a version that all tests of a test binary share,
 // and starts it for the first. It is not closed: it ends, on Linux, with the test
 // binary, in whatever way that ends.

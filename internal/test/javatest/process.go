@@ -102,9 +102,6 @@ func (c Command) build(ctx context.Context) (*exec.Cmd, error) {
 // Pid returns the process id, which is also the id of its process group.
 func (p *Process) Pid() int { return p.pid }
 
-// Done returns a channel that is closed when the JVM has exited and was reaped.
-func (p *Process) Done() <-chan struct{} { return p.done }
-
 // Running reports whether the JVM has not ended yet.
 func (p *Process) Running() bool {
 	select {
@@ -144,16 +141,6 @@ func (p *Process) Stop(ctx context.Context) {
 // Log returns all that the JVM, and earlier ones with the same log file, have written
 // so far.
 func (p *Process) Log() ([]byte, error) { return os.ReadFile(p.log) }
-
-// LogSize returns the length of the log in bytes: the place from which to look for what
-// comes next.
-func (p *Process) LogSize() int64 {
-	info, err := os.Stat(p.log)
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
 
 // ErrEnded reports that a JVM ended while something was expected of it.
 var ErrEnded = errors.New("the JVM has ended")
