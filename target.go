@@ -72,9 +72,13 @@ type Target struct {
 	MaxResponse int64
 }
 
-// InDoubt decides about a request whose outcome can't be determined, because the service
-// neither keeps idempotency keys nor offers a lookup. The zero value holds the action
-// until an operator decides.
+// InDoubt decides about a request whose outcome can't be determined. The zero value holds
+// the action until an operator decides.
+//
+// InDoubt applies if the contract doesn't allow a retry, such as after the idempotency key
+// has expired. It also applies to a refusal that the contract doesn't list as final, such as
+// status 400: both other values then abandon the action without another request. It is
+// ignored if the contract has a Lookup, and for a conflict or refused credentials.
 type InDoubt uint8
 
 // The values of [InDoubt] that need no operator. The log records that the setting decided.

@@ -19,7 +19,8 @@ import (
 // return ErrAbsent if its data can lag behind the service's writes.
 //
 // If a particular action can't be looked up, the Lookup returns [ReasonNoLookup] as its
-// error. The worker then proceeds as if the contract had no Lookup.
+// error. The worker then repeats the request where the contract allows that, and otherwise
+// holds the action.
 //
 // A Lookup must be safe for concurrent use. The worker may call it any number of times.
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)
