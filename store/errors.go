@@ -16,12 +16,12 @@ var (
 	ErrLocked = errors.New("log is locked by another process")
 	// ErrReadOnly reports a write to a store that was opened for reading.
 	ErrReadOnly = errors.New("store is read-only")
-	// ErrPoisoned reports that an I/O error has left the store in an unknown state. Close
-	// the store and open it again.
-	ErrPoisoned = errors.New("store is unusable after an I/O error: open it again")
+	// ErrPoisoned reports that an I/O error has left the store in an unknown state. The
+	// store of package sqlitestore reopens its file by itself, so a later call may succeed.
+	ErrPoisoned = errors.New("store is unusable after an I/O error")
 	// ErrNotFound reports that there is no log to open.
 	ErrNotFound = errors.New("log not found")
-	// ErrForeign reports that the file or database has something else than the expected log.
+	// ErrForeign reports that the file or database has something other than the expected log.
 	ErrForeign = errors.New("not the expected log")
 	// ErrVersion reports that this version of the library can't use the log's format.
 	ErrVersion = errors.New("format version is not supported")

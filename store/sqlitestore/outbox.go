@@ -12,7 +12,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// OutboxTable creates the table that [Enqueue] fills, in the program's own SQLite file.
+// OutboxTable is the statement that creates the table for [Enqueue] in your own SQLite file.
 const OutboxTable = `CREATE TABLE IF NOT EXISTS intentlog_outbox (
   n INTEGER PRIMARY KEY AUTOINCREMENT,
   job TEXT NOT NULL,
@@ -26,8 +26,8 @@ const OutboxTable = `CREATE TABLE IF NOT EXISTS intentlog_outbox (
 //	...
 //	_, err = tx.ExecContext(ctx, query, args...)
 //
-// Only one process writes to a log in a file. So the transaction fills a small table beside
-// the program's others, and [Relay] moves the rows to the log.
+// Only one process writes to a log in a file. So the statement adds a row to a table in your
+// own database, and [Relay] moves the row to the log. Create that table with [OutboxTable].
 func Enqueue(job, action string, in intent.Intent) (query string, args []any, err error) {
 	if err := ids.Check("job ID", job, ids.Max); err != nil {
 		return "", nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
