@@ -11,6 +11,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -134,7 +135,7 @@ func (c *call) document(s *explain.Story) any {
 	for _, r := range s.Records {
 		e := map[string]any{
 			"step": r.Step, "committed": time.UnixMilli(r.CommitMS).UTC(), "event_id": r.EventID, "type": r.Type,
-			"action_id": r.ActionID, "payload_digest": r.PayloadDigest, "detail": explain.Redact(r.Detail),
+			"action_id": r.ActionID, "payload_digest": r.PayloadDigest, "detail": headers.Redact(r.Detail),
 		}
 		if c.hide && r.Type != store.Started && r.Type != store.HoldResolved {
 			delete(e, "detail")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -185,7 +186,7 @@ func cluesOf(a *history.Action, req *detail.Request) (c Clues) {
 	c.Words = Line(a.Reason.Where, 1000)
 	if u, err := url.Parse(a.Reason.Where); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" {
 		// A parameter such as "key" stays. It may be what the link searches for.
-		c.Words, c.Link = "", redact(u.String(), func(name, _ string) bool { return password.MatchString(name) })
+		c.Words, c.Link = "", headers.RedactFunc(u.String(), func(name, _ string) bool { return password.MatchString(name) })
 	}
 	c.Fields = Telling(Fields(req.Intent), 8)
 	return c

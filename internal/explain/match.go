@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -35,9 +36,9 @@ func (s *Search) inEvent(e *store.Event) bool {
 	case e.Type == store.ActionRequested:
 		route, _, _ := strings.Cut(e.Detail, "\n")
 		body, _ := detail.Body(e.Detail) // a damaged request has none
-		return s.in(route) || s.in(Redact(body))
+		return s.in(route) || s.in(headers.Redact(body))
 	}
-	return s.in(Redact(strings.Replace(e.Detail, e.PayloadDigest, "", 1)))
+	return s.in(headers.Redact(strings.Replace(e.Detail, e.PayloadDigest, "", 1)))
 }
 
 // escapes matches the ways in which JSON, forms and XML write a character.

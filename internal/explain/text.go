@@ -2,7 +2,6 @@ package explain
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -21,36 +20,10 @@ func Service(target string) string {
 	return string(unicode.ToUpper(r)) + target[n:]
 }
 
-var (
-	urlQuery     = regexp.MustCompile(`\?[^\s"<>]+`)
-	urlParameter = regexp.MustCompile(`([?&;]|\\u0026)([\w.%-]+)=((?:[^&?\\]|\\+/)+)`) // also in JSON and HTML
-	urlPassword  = regexp.MustCompile(`(://[^\s:/@"]*:)[^\s/@"]+@`)
-)
-
-// Redact hides the credentials in the URLs of a text. Error pages often repeat the request's URL.
-func Redact(text string) string { return redact(text, headers.SecretParameter) }
-
-func redact(text string, secret func(name, value string) bool) string {
-	if strings.Contains(text, "://") {
-		text = urlPassword.ReplaceAllString(text, "${1}xxxxx@")
-	}
-	if !strings.Contains(text, "?") {
-		return text
-	}
-	return urlQuery.ReplaceAllStringFunc(text, func(query string) string {
-		return urlParameter.ReplaceAllStringFunc(query, func(pair string) string {
-			if m := urlParameter.FindStringSubmatch(pair); secret(m[2], m[3]) {
-				return m[1] + m[2] + "=xxxxx"
-			}
-			return pair
-		})
-	})
-}
-
 // Plain makes untrusted text safe to display. It hides credentials in URLs, and escapes
 // characters that are invisible or change the direction of the text.
 func Plain(s string) string {
-	s = Redact(s)
+	s = headers.Redact(s)
 	if !strings.ContainsFunc(s, hidden) && utf8.ValidString(s) {
 		return s
 	}
@@ -77,7 +50,7 @@ func hidden(r rune) bool {
 
 // Line is like Plain, but truncates the text to about n characters.
 func Line(s string, n int) string {
-	s, cut := Redact(s), false // a URL that is cut off is not recognized
+	s, cut := headers.Redact(s), false // a URL that is cut off is not recognized
 	for i, count := 0, 0; i < len(s); count++ {
 		if count == n {
 			s, cut = s[:i], true

@@ -48,16 +48,40 @@ func Secret(name string) bool {
 	return contains(name, secrets)
 }
 
-var parameter = regexp.MustCompile(`[?&][\w.%-]+=[^&\s"]+`)
+var (
+	userinfo = regexp.MustCompile(`(://[^\s:/@"]*:)[^\s/@"]+@`)
+	query    = regexp.MustCompile(`(\?|%3[Ff])[^\s"<>]+`)
 
-// Redact hides the credentials in the queries of the URLs in a text. The errors of net/http
-// contain the whole URL.
-func Redact(text string) string {
-	return parameter.ReplaceAllStringFunc(text, func(pair string) string {
-		if name, value, _ := strings.Cut(pair, "="); SecretParameter(name[1:], value) {
-			return name + "=xxxxx"
+	// Each pattern matches the text before a value, the name in it, and the value.
+	parameters = []*regexp.Regexp{
+		regexp.MustCompile(`((?:[?&;]|\\u0026)([\w.%\[\]-]+)=)((?:[^&\\]|\\+/)+)`),     // also in JSON and HTML
+		regexp.MustCompile(`([?;]([\w.%\[\]-]+)=)((?:[^&?;\\]|\\+/)+)`),                // within another value
+		regexp.MustCompile(`(?i)((?:%3F|%26)([\w.-]+)%3D)((?:[^%&\\]|%[^2]|%2[^6])+)`), // in an escaped URL
+	}
+)
+
+// Redact hides the credentials in the URLs of a text. The errors of net/http contain the
+// whole URL, and error pages often repeat it.
+func Redact(text string) string { return RedactFunc(text, SecretParameter) }
+
+// RedactFunc is like [Redact], but secret selects the query parameters to hide.
+func RedactFunc(text string, secret func(name, value string) bool) string {
+	if strings.Contains(text, "://") {
+		text = userinfo.ReplaceAllString(text, "${1}xxxxx@")
+	}
+	if !strings.Contains(text, "?") && !strings.Contains(text, "%3") {
+		return text
+	}
+	return query.ReplaceAllStringFunc(text, func(query string) string {
+		for _, parameter := range parameters {
+			query = parameter.ReplaceAllStringFunc(query, func(pair string) string {
+				if m := parameter.FindStringSubmatch(pair); secret(m[2], m[3]) {
+					return m[1] + "xxxxx"
+				}
+				return pair
+			})
 		}
-		return pair
+		return query
 	})
 }
 

@@ -76,3 +76,17 @@ func TestConnection(t *testing.T) {
 		require.False(t, headers.Connection(name), name)
 	}
 }
+
+func TestRedact(t *testing.T) {
+	for text, want := range map[string]string{
+		`/pay?id=7&password=sword?fish;x&n=1`:                    `/pay?id=7&password=xxxxx&n=1`,
+		`/pay?user=ada;password=swordfish`:                       `/pay?user=ada;password=xxxxx`,
+		`/pay?user[password]=swordfish: EOF`:                     `/pay?user[password]=xxxxx EOF`,
+		`/pay?next=/done?token=swordfish&n=1`:                    `/pay?next=/done?token=xxxxx&n=1`,
+		`{"url":"\/?n=1\u0026pwd=sword\/fish"}`:                  `{"url":"\/?n=1\u0026pwd=xxxxx"}`,
+		`url=%2Fdone%3Fn%3D1%26token%3Dsword%2Ffish%26m%3D2&n=1`: `url=%2Fdone%3Fn%3D1%26token%3Dxxxxx%26m%3D2&n=1`,
+		`https://ada:swordfish@bank.example/?code=DE`:            `https://ada:xxxxx@bank.example/?code=DE`,
+	} {
+		require.Equal(t, want, headers.Redact(text))
+	}
+}
