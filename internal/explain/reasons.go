@@ -58,7 +58,7 @@ var byReason = map[receipt.Reason]words{
 	receipt.ReasonTransport:   {Worker, "# gave no clear response.", "The worker checks again automatically."},
 	receipt.ReasonThrottled:   {Worker, "# is throttling requests.", "The worker retries automatically."},
 	receipt.ReasonUnreachable: {Worker, "# could not be reached.", "The worker retries automatically."},
-	receipt.ReasonInFlight:    {Worker, "# is still working on it.", "The worker checks again automatically."},
+	receipt.ReasonInFlight:    {Worker, "# may still be working on it.", "The worker checks again automatically."},
 	"untrusted": { // see store/sealed
 		Developer, "The log has an entry that is not genuine.", "It was written without the keys, or its key is missing. A developer must investigate.",
 	},

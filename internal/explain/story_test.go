@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -70,6 +71,32 @@ func TestCaseLastLookup(t *testing.T) {
 	require.Contains(t, reset.Why[1], "connection reset")
 	require.Equal(t, reset.ID, after(errors.New("read 10.0.0.1:40002: connection reset")).ID, "another port is no news")
 	require.Contains(t, after(receipt.ErrAbsent).Why[1], "no record")
+}
+
+// Neither reason shows what the lookup has returned.
+func TestCaseNoRecord(t *testing.T) {
+	for reason, contract := range map[receipt.Reason]receipt.Contract{
+		receipt.ReasonInFlight: {SettlesWithin: 48 * time.Hour}, receipt.ReasonKeyExpired: {KeyTTL: time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			result := receipt.ErrAbsent
+			contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, result }
+			w := open(t, memstore.New(), intentlog.Target{Send: lose, Contract: contract})
+			hold(t, w, "pay", nil)
+			time.Sleep(2 * time.Hour)
+			after := func(err error) *explain.Case {
+				result = err
+				_, err = w.Recover(t.Context(), "j")
+				require.NoError(t, err)
+				return read(t, w).Case()
+			}
+			c := after(receipt.ErrAbsent)
+			require.Equal(t, reason, c.Reason)
+			require.Contains(t, c.Why[1], "Asked Bank: no record.")
+			require.Equal(t, c.ID, after(receipt.ErrAbsent).ID)
+			require.Contains(t, after(receipt.ErrInFlight).Why[1], "Asked Bank: still in progress.")
+		})
+	}
 }
 
 func TestCasePasswordInError(t *testing.T) {
