@@ -3,9 +3,12 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,10 +17,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/control"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
@@ -102,4 +108,37 @@ func TestListNoWorker(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.Contains(t, f.run(t.Context(), openHold, "list"), "1 request to Bank: a worker is 1 h late.")
 	})
+}
+
+// A running worker keeps postponing a damaged job, so that it is never overdue.
+func TestListDamagedJob(t *testing.T) {
+	f := filled(t, 0)
+	damaged := store.Event{JobID: "j", EventID: "j/1", Attempt: 1, Step: 1, Type: store.Started, Detail: "{"}
+	_, err := f.Append(t.Context(), "j", store.Head{}, []store.Event{damaged}, store.Index{Target: "bank", Since: time.Now().Add(-time.Hour), Wait: time.Hour})
+	require.NoError(t, err)
+	for _, command := range []string{"list", "list -reason corrupt_history"} {
+		require.Contains(t, f.run(t.Context(), openHold, command), "Job j cannot be read")
+	}
+}
+
+// A command that trace suggests applies only to the hold that it has shown.
+func TestTraceHoldChanged(t *testing.T) {
+	f := filled(t, 0)
+	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+	_, err = w.Do(t.Context(), "eu/shop/j", "pay", intent.POST("bank", "/", nil))
+	var held *intentlog.HeldError
+	require.ErrorAs(t, err, &held)
+	suggested := func() string {
+		return regexp.MustCompile(`retry \S+ -by YOU`).FindString(f.run(t.Context(), fine, "trace eu/shop/j")) + " -why absent"
+	}
+	retry := suggested()
+	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Retry, "bob", "absent")) // it is lost again
+	require.NoError(t, errors.Join(w.Close(), f.Close()))
+	require.Contains(t, f.run(t.Context(), failed, retry), `the hold of "eu/shop/j" has changed`)
+	require.Contains(t, f.run(t.Context(), misused, "retry eu/shop/j"), "needs a name", "a job ID can look like that of a hold")
+	require.Contains(t, f.run(t.Context(), fine, suggested()), "1 decision saved")
 }

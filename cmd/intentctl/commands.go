@@ -39,7 +39,8 @@ func commands() []*command {
 	decide := func(name, what, more string, r intentlog.Resolution) *command {
 		return &command{
 			name: name, args: "[JOB...]", what: what, most: many,
-			more:     more + "\nYou cannot undo this. With a filter, the command first shows how many requests match.",
+			more: more + "\nYou cannot undo this. With a filter, the command first shows how many requests match.\n" +
+				"With the ID of a hold, as trace shows it, the command does nothing if that hold has changed.",
 			examples: []string{"intentctl " + name + ` invoice-20817 -by ada -why "on the statement of 17 December"`, "intentctl " + name + " -target mail -reason no_lookup"},
 			flags: func(c *call, fs *flag.FlagSet) {
 				choose(c, fs)

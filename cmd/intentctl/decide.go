@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -37,10 +38,19 @@ func (c *call) chosen(ctx context.Context, log store.Store) (all explain.Selecti
 	return all, cmp.Or(c.checkTarget(ctx, log, o), errors.New("no request that can be decided matches. Nothing was done"))
 }
 
-// named returns the held requests of the jobs in the arguments.
+// named returns the holds that the arguments name. An argument is the ID of a job, an
+// action or a hold.
 func (c *call) named(ctx context.Context, log store.Store) (all explain.Selection, err error) {
 	for some := range slices.Chunk(c.args, 200) {
 		for i, s := range explain.FindAll(ctx, log, some...) {
+			if job, ok := ids.Job(some[i]); ok && errors.Is(s.Err, explain.ErrNoJob) {
+				if s, err := explain.Read(ctx, log, job); err == nil {
+					if !all.Add(s.Case()) || s.Open().Hold != some[i] {
+						return all, fmt.Errorf("the hold of %q has changed: see intentctl trace. Nothing was done", job)
+					}
+					continue
+				}
+			}
 			ok := all.Add(s.Case())
 			switch {
 			case s.Err != nil:
@@ -104,13 +114,13 @@ func (c *call) record(ctx context.Context, d *session, all explain.Selection, r 
 	batch := context.WithoutCancel(ctx)
 	sum := &explain.Saved{Of: len(all.Holds)}
 	for at := 0; at < len(all.Holds) && ctx.Err() == nil; at += atOnce {
-		ids := all.Holds[at:min(at+atOnce, len(all.Holds))]
+		holds := all.Holds[at:min(at+atOnce, len(all.Holds))]
 		if c.reference != "" {
-			sum.Add([]error{d.Confirm(batch, ids[0], c.reference, c.by, c.why)})
+			sum.Add([]error{d.Confirm(batch, holds[0], c.reference, c.by, c.why)})
 		} else {
-			sum.Add(d.ResolveAll(batch, ids, r, c.by, c.why))
+			sum.Add(d.ResolveAll(batch, holds, r, c.by, c.why))
 		}
-		c.progress(at+len(ids), len(all.Holds))
+		c.progress(at+len(holds), len(all.Holds))
 	}
 	if ctx.Err() != nil {
 		c.progress(len(all.Holds), len(all.Holds))

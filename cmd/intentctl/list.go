@@ -86,7 +86,7 @@ func list(ctx context.Context, c *call) (err error) {
 	}
 	alarm := held && n > 0
 	for _, stall := range o.Stalls {
-		if c.reason == "" && c.job == "" && (c.target == "" || c.target == stall.Target) {
+		if (c.reason == "" || c.reason == string(stall.Reason)) && c.job == "" && (c.target == "" || c.target == stall.Target) {
 			fmt.Fprintln(notes, stall.Text)
 			alarm = true
 		}

@@ -78,7 +78,7 @@ func (c *call) explain(s *explain.Story, k *explain.Case) {
 	}
 	fmt.Fprintln(c.out, "\nThen decide")
 	for _, choice := range k.Choices {
-		fmt.Fprintf(c.out, "  intentctl %s %s -by YOU -why \"WHAT YOU SAW\"\n    %s. %s\n", choice.Value, s.Job, choice.Label, choice.Effect)
+		fmt.Fprintf(c.out, "  intentctl %s %s -by YOU -why \"WHAT YOU SAW\"\n    %s. %s\n", choice.Value, k.ID, choice.Label, choice.Effect)
 		if choice.Value == detail.Confirm {
 			fmt.Fprintf(c.out, "    If %s shows an ID for it, add: -reference ID\n", k.Service)
 		}

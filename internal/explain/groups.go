@@ -24,7 +24,10 @@ type Overview struct {
 }
 
 // Stall describes requests that no worker is processing.
-type Stall struct{ Target, Text string }
+type Stall struct {
+	Target, Text string
+	Reason       receipt.Reason // set if a job is damaged
+}
 
 // Group describes the holds with the same target and reason.
 type Group struct {
@@ -50,7 +53,7 @@ func (g *Group) Query() Query {
 	return Query{Target: g.Target, Reason: string(g.Reason), Auto: new(g.Who == Worker)}
 }
 
-// Look counts the open jobs. It reads only the index.
+// Look counts the open jobs. It reads the index, and a few of the oldest jobs.
 func Look(ctx context.Context, log store.Store) (*Overview, error) {
 	all, err := log.Count(ctx, store.Filter{})
 	if err != nil {
@@ -111,7 +114,7 @@ func (o *Overview) findStalls(ctx context.Context, log store.Store, all []store.
 		wait := Count(c.Jobs, "request", "requests") + " to " + Service(c.Target)
 		// A worker holds the first few requests to an unknown target, and leaves the others.
 		if c.State == store.Active && len(Query{Target: c.Target, Reason: string(receipt.ReasonUnknownTarget)}.Groups(o)) > 0 {
-			o.Stalls = append(o.Stalls, Stall{c.Target, wait + " cannot be sent: the service is not configured in the program."})
+			o.Stalls = append(o.Stalls, Stall{Target: c.Target, Text: wait + " cannot be sent: the service is not configured in the program."})
 			continue
 		}
 		if time.Since(c.Oldest) <= late {
@@ -125,7 +128,15 @@ func (o *Overview) findStalls(ctx context.Context, log store.Store, all []store.
 			return err
 		}
 		if i := slices.IndexFunc(entries, func(e store.Entry) bool { return !e.Due.IsZero() && time.Since(e.Due) > late }); i >= 0 {
-			o.Stalls = append(o.Stalls, Stall{c.Target, wait + ": a worker is " + Age(time.Since(entries[i].Due)) + " late. Is one running?"})
+			o.Stalls = append(o.Stalls, Stall{Target: c.Target, Text: wait + ": a worker is " + Age(time.Since(entries[i].Due)) + " late. Is one running?"})
+		}
+		// A worker can't record a hold in a damaged job, so the index doesn't show the damage.
+		for _, s := range ReadAll(ctx, log, JobsOf(entries)...) {
+			if s.State() == Damaged {
+				text := "Job " + Plain(s.Job) + " cannot be read, so nothing is sent for it. Run intentctl verify to find all such jobs."
+				o.Stalls = append(o.Stalls, Stall{c.Target, text, receipt.ReasonCorruptHistory})
+				break
+			}
 		}
 	}
 	return nil
