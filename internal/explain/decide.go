@@ -60,7 +60,7 @@ func (q Query) Select(ctx context.Context, log store.Store, until int64) (all Se
 // Saved is the result of one decision about many holds.
 type Saved struct {
 	Of, Saved int
-	Late      int   // no longer on hold
+	Late      int   // the hold has ended, or another has replaced it
 	Unsure    int   // failed, but may have been recorded
 	Err       error // why they failed
 }
@@ -94,7 +94,7 @@ func (s *Saved) String() string {
 // Lines describes the decisions that were not saved.
 func (s *Saved) Lines() (lines []Tally) {
 	if s.Late > 0 {
-		lines = append(lines, Tally{s.Late, "No longer on hold", "Nothing was done about them."})
+		lines = append(lines, Tally{s.Late, "Changed meanwhile", "Nothing was done about them. They may be on hold for another reason."})
 	}
 	if s.Unsure > 0 {
 		lines = append(lines, Tally{s.Unsure, "Failed", "Some may be saved all the same: see what is still on hold. The error: " + Line(s.Err.Error(), 300) + "."})

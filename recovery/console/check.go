@@ -61,7 +61,12 @@ func (p *page) plan(w http.ResponseWriter, r *http.Request) {
 // beyond the limit.
 func (p *page) chosen(r *http.Request, f form) (jobs []string, total int, err error) {
 	if f.Scope != "all" {
-		return f.jobs(), len(f.Holds), nil
+		for _, s := range explain.ReadAll(r.Context(), p.log, f.jobs()...) {
+			if c := s.Case(); c == nil || c.Check != "" { // a worker can't check the others
+				jobs = append(jobs, s.Job)
+			}
+		}
+		return jobs, len(f.Holds), nil
 	}
 	q, err := queryOf(r)
 	if err != nil {

@@ -144,9 +144,10 @@ func TestDamagedLog(t *testing.T) {
 		_, err = log.Append(t.Context(), job, h.Head, []store.Event{e}, index)
 		require.NoError(t, err)
 	}
-	for _, job := range []string{"twice", "damaged"} {
+	var held *intentlog.HeldError
+	for _, job := range []string{"damaged", "twice"} {
 		_, err := w.Do(t.Context(), job, "pay", intent.POST("bank", "/", body))
-		require.Error(t, err)
+		require.ErrorAs(t, err, &held)
 	}
 	for _, reference := range []string{"first", "second"} {
 		add("twice", store.ActionConfirmed, detail.EncodeReceipt("twice/pay", digest, &receipt.Receipt{Reference: reference}))
@@ -166,6 +167,12 @@ func TestDamagedLog(t *testing.T) {
 		status, _ = ask(t, w, "/job?id="+job, nil)
 		require.Equal(t, http.StatusNotFound, status, "%q", job)
 	}
+	_, page = ask(t, w, "/decide", url.Values{"hold": {held.ID}, "decision": {"confirm"}, "why": {"on the statement"}})
+	require.Contains(t, page, "Nothing was done")
+	require.Contains(t, page, "on the statement")
+	_, page = ask(t, w, "/list", nil)
+	_, page = ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+	require.Contains(t, page, "0 decisions saved, 2 not</h1>")
 }
 
 // Logs and alerts show the IDs of actions. The page takes them for those of jobs.

@@ -26,6 +26,8 @@ type form struct {
 	Field, Error string   // which field is wrong, and how
 	Risks        []string // of a retry, including those beyond the rows of the page
 	Notice       string   // result of the last operation
+
+	skipped int // holds in the list that allow no decision
 }
 
 // At returns the error message for a field.
@@ -89,14 +91,8 @@ func (f *form) checkWarned(r *http.Request, risks map[string]int) {
 func (p *page) decide(w http.ResponseWriter, r *http.Request) {
 	f := formOf(r)
 	f.check()
-	if f.Error == "" && f.Scope != "all" && f.Decision == string(intentlog.Retry) {
-		var selected explain.Selection
-		for _, s := range explain.ReadAll(r.Context(), p.log, f.jobs()...) {
-			if c := s.Case(); c != nil && slices.Contains(f.Holds, c.ID) {
-				selected.Add(c)
-			}
-		}
-		f.checkWarned(r, selected.Risks)
+	if f.Error == "" && f.Scope != "all" {
+		p.checkSelected(r, &f)
 	}
 	if f.Scope == "" {
 		p.decideOne(w, r, f)
@@ -124,6 +120,21 @@ func (p *page) decide(w http.ResponseWriter, r *http.Request) {
 	p.decideMany(w, r, f)
 }
 
+// checkSelected compares the selected holds with the log.
+func (p *page) checkSelected(r *http.Request, f *form) {
+	var selected explain.Selection
+	for _, s := range explain.ReadAll(r.Context(), p.log, f.jobs()...) {
+		if c := s.Case(); c != nil && slices.Contains(f.Holds, c.ID) {
+			selected.Add(c)
+		}
+	}
+	f.checkWarned(r, selected.Risks)
+	if changed := len(f.Holds) - len(selected.Holds); changed > 0 && f.Scope != "" { // decideOne has its own message
+		f.Field, f.Count = "scope", ""
+		f.Error = "Nothing was done. " + explain.Count(changed, "selected request has", "selected requests have") + " changed. Review the list, then save again."
+	}
+}
+
 // pickAll selects the holds that matched the query when the page was shown. It fails
 // if their number has changed, because the operator has not seen the new selection.
 func (p *page) pickAll(r *http.Request, f *form) error {
@@ -135,12 +146,12 @@ func (p *page) pickAll(r *http.Request, f *form) error {
 	until, _ := strconv.ParseInt(r.FormValue("until"), 10, 64)
 	all, there, err := q.Select(r.Context(), p.log, until)
 	if f.Holds = nil; there != shown {
-		f.Field, f.Count, f.Error = "count", "", fmt.Sprintf("Nothing was done. You saw %s, and %s of them are on hold now. Look at the list again.",
-			explain.Count(shown, "request", "requests"), explain.Number(there))
+		f.Field, f.Count, f.Error = "count", "", fmt.Sprintf("Nothing was done. You saw %s, and %s unchanged. Review the list, then save again.",
+			explain.Count(shown, "request", "requests"), explain.Count(there, "is", "are"))
 		return err
 	}
 	if f.checkWarned(r, all.Risks); f.Error == "" {
-		f.Holds = all.Holds
+		f.Holds, f.skipped = all.Holds, there-len(all.Holds)
 	}
 	return err
 }
@@ -149,7 +160,7 @@ func (p *page) pickAll(r *http.Request, f *form) error {
 const atOnce = 1000
 
 func (p *page) decideMany(w http.ResponseWriter, r *http.Request, f form) {
-	ctx, sum := context.WithoutCancel(r.Context()), &explain.Saved{Of: len(f.Holds)}
+	ctx, sum := context.WithoutCancel(r.Context()), &explain.Saved{Of: len(f.Holds) + f.skipped}
 	t := &task{frame: p.frame(r, "", "Saving the decision"), Of: len(f.Holds)}
 	t.Each = func(from int) (to int) {
 		to = min(from+atOnce, len(f.Holds))
@@ -158,6 +169,9 @@ func (p *page) decideMany(w http.ResponseWriter, r *http.Request, f form) {
 	}
 	t.End = func() result {
 		res := result{Title: sum.String(), Lines: sum.Lines()}
+		if f.skipped > 0 {
+			res.Lines = append(res.Lines, explain.Tally{N: f.skipped, What: "No decision is possible", Then: "They stay on hold."})
+		}
 		if sum.Saved > 0 {
 			if f.Decision == string(intentlog.Retry) {
 				res.Text = "A running worker sends these requests now. "

@@ -104,8 +104,7 @@ func TestDecideSecondPage(t *testing.T) {
 	d := filled(t, 110)
 	_, page := ask(t, d, "/list", nil)
 	_, page = ask(t, d, "/"+regexp.MustCompile(`list\?after=[^"]+`).FindString(page), nil)
-	hold := regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(page)[1]
-	_, page = ask(t, d, "/decide", formOf(page, "scope", "selected", "hold", hold))
+	_, page = ask(t, d, "/decide", formOf(page, "scope", "selected", "hold", firstHold(page)))
 	require.Contains(t, page, `"Select invoice-100" checked`, "an error keeps the page and its selection")
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
 	require.Contains(t, page, "110 decisions saved</h1>")
@@ -134,7 +133,7 @@ func TestDecideMany(t *testing.T) {
 	}
 	_, body := ask(t, d, "/decide", all(decision))
 	require.Contains(t, body, "17 decisions saved, 1 not, 2 failed", "the title tells of the part that failed")
-	require.Contains(t, body, "No longer on hold")
+	require.Contains(t, body, "They may be on hold for another reason")
 	require.Contains(t, body, "Some may be saved all the same")
 
 	d.resolve = nil
@@ -151,7 +150,7 @@ func TestDecideMany(t *testing.T) {
 	require.Contains(t, body, "60 requests need a decision")
 	status, body := ask(t, d, "/decide", all(decision))
 	require.Equal(t, http.StatusUnprocessableEntity, status)
-	require.Contains(t, body, "You saw 20 requests, and 0 of them are on hold now.")
+	require.Contains(t, body, "You saw 20 requests, and 0 are unchanged.")
 }
 
 // The form of a list stands for what the list has shown.
@@ -201,7 +200,7 @@ func TestDecideKeyExpiredMeanwhile(t *testing.T) {
 			hold("cards", "j", "pay")
 			hold("bank", "other", "pay") // its warning is not about cards
 			_, page := ask(t, w, path, nil)
-			id := regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(page)[1]
+			id := firstHold(page)
 			time.Sleep(25 * time.Hour)
 			retry := []string{"decision", "retry", "scope", scope, "hold", id, "count", "1"}
 			status, page := ask(t, w, "/decide", formOf(page, retry...))
@@ -211,4 +210,30 @@ func TestDecideKeyExpiredMeanwhile(t *testing.T) {
 			require.Less(t, status, http.StatusBadRequest)
 		})
 	}
+}
+
+// A service without a lookup is not asked, even if its request is selected.
+func TestPlanNoLookup(t *testing.T) {
+	w, hold := losing(t)
+	hold("bank", "j", "pay")
+	_, page := ask(t, w, "/list", nil)
+	_, page = ask(t, w, "/plan", formOf(page, "scope", "selected", "hold", firstHold(page)))
+	require.Contains(t, page, "0 requests checked")
+	require.Contains(t, page, "<b>1</b><span>Not asked</span>")
+}
+
+// A selected request is held again while the operator types.
+func TestDecideSelectionChanged(t *testing.T) {
+	w, hold := losing(t)
+	hold("bank", "j", "pay")
+	_, page := ask(t, w, "/list", nil)
+	require.NoError(t, w.Resolve(t.Context(), firstHold(page), intentlog.Retry, "bob", "not there"))
+	status, page := ask(t, w, "/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "confirm"))
+	require.Equal(t, http.StatusUnprocessableEntity, status)
+	require.Contains(t, page, "1 selected request has changed")
+	require.Contains(t, page, "asked the service</textarea>")
+}
+
+func firstHold(page string) string {
+	return regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(page)[1]
 }

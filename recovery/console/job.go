@@ -83,7 +83,9 @@ func (p *page) job(w http.ResponseWriter, r *http.Request, status int, id string
 			c.Clues.Fields = nil
 		}
 	default:
-		v.Title = c.Title
+		if v.Title = c.Title; f.Error != "" { // the page has no form to show it in
+			v.Notice = f.Error + " You had typed: “" + explain.Line(f.Why, 2000) + "”"
+		}
 	}
 	for _, st := range s.Steps() {
 		v.Steps = append(v.Steps, p.step(st, v.Case != nil && s.Last() != nil && st.Request != nil && st.Request.ActionID == s.Last().ID))

@@ -66,7 +66,9 @@ func newWorld(t *testing.T, log store.Store) *world {
 		},
 		HTTP: receipt.HTTP{KeyHeader: "Bank-Reference", Key: func(action string) string { return "shop:" + action }},
 	}
-	down := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, errors.New("status 503") }
+	down := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+		return nil, errors.New("GET https://mail.example/sent?user=shop&password=swordfish returned 503")
+	}
 	targets := intentlog.Targets{
 		"bank": {Base: services.URL + "/bank", MaxSends: 1, Contract: bank},
 		"cash": {Base: services.URL + "/cash", MaxSends: 1, Contract: receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "-"}, Where: func(r receipt.Request) string {
@@ -145,6 +147,8 @@ func TestNight(t *testing.T) {
 				{"list_changed", (*world).testStale},
 				{"find", (*world).testFind},
 				{"keyboard", (*world).testKeyboard},
+				{"password", (*world).testPassword},
+				{"no_all_clear", (*world).testAllClear},
 			} {
 				t.Run(c.name, func(t *testing.T) { c.run(w, t) })
 			}
@@ -165,6 +169,8 @@ func (w *world) testClues(t *testing.T) {
 	require.NotContains(t, w.text(t), "c1/pay", "Cash has never seen it")
 	require.Contains(t, w.text(t), "The cash book of c1")
 	require.Contains(t, w.text(t), "Then it was sent.")
+	require.Contains(t, w.text(t), "It can happen twice. Cash does not detect duplicates")
+	require.Contains(t, w.text(t), "If it happens twice, undo one of the two at Cash.")
 }
 
 // testNews decides while the hold changes. What was typed stays, and the error is in
@@ -216,6 +222,10 @@ func (w *world) testCheck(t *testing.T) {
 	require.Contains(t, w.text(t), "1 of 1 request resolved")
 	require.NotContains(t, w.held(t), "b2")
 	require.Contains(t, w.held(t), "b3")
+
+	do(t, w.ctx, chromedp.Navigate(w.page+"list?target=mail"), chromedp.Click(chromedp.CSS("[data-all]")))
+	submit(t, w.ctx, "[formaction=plan]")
+	require.Regexp(t, `2\s+Still unclear[^0-9]+2\s+Not asked`, w.text(t))
 }
 
 // testGroups decides about one of two groups of the same service and reason.
@@ -254,7 +264,7 @@ func (w *world) testStale(t *testing.T) {
 	require.EqualValues(t, http.StatusUnprocessableEntity, submit(t, w.ctx, "[data-save]"))
 	out, err := chromedp.Run(w.ctx, chromedp.Text(chromedp.CSS("[role=alert]")))
 	require.NoError(t, err)
-	require.Contains(t, out, "You saw 2 requests, and 1 of them are on hold now.")
+	require.Contains(t, out, "You saw 2 requests, and 1 is unchanged.")
 	require.Contains(t, w.held(t), "b4")
 }
 
@@ -283,4 +293,25 @@ func (w *world) testKeyboard(t *testing.T) {
 	require.NotEqual(t, first, eval[string](t, w.ctx, focused))
 	do(t, w.ctx, chromedp.KeyEvent(kb.ArrowUp))
 	require.Equal(t, first, eval[string](t, w.ctx, focused))
+}
+
+func (w *world) testPassword(t *testing.T) {
+	do(t, w.ctx, chromedp.Navigate(w.page+"job?id=new1"))
+	require.Contains(t, w.text(t), "Asked Mail: GET https://mail.example/sent?user=shop&password=xxxxx returned 503")
+	require.NotContains(t, eval[string](t, w.ctx, `document.documentElement.outerHTML`), "swordfish")
+}
+
+// testAllClear misspells a service, and looks for a request that no worker can send.
+func (w *world) testAllClear(t *testing.T) {
+	do(t, w.ctx, chromedp.Navigate(w.page+"list?target=bnak"))
+	require.Contains(t, w.text(t), `did you mean "bank"?`)
+
+	other, err := intentlog.Open(t.Context(), w.worker.Log(), &intentlog.Options{Targets: intentlog.Targets{"fax": {Base: "https://fax.example"}}})
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(other.Enqueue(t.Context(), "f1", "send", intent.POST("fax", "/", nil)), other.Close()))
+	_, err = w.worker.Recover(t.Context(), "f1")
+	require.NoError(t, err)
+	do(t, w.ctx, chromedp.Navigate(w.page))
+	require.Contains(t, w.text(t), "2 requests need a decision")
+	require.Contains(t, w.text(t), "Fax is not configured in the program.")
 }
