@@ -121,6 +121,14 @@ func TestListDamagedJob(t *testing.T) {
 	}
 }
 
+func TestVerifyStopped(t *testing.T) {
+	f := filled(t, 0)
+	sealed := store.Event{JobID: "j", EventID: "j/1", Attempt: 1, Step: 1, Type: store.Started, Detail: "sealed/1"}
+	_, err := f.Append(t.Context(), "j", store.Head{}, []store.Event{sealed}, store.Index{})
+	require.NoError(t, err)
+	require.Equal(t, "intentctl: stopped after 1 event: this log is sealed, and its keys are missing\n", f.run(t.Context(), failed, "verify"))
+}
+
 // A command that trace suggests applies only to the hold that it has shown.
 func TestTraceHoldChanged(t *testing.T) {
 	f := filled(t, 0)

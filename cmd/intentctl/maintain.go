@@ -34,9 +34,12 @@ func verify(ctx context.Context, c *call) error {
 	if found == nil {
 		return err
 	}
+	if err != nil { // the counts would look like those of the whole log
+		return errors.Join(append(found.Broken, fmt.Errorf("stopped after %s: %w", explain.Count(found.Events, "event", "events"), err))...)
+	}
 	fmt.Fprintf(c.out, "%s read. Jobs: %s ended, %s in progress, %s on hold, %s damaged.\n", explain.Count(found.Events, "event", "events"),
 		explain.Number(found.Ended), explain.Number(found.Open), explain.Number(found.Held), explain.Number(len(found.Broken)))
-	return errors.Join(append(found.Broken, err)...)
+	return errors.Join(found.Broken...)
 }
 
 func reindex(ctx context.Context, c *call) error {

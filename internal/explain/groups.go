@@ -133,7 +133,7 @@ func (o *Overview) findStalls(ctx context.Context, log store.Store, all []store.
 		// A worker can't record a hold in a damaged job, so the index doesn't show the damage.
 		for _, s := range ReadAll(ctx, log, JobsOf(entries)...) {
 			if s.State() == Damaged {
-				text := "Job " + Plain(s.Job) + " cannot be read, so nothing is sent for it. Run intentctl verify to find all such jobs."
+				text := "Job " + Plain(s.Job) + " cannot be read, so nothing is sent for it. Run intentctl verify."
 				o.Stalls = append(o.Stalls, Stall{c.Target, text, receipt.ReasonCorruptHistory})
 				break
 			}
