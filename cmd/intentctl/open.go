@@ -98,11 +98,11 @@ var password = regexp.MustCompile(`(?i)((?:^|[?&\s])(?:ssl)?password\s*=\s*)('(?
 // redact removes the passwords in the log's address from a text.
 func (c *call) redact(text string) string {
 	var secrets []string
-	if u, err := url.Parse(c.log); err == nil {
+	if u, err := url.Parse(c.log); err == nil && (u.Host == "" || !strings.Contains(u.Path+u.Fragment, "@")) {
 		if secret, ok := u.User.Password(); ok {
 			secrets = append(secrets, secret, url.QueryEscape(secret), url.PathEscape(secret))
 		}
-	} else if at := strings.LastIndexByte(c.log, '@'); at > 0 { // an invalid URL
+	} else if at := strings.LastIndexByte(c.log, '@'); at > 0 { // a delimiter in the password is not escaped
 		_, secret, _ := strings.Cut(c.log[:at], "://")
 		_, secret, _ = strings.Cut(secret, ":")
 		// A parser's error may quote the password up to or after a delimiter.
