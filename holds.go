@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
@@ -37,17 +38,8 @@ func holdOf(out engine.Outcome) Hold {
 			h.Deadline = time.UnixMilli(a.SendableMS).Add(kept)
 		}
 	}
-	h.AutoResolves = autoResolves(h.Reason) && !a.Reason.Manual
+	h.AutoResolves = detail.Hold{Reason: string(h.Reason), Manual: a.Reason.Manual}.AutoResolves()
 	return h
-}
-
-// autoResolves reports whether a hold for this reason may resolve without an operator.
-func autoResolves(r receipt.Reason) bool {
-	switch r {
-	case receipt.ReasonTransport, receipt.ReasonThrottled, receipt.ReasonUnreachable, receipt.ReasonInFlight:
-		return true
-	}
-	return false
 }
 
 // notice tracks the notifications about a held action. Successive holds of an action,
@@ -176,7 +168,7 @@ func (w *Worker) inherit(ctx context.Context, f store.Filter) {
 // adopt queues a held job for OnHold, unless another running worker reports it.
 func (w *Worker) adopt(ctx context.Context, e store.Entry) {
 	if !w.elsewhere(ctx, e) {
-		w.holds.note(notice{job: e.Job, since: e.Since, auto: !e.Due.IsZero() && autoResolves(receipt.Reason(e.Reason))})
+		w.holds.note(notice{job: e.Job, since: e.Since, auto: detail.Hold{Reason: e.Reason, Manual: e.Due.IsZero()}.AutoResolves()})
 	}
 }
 

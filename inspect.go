@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -171,9 +172,9 @@ func (w *Worker) Stats(ctx context.Context) (s Stats, err error) {
 	for _, g := range groups {
 		switch g.State {
 		case store.Held:
-			reason := receipt.Reason(g.Reason)
+			auto := detail.Hold{Reason: g.Reason, Manual: g.Manual}.AutoResolves()
 			s.Held += g.Jobs
-			s.Holds = append(s.Holds, HeldStats{g.Target, reason, !g.Manual && autoResolves(reason), g.Jobs})
+			s.Holds = append(s.Holds, HeldStats{g.Target, receipt.Reason(g.Reason), auto, g.Jobs})
 		case store.Waiting:
 			s.Waiting += g.Jobs
 			continue

@@ -20,7 +20,7 @@ import (
 //
 // If a particular action can't be looked up, the Lookup returns [ReasonNoLookup] as its
 // error. The worker then repeats the request where the contract allows that, and otherwise
-// holds the action.
+// holds the action for an operator. It keeps asking, in case the effect appears later.
 //
 // A Lookup must be safe for concurrent use. The worker may call it any number of times.
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)

@@ -18,7 +18,7 @@ const (
 
 	// These need an operator's decision.
 	ReasonUnsafeRetry    Reason = "unsafe_retry"    // the service has no record, but the contract doesn't allow a retry
-	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup
+	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup for the request
 	ReasonKeyExpired     Reason = "key_expired"     // the service may have deleted the idempotency key
 	ReasonUnclearRefusal Reason = "unclear_refusal" // an error status that the contract doesn't list as final
 	ReasonMaxAttempts    Reason = "max_attempts"    // all allowed attempts ended without a clear outcome

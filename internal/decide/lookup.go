@@ -47,6 +47,20 @@ type LookupResult struct {
 // Message returns the text of Err, clipped by [Clip].
 func (f LookupResult) Message() string { return message(f.Err) }
 
+// Explain returns what the result adds to the reason of a hold, in words for the log. It is
+// empty if the reason says it all.
+func (f LookupResult) Explain(reason receipt.Reason) string {
+	switch {
+	case f.Message() != "":
+		return f.Message()
+	case f.Kind == Working:
+		return "still in progress"
+	case f.Kind == Absent && (reason == receipt.ReasonInFlight || reason == receipt.ReasonKeyExpired):
+		return "no record" // these reasons also have other causes
+	}
+	return ""
+}
+
 // AsError returns the result as an error of a [receipt.Lookup].
 func (f LookupResult) AsError() error {
 	switch f.Kind {

@@ -72,6 +72,21 @@ func NewHold(reason receipt.Reason, message string, resp receipt.Response) Hold 
 	return Hold{Reason: string(reason), Message: message, ResponseDoc: docOf(resp)}
 }
 
+// AutoResolves reports whether the hold is likely to end without an operator.
+func (h Hold) AutoResolves() bool {
+	switch receipt.Reason(h.Reason) {
+	case receipt.ReasonTransport, receipt.ReasonThrottled, receipt.ReasonUnreachable, receipt.ReasonInFlight:
+		return !h.Manual
+	}
+	return false
+}
+
+// Outlasts reports whether the hold says more than a later one with the given reason would. That
+// the service can't be asked is news only if the hold was expected to end.
+func (h Hold) Outlasts(later receipt.Reason) bool {
+	return later == receipt.ReasonNoLookup && !h.AutoResolves() && h.Reason != string(receipt.ReasonUnknownTarget)
+}
+
 // End is the detail of COMPLETED; it may be empty.
 type End struct {
 	Action string `json:"action,omitempty"` // the rejected or abandoned action that the job's function ended with

@@ -103,8 +103,7 @@ func (c *call) hold(ctx context.Context, a *history.Action, reason receipt.Reaso
 	// lookup's message replace the service's refusal.
 	refused := a.Reason.Reason == string(receipt.ReasonUnclearRefusal) || a.Reason.Reason == string(receipt.ReasonConflict)
 	changed := from == "lookup" && (a.Reason.From == from || message != "" && !refused) && a.Holds < 20 && !decide.SameMessage(a.Reason.Message, message)
-	if held && !changed && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual ||
-		reason == receipt.ReasonNoLookup && a.Reason.Reason != string(receipt.ReasonUnknownTarget)) {
+	if held && !changed && (refused && c.svc == nil || a.Reason.Reason == string(reason) && a.Reason.Manual == manual || a.Reason.Outlasts(reason)) {
 		if a.Reason.Manual {
 			return nil
 		}

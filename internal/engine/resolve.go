@@ -150,7 +150,7 @@ func (e *Engine) Plan(ctx context.Context, job string) (out Outcome, found decid
 	decision, reason := decide.Decide(c.evidence(a))
 	out, err = c.outcome(a)
 	out.Decision, out.Request.Deadline = decision, c.requestOf(a).Deadline
-	if decision == decide.HoldUnknown && (a.Status != history.Held || reason != receipt.ReasonNoLookup) {
+	if decision == decide.HoldUnknown && (a.Status != history.Held || !a.Reason.Outlasts(reason)) {
 		out.Action.Reason = detail.NewHold(reason, cmp.Or(c.found.Message(), a.Reason.Message), receipt.Response{})
 	}
 	return out, *c.found, true, err

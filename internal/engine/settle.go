@@ -82,13 +82,8 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 		return true, c.confirm(ctx, a, c.found.Receipt)
 	case decision == decide.HoldUnknown:
 		from, message := "", c.last.Message()
-		switch {
-		case c.found != nil && c.found.Message() != "":
-			from, message = "lookup", c.found.Message()
-		case e.Find == decide.Working:
-			from, message = "lookup", "still in progress"
-		case e.Find == decide.Absent && (reason == receipt.ReasonInFlight || reason == receipt.ReasonKeyExpired):
-			from, message = "lookup", "no record" // these reasons also have other causes
+		if c.found != nil && c.found.Explain(reason) != "" {
+			from, message = "lookup", c.found.Explain(reason)
 		}
 		if reason == receipt.ReasonNoLookup && c.last.Reason != "" {
 			reason = c.last.Reason // the request's reason is more specific

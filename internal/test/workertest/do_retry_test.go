@@ -39,11 +39,11 @@ func TestDoContractChanged(t *testing.T) {
 		}, sends: 2},
 		{name: "KeyTTL_shortened", before: keysForDay, now: receipt.Contract{KeyTTL: time.Hour}, wait: 2 * time.Hour, sends: 1, held: receipt.ReasonKeyExpired},
 		{name: "KeyTTL_extended", before: receipt.Contract{KeyTTL: time.Hour}, now: keysForDay, wait: 2 * time.Hour, sends: 1, held: receipt.ReasonKeyExpired},
-		{name: "KeyTTL_removed", before: keysForDay, sends: 1, held: receipt.ReasonTransport},
+		{name: "KeyTTL_removed", before: keysForDay, sends: 1, held: receipt.ReasonNoLookup},
 		{name: "KeyTTL_added", now: keysForDay, sends: 1, held: receipt.ReasonTransport},
 		{name: "key_header_changed", before: keysForDay, now: receipt.Contract{
 			KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{KeyHeader: "X-Key"},
-		}, sends: 1, held: receipt.ReasonTransport},
+		}, sends: 1, held: receipt.ReasonNoLookup},
 	} {
 		runBubble(t, c.name, func(t *testing.T) {
 			svc, st := &fakeService{dedupes: true}, memstore.New()
@@ -57,6 +57,7 @@ func TestDoContractChanged(t *testing.T) {
 				held := (*intentlog.HeldError)(nil)
 				require.ErrorAs(t, err, &held)
 				require.Equal(t, c.held, held.Reason)
+				require.False(t, held.AutoResolves)
 			}
 			require.Equal(t, c.sends, svc.sent())
 			require.Equal(t, map[string]int{"order/charge": 1}, svc.effects)

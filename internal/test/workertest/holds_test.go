@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -107,6 +108,30 @@ func TestOnHold(t *testing.T) {
 		require.Empty(t, p.counts())
 		time.Sleep(2 * time.Hour)
 		require.Equal(t, map[string]int{"long/charge": 1}, p.counts())
+	})
+	runBubble(t, "lookup_cannot_tell", func(t *testing.T) {
+		svc, p, st := &fakeService{}, &holdRecorder{}, memstore.New()
+		var listed atomic.Bool
+		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if !listed.Load() {
+				return nil, receipt.ReasonNoLookup
+			}
+			return svc.lookup(ctx, r)
+		}}), p.option)
+		startRun(t, w)
+		svc.next(loseResponse)
+		held(t, w, "order")
+		time.Sleep(3 * time.Hour)
+		require.Equal(t, map[string]int{"order/charge": 1}, p.counts())
+		require.Equal(t, receipt.ReasonNoLookup, p.messages()[0][0].Reason)
+		require.False(t, p.messages()[0][0].AutoResolves)
+		require.Equal(t, 2, countEvents(t, st, store.HoldUnknown))
+
+		listed.Store(true)
+		time.Sleep(2 * time.Hour)
+		_, err := w.Receipt(t.Context(), "order", "charge")
+		require.NoError(t, err, "the worker keeps asking")
+		require.Equal(t, 1, svc.sent())
 	})
 	runBubble(t, "key_expires", func(t *testing.T) {
 		svc, p := &fakeService{dedupes: true}, &holdRecorder{}
