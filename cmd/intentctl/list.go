@@ -74,8 +74,8 @@ func list(ctx context.Context, c *call) (err error) {
 	switch {
 	case c.csv || c.json:
 		notes = c.err
-		err = explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Story) error) error {
-			return q.Each(ctx, log, func(s *explain.Story) error { n++; return fn(s) })
+		err = explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Timeline) error) error {
+			return q.Each(ctx, log, func(s *explain.Timeline) error { n++; return fn(s) })
 		})
 	case !held || q.Job != "" || c.older > 0 || c.largest:
 		if n, err = c.printEntries(ctx, log, q); n == 0 && err == nil {
@@ -126,25 +126,25 @@ func (c *call) printGroups(ctx context.Context, log store.Store, o *explain.Over
 // printEntries prints the first jobs of a query, and returns their number.
 func (c *call) printEntries(ctx context.Context, log store.Store, q explain.Query) (int, error) {
 	entries, err := q.Entries(ctx, log, few+1)
-	stories := explain.ReadAll(ctx, log, explain.JobsOf(entries[:min(few, len(entries))])...)
+	timelines := explain.ReadAll(ctx, log, explain.JobsOf(entries[:min(few, len(entries))])...)
 	if c.largest && err == nil {
-		stories, err = q.Largest(ctx, log, few, func(n int) { c.statusLine(explain.Number(n) + " amounts compared") })
+		timelines, err = q.Largest(ctx, log, few, func(n int) { c.statusLine(explain.Number(n) + " amounts compared") })
 		c.statusLine("")
 	}
 	if err != nil {
 		return 0, err
 	}
 	w := tabwriter.NewWriter(c.out, 0, 4, 2, ' ', 0)
-	for _, s := range stories {
+	for _, s := range timelines {
 		c.printRow(w, s)
 	}
 	if len(entries) > few {
 		fmt.Fprintln(w, "  There are more: -csv and -json have all.")
 	}
-	return len(stories), w.Flush()
+	return len(timelines), w.Flush()
 }
 
-func (c *call) printRow(w *tabwriter.Writer, s *explain.Story) {
+func (c *call) printRow(w *tabwriter.Writer, s *explain.Timeline) {
 	what := "the job waits for its program"
 	if a := s.Last(); a != nil {
 		req, _ := a.Request() // already validated with the history
@@ -158,7 +158,7 @@ func (c *call) printRow(w *tabwriter.Writer, s *explain.Story) {
 
 func search(ctx context.Context, c *call) (err error) {
 	s := explain.Search{Hide: c.hide, Ended: !c.open, Limit: few, Time: time.Minute}
-	s.Progress = func(n int, _ []*explain.Story) { c.statusLine(explain.Number(n) + " jobs searched") }
+	s.Progress = func(n int, _ []*explain.Timeline) { c.statusLine(explain.Number(n) + " jobs searched") }
 	if len(c.args) > 0 {
 		s.Text = strings.TrimSpace(strings.Join(c.args, " "))
 	}
@@ -174,7 +174,7 @@ func search(ctx context.Context, c *call) (err error) {
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
 	if c.json || c.csv {
-		return explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Story) error) error { return s.Each(ctx, log, fn) })
+		return explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
 	}
 	found, err := s.Run(ctx, log)
 	if c.statusLine(""); err != nil && (found.Searched == 0 || ctx.Err() != nil) {

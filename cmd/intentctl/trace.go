@@ -58,7 +58,7 @@ func trace(ctx context.Context, c *call) (err error) {
 }
 
 // explain prints why the job is held, and what the operator can do.
-func (c *call) explain(s *explain.Story, k *explain.Case) {
+func (c *call) explain(s *explain.Timeline, k *explain.Case) {
 	fmt.Fprintf(c.out, "%s\n", k.Title)
 	if a := s.Last(); a != nil {
 		c.request(a.ID, a.Detail, "  ")
@@ -128,9 +128,9 @@ func (c *call) request(action, text, indent string) {
 	}
 }
 
-// document is the machine-readable form of a story. It has every event as recorded,
+// document is the machine-readable form of a timeline. It has every event as recorded,
 // except for credentials in URLs.
-func (c *call) document(s *explain.Story) any {
+func (c *call) document(s *explain.Timeline) any {
 	events := []map[string]any{}
 	for _, r := range s.Records {
 		e := map[string]any{

@@ -134,8 +134,8 @@ func Party(fields []Field) string {
 	return best.Value
 }
 
-// Telling returns at most n fields that distinguish a request from similar ones.
-func Telling(fields []Field, n int) []Field {
+// Distinctive returns at most n fields that distinguish a request from similar ones.
+func Distinctive(fields []Field, n int) []Field {
 	all := slices.DeleteFunc(slices.Clone(fields), func(f Field) bool { return f.Value == "" })
 	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.rank(keyFields), b.rank(keyFields)) })
 	return all[:min(n, len(all))]
@@ -168,7 +168,7 @@ func Amount(fields []Field) (amount float64, text, currency string) {
 func Title(in intent.Intent, hide bool) string {
 	var parts []string
 	if !hide {
-		for _, f := range Telling(Fields(in), 2) {
+		for _, f := range Distinctive(Fields(in), 2) {
 			parts = append(parts, f.Name+" "+Line(f.Value, 60))
 		}
 	}

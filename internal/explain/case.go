@@ -49,7 +49,7 @@ type Choice struct {
 }
 
 // Case returns the job's hold, or nil if it has none.
-func (s *Story) Case() *Case {
+func (s *Timeline) Case() *Case {
 	if s.Err != nil {
 		return &Case{
 			Service: "The service", Reason: receipt.ReasonCorruptHistory, Who: Developer,
@@ -76,7 +76,7 @@ func (s *Story) Case() *Case {
 }
 
 // explain fills in the known facts and the consequences of each decision.
-func (c *Case) explain(s *Story, a *history.Action) {
+func (c *Case) explain(s *Timeline, a *history.Action) {
 	saved := Clock(time.UnixMilli(a.EmittedMS), s.Now) + ": The request was saved."
 	switch {
 	case s.sent(a.ID):
@@ -153,7 +153,7 @@ func IfWrong(decision, service string) string {
 }
 
 // sent reports whether a request of the action is known to have been sent.
-func (s *Story) sent(action string) bool {
+func (s *Timeline) sent(action string) bool {
 	for i := range s.Records {
 		e := &s.Records[i].Event
 		if e.Type == store.HoldUnknown && e.ActionID == action {
@@ -188,6 +188,6 @@ func cluesOf(a *history.Action, req *detail.Request) (c Clues) {
 		// A parameter such as "key" stays. It may be what the link searches for.
 		c.Words, c.Link = "", headers.RedactFunc(u.String(), func(name, _ string) bool { return password.MatchString(name) })
 	}
-	c.Fields = Telling(Fields(req.Intent), 8)
+	c.Fields = Distinctive(Fields(req.Intent), 8)
 	return c
 }

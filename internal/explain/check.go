@@ -131,7 +131,7 @@ type Audit struct {
 func AuditLog(ctx context.Context, log store.Store, before time.Time) (*Audit, error) {
 	c := &Audit{}
 	err := log.Scan(ctx, true, func(h store.History) error {
-		s := Tell(h)
+		s := NewTimeline(h)
 		c.Events += len(h.Records)
 		switch {
 		case errors.Is(s.Err, ErrSealed):

@@ -47,7 +47,7 @@ func (s *Selection) Job(i int) string {
 // holds. It skips holds that began after until, in Unix milliseconds by the log's clock.
 func (q Query) Select(ctx context.Context, log store.Store, until int64) (all Selection, matches int, err error) {
 	q.After = store.Entry{}
-	err = q.Each(ctx, log, func(s *Story) error {
+	err = q.Each(ctx, log, func(s *Timeline) error {
 		if c := s.Case(); c != nil && c.Since.UnixMilli() <= until {
 			matches++
 			all.Add(c)
@@ -109,8 +109,8 @@ type Decision struct {
 	action string
 }
 
-// Decision returns the last decision of an operator about [Story.Last], or nil.
-func (s *Story) Decision() *Decision {
+// Decision returns the last decision of an operator about [Timeline.Last], or nil.
+func (s *Timeline) Decision() *Decision {
 	if s.decided != nil || s.Last() == nil {
 		return s.decided
 	}

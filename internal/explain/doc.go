@@ -1,6 +1,6 @@
 // Package explain describes a log in plain words, for the console and intentctl: what is held
 // and why, what happened in a job, and what each decision leads to.
 //
-// Lists and counts come from the store's index. A job's [Story] comes from its events, and
+// Lists and counts come from the store's index. A job's [Timeline] comes from its events, and
 // claims no more than they show.
 package explain

@@ -124,7 +124,7 @@ func TestQuery(t *testing.T) {
 		require.NoError(t, err)
 		require.InDelta(t, q.want, len(entries), 1, "%+v", q.Query)
 		n := 0
-		require.NoError(t, q.Each(t.Context(), log, func(*explain.Story) error { n++; return nil }))
+		require.NoError(t, q.Each(t.Context(), log, func(*explain.Timeline) error { n++; return nil }))
 		require.Equal(t, len(entries), n)
 		n, err = q.Count(t.Context(), log)
 		require.NoError(t, err)

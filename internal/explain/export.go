@@ -22,7 +22,7 @@ var columns = []string{
 
 // row returns the exported values of a job. If hide is true, it omits the contents
 // of requests and responses.
-func (s *Story) row(hide bool) map[string]string {
+func (s *Timeline) row(hide bool) map[string]string {
 	row := map[string]string{"state": string(s.State()), "job": s.Job}
 	if a := s.Last(); a != nil {
 		req, _ := a.Request() // already validated with the history
@@ -62,10 +62,10 @@ func (s *Story) row(hide bool) map[string]string {
 // Export writes jobs as CSV or as an array of JSON objects. each must call its
 // argument once per job. If hide is true, Export omits the contents of requests and
 // responses.
-func Export(w io.Writer, asJSON, hide bool, each func(func(*Story) error) error) error {
+func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) error) error {
 	if asJSON {
 		before, end := "[\n", "[]\n"
-		err := each(func(s *Story) error {
+		err := each(func(s *Timeline) error {
 			text, err := detail.Encode(s.row(hide))
 			if err == nil {
 				_, err = io.WriteString(w, before+text)
@@ -81,7 +81,7 @@ func Export(w io.Writer, asJSON, hide bool, each func(func(*Story) error) error)
 	table := csv.NewWriter(w)
 	err := table.Write(columns)
 	if err == nil {
-		err = each(func(s *Story) error {
+		err = each(func(s *Timeline) error {
 			row, cells := s.row(hide), make([]string, len(columns))
 			for i, name := range columns {
 				cells[i] = harmless(row[name])

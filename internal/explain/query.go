@@ -99,12 +99,12 @@ func (q Query) Groups(o *Overview) []*Group {
 }
 
 // Each calls fn for every job that matches the query, the oldest request first.
-func (q Query) Each(ctx context.Context, log store.Store, fn func(*Story) error) error {
+func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
 	return q.each(ctx, log, func(*store.History) bool { return true }, fn)
 }
 
 // each is like Each, but skips the histories that are not wanted. It reads ahead while fn runs.
-func (q Query) each(ctx context.Context, log store.Store, wanted func(*store.History) bool, fn func(*Story) error) error {
+func (q Query) each(ctx context.Context, log store.Store, wanted func(*store.History) bool, fn func(*Timeline) error) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var ahead []chan []viewed
@@ -139,7 +139,7 @@ func (q Query) each(ctx context.Context, log store.Store, wanted func(*store.His
 
 // Largest returns the n matching requests with the largest amounts. The index has no amounts,
 // so it reads every match. It calls progress with the number of jobs that it has read.
-func (q Query) Largest(ctx context.Context, log store.Store, n int, progress func(int)) (top []*Story, err error) {
+func (q Query) Largest(ctx context.Context, log store.Store, n int, progress func(int)) (top []*Timeline, err error) {
 	var amounts []float64
 	read := 0
 	q.After = store.Entry{}
@@ -150,7 +150,7 @@ func (q Query) Largest(ctx context.Context, log store.Store, n int, progress fun
 		return len(top) < n || slices.ContainsFunc(h.Records, func(r store.Record) bool {
 			return r.Type == store.ActionRequested && amountOf(r.ActionID, r.Detail) > amounts[n-1]
 		})
-	}, func(s *Story) error {
+	}, func(s *Timeline) error {
 		amount := 0.0
 		if a := s.Last(); a != nil {
 			amount = amountOf(a.ID, a.Detail)

@@ -29,13 +29,13 @@ const batch = 200
 
 func isSealed(r *store.Record) bool { return strings.HasPrefix(r.Detail, "sealed/") }
 
-// Tell interprets a history.
-func Tell(h store.History) *Story {
+// NewTimeline interprets a history.
+func NewTimeline(h store.History) *Timeline {
 	j, err := history.Read(&h)
 	if err != nil && len(h.Records) > 0 && isSealed(&h.Records[0]) {
 		err = ErrSealed
 	}
-	return &Story{History: h, Facts: j, Err: err, unread: errors.Is(err, ErrSealed)}
+	return &Timeline{History: h, Facts: j, Err: err, unread: errors.Is(err, ErrSealed)}
 }
 
 // viewed is the result of reading a job. Interpreting it takes as long as reading
@@ -79,18 +79,18 @@ func viewAll(ctx context.Context, log store.Store, jobs []string) []viewed {
 	return all
 }
 
-func (v viewed) tell() *Story {
+func (v viewed) tell() *Timeline {
 	if v.err == nil && v.Events == 0 {
 		v.err = fmt.Errorf("%w: %q", ErrNoJob, v.Job)
 	}
 	if v.err != nil {
-		return &Story{History: store.History{Job: v.Job}, Facts: &history.Job{ID: v.Job}, Err: v.err, unread: !errors.Is(v.err, store.ErrCorrupt)}
+		return &Timeline{History: store.History{Job: v.Job}, Facts: &history.Job{ID: v.Job}, Err: v.err, unread: !errors.Is(v.err, store.ErrCorrupt)}
 	}
-	return Tell(v.History)
+	return NewTimeline(v.History)
 }
 
 // Read reads a job from the log.
-func Read(ctx context.Context, log store.Store, job string) (*Story, error) {
+func Read(ctx context.Context, log store.Store, job string) (*Timeline, error) {
 	s := view(ctx, log, job).tell()
 	if s.unread || s.Events == 0 {
 		return nil, s.Err
@@ -99,7 +99,7 @@ func Read(ctx context.Context, log store.Store, job string) (*Story, error) {
 }
 
 // Find reads a job by its ID, or by an action ID as shown in logs and alerts.
-func Find(ctx context.Context, log store.Store, id string) (*Story, error) {
+func Find(ctx context.Context, log store.Store, id string) (*Timeline, error) {
 	s, err := Read(ctx, log, id)
 	slash := strings.LastIndexByte(id, '/')
 	if !errors.Is(err, ErrNoJob) || slash < 0 {
@@ -116,7 +116,7 @@ func Find(ctx context.Context, log store.Store, id string) (*Story, error) {
 }
 
 // ReadAll reads several jobs. A job that cannot be read has an Err.
-func ReadAll(ctx context.Context, log store.Store, jobs ...string) (all []*Story) {
+func ReadAll(ctx context.Context, log store.Store, jobs ...string) (all []*Timeline) {
 	for _, v := range viewAll(ctx, log, jobs) {
 		all = append(all, v.tell())
 	}
@@ -124,7 +124,7 @@ func ReadAll(ctx context.Context, log store.Store, jobs ...string) (all []*Story
 }
 
 // FindAll is like [ReadAll], but also accepts the IDs of actions.
-func FindAll(ctx context.Context, log store.Store, ids ...string) []*Story {
+func FindAll(ctx context.Context, log store.Store, ids ...string) []*Timeline {
 	all := ReadAll(ctx, log, ids...)
 	for i, s := range all {
 		if errors.Is(s.Err, ErrNoJob) {

@@ -24,12 +24,12 @@ type Search struct {
 	// The remaining fields apply only to [Search.Run].
 	Limit    int                                // maximum number of results
 	Time     time.Duration                      // maximum duration; the result may be incomplete
-	Progress func(searched int, first []*Story) // if not nil, gets each of the first few results once
+	Progress func(searched int, first []*Timeline) // if not nil, gets each of the first few results once
 }
 
 // Found is the result of a search.
 type Found struct {
-	Jobs     []*Story // holds first, then the latest
+	Jobs     []*Timeline // holds first, then the latest
 	Bulk     []*Bulk  // decisions of which Jobs has only a few
 	Matches  int      // including those beyond the limit
 	Searched int      // number of jobs
@@ -51,7 +51,7 @@ type hit struct {
 	held     bool
 }
 
-func (h *hit) focus(s *Story) *Story {
+func (h *hit) focus(s *Timeline) *Timeline {
 	if s.decided = h.decision; h.decision != nil || s.Open() == nil {
 		s.about = s.Facts.Action(h.action)
 	}
@@ -59,10 +59,10 @@ func (h *hit) focus(s *Story) *Story {
 }
 
 // Each calls fn for every result, without keeping them in memory.
-func (s Search) Each(ctx context.Context, log store.Store, fn func(*Story) error) error {
+func (s Search) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
 	return s.scan(ctx, log, func(h store.History) error {
 		for _, one := range s.hits(h) {
-			if err := fn(one.focus(Tell(h))); err != nil {
+			if err := fn(one.focus(NewTimeline(h))); err != nil {
 				return err
 			}
 		}
@@ -89,8 +89,8 @@ func (s Search) Run(ctx context.Context, log store.Store) (*Found, error) {
 	for _, h := range c.hits {
 		jobs = append(jobs, h.history.Job)
 	}
-	for i, story := range ReadAll(ctx, log, jobs...) {
-		c.Jobs = append(c.Jobs, c.hits[i].focus(story))
+	for i, timeline := range ReadAll(ctx, log, jobs...) {
+		c.Jobs = append(c.Jobs, c.hits[i].focus(timeline))
 	}
 	slices.SortFunc(c.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
 	return &c.Found, err
@@ -176,7 +176,7 @@ type collector struct {
 	search *Search
 	begun  time.Time
 	hits   []hit
-	first  []*Story // not reported yet
+	first  []*Timeline // not reported yet
 	bulk   map[[3]string]*Bulk
 }
 
@@ -188,7 +188,7 @@ func (c *collector) add(hits ...hit) error {
 	}
 	for _, h := range hits {
 		if c.Matches++; c.Matches <= first && h.history.Events > 0 {
-			c.first = append(c.first, h.focus(Tell(h.history)))
+			c.first = append(c.first, h.focus(NewTimeline(h.history)))
 		}
 		if h.history.Records = nil; !c.fold(h.decision) {
 			c.hits = append(c.hits, h)

@@ -26,8 +26,8 @@ type Step struct {
 }
 
 // Steps returns the steps of the job, in order.
-func (s *Story) Steps() (all []Step) {
-	t := teller{Job: history.Job{ID: s.Job}}
+func (s *Timeline) Steps() (all []Step) {
+	t := stepBuilder{Job: history.Job{ID: s.Job}}
 	for i := range s.Records {
 		r := &s.Records[i]
 		for _, step := range t.tell(r) {
@@ -41,15 +41,15 @@ func (s *Story) Steps() (all []Step) {
 	return all
 }
 
-// teller converts events to steps.
-type teller struct {
+// stepBuilder converts events to steps.
+type stepBuilder struct {
 	history.Job
 	worker string // the worker of the latest steps
 	broken bool
 	found  string // the action whose receipt a lookup has just found
 }
 
-func (t *teller) tell(r *store.Record) (steps []Step) {
+func (t *stepBuilder) tell(r *store.Record) (steps []Step) {
 	e := &r.Event
 	open, sent := t.Open(), false
 	if open != nil {
@@ -84,7 +84,7 @@ func (t *teller) tell(r *store.Record) (steps []Step) {
 }
 
 // step describes an event.
-func (t *teller) step(e *store.Event) Step {
+func (t *stepBuilder) step(e *store.Event) Step {
 	a, service := t.Action(e.ActionID), "The service"
 	if a != nil {
 		service = Service(a.Target())

@@ -45,7 +45,7 @@ func (p *page) find(w http.ResponseWriter, r *http.Request) {
 	}
 	v.Link = "find?" + r.URL.Query().Encode()
 	v.Search = p.reporting(w, r, func(report func(progress)) {
-		s.Progress = func(n int, first []*explain.Story) { report(progress{n, p.rows(first)}) }
+		s.Progress = func(n int, first []*explain.Timeline) { report(progress{n, p.rows(first)}) }
 		found, err := s.Run(r.Context(), p.log)
 		if err != nil {
 			v.Error = "The search is incomplete: " + explain.Line(err.Error(), 300)

@@ -41,7 +41,7 @@ type request struct {
 	Fields []explain.Field
 }
 
-// step is one line of the story.
+// step is one line of the timeline.
 type step struct {
 	explain.Step
 	Clock, Body string

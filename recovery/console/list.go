@@ -69,7 +69,7 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 	if entries == nil {
 		entries = func() ([]store.Entry, error) { return q.Page(r.Context(), p.log, o, pageRows+1) }
 	}
-	stories, err := v.read(r.Context(), p.log, entries)
+	timelines, err := v.read(r.Context(), p.log, entries)
 	if err == nil && count != nil {
 		v.Count, err = count()
 	}
@@ -85,7 +85,7 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 		v.Title = v.Service + ": " + v.Title
 	}
 	if !v.Amount {
-		v.fill(stories, p.rows(stories))
+		v.fill(timelines, p.rows(timelines))
 		p.show(w, r, status, "list", v)
 		return
 	}
@@ -95,13 +95,13 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, status int, f form) 
 // listLargest shows the list ordered by amount.
 func (p *page) listLargest(w http.ResponseWriter, r *http.Request, v *listPage, q explain.Query) {
 	v.Compare = p.reporting(w, r, func(report func(progress)) {
-		stories, err := q.Largest(r.Context(), p.log, pageRows, func(n int) { report(progress{N: n}) })
+		timelines, err := q.Largest(r.Context(), p.log, pageRows, func(n int) { report(progress{N: n}) })
 		if err != nil {
 			v.Error = "The amounts cannot be read: " + explain.Line(err.Error(), 300)
 			return
 		}
 		v.More = ""
-		v.fill(stories, p.rows(stories))
+		v.fill(timelines, p.rows(timelines))
 	})
 	p.stream(w, r, "list", v)
 }
@@ -114,7 +114,7 @@ func async[T any](fn func() (T, error)) func() (T, error) {
 }
 
 // read returns the jobs of this page, ordered by age.
-func (v *listPage) read(ctx context.Context, log store.Store, list func() ([]store.Entry, error)) (stories []*explain.Story, err error) {
+func (v *listPage) read(ctx context.Context, log store.Store, list func() ([]store.Entry, error)) (timelines []*explain.Timeline, err error) {
 	entries, err := list()
 	if len(entries) > pageRows {
 		entries = entries[:pageRows]
@@ -122,11 +122,11 @@ func (v *listPage) read(ctx context.Context, log store.Store, list func() ([]sto
 		next.Set("after", strconv.FormatInt(last.Since.UnixMilli(), 10)+"/"+last.Job)
 		v.More = "list?" + next.Encode()
 	}
-	stories = explain.ReadAll(ctx, log, explain.JobsOf(entries)...)
-	for _, s := range stories {
+	timelines = explain.ReadAll(ctx, log, explain.JobsOf(entries)...)
+	for _, s := range timelines {
 		v.Until = max(v.Until, s.Now.UnixMilli())
 	}
-	return stories, err
+	return timelines, err
 }
 
 // count adds up the groups that match the query. If only one matches, the page also
@@ -151,9 +151,9 @@ func (v *listPage) count(q explain.Query, o *explain.Overview) {
 
 // fill sets the rows and the decisions that the form offers. It names every risk of a retry
 // that it sees. It never calls a retry safe, because it sees only one page.
-func (v *listPage) fill(stories []*explain.Story, rows []row) {
+func (v *listPage) fill(timelines []*explain.Timeline, rows []row) {
 	risks, offered := v.Form.Risks, 0
-	for i, s := range stories {
+	for i, s := range timelines {
 		rows[i].Selected = slices.Contains(v.Form.Holds, rows[i].Hold)
 		if c := s.Case(); c != nil {
 			v.CanCheck = v.CanCheck || c.Check != ""

@@ -88,7 +88,7 @@ func (p *page) export(w http.ResponseWriter, r *http.Request) {
 }
 
 // download sends jobs as a file, in the format that the parameter "as" names.
-func (p *page) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.Store, func(*explain.Story) error) error) {
+func (p *page) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.Store, func(*explain.Timeline) error) error) {
 	format, kind := "csv", "text/csv; charset=utf-8"
 	if r.FormValue("as") == "json" {
 		format, kind = "json", "application/json"
@@ -97,8 +97,8 @@ func (p *page) download(w http.ResponseWriter, r *http.Request, name string, eac
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+"."+format+`"`)
 	defer p.acquire(r.Context())()
 	rows := 0
-	err := explain.Export(w, format == "json", p.HidePayloads, func(write func(*explain.Story) error) error {
-		return each(r.Context(), p.log, func(s *explain.Story) error {
+	err := explain.Export(w, format == "json", p.HidePayloads, func(write func(*explain.Timeline) error) error {
+		return each(r.Context(), p.log, func(s *explain.Timeline) error {
 			if rows++; rows%1000 == 1 {
 				flush(w)
 			}

@@ -79,8 +79,8 @@ type row struct {
 	Decided  *explain.Decision
 }
 
-func (p *page) rows(stories []*explain.Story) (all []row) {
-	for _, s := range stories {
+func (p *page) rows(timelines []*explain.Timeline) (all []row) {
+	for _, s := range timelines {
 		out := row{Link: jobLink(s.Job), Job: s.Job, State: s.State(), Title: "Job " + s.Job, Age: s.Age(), Decided: s.Decision()}
 		if c := s.Case(); c != nil {
 			out.Hold = c.ID

@@ -43,8 +43,8 @@ func stateOf(a *history.Action) State {
 	return InProgress
 }
 
-// Story is the interpreted history of a job.
-type Story struct {
+// Timeline is the interpreted history of a job.
+type Timeline struct {
 	store.History
 	Facts *history.Job // derived from the valid events
 	Err   error        // why the remaining events can't be read
@@ -56,16 +56,16 @@ type Story struct {
 
 // Open returns the action that is open or has contradictory evidence, or nil if
 // there is none.
-func (s *Story) Open() *history.Action {
+func (s *Timeline) Open() *history.Action {
 	if a := s.Facts.Conflicted(); a != nil {
 		return a
 	}
 	return s.Facts.Open()
 }
 
-// Last returns the action that the story is about: the one that a search has found, the
+// Last returns the action that the timeline is about: the one that a search has found, the
 // open one, or else the last one.
-func (s *Story) Last() *history.Action {
+func (s *Timeline) Last() *history.Action {
 	if s.about != nil {
 		return s.about
 	}
@@ -76,7 +76,7 @@ func (s *Story) Last() *history.Action {
 }
 
 // State returns the job's state.
-func (s *Story) State() State {
+func (s *Timeline) State() State {
 	a := s.Last()
 	switch {
 	case s.unread:
@@ -95,9 +95,9 @@ func (s *Story) State() State {
 	return InProgress
 }
 
-// Age formats the time since [Story.Last] was requested. It returns an empty string
+// Age formats the time since [Timeline.Last] was requested. It returns an empty string
 // if the job can't be read.
-func (s *Story) Age() string {
+func (s *Timeline) Age() string {
 	ms := s.Facts.FirstMS
 	if a := s.Last(); a != nil {
 		ms = a.EmittedMS

@@ -47,7 +47,7 @@ func hold(t *testing.T, w *intentlog.Worker, name string, body any) string {
 	return held.ID
 }
 
-func read(t *testing.T, w *intentlog.Worker) *explain.Story {
+func read(t *testing.T, w *intentlog.Worker) *explain.Timeline {
 	t.Helper()
 	s, err := explain.Read(t.Context(), w.Log(), "j")
 	require.NoError(t, err)
@@ -193,7 +193,7 @@ func TestExportDecisions(t *testing.T) {
 	var got []string
 	for _, s := range found.Jobs {
 		var out bytes.Buffer
-		require.NoError(t, explain.Export(&out, true, false, func(fn func(*explain.Story) error) error { return fn(s) }))
+		require.NoError(t, explain.Export(&out, true, false, func(fn func(*explain.Timeline) error) error { return fn(s) }))
 		var rows []map[string]string
 		require.NoError(t, json.Unmarshal(out.Bytes(), &rows))
 		got = append(got, strings.Join([]string{rows[0]["decided_by"], rows[0]["amount"], rows[0]["state"], rows[0]["reference"]}, ","))
@@ -211,7 +211,7 @@ func (unavailable) View(context.Context, string) (store.History, error) {
 func TestEachLogUnavailable(t *testing.T) {
 	log := memstore.New()
 	require.NoError(t, holds.Fill(t.Context(), log, 1))
-	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(*explain.Story) error { return nil }), io.ErrClosedPipe)
+	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(*explain.Timeline) error { return nil }), io.ErrClosedPipe)
 }
 
 // A lookup's first failure is news, even if the hold keeps its reason.
