@@ -30,7 +30,7 @@ func userEnv(t *testing.T) (env []string) {
 		// The cache may lack what only the tests of other modules need.
 		"GOPROXY=file://" + filepath.ToSlash(proxy) + ",file://" + filepath.ToSlash(filepath.Join(settings[0], "cache", "download")) + "," + settings[1],
 		"GOMODCACHE=" + filepath.Join(t.TempDir(), "cache"), "GONOSUMDB=" + module, "GONOSUMCHECK=1",
-		"GOFLAGS=-modcacherw -trimpath '-gcflags=all=-N -l -dwarf=false'", "GOWORK=off", "GOSUMDB=off",
+		"GOFLAGS=-modcacherw", "GOWORK=off", "GOSUMDB=off",
 	}
 }
 
@@ -95,9 +95,15 @@ func TestGoGet(t *testing.T) {
 	run(t, dir, env, "go", "mod", "init", "example.org/stranger")
 	run(t, dir, env, "go", "get", module+"@"+version)
 	run(t, dir, env, "go", "mod", "tidy")
+	require.NotContains(t, run(t, dir, env, "go", "list", "-m", "all"), "hashicorp/go-retryablehttp", "peers stay in modules of their own")
+
+	// Build the downloaded copy. Its dependencies come from the usual cache, where they are
+	// compiled already.
+	downloaded := strings.TrimSpace(run(t, dir, env, "go", "list", "-m", "-f", "{{.Dir}}", module))
+	run(t, dir, env, "go", "mod", "edit", "-replace", module+"="+downloaded)
+	env = []string{"GOWORK=off"}
 	run(t, dir, env, "go", "vet", "./...")
 	require.Equal(t, "0 <nil>\n", run(t, dir, env, "go", "run", "./program"))
-	require.NotContains(t, run(t, dir, env, "go", "list", "-m", "all"), "hashicorp/go-retryablehttp", "peers stay in modules of their own")
 }
 
 // copied returns the Go files of an example, without tests that import internal
