@@ -19,7 +19,11 @@ func (s *Store) apply(ctx context.Context, p *follower, batch []record) error {
 	r := &batch[len(batch)-1]
 	p.next, p.last = r.offset+1, record{r.offset, store.Record{CommitMS: r.CommitMS, Event: store.Event{EventID: strings.Clone(r.EventID)}}}
 	s.clock.hear(r.CommitMS)
-	p.clock.hear(r.CommitMS)
+	if p.pending[r.EventID] != nil { // this time is current, even if the clock was set back
+		p.clock = clock{r.CommitMS, time.Now()}
+	} else {
+		p.clock.hear(r.CommitMS)
+	}
 	s.spillLaterLocked(p)
 	size := p.size
 	s.mu.Unlock()

@@ -192,3 +192,32 @@ func TestDueLeaderlessBucketWithReopenedJob(t *testing.T) {
 		require.LessOrEqual(t, time.Since(began), 2*time.Second)
 	})
 }
+
+// A job was open when the store last read another worker's bucket. If Due returned it later, the
+// worker would load it, and so follow the bucket.
+func TestDueOutdatedEntry(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, owner *flussstore.Store) {
+		st, job := another(t, fake), jobIn(1, 0)
+		st.SetIndexer(func(h *store.History) (store.Index, error) {
+			x, err := endsWhenCompleted(h)
+			x.Wait = 30 * time.Second
+			return x, err
+		})
+		head := begin(t, owner, job)
+		for round := range 5 {
+			_, err := owner.Due(t.Context(), 1, time.Minute, nil)
+			require.NoError(t, err)
+			_, err = owner.Heartbeat(t.Context(), store.Incarnation{ID: "owner"})
+			require.NoError(t, err)
+			due, err := st.Due(t.Context(), 9, time.Minute, nil)
+			require.NoError(t, err)
+			require.Empty(t, due)
+			_, err = st.Heartbeat(t.Context(), store.Incarnation{ID: "other"})
+			require.NoError(t, err)
+			if round == 0 {
+				finish(t, owner, job, head)
+			}
+			time.Sleep(10 * time.Second)
+		}
+	})
+}

@@ -96,7 +96,7 @@ func (s *Store) save(ctx context.Context, p *follower) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.saved, p.savedMS = max(p.saved, c.Next), max(p.savedMS, c.LastMS)
+	p.saved, p.savedMS = max(p.saved, c.Next), c.LastMS
 	for _, o := range c.Open { // keep all events in memory, because the log's TTL may remove them
 		j := p.open[o.Records[0].JobID]
 		if j == nil || j.at[0] != o.At[0] {
@@ -123,7 +123,7 @@ func (s *Store) saveLaterLocked(p *follower) {
 	saved := p.saved
 	s.tasks.Go(func() {
 		other, err := s.archive.newest(s.background, p.bucket)
-		if err == nil && other <= saved+grown/2 {
+		if err == nil && (other <= saved+grown/2 || s.isBeyondEnd(p, other)) {
 			err = s.save(s.background, p)
 			other = 0
 		}
@@ -135,4 +135,11 @@ func (s *Store) saveLaterLocked(p *follower) {
 		defer s.mu.Unlock()
 		p.saving, p.saved = false, max(p.saved, other)
 	})
+}
+
+// isBeyondEnd reports whether a checkpoint covers more records than its bucket has. It is then
+// of an earlier log with this name, or of records that the log has lost.
+func (s *Store) isBeyondEnd(p *follower, next int64) bool {
+	end, err := s.t.end(s.background, p.bucket)
+	return err == nil && next > end
 }

@@ -201,3 +201,22 @@ func TestCheckpointAutomatic(t *testing.T) {
 		require.Greater(t, least.Load(), int64(10_000))
 	})
 }
+
+// The checkpoint of an earlier, longer log doesn't keep the store from writing its own.
+func TestCheckpointAfterForeignOne(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, earlier *flussstore.Store) {
+		grow(t, earlier, 100)
+		require.NoError(t, earlier.Checkpoint(t.Context()))
+		drop(t, fake)
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Buckets: 2, Dial: fake.Dial})
+		require.NoError(t, err)
+		defer st.Close()
+		st.SetCheckpointEvery(20)
+		grow(t, st, 20)
+		time.Sleep(time.Minute)
+		least := leastOffset(fake, 1)
+		_, err = another(t, fake).Load(t.Context(), jobIn(1, 0))
+		require.NoError(t, err)
+		require.Positive(t, least.Load())
+	})
+}

@@ -81,12 +81,14 @@ func (s *Store) Delete(ctx context.Context, names ...string) error {
 	if err == nil {
 		err = s.each(func(p *follower) error {
 			mine := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.follower(name) != p })
+			var errs []error
 			for some := range slices.Chunk(mine, maxDeletions) {
-				if err := s.deleteFrom(ctx, p, some); err != nil {
-					return err
+				active, err := s.deleteFrom(ctx, p, some)
+				if errs = append(append(errs, active...), err); err != nil {
+					break
 				}
 			}
-			return nil
+			return errors.Join(errs...)
 		})
 	}
 	if err != nil {
@@ -95,18 +97,18 @@ func (s *Store) Delete(ctx context.Context, names ...string) error {
 	return nil
 }
 
-func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) error {
+// deleteFrom deletes jobs of a bucket. It returns an error in active for each open one.
+func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) (active []error, err error) {
 	if _, err := s.barrier(ctx, p); err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.reindex(ctx, p); err != nil {
-		return err
+		return nil, err
 	}
 	var list []tombstone
-	var active []error
 	firsts := map[string]int64{}
 	if err := s.lock(ctx, p, names...); err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range names {
 		switch j := p.find(name); {
@@ -119,12 +121,12 @@ func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) err
 		}
 	}
 	s.mu.Unlock()
-	err := s.writeDeletion(ctx, p, list)
+	err = s.writeDeletion(ctx, p, list)
 	if err == nil {
 		err = s.lock(ctx, p, names...)
 	}
 	if err != nil {
-		return errors.Join(append(active, err)...)
+		return active, err
 	}
 	defer s.mu.Unlock()
 	for name, first := range firsts {
@@ -132,7 +134,7 @@ func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) err
 			active = append(active, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
 		}
 	}
-	return errors.Join(active...)
+	return active, nil
 }
 
 func (s *Store) writeDeletion(ctx context.Context, p *follower, list []tombstone) error {

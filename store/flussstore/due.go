@@ -46,19 +46,19 @@ func (s *Store) leftToOthers(ctx context.Context, p *follower) bool {
 }
 
 // pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
-func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration) error {
+func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration) (left bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	s.mu.Lock()
 	before, polled, lost, cause := p.next, p.polled, p.lost, p.cause
 	s.mu.Unlock()
 	if cause != nil && time.Since(lost) < retryLost {
-		return cause
+		return false, cause
 	}
 	if time.Since(polled) < lease && s.leftToOthers(ctx, p) {
-		return nil
+		return true, nil
 	}
-	err := s.poll(ctx, p)
+	err = s.poll(ctx, p)
 	if unreadable(err) { // Due doesn't fail for it
 		s.log.ErrorContext(ctx, "bucket not read", "bucket", p.bucket, "error", err)
 	}
@@ -70,14 +70,16 @@ func (s *Store) pollForDue(ctx context.Context, p *follower, lease time.Duration
 	case err != nil && p.next == before:
 		p.lost, p.cause = time.Now(), err
 	}
-	return err
+	return false, err
 }
 
 // Due implements [store.Store]. Leases are local to the process. An unreachable bucket doesn't
-// block the others. A bucket that only other workers use is read once in each lease.
+// block the others. A bucket that only other workers use is read once in each lease, and Due
+// returns its jobs only then: in between, most of them have ended.
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	lost := s.each(func(p *follower) error {
-		err := s.pollForDue(ctx, p, lease)
+	left := make([]bool, len(s.followers))
+	lost := s.each(func(p *follower) (err error) {
+		left[p.bucket], err = s.pollForDue(ctx, p, lease)
 		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
 		return errors.Join(err, s.reindex(ctx, p))
@@ -94,7 +96,11 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	now := s.clock.now()
 	var all []store.Entry
 	for _, e := range s.firstLocked(limit, byDue, func(e *store.Entry) bool {
-		return !e.Due.IsZero() && !e.Due.After(now) && !slices.Contains(skip, e.Target) && s.follower(e.Job).synced
+		if e.Due.IsZero() || e.Due.After(now) || slices.Contains(skip, e.Target) {
+			return false
+		}
+		p := s.follower(e.Job)
+		return p.synced && !left[p.bucket]
 	}) {
 		e.Due = due(now, lease)
 		all = append(all, *e)

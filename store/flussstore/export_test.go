@@ -10,6 +10,13 @@ func (s *Store) SetRunSize(n int) {
 	}
 }
 
+// SetCheckpointEvery makes the store write a checkpoint after n records.
+func (s *Store) SetCheckpointEvery(n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.every = n
+}
+
 // Summaries returns the number of ended jobs in memory, and that of runs, for bucket 0.
 func (s *Store) Summaries() [2]int {
 	s.mu.Lock()

@@ -46,9 +46,10 @@ func (s *Store) poll(ctx context.Context, p *follower) error {
 	return ctx.Err()
 }
 
-// unreadable reports whether an error stops the reading of a bucket until an operator acts.
+// unreadable reports whether an error may stop the reading of a bucket until an operator acts.
 func unreadable(err error) bool {
-	return errors.Is(err, store.ErrCorrupt) || errors.Is(err, store.ErrVersion) || errors.Is(err, store.ErrLogRegressed)
+	return errors.Is(err, store.ErrCorrupt) || errors.Is(err, store.ErrVersion) || errors.Is(err, store.ErrLogRegressed) ||
+		errors.Is(err, ErrRemote)
 }
 
 // refresh brings the index up to date.

@@ -126,3 +126,19 @@ func TestRemoteDir(t *testing.T) {
 		require.Error(t, err, path)
 	}
 }
+
+// The records that a store has not read yet are in remote storage. It must not hide their jobs.
+func TestViewUnreadableRemote(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		_, err := st.List(t.Context(), store.Filter{})
+		require.NoError(t, err)
+		begin(t, another(t, fake), jobIn(0, 0))
+		fake.SetHook(on(msg.KeyFetchLog, flusstest.EditFetch(func(b *msg.FetchLogResult) {
+			b.Records, b.Remote = nil, &msg.RemoteLog{Dir: "s3://elsewhere"}
+		})))
+		_, err = st.View(t.Context(), jobIn(0, 0))
+		require.ErrorIs(t, err, flussstore.ErrRemote)
+		_, err = st.List(t.Context(), store.Filter{})
+		require.ErrorIs(t, err, flussstore.ErrRemote)
+	})
+}

@@ -93,7 +93,7 @@ func (s *Store) preserve(ctx context.Context) error {
 		s.mu.Lock()
 		age := now.Sub(time.UnixMilli(p.savedMS))
 		s.mu.Unlock()
-		if age < s.retention/8 {
+		if age.Abs() < s.retention/8 { // the clock may have been set back
 			return nil
 		}
 		return s.save(ctx, p)

@@ -273,21 +273,55 @@ func TestRetentionClockAhead(t *testing.T) {
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Buckets: 2, Retention: day, Dial: fake.Dial})
 		require.NoError(t, err)
 		defer st.Close()
-		begin(t, st, jobIn(1, 0))
+		finish(t, st, jobIn(1, 0), begin(t, st, jobIn(1, 0)))
 		ahead := slices.Clone(fake.Batches(logPath, 1)[0])
-		record.Stamp(ahead, 2, time.Now().Add(2*day).UnixMilli())
-		fake.AppendRaw(logPath, 1, 2, 2, ahead)
+		record.Stamp(ahead, 4, time.Now().Add(2*day).UnixMilli())
+		fake.AppendRaw(logPath, 1, 4, 2, ahead)
+		n, err := st.Expire(t.Context(), day)
+		require.NoError(t, err)
+		require.Zero(t, n)
 		for bucket := range 2 { // nor one that ends after the clock was corrected
 			finish(t, st, jobIn(bucket, 1), begin(t, st, jobIn(bucket, 1)))
+			h, err := st.View(t.Context(), jobIn(bucket, 1))
+			require.NoError(t, err)
+			assert.Len(t, h.Records, 4, "bucket %d", bucket)
 		}
-		h, err := st.View(t.Context(), jobIn(0, 1))
-		require.NoError(t, err)
-		assert.Len(t, h.Records, 4)
 		time.Sleep(day - time.Minute)
 		for bucket := range 2 {
 			job := jobIn(bucket, 1)
 			_, err = st.Append(t.Context(), job, store.Head{}, call(job, store.Head{}), store.Index{})
 			assert.ErrorIs(t, err, store.ErrConflict, "bucket %d", bucket)
 		}
+	})
+}
+
+// A checkpoint from a time when the bucket's clock was far ahead doesn't delay the next ones.
+func TestRetentionCheckpointAhead(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
+		require.NoError(t, err)
+		defer st.Close()
+		begin(t, st, "open")
+		ahead := slices.Clone(fake.Batches(logPath, 0)[0])
+		record.Stamp(ahead, 2, time.Now().Add(9*day).UnixMilli())
+		fake.AppendRaw(logPath, 0, 2, 2, ahead)
+		_, err = st.View(t.Context(), "open")
+		require.NoError(t, err)
+		require.NoError(t, st.Checkpoint(t.Context()))
+		time.Sleep(4 * day)
+		fake.Trim(logPath, 0, 5)
+		require.Len(t, scan(t, another(t, fake))["open"], 2)
+	})
+}
+
+// An open job doesn't keep Delete from the others, also if they need several rows.
+func TestDeleteManyWithOpenJob(t *testing.T) {
+	onFake(t, func(t *testing.T, _ *flusstest.Fake, st *flussstore.Store) {
+		open, ended := jobIn(0, 0), jobIn(0, 1)
+		begin(t, st, open)
+		finish(t, st, ended, begin(t, st, ended))
+		names := slices.Concat([]string{open}, slices.Repeat([]string{jobIn(0, 2)}, 1000), []string{ended})
+		require.ErrorIs(t, st.Delete(t.Context(), names...), store.ErrJobActive)
+		require.NotContains(t, scan(t, st), ended)
 	})
 }
