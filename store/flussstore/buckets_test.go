@@ -46,10 +46,11 @@ func TestDueUnusedBucket(t *testing.T) {
 			return jobsOf(entries)
 		}
 		mine, theirs := jobIn(0, 0), jobIn(flussstore.BucketFor(jobIn(1, 0), 2), 0)
+		st.SetCheckpointEvery(1000)
 		begin(t, st, mine)
-		for range 130 {
+		for range 13 {
 			begin(t, busy, theirs)
-			time.Sleep(time.Second)
+			time.Sleep(10 * time.Second)
 			_ = due()
 			_, err := st.Expire(t.Context(), time.Hour)
 			require.NoError(t, err)
@@ -63,6 +64,7 @@ func TestDueUnusedBucket(t *testing.T) {
 			}
 			finish(t, busy, theirs, h.Head)
 			require.NoError(t, busy.Delete(t.Context(), theirs))
+			require.NoError(t, busy.Checkpoint(t.Context()))
 		}
 		written := 0
 		for _, b := range fake.Batches(logPath, 1) {
@@ -99,18 +101,19 @@ func grow(t *testing.T, st *flussstore.Store, n int32) {
 // A worker dies in a bucket that another one does not follow.
 func TestDueTakeover(t *testing.T) {
 	for name, tt := range map[string]struct {
-		records      int32
+		every        int64
 		fetch, lease time.Duration // fetch is how long a read of a checkpoint takes
 	}{
-		"short_lease":     {records: 2000, lease: 5 * time.Second},
-		"slow_checkpoint": {records: 11_000, fetch: 600 * time.Millisecond, lease: time.Minute},
+		"short_lease":     {every: 10_000, lease: 5 * time.Second},
+		"slow_checkpoint": {every: 1000, fetch: 600 * time.Millisecond, lease: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onFake(t, func(t *testing.T, fake *flusstest.Fake, dead *flussstore.Store) {
 				st := another(t, fake)
+				st.SetCheckpointEvery(tt.every)
 				due, err := st.Due(t.Context(), 9, tt.lease, nil)
 				require.NoError(t, err)
-				grow(t, dead, tt.records)
+				grow(t, dead, 2000)
 				begin(t, dead, jobIn(1, 0))
 				require.NoError(t, dead.Checkpoint(t.Context()))
 				checkpoints := tableID(t, fake, checkpointPath)

@@ -99,7 +99,7 @@ func TestOpenPartialCheckpoint(t *testing.T) {
 		for n := range 4 {
 			job := jobIn(0, n)
 			events := call(job, store.Head{}, store.ComputeStarted)
-			events[1].Detail = strings.Repeat(fmt.Sprint(n), 1<<20)
+			events[1].Detail = strings.Repeat(fmt.Sprint(n), 200_000)
 			_, err := st.Append(t.Context(), job, store.Head{}, events, store.Index{})
 			require.NoError(t, err)
 			if n == 1 {
@@ -187,7 +187,7 @@ func TestCheckpointAutomatic(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		job := jobIn(0, 0)
 		var head store.Head
-		for range 400 {
+		for range 160 {
 			events := call(job, head, make([]string, store.MaxEvents-1)...)
 			_, err := st.Append(t.Context(), job, head, events, store.Index{})
 			require.NoError(t, err)
@@ -197,7 +197,7 @@ func TestCheckpointAutomatic(t *testing.T) {
 		least := leastOffset(fake, 0)
 		h, err := another(t, fake).Load(t.Context(), job)
 		require.NoError(t, err)
-		require.EqualValues(t, 400*store.MaxEvents, h.Events)
+		require.EqualValues(t, 160*store.MaxEvents, h.Events)
 		require.Greater(t, least.Load(), int64(10_000))
 	})
 }

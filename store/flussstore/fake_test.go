@@ -2,6 +2,7 @@ package flussstore_test
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -50,17 +51,16 @@ func another(t *testing.T, fake *flusstest.Fake) *flussstore.Store {
 }
 
 // jobIn returns the n-th job that belongs to one of two buckets.
-func jobIn(b, n int) string {
-	for i := 0; ; i++ {
+func jobIn(b, n int) string { return jobsByBucket()[b][n] }
+
+var jobsByBucket = sync.OnceValue(func() (jobs [2][]string) {
+	for i := range 2000 {
 		job := fmt.Sprint("job-", i)
-		if bucket.OfString(job, 2) != b {
-			continue
-		}
-		if n--; n < 0 {
-			return job
-		}
+		b := bucket.OfString(job, 2)
+		jobs[b] = append(jobs[b], job)
 	}
-}
+	return jobs
+})
 
 // call returns the events of a new call: a claim, and one of each type.
 func call(job string, after store.Head, types ...string) []store.Event {
