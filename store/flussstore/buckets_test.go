@@ -46,7 +46,7 @@ func TestDueUnusedBucket(t *testing.T) {
 			return jobsOf(entries)
 		}
 		mine, theirs := jobIn(0, 0), jobIn(flussstore.BucketFor(jobIn(1, 0), 2), 0)
-		st.SetCheckpointEvery(1000)
+		st.SetCheckpointEvery(4000) // one round is read from the log, and several are not
 		begin(t, st, mine)
 		for range 13 {
 			begin(t, busy, theirs)

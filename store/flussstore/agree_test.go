@@ -1,0 +1,107 @@
+package flussstore
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Stores restart while jobs end, go on, move to runs, expire and begin again. All of them come to
+// the same jobs as a store that reads the whole log.
+func TestScanAfterContendedDeletions(t *testing.T) {
+	for seed := range uint64(6) {
+		synctest.Test(t, func(t *testing.T) {
+			m, a := newMemoryTable(1, 8, seed), &memoryArchive{list: map[int][]saved{}, filters: map[int]blockRef{}}
+			open := func() *Store {
+				st := m.open()
+				st.archive, st.every, st.blocks, st.runSize = a, 12, a, 3
+				st.retention, st.followers[0].span = time.Hour, time.Hour.Milliseconds()
+				st.indexer = func(h *store.History) (store.Index, error) { return indexAfter(h.Records[h.Events-1].Type), nil }
+				return st
+			}
+			stores := make([]*Store, 4)
+			var wg sync.WaitGroup
+			for i := range stores {
+				wg.Go(func() {
+					rng := rand.New(rand.NewPCG(seed, uint64(i)))
+					for stores[i] = open(); rng.IntN(4) > 0; stores[i] = open() {
+						callAtRandom(t.Context(), stores[i], rng)
+						_ = stores[i].Close()
+					}
+					callAtRandom(t.Context(), stores[i], rng)
+				})
+			}
+			wg.Wait()
+			m.arrive()
+			whole := open()
+			whole.archive, whole.blocks = nil, nil
+			want := finalState(t, whole)
+			for _, st := range append(stores, open()) {
+				require.Equal(t, want, finalState(t, st), "seed %d", seed)
+			}
+		})
+	}
+}
+
+func indexAfter(typ string) store.Index {
+	if typ == store.Completed {
+		return store.Index{State: store.Ended}
+	}
+	return store.Index{}
+}
+
+// callAtRandom makes some calls for a few jobs. Any of them may fail.
+func callAtRandom(ctx context.Context, st *Store, rng *rand.Rand) {
+	for range 15 {
+		job := fmt.Sprint("job-", rng.IntN(14))
+		var h store.History
+		switch rng.IntN(20) {
+		case 0:
+			_ = st.Delete(ctx, job)
+		case 1:
+			_, _ = st.Expire(ctx, 40*time.Minute)
+		case 2:
+			_ = st.Checkpoint(ctx)
+		case 3, 4, 5:
+			time.Sleep(15 * time.Minute)
+		default:
+			if rng.IntN(4) > 0 {
+				h, _ = st.Load(ctx, job)
+			}
+			id, last := uuid.NewString(), store.Completed
+			if rng.IntN(4) == 0 {
+				last = store.ComputeStarted
+			}
+			var events []store.Event
+			for i, typ := range []string{store.Started, last} {
+				step := h.Events + int32(i) + 1
+				events = append(events, store.Event{JobID: job, EventID: ids.Event(job, 1, id, step), Step: step, Type: typ})
+			}
+			_, _ = st.Append(ctx, job, h.Head, events, indexAfter(last))
+		}
+	}
+}
+
+// finalState closes a store, and returns its histories and its index.
+func finalState(t *testing.T, st *Store) []any {
+	t.Helper()
+	defer st.Close()
+	all := map[string][]store.Record{}
+	require.NoError(t, st.Scan(t.Context(), true, func(h store.History) error {
+		all[h.Job] = append(all[h.Job], h.Records...)
+		return nil
+	}))
+	open, err := st.List(t.Context(), store.Filter{})
+	require.NoError(t, err)
+	return []any{all, open}
+}
