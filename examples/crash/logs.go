@@ -70,9 +70,13 @@ func (l *logs) create(ctx context.Context, dir string) (address string, err erro
 			location := fmt.Sprintf("crash_%d,%s_%d,%s", l.run, name, try, l.server)
 			limited, cancel := context.WithTimeout(ctx, 10*time.Second)
 			log, err := openFluss(limited, location, true)
+			if err == nil {
+				_, err = log.Heartbeat(limited, store.Incarnation{ID: "setup", Closed: true}) // creates a second table
+				err = errors.Join(err, log.Close())
+			}
 			cancel()
 			if err == nil {
-				return "fluss:" + location, log.Close()
+				return "fluss:" + location, nil
 			}
 			if try == 3 || ctx.Err() != nil {
 				return "", err

@@ -52,6 +52,9 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 	if err := s.check(ctx); err != nil {
 		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, err)
 	}
+	if err := s.beats.open(ctx); err != nil { // it takes longer to tell that the table has no leader
+		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout/2)
 	defer cancel()
 	s.durabilityCheck.recheck(ctx)
@@ -72,13 +75,6 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 func (b *heartbeats) beat(ctx context.Context, me store.Incarnation, buckets []int) (others []store.Incarnation, named map[int]time.Time, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.table == nil {
-		t, err := b.open(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		b.table = t
-	}
 	now := time.Now()
 	list, _ := json.Marshal(buckets)
 	mine := []row.Value{row.String(me.ID), row.String(me.Worker), row.Bigint(now.UnixMilli()), row.String(me.Note), row.String(string(list))}
@@ -127,10 +123,20 @@ func (b *heartbeats) beat(ctx context.Context, me store.Incarnation, buckets []i
 	return others, named, err
 }
 
-func (b *heartbeats) open(ctx context.Context) (*fluss.Table, error) {
+// open opens the table unless it is open.
+func (b *heartbeats) open(ctx context.Context) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.table != nil {
+		return nil
+	}
 	path := fluss.Path{Database: b.log.Path.Database, Table: b.log.Path.Table + heartbeatsSuffix}
-	return openKeyed(ctx, b.c, path, true, fluss.TableDescriptor{
+	t, err := openKeyed(ctx, b.c, path, true, fluss.TableDescriptor{
 		Schema: heartbeatSchema, PrimaryKey: []string{"incarnation"}, Buckets: 1,
 		Properties: keyedProperties(b.log.Replicas()), Comment: "intentlog: which workers are alive",
 	})
+	if err == nil {
+		b.table = t
+	}
+	return err
 }

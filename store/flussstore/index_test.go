@@ -133,3 +133,14 @@ func TestHeartbeatSilence(t *testing.T) {
 		require.Empty(t, beat(st, "1"), "it has expired")
 	})
 }
+
+// The coordinator has missed the creation of the table of heartbeats.
+func TestHeartbeatTableWithoutLeader(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		_, err := st.Heartbeat(t.Context(), store.Incarnation{ID: "one"})
+		require.NoError(t, err)
+		fake.Forget(msg.TablePath{Database: logPath.Database, Table: logPath.Table + "_heartbeats"})
+		_, err = another(t, fake).Heartbeat(t.Context(), store.Incarnation{ID: "two"})
+		require.ErrorIs(t, err, flussstore.ErrNoLeader)
+	})
+}
