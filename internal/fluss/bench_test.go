@@ -84,7 +84,7 @@ func BenchmarkAppend(b *testing.B) {
 					b.Run(fmt.Sprintf("rows=%d", rows), func(b *testing.B) {
 						frame := rawFrame(b, t, rows)
 						for b.Loop() {
-							cl, err := cn.startFrame(b.Context(), msg.KeyProduceLog, frame)
+							cl, _, err := cn.startFrame(b.Context(), msg.KeyProduceLog, frame, nil, nil)
 							require.NoError(b, err)
 							_, err = cn.wait(b.Context(), cl, time.Minute)
 							require.NoError(b, err)

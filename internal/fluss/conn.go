@@ -182,30 +182,48 @@ func (c *conn) start(ctx context.Context, req msg.Request, buf []byte) (*call, e
 	if err := c.lock(ctx, req.Key()); err != nil {
 		return nil, err
 	}
-	c.out = wire.AppendRequest(c.out[:0], int16(req.Key()), v, 0, 0)
-	c.out = req.Append(c.out)
-	cl, err := c.write(req.Key(), c.out, buf)
+	c.out = req.Append(wire.AppendRequest(c.out[:0], int16(req.Key()), v, 0, 0))
+	cl, err := c.prepare(req.Key(), c.out, buf)
+	if err == nil {
+		err = c.write(req.Key(), c.out)
+	}
 	if cap(c.out) > 1<<20 {
 		c.out = nil
 	}
 	c.writing <- struct{}{}
-	return cl, err
-}
-
-// startFrame is like start for an encoded frame. It sets the header in place, and
-// sends the body unchanged.
-func (c *conn) startFrame(ctx context.Context, api msg.Key, frame []byte) (*call, error) {
-	v, err := c.version(api)
 	if err != nil {
 		return nil, err
 	}
+	return cl, nil
+}
+
+// startFrame is like start for an encoded frame. It sets the header in place, and
+// sends the body unchanged. If next is not nil, it follows in the same write, with buf
+// for its response.
+func (c *conn) startFrame(ctx context.Context, api msg.Key, frame []byte, next msg.Request, buf []byte) (cl, second *call, err error) {
+	v, err := c.version(api)
+	if err != nil {
+		return nil, nil, err
+	}
 	binary.BigEndian.PutUint16(frame[6:], uint16(v))
 	if err := c.lock(ctx, api); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	cl, err := c.write(api, frame, nil)
-	c.writing <- struct{}{}
-	return cl, err
+	defer func() { c.writing <- struct{}{} }()
+	if cl, err = c.prepare(api, frame, nil); err != nil {
+		return nil, nil, err
+	}
+	if next != nil {
+		end := len(frame)
+		frame = next.Append(wire.AppendRequest(frame, int16(next.Key()), c.versions[next.Key()], 0, 0))
+		if second, err = c.prepare(next.Key(), frame[end:], buf); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := c.write(api, frame); err != nil {
+		return nil, nil, err
+	}
+	return cl, second, nil
 }
 
 // lock takes the writer's token.
@@ -230,9 +248,8 @@ func (c *conn) lock(ctx context.Context, api msg.Key) error {
 	}
 }
 
-// write sends a frame. The caller holds the token. Only the request timeout interrupts it,
-// because a partial frame breaks the connection for all calls.
-func (c *conn) write(api msg.Key, frame, buf []byte) (*call, error) {
+// prepare registers the call for a frame, and completes the frame's header.
+func (c *conn) prepare(api msg.Key, frame, buf []byte) (*call, error) {
 	if len(frame) > c.limit {
 		return nil, &TransportError{API: api, Addr: c.addr, Err: fmt.Errorf("%w: request of %d bytes", wire.ErrFrameSize, len(frame))}
 	}
@@ -241,11 +258,17 @@ func (c *conn) write(api msg.Key, frame, buf []byte) (*call, error) {
 		return nil, &TransportError{API: api, Addr: c.addr, Err: err}
 	}
 	wire.SetRequest(frame, cl.id)
+	return cl, nil
+}
+
+// write sends frames. The caller holds the token. Only the request timeout interrupts it,
+// because a partial frame breaks the connection for all calls.
+func (c *conn) write(api msg.Key, frames []byte) error {
 	_ = c.nc.SetWriteDeadline(time.Now().Add(c.timeout))
-	if _, err := c.nc.Write(frame); err != nil {
+	if _, err := c.nc.Write(frames); err != nil {
 		// A part of the frame may have been sent.
 		c.kill(fmt.Errorf("write: %w", err))
-		return nil, &TransportError{API: api, Addr: c.addr, Sent: true, Err: err}
+		return &TransportError{API: api, Addr: c.addr, Sent: true, Err: err}
 	}
-	return cl, nil
+	return nil
 }

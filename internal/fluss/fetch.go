@@ -29,11 +29,16 @@ func (r *reader) begin(ctx context.Context, offset int64, bad *routes) (*fetch, 
 			return nil, &failedFetch{used, err}
 		}
 	}
-	return r.send(ctx, cn, used, offset)
+	req, buf := r.request(offset)
+	cl, err := cn.start(ctx, req, buf)
+	if err != nil {
+		return nil, &failedFetch{used, err}
+	}
+	return &fetch{r: r, cn: cn, cl: cl, used: used}, nil
 }
 
-// send writes a fetch to a connection.
-func (r *reader) send(ctx context.Context, cn *conn, used *routes, offset int64) (*fetch, error) {
+// request returns a fetch for an offset, and a buffer for its response.
+func (r *reader) request(offset int64) (*msg.FetchLogRequest, []byte) {
 	o := r.t.c.o
 	size := int32(min(r.size, math.MaxInt32))
 	req := msg.FetchLogRequest{
@@ -48,11 +53,7 @@ func (r *reader) send(ctx context.Context, cn *conn, used *routes, offset int64)
 	if full := o.FetchBytes + fetchOverhead; r.bulk && cap(buf) < full && full <= o.MaxFrame {
 		buf = make([]byte, 0, full)
 	}
-	cl, err := cn.start(ctx, &req, buf)
-	if err != nil {
-		return nil, &failedFetch{used, err}
-	}
-	return &fetch{r: r, cn: cn, cl: cl, used: used}, nil
+	return &req, buf
 }
 
 // fetchOverhead is extra space in a fetch buffer, for the envelope and a slightly larger

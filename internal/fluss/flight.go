@@ -128,7 +128,7 @@ func (a *appender) send(ctx context.Context) (done, ok bool) {
 			f.floor = last.next
 		}
 		f.cn = cn
-		f.cl, err = cn.startFrame(ctx, a.api, f.frame)
+		err = a.write(ctx)
 		var t *TransportError
 		if err == nil || errors.As(err, &t) && t.Sent {
 			f.copies++
@@ -136,7 +136,6 @@ func (a *appender) send(ctx context.Context) (done, ok bool) {
 		}
 	}
 	if err == nil {
-		a.startReadBack(ctx)
 		return false, true
 	}
 	if ctx.Err() != nil {

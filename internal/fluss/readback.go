@@ -16,18 +16,25 @@ func (t *Table) ReadBack(f func(ctx context.Context, bucket int, r *Records) err
 	t.readBack = f
 }
 
-// startReadBack fetches what follows the last batch that the client has seen. A server starts
-// the requests of a connection in order, so the response usually has the batch in flight.
-func (a *appender) startReadBack(ctx context.Context) {
+// write sends a copy of the batch. For [Table.ReadBack], it adds to the first copy a fetch of what
+// follows the last batch that the client has seen. A server starts the requests of a connection
+// in order, so the response usually has the batch in flight.
+func (a *appender) write(ctx context.Context) (err error) {
 	f := &a.f
-	if a.t.readBack == nil || f.floor == 0 || f.copies > 1 {
-		return
+	if a.t.readBack == nil || f.floor == 0 || f.copies > 0 {
+		f.cl, _, err = f.cn.startFrame(ctx, a.api, f.frame, nil, nil)
+		return err
 	}
 	if a.reader == nil {
 		a.reader = a.t.newReader(int(a.bucket), 0, math.MaxInt64)
 	}
 	a.reader.next, a.reader.size = f.floor, len(f.frame)+shortFetch
-	f.fetch, _ = a.reader.send(ctx, f.cn, f.used, f.floor) // the append reports a broken connection
+	req, buf := a.reader.request(f.floor)
+	var cl *call
+	if f.cl, cl, err = f.cn.startFrame(ctx, a.api, f.frame, req, buf); err == nil {
+		f.fetch = &fetch{r: a.reader, cn: f.cn, cl: cl, used: f.used}
+	}
+	return err
 }
 
 // finishReadBack delivers the response of the fetch, if the batch was stored at the first

@@ -69,7 +69,7 @@ func (m *jobs) keysOf(batch []record) (keys []key) {
 				keys = append(keys, t.key)
 			}
 		case r.JobID != "" && (i == 0 || r.JobID != batch[i-1].JobID) && m.open[r.JobID] == nil:
-			keys = append(keys, keyOf(r.JobID))
+			keys = append(keys, m.keyOf(r.JobID))
 		}
 	}
 	return keys

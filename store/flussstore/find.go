@@ -22,7 +22,7 @@ func (s *Store) lock(ctx context.Context, p *follower, names ...string) error {
 	return s.lockKeys(ctx, p, func() (keys []key) {
 		for _, name := range names {
 			if p.open[name] == nil {
-				keys = append(keys, keyOf(name))
+				keys = append(keys, p.keyOf(name))
 			}
 		}
 		return keys

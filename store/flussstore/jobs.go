@@ -19,6 +19,18 @@ type jobs struct {
 
 	stale []*job // jobs whose index entry must be derived
 	size  int    // approximate size of their new events, in bytes
+
+	hashed    string // the last argument of keyOf
+	hashedKey key
+}
+
+// keyOf is like the function keyOf. It remembers its last result, because an append asks for
+// the same key several times.
+func (m *jobs) keyOf(name string) key {
+	if name != m.hashed || name == "" {
+		m.hashed, m.hashedKey = name, keyOf(name)
+	}
+	return m.hashedKey
 }
 
 // job is the state of a job.
@@ -52,7 +64,7 @@ func (m *jobs) find(name string) job {
 	if j := m.open[name]; j != nil {
 		return *j
 	}
-	return m.ended[keyOf(name)].job()
+	return m.ended[m.keyOf(name)].job()
 }
 
 // counts reports whether an event becomes part of the job's history. Its step must be the next
@@ -83,7 +95,7 @@ func (m *jobs) add(r *record) *job {
 		m.open[r.JobID] = j
 	}
 	if len(j.records) == 1 && len(j.at) > 1 { // it had ended
-		delete(m.ended, keyOf(r.JobID))
+		delete(m.ended, m.keyOf(r.JobID))
 	}
 	m.invalidate(j)
 	m.size += 512 + len(r.Detail)
@@ -113,7 +125,7 @@ func (m *jobs) list(j *job, x store.Index) {
 		return
 	}
 	if x.State == store.Ended {
-		m.ended[keyOf(name)] = j.summary()
+		m.ended[m.keyOf(name)] = j.summary()
 		delete(m.open, name)
 		return
 	}
