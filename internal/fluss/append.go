@@ -145,7 +145,7 @@ func (a *appender) leadWith(ctx context.Context, w *waiter) (int64, error) {
 	a.mu.Lock()
 	w.lead = false
 	size, n := w.size, 0
-	for n < len(a.queue) && size+a.queue[n].size <= a.t.c.o.MaxBatchBytes {
+	for n < len(a.queue) && size+a.queue[n].size <= maxBatchBytes {
 		size += a.queue[n].size
 		n++
 	}
@@ -244,7 +244,7 @@ func (a *appender) release() {
 	clear(a.values)
 	clear(a.puts)
 	a.values, a.puts = a.values[:0], a.puts[:0]
-	if cap(a.f.buf) > 2*a.t.c.o.MaxBatchBytes {
+	if cap(a.f.buf) > 2*maxBatchBytes {
 		a.f.buf, a.values, a.puts = nil, nil, nil
 	}
 }

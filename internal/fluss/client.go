@@ -135,7 +135,7 @@ func (c *Client) conn(ctx context.Context, api msg.Key, addr string) (*conn, err
 }
 
 func (c *Client) dial(ctx context.Context, addr string) (*conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.o.ConnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	nc, err := c.o.Dial(ctx, "tcp", addr)
 	if err != nil {

@@ -17,6 +17,6 @@
 // delivers all records of its range in order, or returns an error. Every call returns eventually,
 // even without a deadline. Canceling a call proves nothing about its effect.
 //
-// Each bucket buffers one batch of about Options.MaxBatchBytes, and each read two responses of
+// Each bucket buffers one batch of about 1 MiB, and each read two responses of
 // about Options.FetchBytes. Partitioned tables and projections are not supported.
 package fluss

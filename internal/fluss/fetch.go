@@ -71,7 +71,7 @@ func (e *failedFetch) Unwrap() error { return e.err }
 
 // wait returns the body of the response. The reader owns it.
 func (f *fetch) wait(ctx context.Context) ([]byte, error) {
-	body, err := f.cn.wait(ctx, f.cl, f.r.t.c.o.RequestTimeout+f.r.t.c.o.FetchWait)
+	body, err := f.cn.wait(ctx, f.cl, f.r.t.c.o.RequestTimeout+fetchWait)
 	if err != nil && errors.Is(err, errWait) {
 		f.cn.abandon(f.cl, err)
 	}
@@ -113,7 +113,7 @@ func (r *reader) retry(ctx context.Context, used *routes, err error) error {
 		}
 		return err
 	}
-	if time.Since(r.progress) > r.t.c.o.ProgressTimeout {
+	if time.Since(r.progress) > progressTimeout {
 		return r.fail(NoProgress, err)
 	}
 	if err := sleep(ctx, backoff(r.failures)); err != nil {

@@ -10,6 +10,16 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
+const (
+	connectTimeout  = 10 * time.Second // to dial, negotiate and authenticate
+	progressTimeout = 15 * time.Second // for a read that gets no records
+	maxBatchBytes   = 1 << 20          // a batch of this size accepts no more calls
+
+	// fetchWait is how long the server delays an empty response. With one replica it waits that
+	// long even if rows arrive.
+	fetchWait = 100 * time.Millisecond
+)
+
 // Options configure a client. Only Bootstrap is required.
 type Options struct {
 	// Bootstrap lists host:port addresses of servers in the cluster. The client tries
@@ -31,29 +41,18 @@ type Options struct {
 	// nil.
 	AllowAddr func(addr string) error
 
-	// ConnectTimeout limits the total time to dial, negotiate and authenticate.
-	// Defaults to 10 s.
-	ConnectTimeout time.Duration
 	// RequestTimeout limits one request on one connection. The server waits for
 	// replicas for two thirds of that time. Defaults to 15 s.
 	RequestTimeout time.Duration
 	// RetryTimeout limits a call with all its retries, even if its context has no
 	// deadline. Defaults to 60 s.
 	RetryTimeout time.Duration
-	// ProgressTimeout limits how long a read may make no progress. Defaults to 15 s.
-	ProgressTimeout time.Duration
 
 	// MaxFrame is the largest frame in bytes that is sent or accepted. Defaults to 64
 	// MiB.
 	MaxFrame int
-	// MaxBatchBytes is the size at which a batch accepts no more calls. Defaults to 1
-	// MiB.
-	MaxBatchBytes int
 	// FetchBytes is the number of bytes that one fetch requests. Defaults to 2 MiB.
 	FetchBytes int
-	// FetchWait is how long the server delays an empty response. With one replica it waits
-	// that long even if rows arrive. Defaults to 100 ms.
-	FetchWait time.Duration
 
 	// ReadRemote reads bytes of a segment that the cluster has moved to remote
 	// storage, like an io.ReaderAt. The path is a URL or a file, as the cluster names
@@ -68,14 +67,10 @@ func (o Options) withDefaults() *Options {
 	if o.Dial == nil {
 		o.Dial = (&net.Dialer{}).DialContext
 	}
-	setDefault(&o.ConnectTimeout, 10*time.Second)
 	setDefault(&o.RequestTimeout, 15*time.Second)
 	setDefault(&o.RetryTimeout, 60*time.Second)
-	setDefault(&o.ProgressTimeout, 15*time.Second)
 	setDefault(&o.MaxFrame, wire.DefaultMaxFrame)
-	setDefault(&o.MaxBatchBytes, 1<<20)
 	setDefault(&o.FetchBytes, 2<<20)
-	setDefault(&o.FetchWait, 100*time.Millisecond)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -76,7 +76,7 @@ type reader struct {
 
 func (t *Table) newReader(bucket int, from, to int64) *reader {
 	return &reader{
-		t: t, bucket: bucket, next: from, to: to, limit: to, high: -1, progress: time.Now(), size: t.c.o.FetchBytes, hold: t.c.o.FetchWait,
+		t: t, bucket: bucket, next: from, to: to, limit: to, high: -1, progress: time.Now(), size: t.c.o.FetchBytes, hold: fetchWait,
 		decoders: map[int16]*record.Decoder{},
 	}
 }
@@ -115,10 +115,10 @@ func (r *reader) run(ctx context.Context, f func(*Records) error) error {
 		if len(r.batches) == 0 {
 			// An empty response doesn't prove that the log ends here.
 			r.spare = body
-			if time.Since(r.progress) > r.t.c.o.ProgressTimeout {
+			if time.Since(r.progress) > progressTimeout {
 				return r.fail(NoProgress, nil)
 			}
-			if time.Since(asked) < r.t.c.o.FetchWait/2 {
+			if time.Since(asked) < fetchWait/2 {
 				// The server responded early: avoid a busy loop.
 				if err := sleep(ctx, backoff(r.empty)); err != nil {
 					return err

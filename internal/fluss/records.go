@@ -11,7 +11,7 @@ import (
 type Reason uint8
 
 const (
-	// NoProgress means that no records arrived for Options.ProgressTimeout.
+	// NoProgress means that no records arrived for 15 seconds.
 	NoProgress Reason = 1
 	// OutOfRange means that the offset was deleted, or that the log was truncated. The
 	// client retries first, because a server may briefly report this while it moves

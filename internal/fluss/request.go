@@ -55,7 +55,7 @@ func (c *Client) servers() []string {
 // delay the others.
 func (c *Client) requestAny(ctx context.Context, req msg.Request, resp msg.Message) error {
 	var errs []error
-	for _, patience := range []time.Duration{c.o.RequestTimeout / 10, c.o.ConnectTimeout + c.o.RequestTimeout} {
+	for _, patience := range []time.Duration{c.o.RequestTimeout / 10, connectTimeout + c.o.RequestTimeout} {
 		slow := false
 		errs = errs[:0]
 		for _, addr := range c.servers() {
