@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -112,7 +111,7 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 					}
 				}
 				step, reported := len(used)/150|1, 0 // odd, so that every bit position is hit
-				if testenv.Unhurried(t) {
+				if *long {
 					step = 7
 				}
 				for i := 0; i < len(used); i += step {

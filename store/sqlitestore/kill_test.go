@@ -5,6 +5,7 @@ package sqlitestore_test
 import (
 	"bufio"
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,10 +15,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
+
+var long = flag.Bool("long", false, "kill more writers, and damage more bytes")
 
 // A process that appends concurrently is killed at different moments. The log keeps
 // every acknowledged event.
@@ -26,7 +28,7 @@ func TestAppendKilled(t *testing.T) {
 		writeUntilKilled(path, os.Getenv("SQLITESTORE_TEST_LIFE"))
 	}
 	rounds := 100
-	if !testenv.Unhurried(t) {
+	if !*long {
 		rounds = 25
 	}
 	path := filepath.Join(t.TempDir(), "log.db")
