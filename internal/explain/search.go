@@ -22,18 +22,18 @@ type Search struct {
 	Decided time.Time // if set, the results are the decisions of operators since then
 
 	// The remaining fields apply only to [Search.Run].
-	Limit    int                                // maximum number of results
-	Time     time.Duration                      // maximum duration; the result may be incomplete
+	Limit    int                                   // maximum number of results
+	Time     time.Duration                         // maximum duration; the result may be incomplete
 	Progress func(searched int, first []*Timeline) // if not nil, gets each of the first few results once
 }
 
 // Found is the result of a search.
 type Found struct {
 	Jobs     []*Timeline // holds first, then the latest
-	Bulk     []*Bulk  // decisions of which Jobs has only a few
-	Matches  int      // including those beyond the limit
-	Searched int      // number of jobs
-	Whole    bool     // whether the search is complete
+	Bulk     []*Bulk     // decisions of which Jobs has only a few
+	Matches  int         // including those beyond the limit
+	Searched int         // number of jobs
+	Whole    bool        // whether the search is complete
 }
 
 // Bulk is the same decision about many requests.
