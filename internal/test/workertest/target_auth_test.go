@@ -64,11 +64,11 @@ func TestAuthLoginThroughWorker(t *testing.T) {
 
 // PagerDuty takes its credential in the body. The log must not store it.
 func TestAuthBodyField(t *testing.T) {
-	var bodies []string
+	bodies := make(chan string, 10)
 	var up atomic.Bool
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		bodies = append(bodies, string(body))
+		bodies <- string(body)
 		if !up.Load() {
 			panic(http.ErrAbortHandler)
 		}
@@ -87,7 +87,8 @@ func TestAuthBodyField(t *testing.T) {
 	target.Auth = intentlog.BodyField("routing_key", "R0secret")
 	_, err := open(t, log.Reopen(), "w", target).Recover(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []string{event, event}, bodies)
+	require.Len(t, bodies, 2)
+	require.Equal(t, []string{event, event}, []string{<-bodies, <-bodies})
 	_, err = open(t, log.Reopen(), "w", target).Receipt(t.Context(), "order-1", "page")
 	require.NoError(t, err)
 }
