@@ -54,6 +54,7 @@ func TestAppendKilled(t *testing.T) {
 				require.NoError(t, cmd.Process.Kill())
 			}
 		}
+		require.NoError(t, lines.Err())
 		require.Error(t, cmd.Wait())
 
 		st := open(t, path, nil)
