@@ -2,6 +2,7 @@ package sqlitestore_test
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
+
+var long = flag.Bool("long", false, "kill more writers, and damage more bytes")
 
 // snapshot is a copy of a log's files, with the events that were acknowledged.
 type snapshot struct {

@@ -5,7 +5,6 @@ package sqlitestore_test
 import (
 	"bufio"
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,8 +17,6 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
-
-var long = flag.Bool("long", false, "kill more writers, and damage more bytes")
 
 // A process that appends concurrently is killed at different moments. The log keeps
 // every acknowledged event.
