@@ -82,6 +82,13 @@ func (l *log) append(job string, after store.Head, events []store.Event, x store
 	return now, nil
 }
 
+// retries returns the number of retries that were allowed for an action.
+func (l *log) retries(action string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.allowed[action]
+}
+
 // appendLate stores the events of a late append that are still valid.
 func (l *log) appendLate(job string, after store.Head, events []store.Event, x store.Index) {
 	if _, err := l.append(job, after, events, x); err == nil || !l.partial {

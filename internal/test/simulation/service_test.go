@@ -74,6 +74,17 @@ func (s *service) effects(key string) int {
 	return s.entry(key).effects
 }
 
+// allEffects returns the number of effects by key.
+func (s *service) allEffects() map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]int{}
+	for key, e := range s.ledger {
+		all[key] = e.effects
+	}
+	return all
+}
+
 // arrive handles a request that has reached the service.
 func (s *service) arrive(key string) decide.Response {
 	refuse := s.chance(8)

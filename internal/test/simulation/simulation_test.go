@@ -36,8 +36,8 @@ func simulate(t *testing.T, runs int, run func(*world)) {
 					defer w.end()
 					run(w)
 					w.verify()
-					sends += w.sends
-					windows += len(w.windows)
+					s, n := w.counts()
+					sends, windows = sends+s, windows+n
 				})
 			}
 			t.Logf("%d requests, %d actions with one in the open window", sends, windows)

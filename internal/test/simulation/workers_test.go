@@ -64,7 +64,9 @@ func (w *world) worker(name string, dies bool) *incarnation {
 			WorkerID: name, TakeoverAfter: 20 * time.Second, Retention: 6 * time.Minute, Targets: intentlog.Targets{"payments": target},
 		})
 	}
+	log.mu.Lock()
 	log.dies = dies
+	log.mu.Unlock()
 	w.callers.Go(func() {
 		run, stop := context.WithCancel(context.Background())
 		w.callers.Go(func() { _ = worker.Run(run) })

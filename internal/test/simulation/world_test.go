@@ -249,14 +249,23 @@ func (w *world) verify() {
 		}
 		return err
 	}))
-	for key, e := range w.ledger {
-		if limit := 1 + w.log.allowed[key] + w.windows[key]; e.effects > limit {
-			w.Errorf("%s was done %d times, and allowed %d times", key, e.effects, limit)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for key, effects := range w.allEffects() {
+		if limit := 1 + w.log.retries(key) + w.windows[key]; effects > limit {
+			w.Errorf("%s was done %d times, and allowed %d times", key, effects, limit)
 		}
-		if w.rejected[key] && e.effects > w.windows[key] {
+		if w.rejected[key] && effects > w.windows[key] {
 			w.Errorf("%s was done after a caller was told that it was rejected", key)
 		}
 	}
+}
+
+// counts returns the number of requests, and of actions with a request in the open window.
+func (w *world) counts() (sends, windows int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.sends, len(w.windows)
 }
 
 // end unblocks the crashed processes, because synctest waits for all goroutines.
