@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -56,26 +57,28 @@ func TestCallRepeatsRefusedRequest(t *testing.T) {
 
 // An SDK encodes its retry anew, with another timestamp. The first attempt took effect.
 func TestCallRetryWithDifferentBody(t *testing.T) {
-	var sends atomic.Int32
-	left := make(chan struct{})
-	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		if sends.Add(1) == 1 {
-			<-left
-		}
-	}))
-	defer srv.Close()
-	w := intenttest.Open(t, intentlog.Targets{"pay": {Base: srv.URL}})
-	err := w.Call(t.Context(), "order", "charge", func(ctx context.Context) error {
-		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-		defer cancel()
-		_, _, _, err := post(short, w.Client(), srv.URL, `{"amount":1,"time":1}`)
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		close(left)
-		_, _, _, err = post(ctx, w.Client(), srv.URL, `{"amount":1,"time":2}`)
-		return err
+	synctest.Test(t, func(t *testing.T) {
+		var sends atomic.Int32
+		left := make(chan struct{})
+		const url = "https://pay.example"
+		w := intenttest.Open(t, intentlog.Targets{"pay": {Base: url, Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+			if sends.Add(1) == 1 {
+				<-left
+			}
+			return status(200), nil
+		})}})
+		err := w.Call(t.Context(), "order", "charge", func(ctx context.Context) error {
+			short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+			defer cancel()
+			_, _, _, err := post(short, w.Client(), url, `{"amount":1,"time":1}`)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			close(left)
+			_, _, _, err = post(ctx, w.Client(), url, `{"amount":1,"time":2}`)
+			return err
+		})
+		require.ErrorIs(t, err, intentlog.ErrMismatch)
+		require.EqualValues(t, 1, sends.Load())
 	})
-	require.ErrorIs(t, err, intentlog.ErrMismatch)
-	require.EqualValues(t, 1, sends.Load())
 }
 
 // One region refuses and the other one charges. The next run fails before it gets there.
@@ -124,6 +127,8 @@ func TestCallLowercaseKeyHeader(t *testing.T) {
 		}
 		return resp.Body.Close()
 	}))
+	mu.Lock()
+	defer mu.Unlock()
 	require.Equal(t, []string{"order/charge"}, slices.Compact(keys))
 }
 

@@ -65,7 +65,7 @@ func TestDoLogRestored(t *testing.T) {
 			_, err := w.Do(t.Context(), "order", "reserve", pay(1))
 			require.NoError(t, err)
 			test(t, svc, log, w)
-			require.Equal(t, map[string]int{"order/reserve": 1, "order/charge": 1}, svc.effects)
+			require.Equal(t, map[string]int{"order/reserve": 1, "order/charge": 1}, svc.effectCounts())
 		})
 	}
 	run("response_lost", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {

@@ -3,6 +3,7 @@ package workertest
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,7 +61,7 @@ func TestDoContractChanged(t *testing.T) {
 				require.False(t, held.AutoResolves)
 			}
 			require.Equal(t, c.sends, svc.sent())
-			require.Equal(t, map[string]int{"order/charge": 1}, svc.effects)
+			require.Equal(t, map[string]int{"order/charge": 1}, svc.effectCounts())
 		})
 	}
 }
@@ -92,10 +93,10 @@ func TestDoSendModifiesRequest(t *testing.T) {
 func TestDoUnclearRefusal(t *testing.T) {
 	for name, contract := range map[string]receipt.Contract{"keys": {KeyTTL: 240 * time.Hour}, "nothing_promised": {}} {
 		runBubble(t, name, func(t *testing.T) {
-			declined := true
-			sends := 0
+			var funded atomic.Bool
+			var sends atomic.Int32
 			target := intentlog.Target{Contract: contract, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-				if sends++; declined {
+				if sends.Add(1); !funded.Load() {
 					return nil, receipt.ReasonUnclearRefusal
 				}
 				return &receipt.Receipt{Reference: "tx-1"}, nil
@@ -109,14 +110,14 @@ func TestDoUnclearRefusal(t *testing.T) {
 				require.False(t, held.AutoResolves)
 				time.Sleep(time.Hour)
 			}
-			declined = false
+			funded.Store(true)
 			time.Sleep(time.Hour)
-			require.Equal(t, 1, sends)
+			require.EqualValues(t, 1, sends.Load())
 			require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Retry, "ada", "the card has money"))
 			time.Sleep(time.Minute)
 			_, err := w.Receipt(t.Context(), "order", "charge")
 			require.NoError(t, err)
-			require.Equal(t, 2, sends)
+			require.EqualValues(t, 2, sends.Load())
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
@@ -86,6 +87,12 @@ func (svc *fakeService) effectCount(key string) int {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	return svc.effects[key]
+}
+
+func (svc *fakeService) effectCounts() map[string]int {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	return maps.Clone(svc.effects)
 }
 
 func (svc *fakeService) sent() int {

@@ -193,7 +193,7 @@ func TestJobConcurrentWorkers(t *testing.T) {
 			}
 		}
 		wg.Wait()
-		require.Equal(t, map[string]int{"case/step-0": 1, "case/step-1": 1, "case/step-2": 1}, svc.effects)
+		require.Equal(t, map[string]int{"case/step-0": 1, "case/step-1": 1, "case/step-2": 1}, svc.effectCounts())
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -210,9 +211,12 @@ func (x *faultRun) verify(most int) {
 	run, stop := context.WithTimeout(x.Context(), time.Hour)
 	defer stop()
 	_ = w.Run(run)
-	for action, n := range x.service.effects {
-		if n > most+x.allowed[action] {
-			x.Errorf("%s has %d effects:\n%s", action, n, strings.Join(x.requests[action], "\n"))
+	x.mu.Lock()
+	allowed, requests := maps.Clone(x.allowed), maps.Clone(x.requests)
+	x.mu.Unlock()
+	for action, n := range x.service.effectCounts() {
+		if n > most+allowed[action] {
+			x.Errorf("%s has %d effects:\n%s", action, n, strings.Join(requests[action], "\n"))
 			for _, line := range formatHistory(x.T, x.st, action) {
 				x.Log(line)
 			}

@@ -102,9 +102,7 @@ func TestRunUnresponsiveServices(t *testing.T) {
 			enqueue(t, st, fmt.Sprint("order-", n), map[string]intent.Intent{"charge": pay(n)}, "charge")
 		}
 		time.Sleep(5 * time.Second)
-		svc.mu.Lock()
-		defer svc.mu.Unlock()
-		require.Len(t, svc.effects, 50)
+		require.Len(t, svc.effectCounts(), 50)
 	})
 }
 
@@ -131,7 +129,13 @@ func TestRunManyOpenJobs(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	go w.Run(t.Context())
-	require.Eventually(t, func() bool { s, err := w.Stats(t.Context()); return err == nil && s.Held+s.Active == 0 }, time.Minute, 50*time.Millisecond)
+	require.Eventually(t, func() bool {
+		if svc.sent() < 2*jobs { // Stats allocates too, and a slow machine would call it more often
+			return false
+		}
+		s, err := w.Stats(t.Context())
+		return err == nil && s.Held+s.Active == 0
+	}, time.Minute, 50*time.Millisecond)
 	runtime.ReadMemStats(&after)
 	require.Less(t, (after.TotalAlloc-before.TotalAlloc)/jobs, uint64(100<<10), "Run must not read all jobs whenever one finishes")
 }

@@ -99,14 +99,15 @@ func (m hookTracer) Traceparent(ctx context.Context) string             { m.do(c
 
 func TestTracerMisbehaves(t *testing.T) {
 	t.Parallel()
-	var w *intentlog.Worker
-	for name, do := range map[string]func(context.Context){
-		"panics":       func(context.Context) { panic("a mistake") },
-		"blocks":       func(context.Context) { select {} },
-		"calls_worker": func(ctx context.Context) { _, _ = w.Do(ctx, "order", "charge", pay(1)) },
+	for name, do := range map[string]func(context.Context, *intentlog.Worker){
+		"panics":       func(context.Context, *intentlog.Worker) { panic("a mistake") },
+		"blocks":       func(context.Context, *intentlog.Worker) { select {} },
+		"calls_worker": func(ctx context.Context, w *intentlog.Worker) { _, _ = w.Do(ctx, "order", "charge", pay(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w = open(t, memstore.New(), "w", (&fakeService{}).target(receipt.Contract{}), func(o *intentlog.Options) { o.Tracer = hookTracer{do} })
+			var w *intentlog.Worker // the tracer's goroutines may outlive the subtest
+			tracer := hookTracer{func(ctx context.Context) { do(ctx, w) }}
+			w = open(t, memstore.New(), "w", (&fakeService{}).target(receipt.Contract{}), func(o *intentlog.Options) { o.Tracer = tracer })
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
 			_, err := w.Do(ctx, "order", "charge", pay(1))
