@@ -125,11 +125,11 @@ func TestAppendRetry(t *testing.T) {
 				table := logTable(t, c, "ARROW")
 				_, err := table.Append(t.Context(), 0, one("before", 0))
 				require.NoError(t, err)
-				var sent []string
+				sent := make(chan string, 100) // the copies may arrive on different connections
 				hook := nth(msg.KeyProduceLog, 1, 1, tt.act)
 				fake.SetHook(func(r flusstest.Request) flusstest.Action {
 					if m, ok := r.Message.(*msg.ProduceLogRequest); ok {
-						sent = append(sent, string(m.Buckets[0].Records))
+						sent <- string(m.Buckets[0].Records)
 					}
 					return hook(r)
 				})
@@ -137,7 +137,8 @@ func TestAppendRetry(t *testing.T) {
 				require.NoError(t, err)
 				require.EqualValues(t, 1, base)
 				require.Len(t, sent, 2)
-				require.Equal(t, sent[0], sent[1])
+				first, second := <-sent, <-sent
+				require.Equal(t, first, second)
 				got, err := readAll(t, table, 0, 0, 2)
 				require.NoError(t, err)
 				require.Equal(t, []string{"0:before", "1:a"}, got)
