@@ -30,6 +30,7 @@ type world struct {
 	seen      atomic.Int32 // complete request heads for effectPath
 	processed atomic.Int32 // those that HTTP/2 did not refuse
 	bytes     atomic.Int64 // request bytes on connections of scripted HTTP/1 servers
+	waiting   atomic.Int32 // connections that were dialed, less those that were accepted
 	servers   sync.WaitGroup
 	listeners []io.Closer
 }
@@ -48,6 +49,10 @@ func newWorld(t *testing.T) *world {
 func (w *world) drain() {
 	w.cancel()
 	w.finish()
+	// A client may give up before the server has accepted its connection, which Close would discard.
+	for begun := time.Now(); w.waiting.Load() > 0 && time.Since(begun) < 10*time.Second; {
+		<-time.After(time.Millisecond)
+	}
 	for _, l := range w.listeners {
 		_ = l.Close()
 	}
@@ -76,6 +81,7 @@ func (w *world) serve(config *tls.Config, script func(p *peer)) string {
 			if err != nil {
 				return
 			}
+			w.waiting.Add(-1)
 			stop := context.AfterFunc(w.t.Context(), func() { _ = c.Close() })
 			w.servers.Go(func() {
 				defer stop()
@@ -176,6 +182,7 @@ func (w *world) transport() *http.Transport {
 	tr.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err == nil {
+			w.waiting.Add(1)
 			// When the row is over the server reads what is on its way, then the end.
 			// HTTP/2 may keep the connection otherwise.
 			context.AfterFunc(w.done, func() { _ = c.(*net.TCPConn).CloseWrite() })
