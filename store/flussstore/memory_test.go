@@ -125,6 +125,12 @@ func (a *memoryArchive) latest(_ context.Context, bucket int, use func([]byte) b
 	return nil
 }
 
+func (a *memoryArchive) timesUsed() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.used
+}
+
 func (a *memoryArchive) newest(_ context.Context, bucket int) (int64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -203,7 +209,7 @@ func TestAppendContendedWithCheckpoints(t *testing.T) {
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
-		used += a.used
+		used += a.timesUsed()
 	}
 	if used < 30 {
 		t.Errorf("only %d checkpoints were used", used)
@@ -245,7 +251,7 @@ func TestOpenNewerCheckpoint(t *testing.T) {
 	require.NoError(t, gob.NewEncoder(&content).Encode(newer))
 	require.NoError(t, a.add(t.Context(), 0, newer.Next, content.Bytes()))
 	c.verify(t, st, fresh)
-	require.Equal(t, 1, a.used)
+	require.Equal(t, 1, a.timesUsed())
 }
 
 // The filter of a full run passes all of its keys, and few others.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -111,8 +112,9 @@ func TestOpenUnfitTable(t *testing.T) {
 					var doc map[string]any
 					require.NoError(t, json.Unmarshal(reply.JSON, &doc))
 					edit(doc)
-					reply.JSON, err = json.Marshal(doc)
+					edited, err := json.Marshal(doc)
 					require.NoError(t, err)
+					reply.JSON = edited
 				}}))
 				refused(t, fake, "description")
 			})
@@ -328,9 +330,9 @@ func TestOpenPasswordOtherHost(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Users: map[string]string{"worker": "secret"}}, func(t *testing.T, fake *flusstest.Fake) {
 		const named = "fluss.example:9123"
 		o := flussstore.Options{Create: true, User: "worker", Password: "secret", AllowPlaintextCredentials: true}
-		met := map[string]bool{}
+		var met sync.Map
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			met[addr] = true
+			met.Store(addr, true)
 			if addr == named {
 				addr = fake.Bootstrap()
 			}
@@ -339,7 +341,8 @@ func TestOpenPasswordOtherHost(t *testing.T) {
 		_, err := flussstore.Open(t.Context(), named, &o)
 		require.ErrorIs(t, err, fluss.ErrUntrustedAddr)
 		require.Contains(t, err.Error(), fake.Tablet(0))
-		require.True(t, met[fake.Tablet(0)])
+		_, dialed := met.Load(fake.Tablet(0))
+		require.True(t, dialed)
 
 		o.AllowAddr = func(addr string) error { return nil }
 		st, err := flussstore.Open(t.Context(), named, &o)

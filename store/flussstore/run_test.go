@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -147,6 +148,7 @@ func TestRunLostStopsBucket(t *testing.T) {
 		due, err := st.Due(t.Context(), 9, time.Minute, nil)
 		require.NoError(t, err)
 		require.Equal(t, []string{jobIn(1, 0)}, jobsOf(due))
+		synctest.Wait() // background tasks log too
 		require.Contains(t, logged.String(), "table of ended jobs")
 	})
 }
