@@ -311,8 +311,11 @@ func TestCheckBrokenStores(t *testing.T) {
 			}
 		}},
 		{"stale scan", "scan/open_or_all", func(s *brokenStore) {
+			var mu sync.Mutex // some cases scan concurrently
 			var old []store.History
 			s.scan = func(ctx context.Context, all bool, fn func(store.History) error) error {
+				mu.Lock()
+				defer mu.Unlock()
 				if old == nil {
 					_ = s.Store.Scan(ctx, all, func(h store.History) error { old = append(old, h); return nil })
 				}
