@@ -239,7 +239,8 @@ func TestExpireInBatches(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.Eventually(t, func() bool { return time.Now().UnixMilli() > load(t, st, "job-999")[0].CommitMS }, time.Second, time.Millisecond)
+	appended := time.Now().UnixMilli() // any of the jobs may have been the last
+	require.Eventually(t, func() bool { return time.Now().UnixMilli() > appended }, time.Minute, time.Millisecond)
 	var steps []int
 	for n := -1; n != 0; {
 		var err error
