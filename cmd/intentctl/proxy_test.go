@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -51,6 +52,12 @@ func (b *shopBank) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	rw.Header().Set("Content-Type", "application/json")
 	rw.WriteHeader(http.StatusCreated)
 	_, _ = io.WriteString(rw, `{"id":"ch_1"}`)
+}
+
+func (b *shopBank) charged() map[string]string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return maps.Clone(b.charges)
 }
 
 // startProxy runs the command on a log, or on a new file, and returns its URL.
@@ -115,7 +122,7 @@ func TestProxy(t *testing.T) {
 			resp.Body.Close()
 			require.Equal(t, c.status, resp.StatusCode, "%s: %s", name, body)
 		}
-		require.Empty(t, b.charges)
+		require.Empty(t, b.charged())
 	})
 	t.Run("curl", func(t *testing.T) {
 		if _, err := exec.LookPath("curl"); err != nil {
@@ -137,8 +144,10 @@ func TestProxy(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, string(out))
 		require.Equal(t, "201 ch_1\n201 ch_1\n409\n", string(out))
-		require.JSONEq(t, `{"amount": 5}`, b.charges["order-2/charge"])
+		require.JSONEq(t, `{"amount": 5}`, b.charged()["order-2/charge"])
 	})
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	require.Empty(t, b.strange, "the caller's token stays here")
 	for key := range b.charges {
 		require.Contains(t, []string{"order-1/charge", "order-2/charge"}, key)
@@ -155,11 +164,7 @@ func TestProxyEnqueuedBySQL(t *testing.T) {
 	defer srv.Close()
 	startProxy(t, srv.URL, url)
 	charged := func(key string) func() bool {
-		return func() bool {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			return strings.Contains(b.charges[key], "1799")
-		}
+		return func() bool { return strings.Contains(b.charged()[key], "1799") }
 	}
 	c, err := pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
