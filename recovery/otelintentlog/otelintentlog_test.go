@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,9 +24,10 @@ import (
 )
 
 // startService starts a service that drops the connections of its first requests.
-func startService(t *testing.T, drops int) string {
+func startService(t *testing.T, drops int32) string {
+	var requests atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if drops--; drops < 0 {
+		if requests.Add(1) > drops {
 			w.WriteHeader(http.StatusCreated)
 			return
 		}
