@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -68,6 +69,12 @@ func (w *fixture) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(rw, "ref-1")
 }
 
+func (w *fixture) performed() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.effects)
+}
+
 // session starts the server and connects a client to it.
 func (w *fixture) session(do func(call func(tool string, arguments any) (text string, err error))) {
 	cmd := exec.Command(os.Args[0], "-log", w.file, "-chat", "desk-7", "-payments", w.service.URL+"/pay", "-mail", w.service.URL+"/mail")
@@ -102,7 +109,7 @@ func TestChargeKilled(t *testing.T) {
 			require.Equal(t, "Done. ref-1", text)
 		}
 	})
-	require.Equal(t, []string{`{"order":"order-1729","amount":1799}`}, w.effects)
+	require.Equal(t, []string{`{"order":"order-1729","amount":1799}`}, w.performed())
 }
 
 func TestMailRephrased(t *testing.T) {
@@ -121,7 +128,7 @@ func TestMailRephrased(t *testing.T) {
 		require.Contains(t, text, "Nothing was sent.")
 		require.Contains(t, text, "We look into it.")
 	})
-	require.Len(t, w.effects, 1)
+	require.Len(t, w.performed(), 1)
 
 	decide(t, w.file)
 	w.session(func(call func(string, any) (string, error)) {
@@ -132,7 +139,7 @@ func TestMailRephrased(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "Done. ref-1", text)
 	})
-	require.Len(t, w.effects, 2)
+	require.Len(t, w.performed(), 2)
 }
 
 // decide confirms the held mail, as an operator would.
