@@ -21,10 +21,9 @@ import (
 // context ends, and each would have to grow the large stack that SQLite needs.
 
 const (
-	groupBytes      = 8 << 20 // approximate limit for the events of one transaction
-	groupWrites     = 1024
-	checkpointPages = 2000 // size of the write-ahead log that triggers a checkpoint
-	reopenInterval  = time.Second
+	groupBytes     = 8 << 20 // approximate limit for the events of one transaction
+	groupWrites    = 1024
+	reopenInterval = time.Second
 )
 
 // write is one caller's part of a transaction.
@@ -104,6 +103,9 @@ func (s *Store) commitLoop() {
 func (s *Store) commit(group []*write) {
 	err := s.reopen()
 	if err == nil {
+		if s.pages > sparePages && s.pages+sparePages > s.reserved {
+			s.reserved = reserve(s.files.wal, s.pages)
+		}
 		err = s.transact(group)
 		if err != nil && len(group) > 1 && !hasCode(err, sqlite3.SQLITE_BUSY) && s.poisoned.Load() == nil {
 			for i := range group {

@@ -134,12 +134,6 @@ func (s *Store) connect(pragmas ...string) (err error) {
 	return c.checkpoint()
 }
 
-// checkpoint copies the write-ahead log to the main file, as far as readers allow.
-func (c *conn) checkpoint() error {
-	c.run("PRAGMA wal_checkpoint(PASSIVE)")
-	return c.takeErr(nil)
-}
-
 // verify checks the file's format and returns the log's state.
 func (c *conn) verify() (s state, err error) {
 	c.run("PRAGMA trusted_schema=OFF")

@@ -50,6 +50,7 @@ type Store struct {
 	highest  string              // no other job has a higher ID
 	changes  []change            // undo list of the open transaction
 	pages    int                 // written since the last checkpoint
+	reserved int                 // pages that the write-ahead log is known to have room for
 	reopened time.Time           // time of the last attempt to reopen
 
 	queue   chan *write    // nil for a reader
@@ -162,7 +163,7 @@ func (s *Store) closeWriter(clean bool) error {
 		s.writer.keepWAL()
 	}
 	err := s.writer.close()
-	s.writer = nil
+	s.writer, s.reserved = nil, 0
 	return err
 }
 

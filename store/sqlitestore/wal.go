@@ -1,0 +1,40 @@
+package sqlitestore
+
+import "os"
+
+const (
+	checkpointPages = 2000          // size of the write-ahead log that triggers a checkpoint
+	frameSize       = 24 + pageSize // of one page in the write-ahead log
+	reservePages    = 128           // the most that reserve adds at a time
+	sparePages      = 8             // enough for the commit of a usual append
+)
+
+// reserve extends a write-ahead log with zeros if few pages follow those in use, and returns
+// how many pages fit. A commit that extends the file takes about twice as long to sync as one
+// that overwrites it, and the file is new after each start.
+//
+// SQLite ignores what follows the last valid frame, and appending overwrites nothing. Errors
+// only cost time: the next commit extends the file itself, or reports why it can't.
+func reserve(path string, used int) (pages int) {
+	step := min(used, reservePages)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|openNoFollow, 0) // SQLite holds no locks on this file
+	if err != nil {
+		return used + step
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return used + step
+	}
+	if pages = int(info.Size() / frameSize); pages >= used+sparePages {
+		return pages
+	}
+	_, _ = f.Write(make([]byte, step*frameSize))
+	return max(pages, used) + step
+}
+
+// checkpoint copies the write-ahead log to the main file, as far as readers allow.
+func (c *conn) checkpoint() error {
+	c.run("PRAGMA wal_checkpoint(PASSIVE)")
+	return c.takeErr(nil)
+}
