@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/detail"
@@ -93,10 +95,7 @@ func fill(ctx context.Context, st store.Store, events, open int) error {
 
 // add appends a job in one step.
 func add(ctx context.Context, st store.Store, job string, over bool) error {
-	events, err := callOf(job)
-	if err != nil {
-		return err
-	}
+	events := callOf(job)
 	x := store.Index{State: store.Ended}
 	if !over {
 		last := &events[2]
@@ -104,17 +103,14 @@ func add(ctx context.Context, st store.Store, job string, over bool) error {
 		last.Detail, _ = detail.Encode(detail.NewHold(receipt.ReasonTransport, "connection reset", receipt.Response{}))
 		x = store.Index{State: store.Held, Worker: "bench", Target: "bank", Reason: string(receipt.ReasonTransport)}
 	}
-	_, err = st.Append(ctx, job, store.Head{}, events, x)
+	_, err := st.Append(ctx, job, store.Head{}, events, x)
 	return err
 }
 
 // appendCall appends what a call does: its request, and then its receipt.
 func appendCall(ctx context.Context, st store.Store, job string) error {
-	events, err := callOf(job)
-	if err != nil {
-		return err
-	}
-	_, err = st.Append(ctx, job, store.Head{}, events[:2], store.Index{Worker: "bench", Target: "bank", Wait: time.Minute})
+	events := callOf(job)
+	_, err := st.Append(ctx, job, store.Head{}, events[:2], store.Index{Worker: "bench", Target: "bank", Wait: time.Minute})
 	if err == nil {
 		_, err = st.Append(ctx, job, store.Head{Events: 2, Last: events[1].EventID}, events[2:], store.Index{State: store.Ended})
 	}
@@ -122,29 +118,29 @@ func appendCall(ctx context.Context, st store.Store, job string) error {
 }
 
 // callOf returns the events of a job with one call.
-func callOf(job string) ([]store.Event, error) {
-	call, err := ids.NewOwner()
-	if err != nil {
-		return nil, err
-	}
-	request, err := detail.Request{Intent: intent.POST("bank", "/payments", payload)}.Encode()
-	if err != nil {
-		return nil, err
-	}
-	action, digest := ids.Action(job, "pay"), intent.Digest(payload)
-	claim, err := detail.Encode(detail.Claim{Worker: "bench", Incarnation: call})
+func callOf(job string) []store.Event {
+	action := ids.Action(job, "pay")
 	events := []store.Event{
-		{Type: store.Started, Detail: claim},
-		{Type: store.ActionRequested, ActionID: action, PayloadDigest: digest, Detail: request},
-		{Type: store.ActionConfirmed, ActionID: action, PayloadDigest: digest, Detail: detail.EncodeReceipt(action, digest, &receipt.Receipt{Reference: "tx"})},
+		{Type: store.Started, Detail: sample.claim},
+		{Type: store.ActionRequested, ActionID: action, PayloadDigest: sample.digest, Detail: sample.request},
+		{Type: store.ActionConfirmed, ActionID: action, PayloadDigest: sample.digest, Detail: sample.beforeAction + action + sample.afterAction},
 	}
 	for i := range events {
 		e := &events[i]
 		e.JobID, e.Attempt, e.Step, e.EmittedAtMS = job, 1, int32(i)+1, time.Now().UnixMilli()
-		e.EventID = ids.Event(job, 1, call, e.Step)
+		e.EventID = ids.Event(job, 1, sample.call, e.Step)
 	}
-	return events, err
+	return events
 }
+
+// sample has what all calls have in common. Encoding it is not the work of a store.
+var sample = func() (s struct{ call, claim, request, digest, beforeAction, afterAction string }) {
+	s.call, s.digest = uuid.NewString(), intent.Digest(payload)
+	s.claim, _ = detail.Encode(detail.Claim{Worker: "bench", Incarnation: s.call})
+	s.request, _ = detail.Request{Intent: intent.POST("bank", "/payments", payload)}.Encode()
+	s.beforeAction, s.afterAction, _ = strings.Cut(detail.EncodeReceipt("ACTION", s.digest, &receipt.Receipt{Reference: "tx"}), "ACTION")
+	return s
+}()
 
 // openLog opens a log by the URL of its server, or by the path of its file.
 func openLog(ctx context.Context, address string) (store.Store, error) {
