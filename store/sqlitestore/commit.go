@@ -133,8 +133,7 @@ func (s *Store) transact(group []*write) error {
 	c, state, tail := s.writer, s.state, s.tail
 	clear(s.changes)
 	s.changes = s.changes[:0]
-	c.run("BEGIN IMMEDIATE")
-	err := c.takeErr(nil)
+	err := c.begin()
 	for i := 0; i < len(group) && err == nil; i++ {
 		w := group[i]
 		if w.err = w.ctx.Err(); w.err == nil {
@@ -150,6 +149,7 @@ func (s *Store) transact(group []*write) error {
 		s.poison(err)
 	}
 	if err != nil {
+		c.endRead() // SQLite recovers from an I/O error once it holds no lock
 		s.state, s.tail = state, tail
 		for _, change := range slices.Backward(s.changes) {
 			s.set(change.job, change.position)

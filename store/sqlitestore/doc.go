@@ -12,6 +12,9 @@
 // While the log is open, or after a crash, open_jobs may lack the newest jobs that are in
 // progress. It always has all holds.
 //
+// The store checkpoints the write-ahead log itself. While it is open, another program's
+// checkpoint may be unable to finish.
+//
 // The file must be on a local disk. Network file systems don't lock and sync reliably.
 //
 // # Durability

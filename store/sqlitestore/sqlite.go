@@ -24,6 +24,7 @@ type conn struct {
 	tls      *libc.TLS
 	db       uintptr
 	prepared map[string]*rows // by their SQL
+	reading  *rows            // see [conn.begin]
 	err      error
 }
 

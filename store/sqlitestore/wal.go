@@ -1,6 +1,10 @@
 package sqlitestore
 
-import "os"
+import (
+	"os"
+
+	sqlite3 "modernc.org/sqlite/lib"
+)
 
 const (
 	checkpointPages = 2000          // size of the write-ahead log that triggers a checkpoint
@@ -8,6 +12,29 @@ const (
 	reservePages    = 128           // the most that reserve adds at a time
 	sparePages      = 8             // enough for the commit of a usual append
 )
+
+// begin starts a write transaction. It leaves a query unfinished, so that the connection keeps
+// its read lock after the commit. That saves four of the six calls of fcntl in each transaction.
+func (c *conn) begin() error {
+	c.run("BEGIN IMMEDIATE")
+	if c.reading != nil && hasCode(c.err, sqlite3.SQLITE_BUSY) {
+		// Another program has written, or is writing. SQLite waits only if it holds no lock.
+		c.err = nil
+		c.endRead()
+		c.run("BEGIN IMMEDIATE")
+	}
+	if c.reading == nil {
+		c.reading = c.query("SELECT 1 FROM sqlite_schema")
+		c.reading.next()
+	}
+	return c.takeErr(nil)
+}
+
+// endRead releases the read lock that [conn.begin] has kept.
+func (c *conn) endRead() {
+	c.reading.reset()
+	c.reading = nil
+}
 
 // reserve extends a write-ahead log with zeros if few pages follow those in use, and returns
 // how many pages fit. A commit that extends the file takes about twice as long to sync as one
@@ -35,6 +62,7 @@ func reserve(path string, used int) (pages int) {
 
 // checkpoint copies the write-ahead log to the main file, as far as readers allow.
 func (c *conn) checkpoint() error {
+	c.endRead()
 	c.run("PRAGMA wal_checkpoint(PASSIVE)")
 	return c.takeErr(nil)
 }
