@@ -15,6 +15,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -46,7 +47,10 @@ func TestEnqueueBesideWorkers(t *testing.T) {
 		workers = append(workers, w)
 	}
 	st := open(t, url, schema)
-	until := time.Now().Add(5 * time.Second)
+	until := time.Now().Add(time.Second)
+	if testenv.Unhurried(t) {
+		until = time.Now().Add(5 * time.Second)
+	}
 	for g := range 6 {
 		c := connect(t, url)
 		adding.Go(func() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sealed"
@@ -39,7 +40,7 @@ func TestConformance(t *testing.T) {
 func TestAppendMixedWriters(t *testing.T) {
 	errLost := errors.New("no response")
 	both := map[string][]byte{"k1": key(1), "k2": key(2)}
-	for seed := range uint64(100) {
+	for seed := range testenv.Sample(t, uint64(100)) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		clock := time.Unix(1_800_000_000, 0)
 		log := memstore.NewWith(&memstore.Options{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -113,7 +114,7 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 						used = append(used, at)
 					}
 				}
-				step, reported := len(used)/150|1, 0 // odd, so that every bit position is hit
+				step, reported := len(used)/testenv.Sample(t, 150)|1, 0 // odd, so that every bit position is hit
 				if *long {
 					step = 7
 				}

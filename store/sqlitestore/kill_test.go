@@ -24,9 +24,9 @@ func TestAppendKilled(t *testing.T) {
 	if path := os.Getenv("SQLITESTORE_TEST_WRITE"); path != "" {
 		writeUntilKilled(path, os.Getenv("SQLITESTORE_TEST_LIFE"))
 	}
-	rounds := 100
-	if !*long {
-		rounds = 25
+	rounds := 10
+	if *long {
+		rounds = 100
 	}
 	path := filepath.Join(t.TempDir(), "log.db")
 	exe, err := os.Executable()

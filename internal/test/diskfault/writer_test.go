@@ -81,11 +81,12 @@ func write(job string) {
 	fmt.Printf("end %q\n", fmt.Sprint(st.Close()))
 }
 
-// batch returns two events. Every third batch is large enough for overflow pages.
+// batch returns two events. Every third batch is large enough for chains of overflow pages,
+// and to make the store move the rows of all jobs to its tables.
 func batch(n int) []store.Event {
 	size := 200
 	if n%3 == 2 {
-		size = 80_000
+		size = 17_000
 	}
 	events := make([]store.Event, 2)
 	for i := range events {

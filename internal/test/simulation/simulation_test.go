@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -15,11 +17,11 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-var runs = flag.Int("runs", 60, "number of runs for each contract")
+var runs = flag.Int("runs", 60, "number of runs for each contract, of which a quick run makes a fifth")
 
 // TestEngine simulates each contract against the engine (guarantees 4, 6 and 9).
 func TestEngine(t *testing.T) {
-	simulate(t, *runs, func(w *world) {
+	simulate(t, testenv.Sample(t, *runs), func(w *world) {
 		w.run(func(i int) func(job string) { return w.process(fmt.Sprint("worker-", i%3), w.intN(3) == 0).call })
 		w.recoverAll()
 	})

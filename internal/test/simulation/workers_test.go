@@ -12,13 +12,14 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 )
 
 // TestWorkers simulates each contract through the public API, with Run, takeovers and
 // retention.
 func TestWorkers(t *testing.T) {
-	simulate(t, max(1, *runs/3), func(w *world) {
+	simulate(t, testenv.Sample(t, max(1, *runs/3)), func(w *world) {
 		var all []*incarnation
 		w.run(func(i int) func(job string) {
 			all = append(all, w.worker(fmt.Sprint("worker-", i), w.intN(3) == 0))

@@ -18,6 +18,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -95,6 +96,22 @@ func Unhurried(tb testing.TB) bool {
 		tb.Fatal(err)
 	}
 	return slices.Contains(required, Time)
+}
+
+// Sample returns n, the size of a test that takes longer the larger it is: a number of seeds,
+// say, or a duration. It returns a fifth of n unless [Unhurried] is true, and under the race
+// detector, which makes such tests several times slower.
+func Sample[N ~int | ~int64 | ~uint64](tb testing.TB, n N) N {
+	tb.Helper()
+	if Unhurried(tb) && !raceDetector() {
+		return n
+	}
+	return max(n/5, 1)
+}
+
+func raceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 func parse(list string) ([]Name, error) {

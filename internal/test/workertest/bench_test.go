@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -136,16 +137,16 @@ func cpuTime(tb testing.TB) time.Duration {
 func TestDoManyActions(t *testing.T) {
 	svc, st := &fakeService{}, memstore.New()
 	w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
-	begun := cpuTime(t)
-	for i := range 20_000 {
+	n, begun := testenv.Sample(t, 20_000), cpuTime(t)
+	for i := range n {
 		_, err := w.Do(t.Context(), "order", fmt.Sprint("charge-", i), pay(i))
 		require.NoError(t, err)
 	}
 	took := cpuTime(t) - begun // wall time would depend on the machine's load
-	t.Logf("20,000 actions took %s", took)
+	t.Logf("%d actions took %s", n, took)
 	require.Less(t, took, 20*time.Second)
 	next := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
 	actions, err := next.Actions(t.Context(), "order")
 	require.NoError(t, err)
-	require.Len(t, actions, 20_000)
+	require.Len(t, actions, n)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -286,7 +287,7 @@ func TestOnHoldSecondAction(t *testing.T) {
 			svc.next(loseResponse)
 			_, err = w.Do(t.Context(), "order", "refund", pay(2))
 			require.ErrorAs(t, err, &held)
-			time.Sleep(24 * time.Hour)
+			time.Sleep(testenv.Sample(t, 24*time.Hour))
 			mu.Lock()
 			defer mu.Unlock()
 			require.Equal(t, []string{"order/charge", "order/refund"}, reported)

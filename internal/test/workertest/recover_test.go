@@ -15,6 +15,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -135,7 +136,7 @@ func TestRecoverRepeatedAppendsNothing(t *testing.T) {
 		for range 20 {
 			recover()
 		}
-		ctx, stop := context.WithTimeout(t.Context(), 24*time.Hour)
+		ctx, stop := context.WithTimeout(t.Context(), testenv.Sample(t, 24*time.Hour))
 		defer stop()
 		go func() { _ = here.Run(ctx) }()
 		_ = there.Run(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -109,7 +110,7 @@ func TestResolveSlowAppend(t *testing.T) {
 // Retry decision leads to a request within two minutes.
 func TestResolveDuringRestarts(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(25) {
+	for seed := range testenv.Sample(t, uint64(25)) {
 		runBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 			o := &restartRun{T: t, st: memstore.New(), rng: newRNG(seed, 3), sent: map[string]int{}}
 			o.run()

@@ -2,6 +2,7 @@ package workertest
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -84,9 +85,7 @@ func TestRetentionUnderLoad(t *testing.T) {
 		require.Less(t, float64(most), 2*bytes, "twice the size of the retained jobs")
 	}
 	require.Eventually(t, func() bool {
-		jobs := 0
-		require.NoError(t, st.Scan(t.Context(), true, func(store.History) error { jobs++; return nil }))
-		return jobs == 0
+		return st.Scan(t.Context(), true, func(store.History) error { return errors.New("a job is left") }) == nil
 	}, 10*keep+time.Minute, 100*time.Millisecond, "all are deleted")
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -41,7 +42,7 @@ func TestRunRandomFaults(t *testing.T) {
 		{name: "at_most_once", contract: func(*fakeService) receipt.Contract { return receipt.Contract{} }, inDoubt: intentlog.AtMostOnce, most: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := range uint64(faultSeeds) {
+			for seed := range testenv.Sample(t, uint64(15)) {
 				runBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 					x := &faultRun{T: t, st: memstore.New(), service: &fakeService{dedupes: c.dedupes}, rng: newRNG(seed, 1), allowed: map[string]int{}, requests: map[string][]string{}}
 					x.target = x.service.target(c.contract(x.service))
@@ -53,8 +54,6 @@ func TestRunRandomFaults(t *testing.T) {
 		})
 	}
 }
-
-const faultSeeds = 15
 
 type faultRun struct {
 	*testing.T

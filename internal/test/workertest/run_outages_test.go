@@ -11,6 +11,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -20,7 +21,7 @@ import (
 // are back, every job finishes (guarantee 9).
 func TestRunRandomOutages(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(30) {
+	for seed := range testenv.Sample(t, uint64(30)) {
 		runBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 			o := &outages{rng: newRNG(seed, 5)}
 			st := memstore.New()

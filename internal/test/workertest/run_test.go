@@ -14,6 +14,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -70,7 +71,7 @@ func TestRunBackoff(t *testing.T) {
 			})
 			_, err := w.Do(t.Context(), "order", "charge", pay(1))
 			require.ErrorAs(t, err, new(*intentlog.HeldError))
-			ctx, stop := context.WithTimeout(t.Context(), 20*time.Hour)
+			ctx, stop := context.WithTimeout(t.Context(), testenv.Sample(t, 20*time.Hour))
 			defer stop()
 			_ = w.Run(ctx)
 			require.LessOrEqual(t, sent.Load(), c.most)
@@ -171,7 +172,7 @@ func TestRunAfterDuplicateEffect(t *testing.T) {
 		defer cancel()
 		_, err = next.Do(ctx, "order", "mail", pay(2))
 		require.Error(t, err)
-		time.Sleep(24 * time.Hour)
+		time.Sleep(testenv.Sample(t, 24*time.Hour))
 		_, err = next.Receipt(t.Context(), "order", "mail")
 		require.NoError(t, err)
 	})
