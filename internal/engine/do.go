@@ -186,7 +186,8 @@ func (c *call) read(ctx context.Context, whole bool) error {
 	case lost && !whole:
 		c.j = nil
 		return c.read(ctx, true)
-	case lost && c.verdict && a != nil && a.Digest == intent.Digest(c.req.Payload): // the outcome can still be recorded
+	case lost && c.verdict && a != nil && a.Digest == intent.Digest(c.req.Payload) &&
+		mismatch(c.svc, a, &Request{Intent: c.req.Intent}) == nil: // the outcome can still be recorded
 	case lost, h.Events == 0 && since > store.Landing && !h.Deleted.Before(h.Now.Add(-since)):
 		c.j = &history.Job{ID: c.job}
 		return fmt.Errorf("job %q: %w", c.job, ErrJobDeleted)

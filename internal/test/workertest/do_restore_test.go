@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -98,6 +99,20 @@ func TestDoLogRestored(t *testing.T) {
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.JSONEq(t, `{"amount":2}`, svc.bodies["order/charge"])
 		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
+	})
+	runBubble(t, "name_used_again/same_body", func(t *testing.T) {
+		svc, log := &fakeService{}, newRestorable()
+		w, other := open(t, log, "w", slowTarget(svc)), open(t, log, "other", slowTarget(svc))
+		refund := intent.POST("bank", "/refunds", map[string]int{"amount": 1})
+		svc.next(respondLate("tx", func() {
+			log.now.Store(memstore.New())
+			_ = other.Enqueue(t.Context(), "order", "charge", refund)
+		}))
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		_, err = other.Do(t.Context(), "order", "charge", refund)
+		require.NoError(t, err)
+		require.Equal(t, 2, svc.sent(), "the payment's receipt doesn't confirm the refund")
 	})
 	run("in_job", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
 		svc.next(log.dump(t, respond))
