@@ -95,14 +95,24 @@ type part struct {
 	err       error // outcome of the last attempt
 }
 
-// begin waits until no other request of the call is in progress.
+// begin waits until no other request of the call is in progress. It fails if the call
+// has its result by then.
 func (c *sdkCall) begin(ctx context.Context) error {
 	select {
 	case c.turn <- struct{}{}:
-		return nil
 	case <-ctx.Done():
 		return canceled(ctx, ids.Action(c.job, c.name))
 	}
+	if c.over.Load() {
+		c.end()
+		return c.tooLate()
+	}
+	return nil
+}
+
+// tooLate returns the error for a request after the function has returned.
+func (c *sdkCall) tooLate() error {
+	return fmt.Errorf("%w: the function of action %q has returned", errMisplaced, ids.Action(c.job, c.name))
 }
 
 func (c *sdkCall) end() { <-c.turn }

@@ -31,6 +31,7 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 		}
 	}
 	defer c.end()
+	c.over.Store(true) // the result doesn't cover a request that gets its turn later
 	if !c.requested.Load() {
 		c.w.logger.WarnContext(ctx, "call made no request with Worker.Client", "action", ids.Action(c.job, c.name))
 	}

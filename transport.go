@@ -140,7 +140,7 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 			"if the request has no effect, add its path to HTTP.SafePaths",
 			intent.ErrInvalid, req.Method, req.URL.Path)}
 	case call.over.Load():
-		return nil, fmt.Errorf("%w: the function of action %q has returned", errMisplaced, ids.Action(call.job, call.name))
+		return nil, call.tooLate()
 	}
 	want := engine.Request{Intent: saved.Intent, Also: saved.Also, Missing: saved.Terms.Missing, Direct: true}
 	if errors.Is(err, intent.ErrInvalid) { // report ErrMismatch if the name is already recorded

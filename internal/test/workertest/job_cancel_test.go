@@ -180,6 +180,44 @@ func TestDoCanceledByRefusal(t *testing.T) {
 	}
 }
 
+// A goroutine of the function starts its request after the function has returned a refusal, while
+// Call reads the log.
+func TestCallRequestAfterRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent atomic.Int32
+		w := open(t, slowLoads{memstore.New()}, "w", intentlog.Target{
+			Base: "https://bank.example", Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}},
+			Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+				if sent.Add(1) == 1 {
+					return status(402), nil
+				}
+				return status(201), nil
+			}),
+		})
+		late := make(chan error, 1)
+		err := w.Call(t.Context(), "order", "charge", func(ctx context.Context) error {
+			_, _, _, err := post(ctx, w.Client(), "https://bank.example/payments", "a=1")
+			go func() {
+				time.Sleep(time.Millisecond)
+				_, _, _, err := post(ctx, w.Client(), "https://bank.example/payments", "a=2")
+				late <- err
+			}()
+			return err
+		})
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
+		require.Error(t, <-late)
+		require.Equal(t, int32(1), sent.Load())
+	})
+}
+
+// slowLoads is a log whose Load takes a second.
+type slowLoads struct{ store.Store }
+
+func (s slowLoads) Load(ctx context.Context, job string) (store.History, error) {
+	time.Sleep(time.Second)
+	return s.Store.Load(ctx, job)
+}
+
 func TestClientForDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(), "w", intentlog.Target{Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
