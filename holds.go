@@ -167,7 +167,7 @@ func (w *Worker) inherit(ctx context.Context, f store.Filter) {
 
 // adopt queues a held job for OnHold, unless another running worker reports it.
 func (w *Worker) adopt(ctx context.Context, e store.Entry) {
-	if !w.elsewhere(ctx, e) {
+	if taken, _ := w.elsewhere(ctx, e); !taken {
 		w.holds.note(notice{job: e.Job, since: e.Since, auto: detail.Hold{Reason: e.Reason, Manual: e.Due.IsZero()}.AutoResolves()})
 	}
 }

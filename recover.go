@@ -133,35 +133,38 @@ func (w *Worker) list(ctx context.Context, f store.Filter, fn func(store.Entry))
 }
 
 // Unfinished returns the sorted IDs of the jobs to continue with [Worker.Job]. It leaves out
-// jobs that a running worker is processing.
+// jobs that a running worker is processing. After an error, jobs may be missing.
 func (w *Worker) Unfinished(ctx context.Context) (jobs []string, err error) {
 	leave, err := w.enter()
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
+	var unread error
 	err = w.list(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
-		if !w.engine.Running(e.Job) && !w.elsewhere(ctx, e) {
+		taken, err := w.elsewhere(ctx, e)
+		if unread = cmp.Or(unread, err); !taken && !w.engine.Running(e.Job) {
 			jobs = append(jobs, e.Job)
 		}
 	})
 	slices.Sort(jobs)
-	return jobs, err
+	return jobs, cmp.Or(err, unread)
 }
 
-// elsewhere reports whether another running worker has the job.
-func (w *Worker) elsewhere(ctx context.Context, e store.Entry) bool {
+// elsewhere reports whether another running worker has the job. With an error it
+// reports true.
+func (w *Worker) elsewhere(ctx context.Context, e store.Entry) (bool, error) {
 	alive := e.Worker != "" && w.heartbeat.Alive(e.Worker)
 	if !alive || e.Worker != w.opts.WorkerID {
-		return alive
+		return alive, nil
 	}
 	// Processes on one host share the default ID. Only the claim tells them apart.
 	h, err := w.log.View(ctx, e.Job)
 	if err != nil {
-		return true
+		return true, err
 	}
 	j, err := history.Read(&h)
-	return err != nil || j.Claim.Incarnation != w.heartbeat.Me.ID && !w.heartbeat.Ended(j.Claim)
+	return err != nil || j.Claim.Incarnation != w.heartbeat.Me.ID && !w.heartbeat.Ended(j.Claim), nil
 }
 
 // Holds returns the held actions of all workers, oldest first. [Worker.Resolve] accepts only

@@ -253,3 +253,29 @@ func TestTakeoverOnOneHost(t *testing.T) {
 		require.Equal(t, "held", <-notified)
 	})
 }
+
+// failingViews is a log whose View fails.
+type failingViews struct{ store.Store }
+
+func (failingViews) View(context.Context, string) (store.History, error) {
+	return store.History{}, errDisk
+}
+
+// Only a job's claim tells which process on the host has it.
+func TestUnfinishedClaimUnreadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Setenv("POD_NAME", "")
+		svc, st := &fakeService{}, memstore.New()
+		log := newHookStore(st)
+		ended := open(t, log, "", slowTarget(svc))
+		open(t, st.Reopen(), "", slowTarget(svc))
+		_ = ended.Job(t.Context(), "left", func(ctx context.Context, j *intentlog.Job) error {
+			_, _ = j.Do(ctx, "charge", pay(1))
+			log.onAppend(func([]store.Event, func() error) error { return store.ErrClosed })
+			return errReset
+		})
+		require.NoError(t, ended.Close())
+		_, err := open(t, failingViews{st.Reopen()}, "", slowTarget(svc)).Unfinished(t.Context())
+		require.ErrorIs(t, err, errDisk)
+	})
+}
