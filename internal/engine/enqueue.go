@@ -27,22 +27,20 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		return err
 	}
 	c := e.newCall(job, false, false)
-	c.brief = true
-	for c.j = e.enqueued.take(job); ctx.Err() == nil; c.j = nil {
+	for c.j, c.brief = e.enqueued.take(job), true; ctx.Err() == nil; c.j = nil {
 		if err := c.read(ctx, c.j == nil || c.j.Action(in.Action) != nil); err != nil {
 			return err
 		}
 		if a := c.j.Action(in.Action); a != nil {
 			return mismatch(nil, a, &Request{Intent: in})
 		}
-		err := c.add(ctx, in, detail)
-		if err == nil {
+		switch err := c.add(ctx, in, detail); {
+		case err == nil:
 			e.enqueued.put(c.j)
-		}
-		if !errors.Is(err, store.ErrConflict) {
+			return nil
+		case !errors.Is(err, store.ErrConflict):
 			return err // the action may be recorded; a repeated call finds out
-		}
-		if c.whole { // another writer is active
+		case c.whole: // another writer is active
 			_ = backoff.Sleep(ctx, c.backoff())
 			c.tries++
 		}
@@ -55,8 +53,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 func (c *call) add(ctx context.Context, in intent.Intent, detail string) error {
 	ctx, cancel := c.writing(ctx)
 	defer cancel()
-	after := c.j.Head
-	events := []event{{typ: store.ActionRequested, action: in.Action, digest: intent.Digest(in.Payload), text: detail}}
+	after, events := c.j.Head, []event{{typ: store.ActionRequested, action: in.Action, digest: intent.Digest(in.Payload), text: detail}}
 	if open := c.j.Open(); open == nil || open.Status == history.Held || open.Unclaimed() {
 		events = slices.Insert(events, 0, event{typ: store.Started, text: "{}"})
 	}
@@ -64,5 +61,12 @@ func (c *call) add(ctx context.Context, in intent.Intent, detail string) error {
 	if err != nil {
 		return err
 	}
-	return c.write(ctx, after, batch, c.j.Index())
+	x := c.j.Index()
+	if x.State == store.Held && x.Wait == history.Look { // only the index knows when the hold is due
+		page, _ := c.store.List(ctx, store.Filter{Contains: c.job, After: store.Entry{Index: x}, Until: x.Since})
+		if i := slices.IndexFunc(page, func(e store.Entry) bool { return e.Job == c.job && e.Events == after.Events }); i >= 0 {
+			x.Wait = max(page[i].Wait, 0)
+		}
+	}
+	return c.write(ctx, after, batch, x)
 }

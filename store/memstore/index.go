@@ -67,8 +67,13 @@ func (s *Store) Postpone(ctx context.Context, job string, events int32, wait tim
 
 // List implements [store.Store].
 func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
-	return do(ctx, s, "List", "", nil, func(l *log, _ time.Time) ([]store.Entry, error) {
+	return do(ctx, s, "List", "", nil, func(l *log, now time.Time) ([]store.Entry, error) {
 		page := l.entries(f.Match, bySince)
+		for i, e := range page {
+			if !e.Due.IsZero() {
+				page[i].Wait = max(e.Due.Sub(now), 0)
+			}
+		}
 		return page[:min(len(page), cmp.Or(f.Limit, 100))], nil
 	})
 }

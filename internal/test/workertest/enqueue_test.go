@@ -3,6 +3,7 @@ package workertest
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,6 +104,34 @@ func TestEnqueueReadsJobOnce(t *testing.T) {
 		_, err = w.Recover(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, 501, svc.sent())
+	})
+}
+
+// Enqueue neither delays the retry of a held action nor brings it forward.
+func TestEnqueueBehindHold(t *testing.T) {
+	runBubble(t, "steadily", func(t *testing.T) {
+		svc := (&fakeService{}).next(throttle, throttle, throttle)
+		w := open(t, memstore.New(), "w", svc.target(receipt.Contract{}))
+		startRun(t, w)
+		for n := range 120 {
+			require.NoError(t, w.Enqueue(t.Context(), "order", fmt.Sprint("mail-", n), pay(n)))
+			time.Sleep(400 * time.Millisecond)
+		}
+		require.Equal(t, 1, svc.effectCount("order/mail-0"))
+	})
+	runBubble(t, "retry_after", func(t *testing.T) {
+		st := memstore.New()
+		w := open(t, st.Reopen(), "w", intentlog.Target{Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+			return status(429, "Retry-After", "600"), nil
+		})})
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.True(t, isHeld(err))
+		due := time.Now().Add(10 * time.Minute)
+		time.Sleep(time.Minute)
+		require.NoError(t, w.Enqueue(t.Context(), "order", "mail", pay(2)))
+		page, err := st.List(t.Context(), store.Filter{})
+		require.NoError(t, err)
+		require.WithinDuration(t, due, page[0].Due, time.Second)
 	})
 }
 
