@@ -9,6 +9,7 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -33,7 +34,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return err
 	}
 	defer leave()
-	r := &runner{Worker: w, busy: map[string]int{}, skip: map[string]pause{}, freed: make(chan struct{}, 1)}
+	r := &runner{Worker: w, busy: map[string]int{}, skip: map[string]pause{}, yields: map[string]time.Time{}, freed: make(chan struct{}, 1)}
 	defer r.jobs.Wait()
 	side, stop := context.WithCancel(ctx)
 	defer stop()
@@ -61,6 +62,8 @@ const (
 	pollInterval = time.Second
 	perTarget    = 32  // concurrent jobs of one target, so that a slow service doesn't block the others
 	perRound     = 128 // concurrent jobs
+
+	yieldFor = 3 * pollInterval // see [runner.yield]
 )
 
 // runner is the state of one Run.
@@ -73,6 +76,8 @@ type runner struct {
 	all  int              // jobs in progress
 	busy map[string]int   // jobs in progress, by target
 	skip map[string]pause // unknown targets
+
+	yields map[string]time.Time // by target: see [runner.yield]
 }
 
 // pause is how long the worker leaves jobs of an unknown target to others.
@@ -101,6 +106,11 @@ func (r *runner) round(ctx context.Context) (more bool) {
 	}
 	for target, p := range r.skip {
 		if time.Now().Before(p.until) {
+			skip = append(skip, target)
+		}
+	}
+	for target, from := range r.yields {
+		if since := time.Since(from); since >= 0 && since < yieldFor {
 			skip = append(skip, target)
 		}
 	}
@@ -160,6 +170,9 @@ func (r *runner) begin(ctx context.Context, entry store.Entry) {
 		}()
 		next := func(target string) bool { return r.move(&entry, target) }
 		r.recoverWhile(ctx, entry.Job, false, next, func(d decision) {
+			if errors.Is(d.Err, detail.ErrUnsupported) && len(r.heartbeat.Running()) > 0 {
+				r.yield(ctx, entry)
+			}
 			if d.Reason != receipt.ReasonUnknownTarget {
 				return
 			}
@@ -172,6 +185,17 @@ func (r *runner) begin(ctx context.Context, entry store.Entry) {
 			}
 		})
 	})
+}
+
+// yield leaves a job of a later version to the workers that can read it. A busy worker
+// would otherwise lease it again each time that it is due. The job becomes due at the
+// start of a minute, and all workers that can't read it then skip its target briefly.
+func (r *runner) yield(ctx context.Context, entry store.Entry) {
+	from := time.Now().Add(time.Minute - yieldFor).Truncate(time.Minute)
+	r.mu.Lock()
+	r.yields[entry.Target] = from
+	r.mu.Unlock()
+	_ = r.log.Postpone(ctx, entry.Job, entry.Events, max(time.Until(from), 0)) // or else the lease ends
 }
 
 // move counts a job for the target of its next action, and reports whether that has room.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -221,6 +222,45 @@ func TestRunUnknownEventType(t *testing.T) {
 		holds, err := w.Holds(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, holds)
+	})
+}
+
+// olderVersion is a log as an older version sees it: the job "order" has an event that it doesn't know.
+type olderVersion struct{ store.Store }
+
+func (s olderVersion) Load(ctx context.Context, job string) (store.History, error) {
+	h, err := s.Store.Load(ctx, job)
+	if job == "order" && err == nil {
+		h.Records = slices.Clone(h.Records)
+		h.Records[0].Type = "SOMETHING_NEW"
+	}
+	return h, err
+}
+
+// Busy replicas ask for due jobs all the time, and so get nearly all of them.
+func TestRunBesideOlderVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		newer := open(t, st.Reopen(), "new", svc.target(receipt.Contract{}))
+		require.NoError(t, newer.Enqueue(t.Context(), "order", "charge", pay(1)))
+		var older []*intentlog.Worker
+		for _, name := range []string{"old-1", "old-2"} {
+			older = append(older, open(t, olderVersion{st.Reopen()}, name, svc.target(receipt.Contract{})))
+			startRun(t, older[len(older)-1])
+		}
+		busy := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+				older[0].Wake()
+				older[1].Wake()
+			}
+		}
+		busy(10 * time.Second)
+		require.NoError(t, older[0].Enqueue(t.Context(), "other", "charge", pay(1)))
+		busy(time.Second)
+		require.Equal(t, map[string]int{"other/charge": 1}, svc.effectCounts())
+		startRun(t, newer)
+		busy(time.Minute)
+		require.Equal(t, 1, svc.effectCount("order/charge"))
 	})
 }
 
