@@ -82,8 +82,8 @@ func (c *call) settle(ctx context.Context, a *history.Action) (done bool, err er
 		return true, c.confirm(ctx, a, c.found.Receipt)
 	case decision == decide.HoldUnknown:
 		from, message := "", c.last.Message()
-		if c.found != nil && c.found.Explain(reason) != "" {
-			from, message = "lookup", c.found.Explain(reason)
+		if said := cmp.Or(c.found, &decide.LookupResult{}).Explain(reason); said != "" {
+			from, message = "lookup", said
 		}
 		if reason == receipt.ReasonNoLookup && c.last.Reason != "" {
 			reason = c.last.Reason // the request's reason is more specific
