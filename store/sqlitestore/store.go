@@ -163,7 +163,7 @@ func (s *Store) closeWriter(clean bool) error {
 		s.writer.keepWAL()
 	}
 	err := s.writer.close()
-	s.writer, s.reserved = nil, 0
+	s.writer, s.pages, s.reserved = nil, 0, 0
 	return err
 }
 

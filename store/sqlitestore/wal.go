@@ -1,6 +1,8 @@
 package sqlitestore
 
 import (
+	"bytes"
+	"crypto/rand"
 	"os"
 
 	sqlite3 "modernc.org/sqlite/lib"
@@ -36,7 +38,7 @@ func (c *conn) endRead() {
 	c.reading = nil
 }
 
-// reserve extends a write-ahead log with zeros if few pages follow those in use, and returns
+// reserve extends a write-ahead log if few pages follow those in use, and returns
 // how many pages fit. A commit that extends the file takes about twice as long to sync as one
 // that overwrites it, and the file is new after each start.
 //
@@ -56,7 +58,9 @@ func reserve(path string, used int) (pages int) {
 	if pages = int(info.Size() / frameSize); pages >= used+sparePages {
 		return pages
 	}
-	_, _ = f.Write(make([]byte, step*frameSize))
+	// Not zeros: they could complete a page that a full disk has cut off, and the failed commit
+	// would be valid after a crash.
+	_, _ = f.Write(bytes.Repeat([]byte(rand.Text()[:8]), step*frameSize/8))
 	return max(pages, used) + step
 }
 

@@ -25,6 +25,10 @@ func TestAppendRarelyExtendsWAL(t *testing.T) {
 		sizes[walSize(t, s)] = true
 	}
 	require.Less(t, len(sizes), 20)
+
+	wal, err := os.ReadFile(s.files.wal)
+	require.NoError(t, err)
+	require.NotContains(t, wal[len(wal)-pageSize:], byte(0), "zeros could complete a torn page")
 }
 
 func TestAppendReusesWAL(t *testing.T) {
@@ -52,7 +56,7 @@ func TestAppendAfterOtherProgramWrote(t *testing.T) {
 	other.run("DROP INDEX by_type")
 	done := make(chan error)
 	go func() { done <- put(s, "job", 2, "") }()
-	time.Sleep(20 * time.Millisecond) // the append waits for the lock
+	<-time.After(20 * time.Millisecond) // the append finds the file locked
 	other.run("COMMIT")
 	require.NoError(t, other.err)
 	require.NoError(t, <-done)
