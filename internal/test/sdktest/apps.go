@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/bradleyfalzon/ghinstallation/v2"
-	"github.com/google/go-github/v84/github"
+	"github.com/google/go-github/v88/github"
 
 	"github.com/intentlog/intentlog"
 )
@@ -65,7 +65,11 @@ func githubAppClient(below bool) client {
 		return t
 	}
 	create := func(ctx context.Context, hc *http.Client) (string, error) {
-		issue, _, err := github.NewClient(hc).Issues.Create(ctx, "o", "r", &github.IssueRequest{Title: github.Ptr("It broke"), Body: github.Ptr("Seen by " + job + "/" + name)})
+		c, err := github.NewClient(github.WithHTTPClient(hc))
+		if err != nil {
+			return "", err
+		}
+		issue, _, err := c.Issues.Create(ctx, "o", "r", &github.IssueRequest{Title: github.Ptr("It broke"), Body: github.Ptr("Seen by " + job + "/" + name)})
 		if err != nil {
 			return "", err
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/Khan/genqlient/graphql"
 	"github.com/anthropics/anthropic-sdk-go"
 	anthropicoption "github.com/anthropics/anthropic-sdk-go/option"
-	"github.com/google/go-github/v84/github"
+	"github.com/google/go-github/v88/github"
 	"github.com/openai/openai-go/v3"
 	"github.com/openai/openai-go/v3/option"
 	"github.com/vektah/gqlparser/v2/gqlerror"
@@ -18,8 +18,8 @@ import (
 	"github.com/intentlog/intentlog/receipt/provider"
 )
 
-func setupGitHub(w *intentlog.Worker) *github.Client {
-	return github.NewClient(w.Client()).WithAuthToken("ghp_test")
+func setupGitHub(w *intentlog.Worker) (*github.Client, error) {
+	return github.NewClient(github.WithHTTPClient(w.Client()), github.WithAuthToken("ghp_test"))
 }
 
 func githubClient() client {
@@ -46,7 +46,11 @@ func githubClient() client {
 			},
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
-			issue, _, err := setupGitHub(w).Issues.Create(ctx, "o", "r", &github.IssueRequest{
+			c, err := setupGitHub(w)
+			if err != nil {
+				return "", err
+			}
+			issue, _, err := c.Issues.Create(ctx, "o", "r", &github.IssueRequest{
 				Title: github.Ptr("It broke"), Body: github.Ptr("Seen by " + job + "/" + name),
 			})
 			if err != nil {

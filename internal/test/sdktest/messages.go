@@ -13,7 +13,6 @@ import (
 	"github.com/sendgrid/sendgrid-go"
 	"github.com/sendgrid/sendgrid-go/helpers/mail"
 	"github.com/slack-go/slack"
-	"github.com/twilio/twilio-go"
 	twilioclient "github.com/twilio/twilio-go/client"
 	openapi "github.com/twilio/twilio-go/rest/api/v2010"
 
@@ -65,10 +64,10 @@ func slackClient() client {
 }
 
 // twilio-go takes no context, so each call has a client of its own.
-func setupTwilio(ctx context.Context, w *intentlog.Worker) *twilio.RestClient {
+func setupTwilio(ctx context.Context, w *intentlog.Worker) *openapi.ApiService {
 	c := &twilioclient.Client{Credentials: twilioclient.NewCredentials("AC1", "secret"), HTTPClient: w.ClientFor(ctx)}
 	c.SetAccountSid("AC1")
-	return twilio.NewRestClientWithParams(twilio.ClientParams{Client: c})
+	return openapi.NewApiServiceWithClient(c)
 }
 
 func twilioClient() client {
@@ -88,7 +87,7 @@ func twilioClient() client {
 			other: func(w http.ResponseWriter, _ *http.Request, _ []effect) { respond(w, 200, `{"messages":[]}`) },
 		},
 		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
-			m, err := setupTwilio(ctx, w).Api.CreateMessage((&openapi.CreateMessageParams{}).SetTo("+491").SetFrom("+492").SetBody("shipped"))
+			m, err := setupTwilio(ctx, w).CreateMessage((&openapi.CreateMessageParams{}).SetTo("+491").SetFrom("+492").SetBody("shipped"))
 			if err != nil {
 				return "", err
 			}
