@@ -1,6 +1,7 @@
 package sqlitestore_test
 
 import (
+	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -90,6 +91,19 @@ func (v *snapshot) openDamaged(t *testing.T, ext string, damaged []byte) (report
 	return reported, wrong
 }
 
+// withoutReserve returns the part of a file that SQLite has written. Each frame of a
+// write-ahead log repeats the salt in its header: see https://sqlite.org/fileformat.html.
+func withoutReserve(ext string, file []byte) []byte {
+	if ext != "-wal" {
+		return file
+	}
+	end := 32
+	for end+sqlitestore.FrameSize <= len(file) && bytes.Equal(file[end+8:end+16], file[16:24]) {
+		end += sqlitestore.FrameSize
+	}
+	return file[:end]
+}
+
 func typed(err error) error {
 	for _, known := range []error{
 		store.ErrForeign, store.ErrVersion, store.ErrCorrupt, store.ErrLogRegressed, store.ErrNotFound,
@@ -109,7 +123,7 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 		for ext, whole := range v.files {
 			t.Run(fmt.Sprintf("killed=%t/file=db%s", killed, ext), func(t *testing.T) {
 				var used []int
-				for at, b := range whole {
+				for at, b := range withoutReserve(ext, whole) {
 					if b != 0 {
 						used = append(used, at)
 					}
