@@ -40,6 +40,7 @@ func TestAppendStandbyWaitCanceled(t *testing.T) {
 	schema := migrate(t, s)
 	exec(t, s.URL("postgres"), "ALTER SYSTEM SET synchronous_standby_names = 'standby'") // there is none
 	exec(t, s.URL("postgres"), "SELECT pg_reload_conf()")
+	exec(t, s.URL("postgres"), "CHECKPOINT") // the checkpointer is the one that applies the setting
 	st := open(t, asRole(s.URL("postgres")), schema)
 	require.Equal(t, 1, st.Durability().Standbys)
 	c := connect(t, s.URL("postgres"))
