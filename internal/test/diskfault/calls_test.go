@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"testing"
 
@@ -39,13 +40,13 @@ var faults = []fault{
 // log and on the log of a killed writer. After each fault, acknowledged appends are
 // present, refused ones are absent, and the log is usable.
 //
-// The kinds of faults alternate, and short runs test every ninth operation. With -long,
+// The kinds of faults alternate, and short runs test every fifth operation. With -long,
 // every operation gets every fault.
 func TestEveryOperationFails(t *testing.T) {
 	testenv.Feature(t, testenv.Ptrace, traceable)
 	runs, step := 0, 1
 	if !*long {
-		step = 9
+		step = 5
 	}
 	killed := newFixture(t)
 	killed.killWriter(t)
@@ -54,30 +55,35 @@ func TestEveryOperationFails(t *testing.T) {
 			if turn > 0 && !*long {
 				break
 			}
-			count, unknown := 0, 0
+			count, inAppends := 0, 0
 			for n := 1; ; n += step {
 				f := faults[(n+turn)%len(faults)]
-				op, open, err := runWithFault(t, left, n, f)
+				op, inAppend, err := runWithFault(t, left, n, f)
 				if op.N == 0 {
 					break
 				}
 				count++
-				unknown += open
+				if inAppend {
+					inAppends++
+				}
 				if err != nil {
 					t.Errorf("%s at operation %d (%s of %s), left=%t: %v", f.name, n, op.Call, filepath.Base(op.Path), left != nil, err)
 				}
 			}
-			require.Positive(t, unknown, "faults hit appends too")
+			require.Positive(t, inAppends, "faults hit appends too")
 			runs += count
 		}
 	}
 	t.Log("faulty system calls:", runs)
 }
 
+// trying matches the report of a writer that is in an append.
+var trying = regexp.MustCompile(`try \d+\n$`)
+
 // runWithFault runs a writer with a fault at its n-th operation and verifies the log. It
-// returns that operation, or the zero Op if the writer exited before it. If left is not nil,
-// the writer starts with a copy of its files.
-func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, open int, err error) {
+// returns that operation, or the zero Op if the writer exited before it, and whether it was part
+// of an append. If left is not nil, the writer starts with a copy of its files.
+func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, inAppend bool, err error) {
 	s := newFixture(t)
 	first := 0
 	if left != nil {
@@ -86,7 +92,8 @@ func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, open int,
 	}
 	s.runWriter(t, first, 3, func(op Op) Fault {
 		if op.N == n {
-			at = op
+			text, _ := os.ReadFile(s.report)
+			at, inAppend = op, trying.Match(text)
 		}
 		if op.N == n || f.ever && op.N > n {
 			return f.Fault
@@ -101,7 +108,7 @@ func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, open int,
 		text, _ := os.ReadFile(s.report)
 		err = fmt.Errorf("%w; the writer reported:\n%s", err, text)
 	}
-	return at, len(r.open), errors.Join(err, os.RemoveAll(filepath.Dir(s.dir)))
+	return at, inAppend, errors.Join(err, os.RemoveAll(filepath.Dir(s.dir)))
 }
 
 // killWriter creates the log of a killed writer, with two batches in the write-ahead log.
