@@ -55,14 +55,15 @@ func TestEveryOperationFails(t *testing.T) {
 			if turn > 0 && !*long {
 				break
 			}
-			count, inAppends := 0, 0
+			count, inAppends, unknown := 0, 0, 0
 			for n := 1; ; n += step {
 				f := faults[(n+turn)%len(faults)]
-				op, inAppend, err := runWithFault(t, left, n, f)
+				op, inAppend, open, err := runWithFault(t, left, n, f)
 				if op.N == 0 {
 					break
 				}
 				count++
+				unknown += open
 				if inAppend {
 					inAppends++
 				}
@@ -71,6 +72,9 @@ func TestEveryOperationFails(t *testing.T) {
 				}
 			}
 			require.Positive(t, inAppends, "faults hit appends too")
+			if *long { // a sample may miss these faults
+				require.Positive(t, unknown, "some outcomes stay unknown")
+			}
 			runs += count
 		}
 	}
@@ -81,9 +85,10 @@ func TestEveryOperationFails(t *testing.T) {
 var trying = regexp.MustCompile(`try \d+\n$`)
 
 // runWithFault runs a writer with a fault at its n-th operation and verifies the log. It
-// returns that operation, or the zero Op if the writer exited before it, and whether it was part
-// of an append. If left is not nil, the writer starts with a copy of its files.
-func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, inAppend bool, err error) {
+// returns that operation, or the zero Op if the writer exited before it, whether it was part of
+// an append, and how many appends have an unknown outcome. If left is not nil, the writer starts
+// with a copy of its files.
+func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, inAppend bool, open int, err error) {
 	s := newFixture(t)
 	first := 0
 	if left != nil {
@@ -108,7 +113,7 @@ func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, inAppend 
 		text, _ := os.ReadFile(s.report)
 		err = fmt.Errorf("%w; the writer reported:\n%s", err, text)
 	}
-	return at, inAppend, errors.Join(err, os.RemoveAll(filepath.Dir(s.dir)))
+	return at, inAppend, len(r.open), errors.Join(err, os.RemoveAll(filepath.Dir(s.dir)))
 }
 
 // killWriter creates the log of a killed writer, with two batches in the write-ahead log.

@@ -185,7 +185,13 @@ func TestDoCanceledByRefusal(t *testing.T) {
 func TestCallRequestAfterRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent atomic.Int32
-		w := open(t, slowLoads{memstore.New()}, "w", intentlog.Target{
+		log := memstore.NewWith(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "Load" {
+				time.Sleep(time.Second)
+			}
+			return nil, nil
+		}})
+		w := open(t, log, "w", intentlog.Target{
 			Base: "https://bank.example", Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}},
 			Transport: roundTrip(func(*http.Request) (*http.Response, error) {
 				if sent.Add(1) == 1 {
@@ -208,14 +214,6 @@ func TestCallRequestAfterRefusal(t *testing.T) {
 		require.Error(t, <-late)
 		require.Equal(t, int32(1), sent.Load())
 	})
-}
-
-// slowLoads is a log whose Load takes a second.
-type slowLoads struct{ store.Store }
-
-func (s slowLoads) Load(ctx context.Context, job string) (store.History, error) {
-	time.Sleep(time.Second)
-	return s.Store.Load(ctx, job)
 }
 
 func TestClientForDeadline(t *testing.T) {

@@ -84,8 +84,13 @@ func TestRetentionUnderLoad(t *testing.T) {
 		bytes := float64(whole) / float64(early) * float64(calls.Load()) * keep.Seconds() / lasts.Seconds()
 		require.Less(t, float64(most), 2*bytes, "twice the size of the retained jobs")
 	}
+	errLeft := errors.New("a job is left")
 	require.Eventually(t, func() bool {
-		return st.Scan(t.Context(), true, func(store.History) error { return errors.New("a job is left") }) == nil
+		err := st.Scan(t.Context(), true, func(store.History) error { return errLeft })
+		if !errors.Is(err, errLeft) {
+			require.NoError(t, err)
+		}
+		return err == nil
 	}, 10*keep+time.Minute, 100*time.Millisecond, "all are deleted")
 }
 

@@ -254,18 +254,17 @@ func TestTakeoverOnOneHost(t *testing.T) {
 	})
 }
 
-// failingViews is a log whose View fails.
-type failingViews struct{ store.Store }
-
-func (failingViews) View(context.Context, string) (store.History, error) {
-	return store.History{}, errDisk
-}
-
 // Only a job's claim tells which process on the host has it.
 func TestUnfinishedClaimUnreadable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Setenv("POD_NAME", "")
-		svc, st := &fakeService{}, memstore.New()
+		var broken atomic.Bool
+		svc, st := &fakeService{}, memstore.NewWith(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "View" && broken.Load() {
+				return errDisk, nil
+			}
+			return nil, nil
+		}})
 		log := newHookStore(st)
 		ended := open(t, log, "", slowTarget(svc))
 		open(t, st.Reopen(), "", slowTarget(svc))
@@ -275,7 +274,8 @@ func TestUnfinishedClaimUnreadable(t *testing.T) {
 			return errReset
 		})
 		require.NoError(t, ended.Close())
-		_, err := open(t, failingViews{st.Reopen()}, "", slowTarget(svc)).Unfinished(t.Context())
+		broken.Store(true)
+		_, err := open(t, st.Reopen(), "", slowTarget(svc)).Unfinished(t.Context())
 		require.ErrorIs(t, err, errDisk)
 	})
 }
