@@ -142,8 +142,11 @@ func (w *Worker) Unfinished(ctx context.Context) (jobs []string, err error) {
 	defer leave()
 	var unread error
 	err = w.list(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
+		if w.engine.Running(e.Job) {
+			return
+		}
 		taken, err := w.elsewhere(ctx, e)
-		if unread = cmp.Or(unread, err); !taken && !w.engine.Running(e.Job) {
+		if unread = cmp.Or(unread, err); !taken {
 			jobs = append(jobs, e.Job)
 		}
 	})
