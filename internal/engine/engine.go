@@ -89,9 +89,7 @@ type Engine struct {
 func New(log store.Store, opts Options) *Engine {
 	e := &Engine{Options: opts, store: log, stranded: make(chan string, maxStranded)}
 	e.Lease = cmp.Or(e.Lease, history.Look)
-	if e.Logger == nil {
-		e.Logger = slog.New(slog.DiscardHandler)
-	}
+	e.Logger = cmp.Or(e.Logger, slog.New(slog.DiscardHandler))
 	return e
 }
 

@@ -63,7 +63,10 @@ func (c *call) add(ctx context.Context, in intent.Intent, detail string) error {
 	}
 	x := c.j.Index()
 	if x.State == store.Held && x.Wait == history.Look { // only the index knows when the hold is due
-		page, _ := c.store.List(ctx, store.Filter{Contains: c.job, After: store.Entry{Index: x}, Until: x.Since})
+		page, err := c.store.List(ctx, store.Filter{Contains: c.job, After: store.Entry{Index: x}, Until: x.Since})
+		if err != nil {
+			return fmt.Errorf("read the due time of job %q: %w", c.job, err)
+		}
 		if i := slices.IndexFunc(page, func(e store.Entry) bool { return e.Job == c.job && e.Events == after.Events }); i >= 0 {
 			x.Wait = max(page[i].Wait, 0)
 		}

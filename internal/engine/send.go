@@ -66,10 +66,9 @@ func (c *call) send(ctx context.Context, a *history.Action) (done bool, err erro
 	if got.Receipt != nil {
 		got.Receipt.Digest = a.Digest // [decide.Send] has checked it
 	}
-	switch got.Result {
-	case decide.Unsent, decide.Unprocessed:
+	if got.Result == decide.Unsent || got.Result == decide.Unprocessed {
 		c.sent = before
-	default:
+	} else {
 		c.sentAt = time.Now()
 	}
 	return c.handle(ctx, a, got)

@@ -133,6 +133,21 @@ func TestEnqueueBehindHold(t *testing.T) {
 		require.NoError(t, err)
 		require.WithinDuration(t, due, page[0].Due, time.Second)
 	})
+	runBubble(t, "index_unreadable", func(t *testing.T) {
+		st := memstore.NewWith(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "List" {
+				return errDisk, nil
+			}
+			return nil, nil
+		}})
+		w := open(t, st.Reopen(), "w", intentlog.Target{Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+			return status(429, "Retry-After", "600"), nil
+		})})
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.True(t, isHeld(err))
+		require.ErrorIs(t, w.Enqueue(t.Context(), "order", "mail", pay(2)), errDisk)
+		require.Equal(t, 1, countEvents(t, st, store.ActionRequested))
+	})
 }
 
 func TestEnqueueUnknownTargetIsHeld(t *testing.T) {
