@@ -53,10 +53,13 @@ func (w *Worker) Call(ctx context.Context, job, name string, fn func(context.Con
 			return fmt.Errorf("action %q of job %q: %w", name, job, ErrActionReused)
 		}
 	}
-	c := &sdkCall{w: w, job: job, name: name, turn: make(chan struct{}, 1), parts: map[int]*part{}}
+	running, returned := context.WithCancel(context.Background())
+	defer returned()
+	c := &sdkCall{w: w, job: job, name: name, running: running, turn: make(chan struct{}, 1), parts: map[int]*part{}}
 	defer c.over.Store(true) // goroutines that fn started can't send any more
-	err := c.result(ctx, fn(context.WithValue(ctx, callKey{}, c)))
-	if err == nil && j != nil {
+	err := fn(context.WithValue(ctx, callKey{}, c))
+	returned()
+	if err = c.result(ctx, err); err == nil && j != nil {
 		j.done.Store(name, true)
 	}
 	return err
@@ -74,10 +77,10 @@ type callKey struct{}
 type sdkCall struct {
 	w         *Worker
 	job, name string
-	over      atomic.Bool
-	requested atomic.Bool                   // fn has made a request, with or without an effect
-	stream    atomic.Pointer[httpcall.Live] // the last response that fn reads while it arrives
-	last      atomic.Pointer[error]         // of the last request with an effect; nil: it succeeded
+	running   context.Context       // ends when fn returns
+	over      atomic.Bool           // the call has its result
+	requested atomic.Bool           // fn has made a request, with or without an effect
+	last      atomic.Pointer[error] // of the last request with an effect; nil: it succeeded
 
 	// turn is held by the request in progress until its outcome is recorded, so that
 	// actions are recorded in the order of their numbers. It guards parts.
@@ -88,11 +91,11 @@ type sdkCall struct {
 // part is one request of an [sdkCall], with its own action.
 type part struct {
 	intent    intent.Intent
-	delivered bool  // the client has received a successful response
-	missing   bool  // and its body isn't in the log
-	login     bool  // the request was a login, without an effect
-	refusals  int   // error responses that the client has received
-	err       error // outcome of the last attempt
+	delivered bool        // the client has received a successful response
+	missing   atomic.Bool // and its body isn't in the log
+	login     bool        // the request was a login, without an effect
+	refusals  int         // error responses that the client has received
+	err       error       // outcome of the last attempt
 }
 
 // begin waits until no other request of the call is in progress. It fails if the call
@@ -211,6 +214,7 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 	ctx, release := live.Context(), sync.OnceFunc(c.end)
 	var end struct {
 		status history.Status
+		login  bool
 		kept   receipt.Response
 		err    error // for the client, instead of a response
 	}
@@ -225,12 +229,13 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 			p.intent = want.Intent // an earlier one was not recorded
 		}
 		p.delivered = p.delivered || err == nil && ctx.Err() == nil && !httpcall.StreamFailed(ctx, id)
-		end.status = out.Action.Status
+		end.status, end.login = out.Action.Status, p.login
 		if kept, reported := recordedResponse(out, r, err); reported && (err == nil || p.refusals < maxRefusals) {
 			end.kept, err = kept, nil
 			p.refusals++
 		}
 		end.err = err
+		release() // before the client sees the end of a stream, and fn returns
 		live.End(err)
 	}
 	done := make(chan error, 1)
@@ -243,7 +248,7 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 	}()
 	select {
 	case <-live.Opened():
-		c.stream.Store(live)
+		context.AfterFunc(c.running, live.Detach) // the caller may never read the rest
 		return live.Stream(), nil
 	case err := <-done:
 		select {
@@ -257,13 +262,14 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 	}
 	resp := live.Response(end.status == history.Confirmed)
 	switch {
-	case p.login && resp == nil: // the token was not recorded
+	case end.login && resp == nil: // the token was not recorded
 		return svc.web.Pass(req)
-	case p.login:
+	case end.login:
 		return resp, nil
 	case resp == nil:
 		resp = rebuilt(req, end.kept, end.status)
-		_, p.missing = resp.Body.(missingBody)
+		_, missing := resp.Body.(missingBody)
+		p.missing.Store(missing)
 	}
 	resp.Header.Set(OutcomeHeader, end.status.String())
 	return resp, nil

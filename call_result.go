@@ -16,18 +16,14 @@ import (
 
 // result combines the error of fn with the recorded outcome.
 func (c *sdkCall) result(ctx context.Context, err error) error {
-	if open := c.stream.Load(); open != nil {
-		open.Detach() // the caller may never read the rest
-	}
-	if err == nil { // a goroutine of fn may still have a request in progress
+	select {
+	case c.turn <- struct{}{}:
+	default: // a request is still in progress
+		if err != nil {
+			return whole(err)
+		}
 		if err := c.begin(ctx); err != nil {
 			return err
-		}
-	} else {
-		select {
-		case c.turn <- struct{}{}:
-		default:
-			return whole(err) // a request continues in the background
 		}
 	}
 	defer c.end()
@@ -39,7 +35,7 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 	some, missing := false, false
 	for _, n := range slices.Sorted(maps.Keys(c.parts)) {
 		if p := c.parts[n]; !p.login {
-			known, some, missing = p.err, some || p.err == nil, missing || p.err == nil && p.missing
+			known, some, missing = p.err, some || p.err == nil, missing || p.err == nil && p.missing.Load()
 		}
 	}
 	if some && c.last.Load() != nil {

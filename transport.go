@@ -109,8 +109,12 @@ func (b *lastRead) Close() error {
 func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	call, _ := ctx.Value(callKey{}).(*sdkCall)
+	var late error
 	if call != nil {
 		call.requested.Store(true)
+		if call.running.Err() != nil { // the request has no part in the call's result
+			late, call = call.tooLate(), nil
+		}
 	}
 	target, path, svc, err := t.w.services.at(ctx, req.URL)
 	switch {
@@ -135,12 +139,12 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 		return svc.web.Pass(req)
 	}
 	switch {
+	case late != nil:
+		return nil, late
 	case call == nil:
 		return nil, noEffect{fmt.Errorf("%w: %s %s outside Worker.Call: call the SDK within Worker.Call and pass on its context, or use Worker.ClientFor; "+
 			"if the request has no effect, add its path to HTTP.SafePaths",
 			intent.ErrInvalid, req.Method, req.URL.Path)}
-	case call.over.Load():
-		return nil, call.tooLate()
 	}
 	want := engine.Request{Intent: saved.Intent, Also: saved.Also, Missing: saved.Terms.Missing, Direct: true}
 	if errors.Is(err, intent.ErrInvalid) { // report ErrMismatch if the name is already recorded
