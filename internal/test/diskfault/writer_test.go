@@ -231,7 +231,7 @@ func (s *fixture) runWriter(t *testing.T, first, count int, each func(Op) Fault)
 	require.NoError(t, err)
 	defer out.Close()
 	cmd := exec.Command(exe)
-	cmd.Env = []string{fmt.Sprintf("%s=%d %d %s", writeVariable, first, count, s.path), "GORACE=atexit_sleep_ms=0"}
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d %d %s", writeVariable, first, count, s.path), "GORACE=atexit_sleep_ms=0")
 	cmd.Stdout, cmd.Stderr = out, out
 	if each == nil {
 		require.NoError(t, cmd.Run())

@@ -1,12 +1,12 @@
 // Command mutation shows that the tests can fail. It applies known bugs to the library,
 // one at a time, and runs the test that must catch each.
 //
-//	go run ./internal/test/mutation             # all, some minutes
+//	go run ./internal/test/mutation             # all, about a minute
 //	go run ./internal/test/mutation -run 404    # those whose description matches
 //
 // The mutations are in testdata. They reach the compiler as an overlay, so the sources
-// don't change. A mutation is caught if it compiles, and its test passes without it and
-// fails with it.
+// don't change, and an environment variable activates one of them. A mutation is caught
+// if its test passes without it and fails with it.
 package main
 
 import (
@@ -21,6 +21,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,16 +56,17 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	b := &runner{root: strings.TrimSpace(string(root)), tmp: tmp, clean: map[string]bool{}}
+	b := &runner{root: strings.TrimSpace(string(root)), tmp: tmp, built: map[string]string{}, clean: map[string]bool{}}
 	mutations, err := load(b.root)
 	if err != nil {
 		return err
 	}
+	mutations = slices.DeleteFunc(mutations, func(p mutation) bool { return !match.MatchString(p.what) })
+	if err := b.writeOverlay(mutations); err != nil {
+		return err
+	}
 	caught, all := 0, 0
 	for _, p := range mutations {
-		if !match.MatchString(p.what) {
-			continue
-		}
 		start := time.Now()
 		err := b.check(ctx, &p)
 		if ctx.Err() != nil {
@@ -98,17 +100,52 @@ var errSkips = errors.New("the test skips on this machine")
 // runner runs tests with mutations.
 type runner struct {
 	root, tmp string
-	clean     map[string]bool // the tests that pass without a mutation
+	built     map[string]string // test binaries, by package
+	clean     map[string]bool   // the tests that pass without a mutation
+}
+
+// writeOverlay writes the files that the compiler uses instead of the sources.
+func (b *runner) writeOverlay(mutations []mutation) error {
+	woven, err := weave(b.root, mutations)
+	if err != nil {
+		return err
+	}
+	replace := map[string]string{}
+	for name, text := range woven {
+		replace[name] = filepath.Join(b.tmp, fmt.Sprintf("%d-%s", len(replace), filepath.Base(name)))
+		if err := os.WriteFile(replace[name], []byte(text), 0o600); err != nil {
+			return err
+		}
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(b.tmp, "overlay.json"), overlay, 0o600)
+}
+
+// build compiles the tests of a package, unless it has done so before.
+func (b *runner) build(ctx context.Context, pkg string) error {
+	if b.built[pkg] != "" {
+		return nil
+	}
+	binary := filepath.Join(b.tmp, fmt.Sprintf("%d.test.exe", len(b.built)))
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-o", binary, "-vet=off", "-ldflags=-w", "-overlay", filepath.Join(b.tmp, "overlay.json"), pkg)
+	cmd.Dir = b.root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("the test doesn't compile: %w\n%s", err, tail(string(out)))
+	}
+	b.built[pkg] = binary
+	return nil
 }
 
 // check returns nil if the mutation is caught.
 func (b *runner) check(ctx context.Context, p *mutation) error {
-	wrong, err := p.apply(b.root)
-	if err != nil {
+	if err := b.build(ctx, p.pkg); err != nil {
 		return err
 	}
 	if name := p.pkg + " " + p.test; !b.clean[name] {
-		switch text, err := b.test(ctx, p); {
+		switch text, err := b.test(ctx, p, ""); {
 		case err != nil:
 			return fmt.Errorf("the test fails without the mutation: %w\n%s", err, tail(text))
 		case strings.Contains("\n"+text, "\n--- SKIP: "):
@@ -118,22 +155,7 @@ func (b *runner) check(ctx context.Context, p *mutation) error {
 		}
 		b.clean[name] = true
 	}
-	replace := map[string]string{}
-	for name, text := range wrong {
-		replace[name] = filepath.Join(b.tmp, fmt.Sprintf("source-%d.go", len(replace)))
-		if err := os.WriteFile(replace[name], []byte(text), 0o600); err != nil {
-			return err
-		}
-	}
-	files, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return err
-	}
-	overlay := filepath.Join(b.tmp, "overlay.json")
-	if err := os.WriteFile(overlay, files, 0o600); err != nil {
-		return err
-	}
-	text, err := b.test(ctx, p, append([]string{"-overlay=" + overlay}, p.flags...)...)
+	text, err := b.test(ctx, p, p.what, p.flags...)
 	switch {
 	case err == nil:
 		return errors.New("the test passes with the mutation")
@@ -143,11 +165,12 @@ func (b *runner) check(ctx context.Context, p *mutation) error {
 	return nil
 }
 
-func (b *runner) test(ctx context.Context, p *mutation, args ...string) (string, error) {
-	args = append([]string{"test", "-vet=off", "-ldflags=-w", "-count=1", "-failfast", "-timeout=60s", "-v", "-run=" + p.test, p.pkg}, args...)
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir = b.root
-	cmd.Env = append(os.Environ(), testenv.Variable+"="+os.Getenv(testenv.Variable)+","+string(testenv.Time))
+// test runs the test of p with the mutation that has the given description, or with none.
+func (b *runner) test(ctx context.Context, p *mutation, what string, args ...string) (string, error) {
+	args = append([]string{"-test.failfast", "-test.timeout=60s", "-test.v", "-test.run=" + p.test}, args...)
+	cmd := exec.CommandContext(ctx, b.built[p.pkg], args...)
+	cmd.Dir = filepath.Join(b.root, p.pkg)
+	cmd.Env = append(cmd.Environ(), variable+"="+what, testenv.Variable+"="+os.Getenv(testenv.Variable)+","+string(testenv.Time))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -19,7 +20,8 @@ import (
 //	lines in their place
 //
 // There may be several pairs of old and new, and flags of the test for the run with the
-// mistake. The next "what" begins the next mutation.
+// mistake. The lines must be in the body of a function. The next "what" begins the next
+// mutation.
 type mutation struct {
 	what  string
 	dir   string // the package that is changed, in the module; "." for the root
@@ -44,7 +46,12 @@ func load(root string) (mutations []mutation, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		mutations = append(mutations, some...)
+		for _, p := range some {
+			if slices.ContainsFunc(mutations, func(other mutation) bool { return other.what == p.what }) {
+				return nil, fmt.Errorf("%s: two mutations are described as %q", name, p.what)
+			}
+			mutations = append(mutations, p)
+		}
 	}
 	return mutations, nil
 }

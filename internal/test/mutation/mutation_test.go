@@ -16,9 +16,9 @@ func TestApply(t *testing.T) {
 	mutations, err := load("../../..")
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(mutations), 30)
+	_, err = weave("../../..", mutations)
+	require.NoError(t, err)
 	for _, p := range mutations {
-		_, err := p.apply("../../..")
-		assert.NoError(t, err, "%s", p.what)
 		assert.True(t, hasTest(t, filepath.Join("../../..", p.pkg), p.test), "%s has no test %s", p.pkg, p.test)
 	}
 }
@@ -41,6 +41,15 @@ func hasTest(t *testing.T, dir, pattern string) bool {
 		}
 	}
 	return false
+}
+
+func TestWeaveOutsideFunction(t *testing.T) {
+	root := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(root, "p.go"), []byte("package p\nconst n = 1\nfunc f(a int) {}\n"), 0o600))
+	for _, edit := range [][2]string{{"n = 1", "n = 2"}, {"a int", "a uint"}, {"{}", "{}\nvar v int"}} {
+		_, err := weave(root, []mutation{{what: "x", dir: ".", edits: [][2]string{edit}}})
+		require.ErrorContains(t, err, "only the bodies of functions")
+	}
 }
 
 func TestParseIncomplete(t *testing.T) {
