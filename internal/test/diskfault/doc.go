@@ -8,9 +8,9 @@
 //		return diskfault.Fault{}
 //	})
 //
-// Run uses ptrace, so the real program runs on the real kernel. It numbers the calls
-// across all threads, because goroutines move between threads; strace's injection
-// counts for each thread. It requires Linux on amd64.
+// Run uses ptrace and seccomp, so the real program runs on the real kernel. It numbers
+// the calls across all threads, because goroutines move between threads; strace's
+// injection counts for each thread. It requires Linux on amd64.
 //
 // The tests of this package apply it to sqlitestore.
 package diskfault

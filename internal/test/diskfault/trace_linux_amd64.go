@@ -64,13 +64,14 @@ type tracer struct {
 // Run starts the command and calls each before every operation on a file in dir. The
 // thread that makes the operation is stopped during the call. Run returns the
 // operations after the process has exited; cmd.ProcessState is not set. The command's
-// streams must be files or nil.
+// streams must be files or nil, and it must call [Enable] first.
 func Run(cmd *exec.Cmd, dir string, each func(Op) Fault) ([]Op, error) {
 	runtime.LockOSThread() // ptrace obeys the thread that started the process
 	defer runtime.UnlockOSThread()
 	defer pin()()
 	// Use a new process group, so that wait doesn't reap other children.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: true, Setpgid: true}
+	cmd.Env = append(cmd.Environ(), traced+"=1")
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("trace %s: %w", cmd.Path, err)
 	}
@@ -85,7 +86,7 @@ func Run(cmd *exec.Cmd, dir string, each func(Op) Fault) ([]Op, error) {
 }
 
 // pin keeps this thread, and the processes that it starts, on the current CPU. A tracer and its
-// process take turns at each system call, and waking another CPU costs more than the call.
+// process take turns at each operation, and waking another CPU costs more than the call.
 // Errors only cost time.
 func pin() (unpin func()) {
 	var all, one unix.CPUSet
@@ -118,11 +119,11 @@ func (t *tracer) follow() error {
 	if _, err := syscall.Wait4(t.pid, &ws, 0, nil); err != nil || !ws.Stopped() {
 		return fmt.Errorf("it did not stop at its start (%v): %w", ws, err)
 	}
-	const options = unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
+	const options = unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
 	if err := syscall.PtraceSetOptions(t.pid, options); err != nil {
 		return err
 	}
-	if err := syscall.PtraceSyscall(t.pid, 0); err != nil {
+	if err := syscall.PtraceCont(t.pid, 0); err != nil {
 		return err
 	}
 	for {
@@ -140,7 +141,7 @@ func (t *tracer) follow() error {
 		}
 		deliver := 0
 		switch sig := ws.StopSignal(); {
-		case sig == syscall.SIGTRAP|0x80:
+		case sig == syscall.SIGTRAP|0x80 || ws.TrapCause() == unix.PTRACE_EVENT_SECCOMP:
 			if err := t.syscall(tid); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return err
 			}
@@ -148,8 +149,12 @@ func (t *tracer) follow() error {
 		default:
 			deliver = int(sig)
 		}
+		resume := syscall.PtraceCont
+		if _, spoilt := t.after[tid]; spoilt {
+			resume = syscall.PtraceSyscall // stop at the exit from the call
+		}
 		// A thread may be gone by now: its end is reported by the next wait.
-		if err := syscall.PtraceSyscall(tid, deliver); err != nil && !errors.Is(err, syscall.ESRCH) {
+		if err := resume(tid, deliver); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return err
 		}
 	}
@@ -157,7 +162,7 @@ func (t *tracer) follow() error {
 
 // callInfo is the kernel's struct ptrace_syscall_info.
 type callInfo struct {
-	op   uint8 // 1 on entry, 2 on exit
+	op   uint8 // PTRACE_SYSCALL_INFO_SECCOMP on entry
 	_    [3]byte
 	_    uint32
 	_, _ uint64
@@ -174,7 +179,7 @@ func (t *tracer) syscall(tid int) error {
 	if errno != 0 {
 		return errno
 	}
-	if info.op == 2 {
+	if info.op == unix.PTRACE_SYSCALL_INFO_EXIT {
 		errno, spoilt := t.after[tid]
 		if !spoilt {
 			return nil
@@ -183,7 +188,7 @@ func (t *tracer) syscall(tid int) error {
 		return t.change(tid, func(r *syscall.PtraceRegs) { r.Rax = uint64(-int64(errno)) })
 	}
 	call, known := calls[info.nr]
-	if info.op != 1 || !known {
+	if info.op != unix.PTRACE_SYSCALL_INFO_SECCOMP || !known {
 		return nil
 	}
 	path, err := t.path(tid, info, call.path)

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,14 +21,21 @@ import (
 
 // With writeVariable set, this test binary is the program under test. It appends
 // batches to a log, deletes two of every three, and prints each result.
-const writeVariable = "DISKFAULT_WRITE" // "first batches path"
+const writeVariable = "DISKFAULT_WRITE" // "first batches path", or "probe"
 
 func TestMain(m *testing.M) {
-	if job := os.Getenv(writeVariable); job != "" {
-		write(job)
-		os.Exit(0)
+	job := os.Getenv(writeVariable)
+	if job == "" {
+		os.Exit(m.Run())
 	}
-	os.Exit(m.Run())
+	if err := Enable(); err != nil {
+		panic(err)
+	}
+	if job == "probe" {
+		_ = os.WriteFile("/dev/null", nil, 0)
+		return
+	}
+	write(job)
 }
 
 // The lines of a report, each written at once:
@@ -246,9 +252,11 @@ func pass(Op) Fault { return Fault{} }
 
 // traceable returns an error if processes can't be traced here.
 func traceable() error {
-	_, err := Run(exec.Command("/bin/true"), "/nowhere", pass)
-	if errors.Is(err, syscall.ENOENT) {
-		return errors.New("there is no /bin/true to try it with")
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), writeVariable+"=probe", "GORACE=atexit_sleep_ms=0")
+	ops, err := Run(cmd, "/dev", pass)
+	if err == nil && len(ops) == 0 {
+		return errors.New("the traced process did not stop at its operations")
 	}
 	return err
 }
