@@ -124,7 +124,10 @@ func (b Bundle) Fetch(ctx context.Context) (string, error) {
 		args = append(args, "-D"+p)
 	}
 	for _, goal := range goals {
-		if out, err := exec.CommandContext(ctx, mvn, append(goal, args...)...).CombinedOutput(); err != nil {
+		cmd := exec.CommandContext(ctx, mvn, append(goal, args...)...)
+		// Maven ends before the optimizing compiler pays off.
+		cmd.Env = append(os.Environ(), "MAVEN_OPTS=-XX:TieredStopAtLevel=1 "+os.Getenv("MAVEN_OPTS"))
+		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("fetch %s: mvn: %w: %s", b.Name, err, tail(out, 10))
 		}
 	}
