@@ -28,10 +28,11 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	os.Exit(m.Run())
+	testenv.IOBound(m)
 }
 
 func TestRunSQLite(t *testing.T) {
+	t.Parallel()
 	const golden = "testdata/sqlite.golden"
 	var out bytes.Buffer
 	err := run(t.Context(), nil, &out)

@@ -21,6 +21,7 @@ import (
 func TestConformanceOnTheFake(t *testing.T) {
 	for _, buckets := range []int{1, 3} {
 		t.Run(fmt.Sprintf("buckets=%d", buckets), func(t *testing.T) {
+			t.Parallel()
 			storetest.Run(t, func(t *testing.T) storetest.Harness {
 				fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 2})
 				require.NoError(t, err)

@@ -11,9 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
+
+func TestMain(m *testing.M) { testenv.IOBound(m) }
 
 // role is the tests' database user. It has the rights that Migrate grants.
 const role = "app"

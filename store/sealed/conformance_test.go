@@ -19,6 +19,7 @@ import (
 func TestConformance(t *testing.T) {
 	for mode, opts := range bothModes {
 		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
 			failures, err := storetest.Check(func() (storetest.Harness, error) {
 				inner := memstore.New()
 				again := func() (store.Store, error) { return sealed.New(inner.Reopen(), logName, ring, opts) }

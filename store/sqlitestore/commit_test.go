@@ -68,6 +68,7 @@ func failing(c *conn, sql string) {
 }
 
 func TestAppendInDoubt(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		sabotage func(c *conn) error
@@ -112,6 +113,7 @@ func TestReopenBlockedByReader(t *testing.T) {
 }
 
 func TestReopenLostEvents(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	require.NoError(t, Backup(t.Context(), s.Path(), s.Path()+"-copy"))
 	require.NoError(t, put(s, "job", 0, ""))
@@ -123,6 +125,7 @@ func TestReopenLostEvents(t *testing.T) {
 }
 
 func TestAppendDiskFull(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	limit := func(pages int) {
 		require.NoError(t, s.write(t.Context(), 0, func(c *conn) error {
@@ -146,6 +149,7 @@ func TestAppendDiskFull(t *testing.T) {
 }
 
 func TestCommitOneWriteFails(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	held, release := make(chan struct{}), make(chan struct{})
 	var wg sync.WaitGroup
@@ -178,6 +182,7 @@ func TestCommitOneWriteFails(t *testing.T) {
 }
 
 func TestAppendFileLocked(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	require.NoError(t, s.write(t.Context(), 0, func(c *conn) error { c.run("PRAGMA busy_timeout=1"); return nil }))
 	other, err := openConn(s.Path(), sqlite3.SQLITE_OPEN_READWRITE)
@@ -192,6 +197,7 @@ func TestAppendFileLocked(t *testing.T) {
 }
 
 func TestLoadAfterCanceledAppend(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	stored, lost := 0, 0
 	for n := range 400 {
@@ -215,6 +221,7 @@ func TestLoadAfterCanceledAppend(t *testing.T) {
 }
 
 func TestAppendClockSetBack(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	require.NoError(t, put(s, "job", 0, ""))
 	future := time.Now().Add(time.Hour).UnixMilli()
@@ -241,6 +248,7 @@ func TestAppendClockSetBack(t *testing.T) {
 
 // The query planner has no statistics, so the queries must name their indexes.
 func TestQueryPlans(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	require.NoError(t, s.view(t.Context(), func(c *conn) error {
 		for sql, index := range map[string]string{

@@ -6,10 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/store/storetest"
 )
+
+func TestMain(m *testing.M) { testenv.IOBound(m) }
 
 func TestConformance(t *testing.T) {
 	t.Parallel()

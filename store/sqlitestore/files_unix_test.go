@@ -20,6 +20,7 @@ import (
 )
 
 func TestOpenHardLink(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	add(t, st, "job", 1)
@@ -51,6 +52,7 @@ func TestAppendFileReplaced(t *testing.T) {
 }
 
 func TestOpenOtherUsersFile(t *testing.T) {
+	t.Parallel()
 	testenv.Feature(t, testenv.Root, func() error {
 		if os.Geteuid() != 0 {
 			return fmt.Errorf("user %d is not root", os.Geteuid())
@@ -75,6 +77,7 @@ func TestOpenOtherUsersFile(t *testing.T) {
 }
 
 func TestOpenNamedPipe(t *testing.T) {
+	t.Parallel()
 	for _, ext := range []string{"", "-lock", "-wal", "-shm", "-journal"} {
 		for _, readOnly := range []bool{false, true} {
 			t.Run(fmt.Sprintf("db%s/read-only=%t", ext, readOnly), func(t *testing.T) {
@@ -99,6 +102,7 @@ func TestOpenNamedPipe(t *testing.T) {
 }
 
 func TestBackupDuringAppends(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "it's.db")
 	st := open(t, path, nil)
 	for i := range 30 {

@@ -17,6 +17,7 @@ import (
 )
 
 func TestQueryFromShell(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	add(t, st, "job-1", 1)
@@ -31,6 +32,7 @@ func TestQueryFromShell(t *testing.T) {
 }
 
 func TestOpenReadOnly(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	end(t, st, "ended", 2)
@@ -65,6 +67,7 @@ func TestOpenReadOnly(t *testing.T) {
 
 // intentctl opens the log while a worker writes to it.
 func TestOpenReadOnlyDuringAppends(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -104,6 +107,7 @@ func TestOpenReadOnlyDuringAppends(t *testing.T) {
 }
 
 func TestLoadCorruptRows(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		damage string
 		want   error // of Load, or of Open
@@ -148,6 +152,7 @@ func TestLoadCorruptRows(t *testing.T) {
 }
 
 func TestReindex(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	held := store.Index{State: store.Held, Target: "bank", Reason: "why", Wait: store.Never}
@@ -193,6 +198,7 @@ func TestReindex(t *testing.T) {
 }
 
 func TestDeleteOverwrites(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	for i := range 50 {
@@ -208,6 +214,7 @@ func TestDeleteOverwrites(t *testing.T) {
 }
 
 func TestDeleteNewestJob(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	end(t, st, "job", 3)
@@ -224,6 +231,7 @@ func TestDeleteNewestJob(t *testing.T) {
 }
 
 func TestExpireInBatches(t *testing.T) {
+	t.Parallel()
 	st := open(t, filepath.Join(t.TempDir(), "log.db"), nil)
 	const jobs = 1000
 	var wg sync.WaitGroup

@@ -20,6 +20,7 @@ import (
 )
 
 func TestOpenCreate(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		there func(path string) error
@@ -95,6 +96,7 @@ func TestOpenInvalidPath(t *testing.T) {
 }
 
 func TestOpenFileModes(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	add(t, open(t, path, nil), "job", 1)
 	files, err := filepath.Glob(path + "*")
@@ -131,6 +133,7 @@ func TestOpenLocked(t *testing.T) {
 }
 
 func TestOpenWait(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	wait := &sqlitestore.Options{Wait: true}
@@ -162,6 +165,7 @@ func TestOpenWait(t *testing.T) {
 }
 
 func TestOpenForeignFormat(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	add(t, st, "job", 2)
@@ -191,6 +195,7 @@ func TestOpenForeignFormat(t *testing.T) {
 }
 
 func TestOpenOlderCopy(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	st := open(t, path, nil)
 	add(t, st, "job", 10)

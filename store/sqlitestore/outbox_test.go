@@ -18,6 +18,7 @@ import (
 )
 
 func TestOutbox(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	db, err := sql.Open("sqlite", filepath.Join(dir, "shop.db")+"?_pragma=busy_timeout(60000)")
 	require.NoError(t, err)

@@ -26,6 +26,7 @@ func killed(t *testing.T, st *sqlitestore.Store) (path string) {
 
 // The jobs fill the tail more than once.
 func TestOpenPendingRows(t *testing.T) {
+	t.Parallel()
 	writer := open(t, filepath.Join(t.TempDir(), "log.db"), nil)
 	for n := 1; n <= 9; n++ {
 		ended := fmt.Sprint("ended-", n)
@@ -54,6 +55,7 @@ func TestOpenPendingRows(t *testing.T) {
 
 // The job must look neither new nor shorter, also after the log was closed.
 func TestOpenDamagedTail(t *testing.T) {
+	t.Parallel()
 	for damage, want := range map[string]error{
 		"DELETE FROM job_events WHERE seq = 2":             store.ErrCorrupt,
 		"DELETE FROM job_events WHERE seq <= 2":            store.ErrCorrupt,
@@ -85,6 +87,7 @@ func TestOpenDamagedTail(t *testing.T) {
 
 // A backup has no lock file that would show the loss.
 func TestBackupLosesLastEvent(t *testing.T) {
+	t.Parallel()
 	st := open(t, filepath.Join(t.TempDir(), "log.db"), nil)
 	add(t, st, "job", 2)
 	path := st.Path() + "-copy"
@@ -96,6 +99,7 @@ func TestBackupLosesLastEvent(t *testing.T) {
 
 // Reindex removes the evidence of the loss, so it must report it.
 func TestReindexLostEvent(t *testing.T) {
+	t.Parallel()
 	st := open(t, filepath.Join(t.TempDir(), "log.db"), nil)
 	add(t, st, "job", 2)
 	add(t, st, "other", 1)

@@ -18,6 +18,7 @@ func walSize(t *testing.T, s *Store) int64 {
 }
 
 func TestAppendRarelyExtendsWAL(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	sizes := map[int64]bool{}
 	for n := range 200 {
@@ -32,6 +33,7 @@ func TestAppendRarelyExtendsWAL(t *testing.T) {
 }
 
 func TestAppendReusesWAL(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	const pages = 100 // of each append
 	for n := range 3 * checkpointPages / pages {
@@ -42,6 +44,7 @@ func TestAppendReusesWAL(t *testing.T) {
 
 // The writer keeps its read lock between transactions, and so its view of the file.
 func TestAppendAfterOtherProgramWrote(t *testing.T) {
+	t.Parallel()
 	s := openLog(t)
 	other, err := openConn(s.Path(), sqlite3.SQLITE_OPEN_READWRITE)
 	require.NoError(t, err)

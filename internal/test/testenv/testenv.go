@@ -18,8 +18,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -107,6 +109,13 @@ func Sample[N ~int | ~int64 | ~uint64](tb testing.TB, n N) N {
 		return n
 	}
 	return max(n/5, 1)
+}
+
+// IOBound runs tests that mostly wait for a disk or a server, and is meant for TestMain. It
+// doubles the default of the flag -parallel, which is the number of CPUs.
+func IOBound(m *testing.M) {
+	_ = flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // m.Run parses the command line later
+	m.Run()
 }
 
 func raceDetector() bool {
