@@ -112,6 +112,7 @@ func allBarriers() (all []string) {
 
 // The worker, and then its recovery, is killed at every barrier. One effect remains.
 func TestKillAtEveryBarrier(t *testing.T) {
+	t.Parallel()
 	type death struct {
 		name  string
 		kills []string          // the barrier at which each process dies
@@ -164,6 +165,7 @@ func TestKillAtEveryBarrier(t *testing.T) {
 // The worker freezes at each barrier, another one finishes the job, and the first
 // resumes. One effect remains.
 func TestFreezeAtEveryBarrier(t *testing.T) {
+	t.Parallel()
 	for _, at := range allBarriers() {
 		for name, late := range map[string]bool{"": false, "; late delivery": true} {
 			t.Run(at+name, func(t *testing.T) {
@@ -178,6 +180,7 @@ func TestFreezeAtEveryBarrier(t *testing.T) {
 
 // If a response proves nothing, the worker looks the action up.
 func TestResponsesWithoutCrash(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		before step
 		log    string
@@ -229,6 +232,7 @@ func (d *inDoubtStore) Append(ctx context.Context, job string, after store.Head,
 }
 
 func TestInDoubtAppend(t *testing.T) {
+	t.Parallel()
 	for name, stores := range map[string]bool{"not_stored": false, "stored": true} {
 		for _, at := range []string{"", computed, done} {
 			t.Run(name+" "+at, func(t *testing.T) {
