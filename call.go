@@ -40,6 +40,9 @@ import (
 // all recorded requests; before that, it fails with [ErrMismatch]. A request that repeats
 // a successful one in the same run fails with [ErrActionReused]. An SDK may retry a
 // request that failed.
+//
+// fn must read its responses, and wait for its goroutines, before it returns. After that, new
+// requests fail, and so do reads of a response that is still arriving.
 func (w *Worker) Call(ctx context.Context, job, name string, fn func(context.Context) error) error {
 	if err := errors.Join(ids.Check("job ID", job, ids.Max), ids.CheckName(name)); err != nil {
 		return noEffect{fmt.Errorf("%w: %w", intent.ErrInvalid, err)}
@@ -138,7 +141,7 @@ func (c *sdkCall) choose(svc *remote.Service, in intent.Intent) (n int, err erro
 	for n = 1; c.parts[n] != nil; n++ {
 		p := c.parts[n]
 		held, open := errors.AsType[*HeldError](p.err)
-		switch same := svc.Same(p.intent, in); {
+		switch same := svc.Matches(p.intent, in); {
 		case same && p.delivered:
 			return 0, fmt.Errorf("action %q: %w", ids.Action(c.job, ids.Part(c.name, n)), ErrActionReused)
 		case same:
@@ -158,7 +161,7 @@ func (c *sdkCall) recorded(ctx context.Context, svc *remote.Service, in intent.I
 	outs, _, err := c.w.actions(ctx, c.job)
 	for _, out := range outs {
 		name, n := ids.Whole(out.Request.Name)
-		if req, err := out.Action.Request(); err == nil && name == c.name && c.parts[n] == nil && svc.Same(req.Intent, in) {
+		if req, err := out.Action.Request(); err == nil && name == c.name && c.parts[n] == nil && svc.Matches(req.Intent, in) {
 			return n, nil
 		}
 	}
@@ -211,7 +214,17 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		c.parts[n] = p
 	}
 	live := httpcall.NewLive(req, id)
-	ctx, release := live.Context(), sync.OnceFunc(c.end)
+	ctx := live.Context()
+	var once sync.Once
+	// The call may take the turn next, and must know by then why a request is not in the log.
+	release := func(unrecorded error) {
+		once.Do(func() {
+			if unrecorded != nil {
+				_ = c.note(unrecorded)
+			}
+			c.end()
+		})
+	}
 	var end struct {
 		status history.Status
 		login  bool
@@ -219,12 +232,14 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		err    error // for the client, instead of a response
 	}
 	conclude := func(out engine.Outcome, r *receipt.Receipt, err error) {
-		defer release()
+		var unrecorded error
+		defer release(nil)
 		if p.err, p.login = err, isLogin(out); p.login {
 			p.err = nil
 		}
-		if errors.Is(err, ErrMismatch) || errors.Is(err, intent.ErrInvalid) { // not recorded
+		if errors.Is(err, ErrMismatch) || errors.Is(err, intent.ErrInvalid) {
 			delete(c.parts, n)
+			unrecorded = err
 		} else {
 			p.intent = want.Intent // an earlier one was not recorded
 		}
@@ -235,14 +250,14 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 			p.refusals++
 		}
 		end.err = err
-		release() // before the client sees the end of a stream, and fn returns
+		release(unrecorded) // before the client sees the end of a stream, and fn returns
 		live.End(err)
 	}
 	done := make(chan error, 1)
 	go func() {
 		_, err := c.w.do(ctx, c.job, want, conclude)
 		if ctx.Err() == nil || errors.Is(err, ErrClosed) || errors.Is(err, errMisplaced) {
-			release() // conclude may not have been called
+			release(err) // conclude may not have been called
 		}
 		done <- err
 	}()

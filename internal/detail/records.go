@@ -81,8 +81,8 @@ func (h Hold) AutoResolves() bool {
 	return false
 }
 
-// Outlasts reports whether the hold says more than a later one with the given reason would. That
-// the service can't be asked is news only if the hold was expected to end.
+// Outlasts reports whether the hold says more than a later one with the given reason would. A
+// missing lookup matters only if the hold was expected to end.
 func (h Hold) Outlasts(later receipt.Reason) bool {
 	return later == receipt.ReasonNoLookup && !h.AutoResolves() && h.Reason != string(receipt.ReasonUnknownTarget)
 }

@@ -190,7 +190,7 @@ func TestTermsWeaker(t *testing.T) {
 	}
 }
 
-func TestSame(t *testing.T) {
+func TestDiff(t *testing.T) {
 	post := intent.POST("bank", "/pay", []byte("1")).WithHeader("X-Account", "7")
 	for want, now := range map[string]intent.Intent{
 		"":                      post,
@@ -200,17 +200,17 @@ func TestSame(t *testing.T) {
 		"the header X-Account":  intent.POST("bank", "/pay", []byte("1")).WithHeader("X-Account", "8"),
 		"the header X-Currency": post.WithHeader("X-Currency", "EUR"),
 	} {
-		require.Equal(t, want, detail.Same(post, now))
+		require.Equal(t, want, detail.Diff(post, now))
 	}
-	require.Equal(t, "the header X-Account", detail.Same(post, intent.POST("bank", "/pay", []byte("1"))))
+	require.Equal(t, "the header X-Account", detail.Diff(post, intent.POST("bank", "/pay", []byte("1"))))
 	put := post
 	put.Method = "PUT"
-	require.Equal(t, "the method", detail.Same(post, put))
+	require.Equal(t, "the method", detail.Diff(post, put))
 
 	lower := post
 	lower.Header = http.Header{"x-account": {"7"}}
-	require.Empty(t, detail.Same(post, lower), "header names are case-insensitive")
-	require.Empty(t, detail.Same(lower, post))
+	require.Empty(t, detail.Diff(post, lower), "header names are case-insensitive")
+	require.Empty(t, detail.Diff(lower, post))
 }
 
 // anyRequest generates requests whose payloads are bytes, text, or similar to documents.
@@ -288,7 +288,7 @@ func FuzzParseRequest(f *testing.F) {
 		again, err := detail.ParseRequest("order-1/charge", written)
 		require.NoError(t, err)
 		require.Equal(t, r.Payload, again.Payload)
-		require.Empty(t, detail.Same(r.Intent, again.Intent))
+		require.Empty(t, detail.Diff(r.Intent, again.Intent))
 		require.Equal(t, r.Terms, again.Terms)
 		twice, err := again.Encode()
 		require.NoError(t, err)

@@ -124,12 +124,12 @@ func (c *call) claim() detail.Claim {
 }
 
 // learn waits for the log after a failed append, and finds out whether its first event was stored.
-func (c *call) learn(ctx context.Context, first string, doubt error) error {
+func (c *call) learn(ctx context.Context, first string, failure error) error {
 	const most = 10 // failed appends to tolerate if the worker is closing
-	if c.j, c.fresh, c.missed = nil, false, true; errors.Is(doubt, store.ErrConflict) {
-		return doubt
+	if c.j, c.fresh, c.missed = nil, false, true; errors.Is(failure, store.ErrConflict) {
+		return failure
 	}
-	for pause := minBackoff / 10; !permanent(doubt); pause = min(2*pause, time.Second) {
+	for pause := minBackoff / 10; !permanent(failure); pause = min(2*pause, time.Second) {
 		h, err := c.store.Load(ctx, c.job)
 		switch {
 		case err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first }):
@@ -139,12 +139,12 @@ func (c *call) learn(ctx context.Context, first string, doubt error) error {
 			select {
 			case <-c.Closing:
 				if len(c.past) > most {
-					return fmt.Errorf("append to the log: %w", doubt)
+					return fmt.Errorf("append to the log: %w", failure)
 				}
 			default:
 			}
 			_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, len(c.past))) // the log may be unavailable
-			return fmt.Errorf("%w, perhaps: %w", store.ErrConflict, doubt)
+			return fmt.Errorf("%w, perhaps: %w", store.ErrConflict, failure)
 		case permanent(err):
 			c.rename()
 			return err
@@ -154,7 +154,7 @@ func (c *call) learn(ctx context.Context, first string, doubt error) error {
 		}
 	}
 	c.rename()
-	return fmt.Errorf("append to the log: %w", doubt)
+	return fmt.Errorf("append to the log: %w", failure)
 }
 
 // errLanded reports that the events of a failed append are in the log.

@@ -147,10 +147,10 @@ func mismatch(svc *remote.Service, a *history.Action, want *Request) error {
 		return fmt.Errorf("action %q: %w, which is %s; the new request is invalid: %v", a.ID, ErrMismatch, a.Status, want.Wrong)
 	}
 	saved, err := a.Request()
-	if err != nil || svc.Same(saved.Intent, want.Intent) {
+	if err != nil || svc.Matches(saved.Intent, want.Intent) {
 		return err
 	}
-	return fmt.Errorf("action %q: %w: %s differs; the recorded request is %s", a.ID, ErrMismatch, detail.Same(saved.Intent, want.Intent), a.Status)
+	return fmt.Errorf("action %q: %w: %s differs; the recorded request is %s", a.ID, ErrMismatch, detail.Diff(saved.Intent, want.Intent), a.Status)
 }
 
 // read reads the job, unless its state is known. If whole is true, the result has every

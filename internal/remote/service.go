@@ -85,10 +85,10 @@ func (s *Service) Promise(job string, req *detail.Request) (err error) {
 	return nil
 }
 
-// Same reports whether two intents are equal, or equivalent by Service.Equivalent. s may be nil.
-func (s *Service) Same(saved, now intent.Intent) bool {
+// Matches reports whether two intents are equal, or equivalent by Service.Equivalent. s may be nil.
+func (s *Service) Matches(saved, now intent.Intent) bool {
 	defer func() { _ = recover() }()
-	return detail.Same(saved, now) == "" || s != nil && s.Equivalent != nil && s.Equivalent(saved, now)
+	return detail.Diff(saved, now) == "" || s != nil && s.Equivalent != nil && s.Equivalent(saved, now)
 }
 
 // TermsOf returns the guarantees that hold for a recorded request: its own, weakened by the

@@ -71,7 +71,7 @@ func TestEnqueueTransactions(t *testing.T) {
 	require.Len(t, j.Actions, 2)
 	r, err := j.Actions[0].Request()
 	require.NoError(t, err)
-	require.Empty(t, detail.Same(charge, r.Intent))
+	require.Empty(t, detail.Diff(charge, r.Intent))
 	require.True(t, j.Actions[0].Bare())
 	due, err := st.Due(t.Context(), 10, 0, nil)
 	require.NoError(t, err)
@@ -185,7 +185,7 @@ func TestEnqueueSqlFunction(t *testing.T) {
 		r, err := j.Actions[i].Request()
 		require.NoError(t, err)
 		require.Equal(t, want.Payload, r.Payload)
-		require.Empty(t, detail.Same(want, r.Intent))
+		require.Empty(t, detail.Diff(want, r.Intent))
 	}
 
 	for _, args := range []string{`NULL, '{}'`, `'/charges', NULL`, `'/charges', '{}', NULL`} { // as from '/users/' || NULL
@@ -225,7 +225,7 @@ func TestEnqueueSqlFunction(t *testing.T) {
 		if err == nil {
 			r2, err := jobOf(t, st, r.job).Actions[0].Request()
 			require.NoError(t, err, "%q", r)
-			require.Empty(t, detail.Same(in.WithHeader("Content-Type", "text/plain"), r2.Intent))
+			require.Empty(t, detail.Diff(in.WithHeader("Content-Type", "text/plain"), r2.Intent))
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -68,6 +69,23 @@ func TestCallFunctionReturned(t *testing.T) {
 			return nil
 		}))
 		require.Equal(t, 2*time.Second, time.Since(start))
+	})
+	runBubble(t, "mismatch_found_later", func(t *testing.T) {
+		log := memstore.NewWith(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
+			time.Sleep(time.Second)
+			return nil, nil
+		}})
+		w := open(t, log, "w", intentlog.Target{Base: "https://bot.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+			return status(201), nil
+		})})
+		require.NoError(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
+			return postUnread(ctx, w, "https://bot.example/first")
+		}))
+		require.ErrorIs(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
+			go func() { _ = postUnread(ctx, w, "https://bot.example/other") }()
+			time.Sleep(100 * time.Millisecond)
+			return nil
+		}), intentlog.ErrMismatch)
 	})
 	runBubble(t, "context_ends_after_success", func(t *testing.T) {
 		w, _ := slowStream(t)

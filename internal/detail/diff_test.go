@@ -10,7 +10,7 @@ import (
 	"github.com/intentlog/intentlog/internal/detail"
 )
 
-func TestSameEquivalentBodies(t *testing.T) {
+func TestDiffEquivalentBodies(t *testing.T) {
 	const form = "application/x-www-form-urlencoded"
 	part := func(boundary, value string) string {
 		return "--" + boundary + "\r\nContent-Disposition: form-data; name=\"to\"\r\n\r\n" + value + "\r\n--" + boundary + "--\r\n"
@@ -32,8 +32,8 @@ func TestSameEquivalentBodies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			saved := intent.POST("t", "/", []byte(row.a)).WithHeader("Content-Type", row.typeA)
 			now := intent.POST("t", "/", []byte(row.b)).WithHeader("Content-Type", row.typeB)
-			require.Equal(t, row.differs, detail.Same(saved, now))
-			require.Equal(t, row.differs, detail.Same(now, saved))
+			require.Equal(t, row.differs, detail.Diff(saved, now))
+			require.Equal(t, row.differs, detail.Diff(now, saved))
 		})
 	}
 }

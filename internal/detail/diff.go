@@ -16,9 +16,9 @@ import (
 	"github.com/intentlog/intentlog/intent"
 )
 
-// Same compares two intents. It returns an empty string if they are equivalent, or else the
+// Diff compares two intents. It returns an empty string if they are equivalent, or else the
 // name of the first part that differs, for an error message.
-func Same(saved, now intent.Intent) (differs string) {
+func Diff(saved, now intent.Intent) (differs string) {
 	a, b := canonical(saved.Header), canonical(now.Header)
 	other := string(saved.Payload) != string(now.Payload)
 	equivalent := other && equivalentBodies(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload)
