@@ -32,7 +32,9 @@ func TestMain(m *testing.M) {
 }
 
 func TestRunSQLite(t *testing.T) {
-	t.Parallel()
+	if !testenv.Unhurried(t) { // else servers start beside it, and its requests could time out
+		t.Parallel()
+	}
 	const golden = "testdata/sqlite.golden"
 	var out bytes.Buffer
 	err := run(t.Context(), nil, &out)

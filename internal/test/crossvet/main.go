@@ -5,7 +5,8 @@
 //	go build -o crossvet ./internal/test/crossvet
 //	GOOS=windows ./crossvet    # checks ./... and its tests
 //
-// Unlike go vet, it can't tell that a function of a dependency wraps fmt.Printf.
+// Unlike go vet, it doesn't check that the dependencies themselves compile, and can't tell that
+// one of their functions wraps fmt.Printf.
 package main
 
 import (

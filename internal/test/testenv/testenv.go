@@ -112,9 +112,9 @@ func Sample[N ~int | ~int64 | ~uint64](tb testing.TB, n N) N {
 }
 
 // IOBound runs tests that mostly wait for a disk or a server, and is meant for TestMain. It
-// doubles the default of the flag -parallel, which is the number of CPUs.
+// raises the default of the flag -parallel to 4 on machines with fewer CPUs.
 func IOBound(m *testing.M) {
-	_ = flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // m.Run parses the command line later
+	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0)))) // m.Run parses the command line later
 	m.Run()
 }
 

@@ -30,7 +30,7 @@ func TestProbes(t *testing.T) {
 func TestRun(t *testing.T) {
 	const pkg = "github.com/intentlog/intentlog/internal/test/testenv/report"
 	for _, mode := range []string{"pass", "fail"} {
-		cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-run", "^TestProbes$", pkg)
+		cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-json", "-run", "^TestProbes$", pkg)
 		cmd.Env = append(os.Environ(), "REPORT_TEST_MODE="+mode, testenv.Variable+"=")
 		said, err := cmd.Output()
 		require.Equal(t, mode == "pass", err == nil, "%s", said)
