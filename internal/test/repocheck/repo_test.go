@@ -192,7 +192,7 @@ func TestImportOrder(t *testing.T) {
 func TestTestCodeApart(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, dep := range p.Deps {
-			if (p.public() || below(p.short(), "cmd")) && below(dep, module+"/internal/test") {
+			if (p.public() || below(p.short(), "cmd")) && below(dep, module+"/internal/test", module+"/internal/fluss/flusstest") {
 				t.Errorf("%s depends on %s, which is for tests only", p.ImportPath, dep)
 			}
 		}

@@ -1,4 +1,4 @@
-module github.com/intentlog/intentlog/internal/fluss/record/arrowgo
+module github.com/intentlog/intentlog/internal/test/arrowgo
 
 go 1.26.0
 
@@ -21,4 +21,4 @@ require (
 	golang.org/x/sys v0.50.0 // indirect
 )
 
-replace github.com/intentlog/intentlog => ../../../..
+replace github.com/intentlog/intentlog => ../../..

@@ -1,8 +1,8 @@
 // Package arrowgo has arrow-go read what our encoder writes, and our decoder read what
-// arrow-go writes. It is a module of its own, so that nobody who uses intentlog gets
+// arrow-go writes. It is a module of its own, so that users of intentlog don't get
 // arrow-go with it:
 //
-//	cd internal/fluss/record/arrowgo && go test . && go test -run '^$' -bench .
+//	cd internal/test/arrowgo && go test . && go test -run '^$' -bench .
 package arrowgo
 
 import (
