@@ -77,8 +77,8 @@ type Target struct {
 //
 // InDoubt applies if the contract doesn't allow a retry, such as after the idempotency key
 // has expired. It also applies to a refusal that the contract doesn't list as final, such as
-// status 400: both other values then abandon the action without another request. It is
-// ignored if the contract has a Lookup, and for a conflict or refused credentials.
+// status 400. AtLeastOnce and AtMostOnce then abandon the action without another request.
+// InDoubt is ignored if the contract has a Lookup, and for a conflict or refused credentials.
 type InDoubt uint8
 
 // The values of [InDoubt] that need no operator. The log records that the setting decided.

@@ -39,9 +39,9 @@ type Options struct {
 	// WorkerID identifies this worker. It must be unique among running workers, and
 	// stable across restarts. A restarted worker recovers the jobs of its previous
 	// process at once. Defaults to the environment variable POD_NAME, then to the
-	// host name. With the host name and a log that several processes share, such as
-	// in PostgreSQL, a worker that restarts after a crash waits for TakeoverAfter,
-	// because another worker on the host may have the same ID.
+	// host name. If the ID is the host name and the log is shared, as in PostgreSQL,
+	// another worker on the host may have the same ID. A worker that restarts after
+	// a crash then waits for TakeoverAfter.
 	WorkerID string
 	// TakeoverAfter is how long another worker must send no heartbeat before this
 	// worker takes over its jobs. Defaults to 1 minute. A wrong value delays

@@ -11,8 +11,7 @@ import (
 
 // Lookup asks the service whether an action took effect. If it did, Lookup returns a
 // receipt and a nil error. Otherwise it returns [ErrAbsent], [ErrInFlight], [ErrConflict] or
-// [ErrRejected]. After any other error, or without a receipt and an error, the outcome is
-// unknown.
+// [ErrRejected]. Any other error, or (nil, nil), means that the outcome is unknown.
 //
 // The receipt must have the service's Reference for the effect, or the Key under which the
 // service recorded it, because a status 200 alone may mean "no results". A Lookup must not
@@ -50,9 +49,9 @@ type Contract struct {
 	// one that replaces a document, or that creates one under an ID chosen by the caller. It
 	// must always return the same result for the same intent.
 	Repeatable func(intent.Intent) bool
-	// SettlesWithin is how long after a request its effect may still appear in Lookup. If
-	// Lookup returns ErrAbsent after that time, the request had no effect and never will.
-	// Defaults to zero: there is no such limit.
+	// SettlesWithin is the longest time between sending a request and its effect. If Lookup
+	// returns ErrAbsent after that time, the request had no effect and never will, and the
+	// worker repeats it. Defaults to zero: there is no such limit.
 	SettlesWithin time.Duration
 
 	// Lookup asks the service whether an action took effect. If nil, the worker finds out by

@@ -2,8 +2,10 @@ package receipt_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 	"time"
 
@@ -34,6 +36,32 @@ func ExampleLookup() {
 	// po_1
 	// true
 	// false
+}
+
+// A bank has no idempotency keys. It books a payout within ten minutes or never, and lists the
+// payouts that it has booked. A worker repeats a lost request once it is ten minutes old and
+// still not listed.
+func ExampleContract_settlesWithin() {
+	contract := receipt.Contract{
+		SettlesWithin: 10 * time.Minute,
+		Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			resp, err := r.Get(ctx, "/payouts?reference="+url.QueryEscape(r.Key))
+			if err != nil {
+				return nil, err
+			}
+			var payouts []struct{ ID string }
+			if err := json.Unmarshal(resp.Body, &payouts); err != nil {
+				return nil, err
+			}
+			if len(payouts) == 0 {
+				return nil, receipt.ErrAbsent
+			}
+			return &receipt.Receipt{Reference: payouts[0].ID}, nil
+		},
+		HTTP: receipt.HTTP{KeyHeader: "Payout-Reference"},
+	}
+	fmt.Println(contract.Check())
+	// Output: <nil>
 }
 
 // Check finds inconsistent contracts. Open calls it for all targets.

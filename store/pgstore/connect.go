@@ -94,7 +94,7 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case server < oldestServer:
 		return fmt.Errorf("%w: PostgreSQL %d, at least %d is needed", store.ErrVersion, server/10000, oldestServer/10000)
 	case needed > lastMigration:
-		return fmt.Errorf("%w: the log needs a program that knows migration %d, this one knows %d", store.ErrVersion, needed, lastMigration)
+		return fmt.Errorf("%w: the log requires migration %d, this program supports %d: upgrade intentlog", store.ErrVersion, needed, lastMigration)
 	case version < lastMigration:
 		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run pgstore.Migrate", store.ErrVersion, version, lastMigration)
 	case standby:

@@ -35,7 +35,7 @@ func TestOpenRefused(t *testing.T) {
 	exec(t, admin, fmt.Sprintf("UPDATE %q.log SET version = 1", schema))
 	refused(store.ErrVersion, "run pgstore.Migrate", pgstore.Options{Schema: schema})
 	exec(t, admin, fmt.Sprintf("UPDATE %q.log SET version = 99, min_version = 98", schema))
-	refused(store.ErrVersion, "knows migration 98", pgstore.Options{Schema: schema})
+	refused(store.ErrVersion, "requires migration 98", pgstore.Options{Schema: schema})
 	exec(t, admin, fmt.Sprintf("UPDATE %q.log SET min_version = 2", schema))
 	require.NoError(t, pgstore.Migrate(t.Context(), admin, &pgstore.MigrateOptions{Schema: schema}), "as when a release is rolled back")
 	open(t, url, schema) // a later migration that changed nothing for this program

@@ -97,7 +97,7 @@ func (l *lock) check(found *state, logID string, seq int64) error {
 	case logID != "" && logID != found.logID:
 		return fmt.Errorf("%w: %s belongs to log %q, the log is %q", store.ErrForeign, l.f.Name(), logID, found.logID)
 	case seq > found.seq:
-		return fmt.Errorf("%w: it ends at %d, acknowledged up to %d by %s", store.ErrLogRegressed, found.seq, seq, l.f.Name())
+		return fmt.Errorf("%w: the log ends at %d, but %s records %d as acknowledged", store.ErrLogRegressed, found.seq, l.f.Name(), seq)
 	}
 	return nil
 }

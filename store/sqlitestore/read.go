@@ -33,7 +33,7 @@ func (s *Store) view(ctx context.Context, fn func(*conn) error) (err error) {
 		c.run("BEGIN")
 		if last := c.int(`SELECT max(seq) FROM job_events`); last < acked {
 			if end := c.state().seq; end < acked { // the events were lost, not deleted
-				c.fail(fmt.Errorf("%w: it ends at %d, acknowledged up to %d", store.ErrLogRegressed, end, acked))
+				c.fail(fmt.Errorf("%w: the log ends at %d, but %d was acknowledged", store.ErrLogRegressed, end, acked))
 			}
 		}
 		var err error

@@ -65,8 +65,8 @@ func flussStart(ctx context.Context, fs *flag.FlagSet, args []string, r *report)
 	l := struct {
 		started
 		Retained int `json:"retained"`
-	}{started{Work: "start", Store: "fluss", Events: *events, Open: *open, Keep: *retained > 0, MS: median(ms), MB: median(mb)}, *events / 3}
-	if l.Keep {
+	}{started{Work: "start", Store: "fluss", Events: *events, Open: *open, Retention: *retained > 0, MS: median(ms), MB: median(mb)}, *events / 3}
+	if l.Retention {
 		l.Retained = min(l.Retained, *retained)
 	}
 	r.print(l, "fluss %d events, %d jobs open, %d retained: %.1f ms, %.1f MB", l.Events, l.Open, l.Retained, l.MS, l.MB)

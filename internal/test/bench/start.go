@@ -29,13 +29,13 @@ import (
 // after a second, less that of an idle process. All open jobs are due, and their
 // service is down.
 type started struct {
-	Work   string  `json:"work"`
-	Store  string  `json:"store"`
-	Events int     `json:"events"`
-	Open   int     `json:"open"`
-	Keep   bool    `json:"keep"` // whether old jobs are deleted: here they never are
-	MS     float64 `json:"ms"`
-	MB     float64 `json:"mb"`
+	Work      string  `json:"work"`
+	Store     string  `json:"store"`
+	Events    int     `json:"events"`
+	Open      int     `json:"open"`
+	Retention bool    `json:"retention"` // whether old jobs are deleted: here they never are
+	MS        float64 `json:"ms"`
+	MB        float64 `json:"mb"`
 }
 
 // start measures starts on logs in which most jobs have ended.

@@ -68,7 +68,8 @@ func TestEnqueue(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if err := tx.Exec(ctx, query, args, nil); err != nil {
+			// The generated Tx.ExecContext calls this method.
+			if _, err := tx.(entsql.ExecQuerier).ExecContext(ctx, query, args...); err != nil {
 				return err
 			}
 			return tx.Commit()
