@@ -1,6 +1,7 @@
 package flussstore_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,19 +28,27 @@ func TestDDLOnFlink(t *testing.T) {
 	}
 	run(fmt.Sprintf("CREATE CATALOG fluss WITH ('type' = 'fluss', 'bootstrap.servers' = '%s'); USE CATALOG fluss;", boot))
 	var tables [2][]string
-	for i, database := range []string{"ddl_sql", "ddl_go"} {
+	for i, try := 0, 0; i < len(tables); try++ { // the tables are created by SQL, then by Go
+		database := fmt.Sprint("ddl_", try)
 		o := flussstore.Options{Database: database, Replicas: 1, Create: i == 1, Jobs: true}
 		run("CREATE DATABASE IF NOT EXISTS " + database + "; USE " + database + ";")
 		if i == 0 {
 			run(flussstore.DDL(&o))
 		}
 		st, err := flussstore.Open(t.Context(), boot, &o)
-		require.NoError(t, err)
-		defer st.Close()
-		sink, err := flussstore.OpenProjection(t.Context(), boot, &o)
-		require.NoError(t, err)
-		defer sink.Close()
-		_, err = st.FillJobs(t.Context())
+		if err == nil {
+			defer st.Close()
+			_, err = st.FillJobs(t.Context())
+		}
+		if err == nil {
+			var sink *flussstore.Projection
+			if sink, err = flussstore.OpenProjection(t.Context(), boot, &o); err == nil {
+				defer sink.Close()
+			}
+		}
+		if errors.Is(err, flussstore.ErrNoLeader) && try < 5 { // the coordinator missed a table
+			continue
+		}
 		require.NoError(t, err)
 		for _, table := range []string{flussstore.DefaultTable, flussstore.ProjectionTable, flussstore.JobsTable} {
 			r := run("DESCRIBE " + table + "; SHOW CREATE TABLE " + table + ";")
@@ -58,6 +67,7 @@ func TestDDLOnFlink(t *testing.T) {
 		trace, err := flinktest.ReadTrace(t.Context(), s, flussstore.DefaultTable, "ticket-1", end)
 		require.NoError(t, err)
 		require.Equal(t, events, trace.Events)
+		i++
 	}
 	require.Equal(t, tables[0], tables[1])
 }
