@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	testenv.IOBound(m)
+	testenv.IOBound(m, 4)
 }
 
 func TestRunSQLite(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/intentlog/intentlog/store/storetest"
 )
 
-func TestMain(m *testing.M) { testenv.IOBound(m) }
+func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
 func TestConformance(t *testing.T) {
 	t.Parallel()

@@ -4,7 +4,6 @@ package httpfault
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -34,11 +34,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "the worker was not killed:", err)
 		os.Exit(1)
 	}
-	// Most tests wait for timeouts, so run more of them in parallel by default.
-	if err := flag.Set("test.parallel", "12"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
+	testenv.IOBound(m, 12) // most tests wait for timeouts
 }
 
 // halfway makes the call and blocks after it has sent a part of the request.

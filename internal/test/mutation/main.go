@@ -1,7 +1,7 @@
 // Command mutation shows that the tests can fail. It applies known bugs to the library,
 // one at a time, and runs the test that must catch each.
 //
-//	go run ./internal/test/mutation             # all, about a minute
+//	go run ./internal/test/mutation             # all, about two minutes
 //	go run ./internal/test/mutation -run 404    # those whose description matches
 //
 // The mutations are in testdata. They reach the compiler as an overlay, so the sources

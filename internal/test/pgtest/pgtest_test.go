@@ -16,7 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-func TestMain(m *testing.M) { testenv.IOBound(m) }
+func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
 // query runs statements by the server's own client and returns what it prints.
 func query(t *testing.T, s *pgtest.Server, sql string) string {

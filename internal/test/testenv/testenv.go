@@ -111,10 +111,13 @@ func Sample[N ~int | ~int64 | ~uint64](tb testing.TB, n N) N {
 	return max(n/5, 1)
 }
 
-// IOBound runs tests that mostly wait for a disk or a server, and is meant for TestMain. It
-// raises the default of the flag -parallel to 4 on machines with fewer CPUs.
-func IOBound(m *testing.M) {
-	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0)))) // m.Run parses the command line later
+// IOBound runs tests that mostly wait for a disk, a server or a timeout. It is meant for TestMain,
+// and raises the default of the flag -parallel to n on machines with fewer CPUs.
+func IOBound(m *testing.M, n int) {
+	// m.Run parses the command line later.
+	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err)
+	}
 	m.Run()
 }
 
