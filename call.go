@@ -32,7 +32,8 @@ import (
 //
 // A nil error means that fn succeeded and that its request took effect. Any other error
 // wraps both the error of fn and the action's recorded outcome, so that [ErrNoEffect],
-// [HeldError] and [Permanent] work as they do after [Worker.Do].
+// [HeldError] and [Permanent] work as they do after [Worker.Do]. If fn ignores a request's
+// failure, Call still returns it, unless fn made another request afterward.
 //
 // If fn sends several requests that have effects, such as one for each recipient, their
 // actions are named NAME, NAME~2, NAME~3 and so on. When fn runs again, each request is
@@ -41,8 +42,9 @@ import (
 // a successful one in the same run fails with [ErrActionReused]. An SDK may retry a
 // request that failed.
 //
-// fn must read its responses, and wait for its goroutines, before it returns. After that, new
-// requests fail, and so do reads of a response that is still arriving.
+// fn must read its responses, and wait for its goroutines, before it returns. After that, only the
+// request in progress goes on. Requests that are new or waiting for their turn fail, and so do
+// reads of a response that is still arriving.
 func (w *Worker) Call(ctx context.Context, job, name string, fn func(context.Context) error) error {
 	if err := errors.Join(ids.Check("job ID", job, ids.Max), ids.CheckName(name)); err != nil {
 		return noEffect{fmt.Errorf("%w: %w", intent.ErrInvalid, err)}
@@ -59,7 +61,6 @@ func (w *Worker) Call(ctx context.Context, job, name string, fn func(context.Con
 	running, returned := context.WithCancel(context.Background())
 	defer returned()
 	c := &sdkCall{w: w, job: job, name: name, running: running, turn: make(chan struct{}, 1), parts: map[int]*part{}}
-	defer c.over.Store(true) // goroutines that fn started can't send any more
 	err := fn(context.WithValue(ctx, callKey{}, c))
 	returned()
 	if err = c.result(ctx, err); err == nil && j != nil {
@@ -80,10 +81,9 @@ type callKey struct{}
 type sdkCall struct {
 	w         *Worker
 	job, name string
-	running   context.Context       // ends when fn returns
-	over      atomic.Bool           // the call has its result
-	requested atomic.Bool           // fn has made a request, with or without an effect
-	last      atomic.Pointer[error] // of the last request with an effect; nil: it succeeded
+	running   context.Context // ends when fn returns
+	requested atomic.Bool     // fn has made a request, with or without an effect
+	requests  requests
 
 	// turn is held by the request in progress until its outcome is recorded, so that
 	// actions are recorded in the order of their numbers. It guards parts.
@@ -101,15 +101,17 @@ type part struct {
 	err       error       // outcome of the last attempt
 }
 
-// begin waits until no other request of the call is in progress. It fails if the call
-// has its result by then.
+// begin waits until no other request of the call is in progress. It fails if fn
+// returns first.
 func (c *sdkCall) begin(ctx context.Context) error {
 	select {
 	case c.turn <- struct{}{}:
+	case <-c.running.Done():
+		return c.tooLate()
 	case <-ctx.Done():
 		return canceled(ctx, ids.Action(c.job, c.name))
 	}
-	if c.over.Load() {
+	if c.running.Err() != nil {
 		c.end()
 		return c.tooLate()
 	}
@@ -122,18 +124,6 @@ func (c *sdkCall) tooLate() error {
 }
 
 func (c *sdkCall) end() { <-c.turn }
-
-// note keeps the result of a request with an effect, and returns it. c may be nil.
-func (c *sdkCall) note(err error) error {
-	switch {
-	case c == nil:
-	case err == nil || errors.Is(err, ErrActionReused):
-		c.last.Store(nil)
-	default:
-		c.last.Store(&err)
-	}
-	return err
-}
 
 // choose returns the number of the request's action: that of an equal request if fn has
 // already made one, or else the next number.
@@ -215,16 +205,7 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 	}
 	live := httpcall.NewLive(req, id)
 	ctx := live.Context()
-	var once sync.Once
-	// The call may take the turn next, and must know by then why a request is not in the log.
-	release := func(unrecorded error) {
-		once.Do(func() {
-			if unrecorded != nil {
-				_ = c.note(unrecorded)
-			}
-			c.end()
-		})
-	}
+	release := sync.OnceFunc(c.end)
 	var end struct {
 		status history.Status
 		login  bool
@@ -232,14 +213,12 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		err    error // for the client, instead of a response
 	}
 	conclude := func(out engine.Outcome, r *receipt.Receipt, err error) {
-		var unrecorded error
-		defer release(nil)
+		defer release()
 		if p.err, p.login = err, isLogin(out); p.login {
 			p.err = nil
 		}
 		if errors.Is(err, ErrMismatch) || errors.Is(err, intent.ErrInvalid) {
 			delete(c.parts, n)
-			unrecorded = err
 		} else {
 			p.intent = want.Intent // an earlier one was not recorded
 		}
@@ -250,14 +229,14 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 			p.refusals++
 		}
 		end.err = err
-		release(unrecorded) // before the client sees the end of a stream, and fn returns
+		release() // before the client sees the end of a stream, and fn returns
 		live.End(err)
 	}
 	done := make(chan error, 1)
 	go func() {
 		_, err := c.w.do(ctx, c.job, want, conclude)
 		if ctx.Err() == nil || errors.Is(err, ErrClosed) || errors.Is(err, errMisplaced) {
-			release(err) // conclude may not have been called
+			release() // conclude may not have been called
 		}
 		done <- err
 	}()

@@ -22,12 +22,13 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 		if err != nil {
 			return whole(err)
 		}
-		if err := c.begin(ctx); err != nil {
-			return err
+		select {
+		case c.turn <- struct{}{}:
+		case <-ctx.Done():
+			return canceled(ctx, ids.Action(c.job, c.name))
 		}
 	}
 	defer c.end()
-	c.over.Store(true) // the result doesn't cover a request that gets its turn later
 	if !c.requested.Load() {
 		c.w.logger.WarnContext(ctx, "call made no request with Worker.Client", "action", ids.Action(c.job, c.name))
 	}
@@ -38,16 +39,15 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 			known, some, missing = p.err, some || p.err == nil, missing || p.err == nil && p.missing.Load()
 		}
 	}
-	if some && c.last.Load() != nil {
+	failure := c.failure()
+	if some && failure != nil {
 		c.omit(ctx)
 	}
 	switch {
 	case err == nil && known != nil:
 		err = known
 	case err == nil:
-		if last := c.last.Load(); last != nil { // an error that fn has ignored
-			err = *last
-		}
+		err = failure // fn has ignored it, or has not waited for it
 	case missing && !errors.Is(err, ErrBodyNotStored): // many SDKs report only that they can't parse the response
 		err = fmt.Errorf("%w: %w", ErrBodyNotStored, err)
 	case known != nil && !errors.Is(err, known):
@@ -59,7 +59,7 @@ func (c *sdkCall) result(ctx context.Context, err error) error {
 	return err
 }
 
-// omit records that the call's last request failed, if the log doesn't have that request.
+// omit records that a request of the call failed, if the log doesn't have that request.
 // Otherwise the requests before it would pass for the whole call.
 func (c *sdkCall) omit(ctx context.Context) {
 	n := 1

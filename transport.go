@@ -109,12 +109,8 @@ func (b *lastRead) Close() error {
 func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	call, _ := ctx.Value(callKey{}).(*sdkCall)
-	var late error
 	if call != nil {
 		call.requested.Store(true)
-		if call.running.Err() != nil { // the request has no part in the call's result
-			late, call = call.tooLate(), nil
-		}
 	}
 	target, path, svc, err := t.w.services.at(ctx, req.URL)
 	switch {
@@ -132,16 +128,13 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 		defer req.Body.Close()
 	}
 	if err != nil {
-		return nil, call.note(err)
+		return nil, call.refuse(err)
 	}
 	saved, err := svc.web.Save(req, target, path)
 	if err == nil && svc.web.IsQuery(saved.Intent) {
 		return svc.web.Pass(req)
 	}
-	switch {
-	case late != nil:
-		return nil, late
-	case call == nil:
+	if call == nil {
 		return nil, noEffect{fmt.Errorf("%w: %s %s outside Worker.Call: call the SDK within Worker.Call and pass on its context, or use Worker.ClientFor; "+
 			"if the request has no effect, add its path to HTTP.SafePaths",
 			intent.ErrInvalid, req.Method, req.URL.Path)}
@@ -151,7 +144,7 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 		want, err = engine.Request{Wrong: err}, nil
 	}
 	if err != nil {
-		return nil, call.note(fmt.Errorf("action %q: %w", ids.Action(call.job, call.name), err))
+		return nil, call.refuse(fmt.Errorf("action %q: %w", ids.Action(call.job, call.name), err))
 	}
 	if missing := want.Missing; len(missing) > 0 && svc.web.Auth == nil {
 		if _, reported := t.warned.LoadOrStore(target, true); !reported {
@@ -159,8 +152,10 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 				"target", target, "headers", missing, "hint", "set Target.Auth")
 		}
 	}
+	leave := call.enter(svc.Service, want.Intent)
 	resp, err := call.perform(req, svc, want)
-	return resp, call.note(err)
+	leave(err)
+	return resp, err
 }
 
 // valuesContext is a context that also has the values of a second one.

@@ -81,11 +81,11 @@ func TestCallFunctionReturned(t *testing.T) {
 		require.NoError(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
 			return postUnread(ctx, w, "https://bot.example/first")
 		}))
-		require.ErrorIs(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
+		require.ErrorContains(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
 			go func() { _ = postUnread(ctx, w, "https://bot.example/other") }()
 			time.Sleep(100 * time.Millisecond)
 			return nil
-		}), intentlog.ErrMismatch)
+		}), "has returned")
 	})
 	runBubble(t, "context_ends_after_success", func(t *testing.T) {
 		w, _ := slowStream(t)

@@ -1,0 +1,118 @@
+package workertest
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// slowService returns a worker whose service takes a second for a request and refuses the path
+// /x, and the number of requests that the service has received.
+func slowService(t *testing.T) (*intentlog.Worker, *atomic.Int32) {
+	var sent atomic.Int32
+	contract := receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{400}}}
+	return open(t, memstore.New(), "w", intentlog.Target{Base: "https://bot.example", Contract: contract, Transport: roundTrip(func(req *http.Request) (*http.Response, error) {
+		sent.Add(1)
+		time.Sleep(time.Second)
+		if req.URL.Path == "/x" {
+			return status(400), nil
+		}
+		return status(201), nil
+	})}), &sent
+}
+
+// launch starts a request for each letter of paths, in that order, and doesn't wait for them.
+func launch(ctx context.Context, w *intentlog.Worker, paths string) {
+	for _, path := range paths {
+		go func() { _ = postUnread(ctx, w, "https://bot.example/"+string(path)) }()
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func TestCallOverlappingRequests(t *testing.T) {
+	for name, c := range map[string]struct {
+		fn         func(context.Context, *intentlog.Worker) error
+		err        string // a part of Call's error
+		sent       int32
+		incomplete bool // according to Receipt
+	}{
+		"left_waiting": {func(ctx context.Context, w *intentlog.Worker) error {
+			launch(ctx, w, "ab")
+			return nil
+		}, "has returned", 1, true},
+		"left_waiting_after_error": {func(ctx context.Context, w *intentlog.Worker) error {
+			launch(ctx, w, "abc")
+			return io.EOF
+		}, "EOF", 1, false},
+		"worker_closes": {func(ctx context.Context, w *intentlog.Worker) error {
+			launch(ctx, w, "ab")
+			go w.Close()
+			time.Sleep(2 * time.Second)
+			return nil
+		}, "closed", 1, false},
+		"timeout_before_success": {func(ctx context.Context, w *intentlog.Worker) error {
+			launch(ctx, w, "a")
+			ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+			defer cancel()
+			launch(ctx, w, "b")
+			time.Sleep(2 * time.Second)
+			return nil
+		}, "deadline exceeded", 1, true},
+		"refusal_before_success": {func(ctx context.Context, w *intentlog.Worker) error {
+			launch(ctx, w, "xa")
+			time.Sleep(3 * time.Second)
+			return nil
+		}, "rejected", 2, false},
+		"fallback_after_refusal": {func(ctx context.Context, w *intentlog.Worker) error {
+			_ = postUnread(ctx, w, "https://bot.example/x")
+			return postUnread(ctx, w, "https://bot.example/a")
+		}, "", 2, false},
+		"duplicate_left_waiting": {func(ctx context.Context, w *intentlog.Worker) error {
+			launch(ctx, w, "aa")
+			return nil
+		}, "", 1, false},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			w, sent := slowService(t)
+			err := w.Call(t.Context(), "order", "chat", func(ctx context.Context) error { return c.fn(ctx, w) })
+			if c.err == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, c.err)
+				require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+			}
+			time.Sleep(time.Minute)
+			require.Equal(t, c.sent, sent.Load())
+			if _, err := w.Receipt(t.Context(), "order", "chat"); c.incomplete {
+				require.ErrorIs(t, err, intentlog.ErrCallIncomplete)
+			} else if c.err == "" {
+				require.NotErrorIs(t, err, intentlog.ErrCallIncomplete)
+			}
+		})
+	}
+}
+
+func TestCallHedgedStream(t *testing.T) {
+	runBubble(t, "duplicate_canceled", func(t *testing.T) {
+		w, sent := slowStream(t)
+		require.NoError(t, w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
+			hedge, cancel := context.WithTimeout(ctx, 1500*time.Millisecond) // while the stream arrives
+			defer cancel()
+			time.AfterFunc(100*time.Millisecond, func() { _, _, _, _ = post(hedge, w.Client(), "https://bot.example/chat", "x") })
+			_, _, _, err := post(ctx, w.Client(), "https://bot.example/chat", "x")
+			return err
+		}))
+		require.Equal(t, int32(1), sent.Load())
+		_, err := w.Receipt(t.Context(), "order", "chat")
+		require.NoError(t, err)
+	})
+}
