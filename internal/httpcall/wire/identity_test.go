@@ -2,12 +2,16 @@ package wire_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -117,5 +121,42 @@ func TestSendingLoginFails(t *testing.T) {
 		require.True(t, unsent)
 		s.End()
 		srv.Close()
+	}
+}
+
+// slowClose is a connection that is still open for a moment after net/http has seen a cancellation.
+type slowClose struct{ net.Conn }
+
+func (c slowClose) Close() error {
+	<-time.After(5 * time.Millisecond)
+	return c.Conn.Close()
+}
+
+func TestSendingRepeatedOnIdleConnection(t *testing.T) {
+	var effects atomic.Int32
+	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == effectPath {
+			effects.Add(1)
+		}
+	}))
+	defer srv.Close()
+	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return slowClose{conn}, err
+	}}
+	defer transport.CloseIdleConnections()
+	for n := range int32(20) { // net/http chooses at random between the connection and the cancellation
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL+effectPath, nil)
+		require.NoError(t, err)
+		req.Header.Set("Idempotency-Key", "order-1/charge")
+		s, err := wire.Begin(req)
+		require.NoError(t, err)
+		s.Watch("Idempotency-Key", strings.NewReader(""))
+		_, err = login{transport, srv.URL + "/login", 2}.RoundTrip(s.Request()) //nolint:bodyclose // there is none
+		require.Equal(t, n+1, effects.Load())
+		unsent, err := s.Failed(err)
+		require.False(t, unsent)
+		require.ErrorIs(t, err, wire.ErrResend)
+		s.End()
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"sync"
 	"time"
 )
@@ -28,6 +30,8 @@ type Sending struct {
 	times     int  // connections that saw a first header field
 	responded bool // the peer began to respond
 	stopped   bool // a second request on the wire was stopped
+
+	conn net.Conn // the current connection
 }
 
 // Begin prepares req to be sent once. Pass [Sending.Request] to the transport, and call
@@ -39,7 +43,7 @@ type Sending struct {
 // retries a POST only if it finds the canonical name. (An empty non-nil body would work
 // too, but causes chunked encoding, which some services refuse.) If the transport still
 // asks for a connection after it began to write, the context is canceled. HTTP/2 checks
-// it before writing a header.
+// it before writing a header. HTTP/1 doesn't, so its connection is closed as well.
 //
 // A transport may make requests of its own first, such as one for a token. They do not
 // count: see [identity].
@@ -52,8 +56,8 @@ func Begin(req *http.Request) (*Sending, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	s.cancel = cancel
 	s.guarded = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn:          func(string) { s.connection(false) },
-		GotConn:          func(httptrace.GotConnInfo) { s.connection(true) },
+		GetConn:          func(string) { s.connection(false, nil) },
+		GotConn:          func(i httptrace.GotConnInfo) { s.connection(true, i.Conn) },
 		WroteHeaderField: func(name string, values []string) { s.wrote(name, values) },
 		WroteRequest:     s.ended,
 		// This includes informational responses: a peer that responds has processed something.
@@ -108,13 +112,13 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 
 // connection records that the transport asked for a connection or got one, and stops it
 // when it has written before.
-func (s *Sending) connection(got bool) {
+func (s *Sending) connection(got bool, conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.skipForeign()
 	s.traced = true
 	if got {
-		s.got, s.begun = true, false
+		s.got, s.begun, s.conn = true, false, conn
 	}
 	if s.times > 0 && !s.safe {
 		s.stopped = true
@@ -155,6 +159,10 @@ func (s *Sending) wrote(name string, values []string) {
 	if !s.begun {
 		s.begun = true
 		s.times++
+		// HTTP/2 begins with a pseudo-header, and shares its connection with other requests.
+		if s.stopped && s.conn != nil && !strings.HasPrefix(name, ":") {
+			_ = s.conn.Close() // the headers are incomplete, so the peer can't act on them
+		}
 	}
 	s.identity.field(name, values)
 }
