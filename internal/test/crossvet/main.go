@@ -2,7 +2,7 @@
 // other platforms, and the tests of SDKs. It reads only the declarations of the dependencies,
 // from their sources.
 //
-//	go build -o crossvet ./internal/test/crossvet
+//	go -C internal/test/crossvet build -o "$PWD/crossvet"
 //	GOOS=windows ./crossvet    # checks ./... and its tests
 //
 // Unlike go vet, it doesn't check that the dependencies themselves compile, and can't tell that
@@ -17,6 +17,7 @@ import (
 	"go/token"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/analysis/checker"
@@ -59,6 +60,9 @@ func run(dir string, out io.Writer) error {
 			}
 		}
 		p.Errors, p.TypeErrors, p.IllTyped = nil, nil, false
+		if !slices.ContainsFunc(p.GoFiles, own) {
+			p.Syntax = nil // declarations tell the analyzers nothing that the types don't
+		}
 	}
 	if len(roots) == 0 {
 		errs = append(errs, errors.New("no packages"))
@@ -80,7 +84,7 @@ func run(dir string, out io.Writer) error {
 
 // declarations parses a file without the bodies of its functions.
 func declarations(fset *token.FileSet, name string, src []byte) (*ast.File, error) {
-	file, err := parser.ParseFile(fset, name, src, parser.ParseComments|parser.SkipObjectResolution)
+	file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}

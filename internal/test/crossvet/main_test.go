@@ -7,12 +7,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 func TestRun(t *testing.T) {
-	testenv.Long(t)
 	t.Setenv("GOOS", "windows")
 	for name, c := range map[string]struct{ statement, want string }{
 		"sound":        {`fmt.Printf("%d", 1)`, ""},

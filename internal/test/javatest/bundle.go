@@ -116,8 +116,11 @@ func (b Bundle) Fetch(ctx context.Context) (string, error) {
 		return "", err
 	}
 	goals := [][]string{{"dependency:copy-dependencies", "-DincludeScope=runtime"}}
-	for _, jar := range b.Whole { // a goal takes one
-		goals = append(goals, []string{"dependency:copy", "-Dartifact=" + jar})
+	for i, jar := range b.Whole { // a run of Maven takes one
+		if i > 0 {
+			goals = append(goals, nil)
+		}
+		goals[i] = append(goals[i], "dependency:copy", "-Dartifact="+jar)
 	}
 	args := []string{"-B", "-q", "-Dstyle.color=never", "-f", pom, "-DoutputDirectory=" + lib}
 	for _, p := range b.Properties {
