@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"strings"
 	"sync"
 	"time"
 )
@@ -159,10 +158,10 @@ func (s *Sending) wrote(name string, values []string) {
 	if !s.begun {
 		s.begun = true
 		s.times++
-		// HTTP/2 begins with a pseudo-header, and shares its connection with other requests.
-		if s.stopped && s.conn != nil && !strings.HasPrefix(name, ":") {
-			_ = s.conn.Close() // the headers are incomplete, so the peer can't act on them
-		}
+	}
+	// Only HTTP/1 has this field, as its first. HTTP/2 shares its connection with other requests.
+	if s.stopped && name == "Host" && s.conn != nil {
+		_ = s.conn.Close() // the headers are incomplete, so the peer can't act on them
 	}
 	s.identity.field(name, values)
 }
