@@ -33,7 +33,7 @@ import (
 // A nil error means that fn succeeded and that its request took effect. Any other error
 // wraps both the error of fn and the action's recorded outcome, so that [ErrNoEffect],
 // [HeldError] and [Permanent] work as they do after [Worker.Do]. If fn ignores a request's
-// failure, Call still returns it, unless fn made another request afterward.
+// failure, Call still returns it, unless fn then makes another request with an effect.
 //
 // If fn sends several requests that have effects, such as one for each recipient, their
 // actions are named NAME, NAME~2, NAME~3 and so on. When fn runs again, each request is

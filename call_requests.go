@@ -10,21 +10,19 @@ import (
 )
 
 // requests are the requests with effects that the result of a [Worker.Call] must account for. A
-// request is dropped once a later one has followed it: the function could see its outcome, and
+// request is dropped once a later one follows it: the function had its response or error, and
 // chose to go on. Requests that overlap say nothing about each other.
 type requests struct {
-	mu    sync.Mutex
-	list  []*request
-	ended int // counts the requests that have ended
+	mu   sync.Mutex
+	list []*request
 }
 
 // request is one round trip of a client. Retries are requests of their own, for the same [part].
 type request struct {
 	svc    *remote.Service // nil if the request can't be recorded
 	intent intent.Intent
-	after  int   // requests.ended when it began
-	ended  int   // requests.ended when it ended; 0 until then
-	err    error // that the client has received
+	ended  bool // the client has received a response, or err
+	err    error
 }
 
 // enter notes that a request begins. It returns the function to call with the client's error.
@@ -35,14 +33,12 @@ func (c *sdkCall) enter(svc *remote.Service, in intent.Intent) (leave func(error
 	if c.running.Err() != nil { // the request will fail, and has no part in the result
 		return func(error) {}
 	}
-	r := &request{svc: svc, intent: in, after: all.ended}
-	all.list = append(all.list, r)
+	r := &request{svc: svc, intent: in}
+	all.list = append(slices.DeleteFunc(all.list, func(old *request) bool { return old.ended }), r)
 	return func(err error) {
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		all.ended++
-		r.ended, r.err = all.ended, err
-		all.list = slices.DeleteFunc(all.list, func(old *request) bool { return old.ended > 0 && old.ended <= r.after })
+		r.ended, r.err = true, err
 	}
 }
 
@@ -60,17 +56,17 @@ func (c *sdkCall) failure() error {
 	c.requests.mu.Lock()
 	defer c.requests.mu.Unlock()
 	for _, r := range slices.Backward(c.requests.list) {
-		delivered, err := false, r.err
+		done, err := false, r.err
 		for _, p := range c.parts {
 			if r.svc != nil && r.svc.Matches(p.intent, r.intent) {
-				delivered, err = delivered || p.delivered, cmp.Or(err, p.err)
+				done, err = done || p.delivered || p.login, cmp.Or(err, p.err)
 			}
 		}
 		switch {
-		case delivered:
+		case done:
 		case err != nil:
 			return err
-		case r.ended == 0:
+		case !r.ended:
 			return c.tooLate()
 		}
 	}

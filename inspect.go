@@ -39,8 +39,8 @@ func (w *Worker) Records(ctx context.Context, job string, fn func(*store.Record)
 //
 // If a [Worker.Call] made several requests, Receipt returns the last one's receipt only if all
 // of them took effect. If one could not be recorded, the error matches [ErrCallIncomplete].
-// The log knows nothing of requests that an SDK had not made yet when its process died. Nor does it
-// know of those that were waiting for their turn when the Call failed or was canceled. Repeat the
+// The log knows nothing of requests that an SDK had not made yet when its process died. It may
+// also lack those that were still waiting for their turn when the Call failed. Repeat the
 // Call, or run it in a [Worker.Job], which stays unfinished until then.
 func (w *Worker) Receipt(ctx context.Context, job, name string) (r *receipt.Receipt, err error) {
 	leave, err := w.enter()

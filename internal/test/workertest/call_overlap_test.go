@@ -2,6 +2,7 @@ package workertest
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -76,6 +77,11 @@ func TestCallOverlappingRequests(t *testing.T) {
 			_ = postUnread(ctx, w, "https://bot.example/x")
 			return postUnread(ctx, w, "https://bot.example/a")
 		}, "", 2, false},
+		"fallback_left_in_progress": {func(ctx context.Context, w *intentlog.Worker) error {
+			_ = postUnread(ctx, w, "https://unknown.example/a")
+			launch(ctx, w, "a")
+			return nil
+		}, "", 1, false},
 		"duplicate_left_waiting": {func(ctx context.Context, w *intentlog.Worker) error {
 			launch(ctx, w, "aa")
 			return nil
@@ -92,11 +98,8 @@ func TestCallOverlappingRequests(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			require.Equal(t, c.sent, sent.Load())
-			if _, err := w.Receipt(t.Context(), "order", "chat"); c.incomplete {
-				require.ErrorIs(t, err, intentlog.ErrCallIncomplete)
-			} else if c.err == "" {
-				require.NotErrorIs(t, err, intentlog.ErrCallIncomplete)
-			}
+			_, err = w.Receipt(t.Context(), "order", "chat")
+			require.Equal(t, c.incomplete, errors.Is(err, intentlog.ErrCallIncomplete), err)
 		})
 	}
 }
