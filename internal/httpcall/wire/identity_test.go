@@ -103,17 +103,24 @@ func TestSendingInnerRequests(t *testing.T) {
 	}
 }
 
+// beginKeyed begins a request that has an idempotency key and no body.
+func beginKeyed(t *testing.T, srv *httptest.Server) *wire.Sending {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL+effectPath, nil)
+	require.NoError(t, err)
+	req.Header.Set("Idempotency-Key", "order-1/charge")
+	s, err := wire.Begin(req)
+	require.NoError(t, err)
+	s.Watch("Idempotency-Key", strings.NewReader(""))
+	return s
+}
+
 func TestSendingLoginFails(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
 		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 		srv.EnableHTTP2 = http2
 		srv.StartTLS()
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL+effectPath, nil)
-		require.NoError(t, err)
-		req.Header.Set("Idempotency-Key", "order-1/charge")
-		s, err := wire.Begin(req)
-		require.NoError(t, err)
-		s.Watch("Idempotency-Key", strings.NewReader(""))
+		s := beginKeyed(t, srv)
 		resp, err := login{srv.Client().Transport, srv.URL + "/login", 0}.RoundTrip(s.Request())
 		require.NoError(t, err)
 		require.NoError(t, resp.Body.Close())
@@ -146,13 +153,8 @@ func TestSendingRepeatedOnIdleConnection(t *testing.T) {
 	}}
 	defer transport.CloseIdleConnections()
 	for n := range int32(20) { // net/http chooses at random between the connection and the cancellation
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL+effectPath, nil)
-		require.NoError(t, err)
-		req.Header.Set("Idempotency-Key", "order-1/charge")
-		s, err := wire.Begin(req)
-		require.NoError(t, err)
-		s.Watch("Idempotency-Key", strings.NewReader(""))
-		_, err = login{transport, srv.URL + "/login", 2}.RoundTrip(s.Request()) //nolint:bodyclose // there is none
+		s := beginKeyed(t, srv)
+		_, err := login{transport, srv.URL + "/login", 2}.RoundTrip(s.Request()) //nolint:bodyclose // there is none
 		require.Equal(t, n+1, effects.Load())
 		unsent, err := s.Failed(err)
 		require.False(t, unsent)
