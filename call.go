@@ -34,6 +34,8 @@ import (
 // wraps both the error of fn and the action's recorded outcome, so that [ErrNoEffect],
 // [HeldError] and [Permanent] work as they do after [Worker.Do]. If fn ignores a request's
 // failure, Call still returns it, unless fn then makes another request with an effect.
+// That request counts as a fallback. A recorded failure is returned at once, so requests that
+// overlapped in one run may follow each other in the next: fn should return the errors that matter.
 //
 // If fn sends several requests that have effects, such as one for each recipient, their
 // actions are named NAME, NAME~2, NAME~3 and so on. When fn runs again, each request is
@@ -232,24 +234,23 @@ func (c *sdkCall) send(req *http.Request, svc *service, n int, want engine.Reque
 		release() // before the client sees the end of a stream, and fn returns
 		live.End(err)
 	}
-	done := make(chan error, 1)
+	var err error
+	done := make(chan struct{})
 	go func() {
-		_, err := c.w.do(ctx, c.job, want, conclude)
+		defer close(done)
+		_, err = c.w.do(ctx, c.job, want, conclude)
 		if ctx.Err() == nil || errors.Is(err, ErrClosed) || errors.Is(err, errMisplaced) {
 			release() // conclude may not have been called
 		}
-		done <- err
 	}()
-	select {
-	case <-live.Opened():
+	if resp := live.WaitStream(done); resp != nil {
 		context.AfterFunc(c.running, live.Detach) // the caller may never read the rest
-		return live.Stream(), nil
-	case err := <-done:
-		select {
-		case <-live.Ended():
-		default: // the client has canceled the request, or the call was not allowed
-			return nil, err
-		}
+		return resp, nil
+	}
+	select {
+	case <-live.Ended():
+	default: // the client has canceled the request, or the call was not allowed
+		return nil, err
 	}
 	if end.err != nil {
 		return nil, end.err

@@ -2,16 +2,20 @@ package intentlog
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/remote"
 )
 
 // requests are the requests with effects that the result of a [Worker.Call] must account for. A
 // request is dropped once a later one follows it: the function had its response or error, and
-// chose to go on. Requests that overlap say nothing about each other.
+// chose to go on. Requests that overlap say nothing about each other. A stream overlaps with a
+// later request if the client reads more of it.
 type requests struct {
 	mu   sync.Mutex
 	list []*request
@@ -23,29 +27,41 @@ type request struct {
 	intent intent.Intent
 	ended  bool // the client has received a response, or err
 	err    error
+
+	progress *atomic.Int64 // of a streamed response, or nil
+	followed int64         // progress when the latest request began, or -1
 }
 
-// enter notes that a request begins. It returns the function to call with the client's error.
-func (c *sdkCall) enter(svc *remote.Service, in intent.Intent) (leave func(error)) {
+// enter notes that a request begins. It returns the function to call with what the client gets.
+func (c *sdkCall) enter(svc *remote.Service, in intent.Intent) (leave func(*http.Response, error)) {
 	all := &c.requests
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if c.running.Err() != nil { // the request will fail, and has no part in the result
-		return func(error) {}
+		return func(*http.Response, error) {}
 	}
-	r := &request{svc: svc, intent: in}
-	all.list = append(slices.DeleteFunc(all.list, func(old *request) bool { return old.ended }), r)
-	return func(err error) {
+	r := &request{svc: svc, intent: in, followed: -1}
+	all.list = slices.DeleteFunc(all.list, func(old *request) bool { return old.ended && old.progress == nil })
+	for _, old := range all.list {
+		if old.progress != nil {
+			old.followed = old.progress.Load()
+		}
+	}
+	all.list = append(all.list, r)
+	return func(resp *http.Response, err error) {
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		r.ended, r.err = true, err
+		if resp != nil {
+			r.progress = httpcall.Progress(resp)
+		}
 	}
 }
 
 // refuse notes a request that can't be recorded, and returns its error. c may be nil.
 func (c *sdkCall) refuse(err error) error {
 	if c != nil {
-		c.enter(nil, intent.Intent{})(err)
+		c.enter(nil, intent.Intent{})(nil, err)
 	}
 	return err
 }
@@ -56,6 +72,9 @@ func (c *sdkCall) failure() error {
 	c.requests.mu.Lock()
 	defer c.requests.mu.Unlock()
 	for _, r := range slices.Backward(c.requests.list) {
+		if r.progress != nil && r.progress.Load() == r.followed {
+			continue
+		}
 		done, err := false, r.err
 		for _, p := range c.parts {
 			if r.svc != nil && r.svc.Matches(p.intent, r.intent) {

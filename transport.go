@@ -154,7 +154,7 @@ func (t *transport) roundTrip(req *http.Request) (*http.Response, error) {
 	}
 	leave := call.enter(svc.Service, want.Intent)
 	resp, err := call.perform(req, svc, want)
-	leave(err)
+	leave(resp, err)
 	return resp, err
 }
 

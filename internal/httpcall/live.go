@@ -41,12 +41,18 @@ func NewLive(req *http.Request, action string) *Live {
 // Context returns a context that carries l to [Service.Send].
 func (l *Live) Context() context.Context { return context.WithValue(l.req.Context(), liveKey{}, l) }
 
-// Opened returns a channel that is closed when [Live.Stream] is available.
-func (l *Live) Opened() <-chan struct{} { return l.opened }
-
-// Stream returns the response that is being streamed. Its body ends with the error
-// passed to [Live.End], or with io.EOF. A complete refusal also ends with io.EOF.
-func (l *Live) Stream() *http.Response { return l.stream }
+// WaitStream waits until a stream opens or done is closed. It returns the streamed response,
+// or nil if there is none. The body ends with the error passed to [Live.End], or with io.EOF.
+// A complete refusal also ends with io.EOF.
+func (l *Live) WaitStream(done <-chan struct{}) *http.Response {
+	select {
+	case <-l.opened:
+	case <-done: // a stream without data can open and end before this goroutine runs
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stream
+}
 
 // End marks the call as ended. err is a failure that the response does not show, or nil.
 func (l *Live) End(err error) {
@@ -226,10 +232,20 @@ func signed(h http.Header) bool {
 // stream is the body of a streamed response.
 type stream struct {
 	*io.PipeReader
-	live *Live
-	stop func() bool
-	end  func()
-	over atomic.Bool // the client has read to the end
+	live  *Live
+	stop  func() bool
+	end   func()
+	over  atomic.Bool // the client has read to the end
+	reads atomic.Int64
+}
+
+// Progress returns a counter that grows whenever the client reads data from resp, or finds its
+// end. It returns nil if resp is not streamed.
+func Progress(resp *http.Response) *atomic.Int64 {
+	if s, ok := resp.Body.(*stream); ok {
+		return &s.reads
+	}
+	return nil
 }
 
 // errClosed tells the sender that the client has closed the body.
@@ -242,6 +258,9 @@ const drainTime = 250 * time.Millisecond
 // Read returns io.EOF once the response is complete and recorded.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.PipeReader.Read(p)
+	if n > 0 || err == io.EOF && !s.over.Load() {
+		s.reads.Add(1)
+	}
 	if err == io.EOF {
 		<-s.live.done
 		err = cmp.Or(s.live.err, err)

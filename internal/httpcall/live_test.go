@@ -23,6 +23,7 @@ type client struct {
 	s         *httpcall.Service
 	responses []decide.Response
 	err       error // the worker's own failure, if any
+	late      bool  // the call ends before the client waits for a stream
 }
 
 var errHeld = errors.New("held")
@@ -44,22 +45,24 @@ func (c *client) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 	}
 	live := httpcall.NewLive(req, action)
-	done := make(chan decide.Response, 1)
+	var a decide.Response
+	done := make(chan struct{})
 	go func() {
-		a := decide.Send(context.WithoutCancel(live.Context()), c.s.Send, r)
+		defer close(done)
+		a = decide.Send(context.WithoutCancel(live.Context()), c.s.Send, r)
 		c.responses = append(c.responses, a)
 		live.End(c.err)
-		done <- a
 	}()
-	select {
-	case <-live.Opened():
-		return live.Stream(), nil
-	case a := <-done:
-		if a.Result != decide.Accepted {
-			err = errHeld
-		}
-		return live.Response(a.Result == decide.Accepted), err
+	if c.late {
+		<-done
 	}
+	if resp := live.WaitStream(done); resp != nil {
+		return resp, nil
+	}
+	if a.Result != decide.Accepted {
+		err = errHeld
+	}
+	return live.Response(a.Result == decide.Accepted), err
 }
 
 func (c *client) post(t *testing.T, body string, header ...string) (*http.Response, error) {
@@ -311,10 +314,14 @@ func TestStreamRecordedBeforeEOF(t *testing.T) {
 	c := &client{err: errors.New("the log is full"), s: serve(t, httpcall.Service{}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 	})}
-	resp, err := c.post(t, "")
-	require.NoError(t, err)
-	_, err = io.ReadAll(resp.Body)
-	require.ErrorIs(t, err, c.err)
+	for i := range 40 { // select chooses at random if the stream has both opened and ended
+		c.late = i > 0
+		resp, err := c.post(t, "")
+		require.NoError(t, err)
+		require.NotNil(t, resp)
+		_, err = io.ReadAll(resp.Body)
+		require.ErrorIs(t, err, c.err)
+	}
 }
 
 func TestStreamLastEvent(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -117,5 +118,87 @@ func TestCallHedgedStream(t *testing.T) {
 		require.Equal(t, int32(1), sent.Load())
 		_, err := w.Receipt(t.Context(), "order", "chat")
 		require.NoError(t, err)
+	})
+}
+
+// A request is no fallback for a stream that the client goes on reading.
+func TestCallRefusedStream(t *testing.T) {
+	contract := receipt.Contract{HTTP: receipt.HTTP{ParseResponse: func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
+		if a.Code == 200 {
+			return nil, receipt.ErrRejected
+		}
+		return nil, nil
+	}}}
+	target := intentlog.Target{Base: "https://bot.example", Contract: contract, Transport: roundTrip(func(req *http.Request) (*http.Response, error) {
+		if req.URL.Path != "/stream" {
+			return status(201), nil
+		}
+		resp := status(200, "Content-Type", "text/event-stream")
+		resp.Body, resp.ContentLength = io.NopCloser(strings.NewReader("event: error\n\n")), -1
+		return resp, nil
+	})}
+	for name, c := range map[string]struct {
+		steps string // a starts another request; the other letters act on the stream
+		fails bool
+	}{
+		"overlapped":            {"arc", true},
+		"end_overlapped":        {"earc", true},
+		"fallback_after_event":  {"eac", false},
+		"fallback_after_end":    {"rarc", false},
+		"fallback_after_cancel": {"xarc", false},
+		"fallback_after_close":  {"ca", false},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			w := open(t, memstore.New(), "w", target)
+			err := w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
+				streaming, cancel := context.WithCancel(ctx)
+				defer cancel()
+				resp, err := w.ClientFor(streaming).Post("https://bot.example/stream", "text/plain", nil)
+				require.NoError(t, err)
+				for _, step := range c.steps {
+					switch step {
+					case 'e': // the only event, but not io.EOF
+						_, _ = resp.Body.Read(make([]byte, 100))
+					case 'x':
+						cancel()
+					case 'r':
+						_, _ = io.ReadAll(resp.Body)
+					case 'c':
+						_ = resp.Body.Close()
+					case 'a':
+						launch(ctx, w, "a")
+					}
+				}
+				time.Sleep(time.Second)
+				return nil
+			})
+			if c.fails {
+				require.ErrorContains(t, err, "rejected")
+				require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+			} else {
+				require.NoError(t, err)
+			}
+		})
+	}
+}
+
+// Only its response shows that this request is a login. It has no effect, so it can't fail the call.
+func TestCallAbandonedLogin(t *testing.T) {
+	runBubble(t, "overlapped", func(t *testing.T) {
+		w := open(t, memstore.New(), "w", intentlog.Target{Base: "https://bot.example", Transport: roundTrip(func(req *http.Request) (*http.Response, error) {
+			time.Sleep(time.Second)
+			resp := status(201, "Content-Type", "application/json")
+			if req.URL.Path == "/gate/login" {
+				resp.Body, resp.ContentLength = io.NopCloser(strings.NewReader(`{"token":"ghs_secret","expires_in":60}`)), -1
+			}
+			return resp, nil
+		})})
+		require.NoError(t, w.Call(t.Context(), "order", "mail", func(ctx context.Context) error {
+			impatient, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			defer cancel()
+			go func() { _ = postUnread(impatient, w, "https://bot.example/gate/login") }()
+			time.Sleep(100 * time.Millisecond)
+			return postUnread(ctx, w, "https://bot.example/mails")
+		}))
 	})
 }
