@@ -235,8 +235,8 @@ type stream struct {
 	live  *Live
 	stop  func() bool
 	end   func()
-	over  atomic.Bool // the client has read to the end
-	reads atomic.Int64
+	over  atomic.Bool  // the client has read to the end
+	reads atomic.Int64 // see Progress
 }
 
 // Progress returns a counter that grows whenever the client reads data from resp, or finds its

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -133,9 +132,7 @@ func TestCallRefusedStream(t *testing.T) {
 		if req.URL.Path != "/stream" {
 			return status(201), nil
 		}
-		resp := status(200, "Content-Type", "text/event-stream")
-		resp.Body, resp.ContentLength = io.NopCloser(strings.NewReader("event: error\n\n")), -1
-		return resp, nil
+		return respondWith(200, "Content-Type", "text/event-stream", "event: error\n\n")(), nil
 	})}
 	for name, c := range map[string]struct {
 		steps string // a starts another request; the other letters act on the stream
@@ -187,11 +184,10 @@ func TestCallAbandonedLogin(t *testing.T) {
 	runBubble(t, "overlapped", func(t *testing.T) {
 		w := open(t, memstore.New(), "w", intentlog.Target{Base: "https://bot.example", Transport: roundTrip(func(req *http.Request) (*http.Response, error) {
 			time.Sleep(time.Second)
-			resp := status(201, "Content-Type", "application/json")
 			if req.URL.Path == "/gate/login" {
-				resp.Body, resp.ContentLength = io.NopCloser(strings.NewReader(`{"token":"ghs_secret","expires_in":60}`)), -1
+				return respondWith(201, "Content-Type", "application/json", `{"token":"ghs_secret","expires_in":60}`)(), nil
 			}
-			return resp, nil
+			return status(201), nil
 		})})
 		require.NoError(t, w.Call(t.Context(), "order", "mail", func(ctx context.Context) error {
 			impatient, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
