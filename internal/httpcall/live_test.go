@@ -21,6 +21,7 @@ import (
 // client saves and sends requests as a worker does, and records the results.
 type client struct {
 	s         *httpcall.Service
+	live      *httpcall.Live // of the last request
 	responses []decide.Response
 	err       error // the worker's own failure, if any
 	late      bool  // the call ends before the client waits for a stream
@@ -45,6 +46,7 @@ func (c *client) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 	}
 	live := httpcall.NewLive(req, action)
+	c.live = live
 	var a decide.Response
 	done := make(chan struct{})
 	go func() {
@@ -321,6 +323,40 @@ func TestStreamRecordedBeforeEOF(t *testing.T) {
 		require.NotNil(t, resp)
 		_, err = io.ReadAll(resp.Body)
 		require.ErrorIs(t, err, c.err)
+	}
+}
+
+// The connection's end doesn't replace the last event, and that doesn't replace ParseResponse.
+func TestStreamEndOfConnection(t *testing.T) {
+	const last = "data: [DONE]\n\n"
+	long := strings.Repeat("data: "+strings.Repeat("x", 1<<10)+"\n\n", 17<<10)
+	byStatus := func(receipt.Request, receipt.Response) (*receipt.Receipt, error) { return nil, nil }
+	for name, row := range map[string]struct {
+		body   string
+		parse  func(receipt.Request, receipt.Response) (*receipt.Receipt, error)
+		result decide.Result
+	}{
+		"complete":          {last, nil, decide.Accepted},
+		"complete_parsed":   {last, byStatus, decide.Accepted},
+		"empty":             {"", nil, decide.Lost},
+		"truncated":         {"data: x\n\nda", nil, decide.Lost},
+		"JSON":              {"{}", byStatus, decide.Lost},
+		"long":              {long + last, nil, decide.Accepted},
+		"too_long_to_parse": {long + last, byStatus, decide.Lost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := httpcall.Service{HTTP: receipt.HTTP{StreamEnd: "[DONE]", ParseResponse: row.parse}}
+			c := &client{s: serve(t, s, func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "text/event-stream")
+				w.Header().Set("Transfer-Encoding", "identity") // the body ends with the connection
+				_, _ = io.WriteString(w, row.body)
+			})}
+			resp, err := c.post(t, "")
+			require.NoError(t, err)
+			_, _ = io.Copy(io.Discard, resp.Body)
+			<-c.live.Ended()
+			require.Equal(t, row.result, c.responses[0].Result)
+		})
 	}
 }
 

@@ -48,12 +48,16 @@ func (s *Service) read(r receipt.Request, resp *http.Response, live *Live, sendi
 func (s *Service) conclude(r receipt.Request, resp, inner *http.Response, live *Live, b *responseBuffer, err error) decide.Response {
 	err = b.idle.cause(err)
 	switch {
-	case b.streaming && s.HTTP.StreamEnd == headersSuffice, b.end != nil && b.end.found:
+	case b.end != nil && b.end.found:
 		err = nil
+	case b.end != nil && (err == nil || errors.Is(err, wire.ErrNoEnd)):
+		err = errors.New("the stream ended without its last event")
 	case errors.Is(err, wire.ErrNoEnd) && (!b.judged || json.Valid(b.buf.Bytes())):
 		err = nil // the headers suffice, or the body is complete JSON
-	case err == nil && b.end != nil:
-		err = errors.New("the stream ended without its last event")
+	}
+	switch {
+	case b.streaming && s.HTTP.StreamEnd == headersSuffice:
+		err = nil
 	case err == nil && b.judged && b.n > maxRead:
 		err = fmt.Errorf("body of %d bytes is too long to parse", b.n)
 	}
