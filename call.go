@@ -36,6 +36,7 @@ import (
 // failure, Call still returns it, unless fn then makes another request with an effect.
 // That request counts as a fallback. A recorded failure is returned at once, so requests that
 // overlapped in one run may follow each other in the next: fn should return the errors that matter.
+// If fn fails while a request is in progress, Call doesn't wait, and its error lacks that outcome.
 //
 // If fn sends several requests that have effects, such as one for each recipient, their
 // actions are named NAME, NAME~2, NAME~3 and so on. When fn runs again, each request is

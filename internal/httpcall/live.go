@@ -239,8 +239,8 @@ type stream struct {
 	reads atomic.Int64 // see Progress
 }
 
-// Progress returns a counter that grows whenever the client reads data from resp, or finds its
-// end. It returns nil if resp is not streamed.
+// Progress returns a counter that grows whenever the client reads data from resp, or finds that it
+// has ended or broken off. It returns nil if resp is not streamed.
 func Progress(resp *http.Response) *atomic.Int64 {
 	if s, ok := resp.Body.(*stream); ok {
 		return &s.reads
@@ -258,7 +258,8 @@ const drainTime = 250 * time.Millisecond
 // Read returns io.EOF once the response is complete and recorded.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.PipeReader.Read(p)
-	if n > 0 || err == io.EOF && !s.over.Load() {
+	left := err == io.ErrClosedPipe || s.live.req.Context().Err() != nil // the client caused the error
+	if n > 0 || !s.over.Load() && (err == io.EOF || err != nil && !left) {
 		s.reads.Add(1)
 	}
 	if err == io.EOF {

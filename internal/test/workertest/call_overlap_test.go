@@ -144,6 +144,7 @@ func TestCallRefusedStream(t *testing.T) {
 		"fallback_after_end":    {"rarc", false},
 		"fallback_after_cancel": {"xarc", false},
 		"fallback_after_close":  {"ca", false},
+		"read_after_close":      {"car", false},
 	} {
 		runBubble(t, name, func(t *testing.T) {
 			w := open(t, memstore.New(), "w", target)
@@ -177,6 +178,31 @@ func TestCallRefusedStream(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCallStreamBreaksDuringOtherRequest(t *testing.T) {
+	runBubble(t, "overlapped", func(t *testing.T) {
+		contract := receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrRejected }}
+		w := open(t, memstore.New(), "w", intentlog.Target{Base: "https://bot.example", Contract: contract, Transport: roundTrip(func(req *http.Request) (*http.Response, error) {
+			if req.URL.Path != "/stream" {
+				return status(201), nil
+			}
+			body, service := io.Pipe()
+			time.AfterFunc(time.Second, func() { _ = service.CloseWithError(io.ErrUnexpectedEOF) })
+			resp := status(200, "Content-Type", "text/event-stream")
+			resp.Body = body
+			return resp, nil
+		})})
+		err := w.Call(t.Context(), "order", "chat", func(ctx context.Context) error {
+			go func() { _, _, _, _ = post(ctx, w.Client(), "https://bot.example/stream", "x") }()
+			time.Sleep(100 * time.Millisecond)
+			launch(ctx, w, "a")
+			time.Sleep(time.Minute)
+			return nil
+		})
+		require.ErrorContains(t, err, "rejected")
+		require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+	})
 }
 
 // Only its response shows that this request is a login. It has no effect, so it can't fail the call.
