@@ -2,7 +2,6 @@ package intentlog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -52,12 +51,11 @@ func (b *bookmark) add(job, event string, at time.Time) {
 
 // restore continues the bookmark of an earlier process. It returns [store.ErrLogRegressed]
 // if the log lacks one of its events, unless the event's job may have been deleted since.
-// If no event is left to check, it returns another error.
+// A log that has deleted an event of that time or a later one is no older than the bookmark.
 func (b *bookmark) restore(ctx context.Context, log store.Store, text string) error {
 	if text == "" {
 		return nil
 	}
-	proved := false
 	for part := range strings.SplitSeq(text, " ") {
 		at, event, _ := strings.Cut(part, "@")
 		ms, err := strconv.ParseInt(at, 10, 64)
@@ -69,9 +67,8 @@ func (b *bookmark) restore(ctx context.Context, log store.Store, text string) er
 		if err != nil {
 			return err
 		}
+		b.add(job, event, time.UnixMilli(ms))
 		if slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == event }) {
-			b.add(job, event, time.UnixMilli(ms))
-			proved = true
 			continue
 		}
 		if h.Events > 0 && h.Records[0].CommitMS >= ms {
@@ -85,9 +82,6 @@ func (b *bookmark) restore(ctx context.Context, log store.Store, text string) er
 		if h.Deleted.IsZero() || ms > h.Deleted.UnixMilli() {
 			return fmt.Errorf("bookmark: %w: event %q is missing", store.ErrLogRegressed, event)
 		}
-	}
-	if !proved {
-		return errors.New("bookmark is too old: all of its jobs were deleted")
 	}
 	return nil
 }

@@ -6,13 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/joblock"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // The errors of a call, for use with errors.Is. After any other error, such as a [HeldError]
@@ -20,7 +22,8 @@ import (
 // let [Worker.Run] find out.
 var (
 	// ErrNoEffect reports that the action had no effect and never will. Every
-	// [RejectedError] matches it, and so does an intent.ErrInvalid from a call.
+	// [RejectedError] matches it, and so does the error for a request that is invalid and
+	// not in the log.
 	ErrNoEffect = errors.New("the action had no effect")
 	// ErrAbandoned reports that the outcome can't be determined, and that the worker
 	// sends nothing more. Only a target with [InDoubt] set returns it.
@@ -32,28 +35,40 @@ var (
 	// ErrActionReused reports that the name was already used for an effect in the
 	// same run of a job, or in the same [Worker.Call]. Use a new name for each
 	// effect.
-	ErrActionReused = errors.New("action name already used in this run")
-	// ErrCallIncomplete reports that the first requests of a [Worker.Call] took effect,
-	// and that a further one was not sent. Only [Worker.Receipt] returns it.
-	ErrCallIncomplete = errors.New("call is incomplete")
+	ErrActionReused = sdkcall.ErrActionReused
+	// ErrUnexpectedRequest reports that [Worker.Client] has refused a request that is neither
+	// the action of a [Worker.Call] nor without effect. That request was not sent. The
+	// action may have been.
+	ErrUnexpectedRequest = sdkcall.ErrUnexpectedRequest
+	// ErrNoRequest reports that the function of a [Worker.Call] returned nil without making
+	// its request. The SDK may have sent it with another HTTP client.
+	ErrNoRequest = errors.New("the function made no matching request with the worker's client")
 	// ErrJobDone reports that the job has finished. The call sent nothing.
 	ErrJobDone = engine.ErrJobDone
 	// ErrJobDeleted reports that the job was deleted during the call, or lost events
 	// because an older copy of the log was restored.
 	ErrJobDeleted = engine.ErrJobDeleted
-	// ErrJobActive reports that a job can't be deleted because it is still open.
-	ErrJobActive = store.ErrJobActive
 	// ErrJobCycle reports a deadlock: the functions of two jobs call each other's
 	// jobs.
-	ErrJobCycle = joblock.ErrCycle
-
-	// ErrNotHeld reports that the hold has already ended, or never existed.
-	ErrNotHeld = engine.ErrNotHeld
-	// ErrUnknownTarget reports that the worker has no target with this name. Nothing
-	// was recorded.
-	ErrUnknownTarget = errors.New("unknown target")
+	ErrJobCycle = engine.ErrJobCycle
+	// ErrUnknownTarget reports that the worker has no target with this name, or that
+	// Options.FindTarget has failed. Nothing was recorded.
+	ErrUnknownTarget = engine.ErrUnknownTarget
 	// ErrClosed reports that the worker is closed.
 	ErrClosed = errors.New("worker is closed")
+)
+
+// The errors of [Worker.Resolve], [Worker.Cancel] and [Worker.Report]. The log is unchanged.
+var (
+	// ErrNotHeld reports that the hold has already ended, or never existed.
+	ErrNotHeld = engine.ErrNotHeld
+	// ErrTooLate reports that an action can't be canceled, because a request may have arrived.
+	ErrTooLate = decide.ErrTooLate
+	// ErrJobBusy reports that another worker has been processing the job for a minute. Try again.
+	ErrJobBusy = engine.ErrJobBusy
+	// ErrContradicted reports that a service has reported the failure of an action that is
+	// confirmed, or the result of another object than the pending one.
+	ErrContradicted = decide.ErrContradicted
 )
 
 // errMisplaced reports a call from a function that may not make it. The action's outcome
@@ -63,49 +78,37 @@ var errMisplaced = errors.New("call not allowed here")
 // Permanent reports whether calling again with the same arguments can't succeed. A queue
 // consumer should then park the message instead of requesting redelivery.
 func Permanent(err error) bool {
-	if errors.As(err, new(*RejectedError)) {
+	if _, ok := errors.AsType[*RejectedError](err); ok {
 		return true
 	}
-	for _, final := range []error{ErrNoEffect, intent.ErrInvalid, ErrAbandoned, ErrMismatch, ErrActionReused, ErrJobDone, ErrJobDeleted, ErrJobCycle, errMisplaced} {
-		if errors.Is(err, final) {
-			return true
-		}
+	return slices.ContainsFunc([]error{
+		ErrNoEffect, ErrAbandoned, ErrMismatch, ErrActionReused, ErrUnexpectedRequest, ErrNoRequest, ErrJobDone, ErrJobDeleted, ErrJobCycle,
+		ErrTooLate, ErrContradicted, intent.ErrInvalid, receipt.ErrNoBody, errMisplaced,
+	}, func(final error) bool { return errors.Is(err, final) })
+}
+
+// errorOf converts the results of the engine to the error of [Worker.Do].
+func errorOf(out engine.Outcome, err error) error {
+	action := out.Request.Intent.Action
+	switch {
+	case err != nil:
+		return err
+	case out.Status == history.Pending:
+		return &PendingError{Action: action, Receipt: out.Receipt, Waiting: out.Waiting}
+	case out.Status == history.Confirmed:
+		return nil
+	case out.Status == history.Rejected:
+		return &RejectedError{Action: action, Reason: out.Reason, Message: out.Message, By: out.By, Response: out.Response}
+	case out.Status == history.Abandoned:
+		return &abandonedError{action, out.Message}
 	}
-	return false
+	return &HeldError{Hold: holdOf(out), Waiting: out.Waiting}
 }
 
-// Hold is an action whose outcome is unknown, so that the worker sends nothing more.
-type Hold struct {
-	receipt.Request
-	ID           string         // identifies the hold, for [Worker.Resolve]
-	Reason       receipt.Reason // why the outcome is unknown
-	Message      string         // the error that caused the hold; at most 256 bytes
-	Since        time.Time      // when the action was held
-	LastChecked  time.Time      // last lookup by this process; zero if there was none
-	AutoResolves bool           // whether [Worker.Run] may resolve it without an operator
-}
-
-// String returns the action ID, the reason and the message.
-func (h Hold) String() string {
-	name := cmp.Or(h.Intent.Action, h.Job) // a corrupt job has no readable action
-	if h.Message == "" {
-		return fmt.Sprintf("%s is held (%s)", name, string(h.Reason))
-	}
-	return fmt.Sprintf("%s is held (%s): %s", name, string(h.Reason), h.Message)
-}
-
-// LogValue returns the text of String, without the payload.
-func (h Hold) LogValue() slog.Value { return slog.StringValue(h.String()) }
-
-// MarshalJSON encodes the text of String, without the payload.
-func (h Hold) MarshalJSON() ([]byte, error) { return json.Marshal(h.String()) }
-
-// GoString omits the payload from %#v.
-func (h Hold) GoString() string { return "intentlog.Hold{" + h.String() + "}" }
-
-// HeldError reports that the outcome is not known yet. [Worker.Run] keeps checking, and
-// Options.OnHold alerts an operator. Don't retry under another name: the request could take
-// effect twice.
+// HeldError reports that the action has no outcome yet, and that nothing is sent for now.
+// [Worker.Run] keeps checking, and Options.OnHold alerts an operator. If MayHaveArrived is false,
+// no request was processed so far, but Run will send one. In neither case retry under another
+// name: the request could take effect twice. [Worker.Cancel] may withdraw it.
 type HeldError struct {
 	Hold
 	// Waiting is the ID of the requested action, if an earlier action of the job is
@@ -129,41 +132,92 @@ func (e *HeldError) MarshalJSON() ([]byte, error) { return json.Marshal(e.Error(
 // Unwrap returns the [receipt.Reason].
 func (e *HeldError) Unwrap() error { return e.Reason }
 
-// RejectedError reports that the service rejected the request permanently, without an
-// effect. It matches [ErrNoEffect].
+// PendingError reports that the service has accepted the request, and that the result comes later.
+// The request is never sent again. [Worker.Run] polls the contract's Lookup, and [Worker.Report]
+// takes what a webhook says. It matches [receipt.ErrPending], unless Waiting is set.
+type PendingError struct {
+	Action  string           // the ID of the pending action
+	Receipt *receipt.Receipt // the service's response, with its Reference
+	// Waiting is the ID of the requested action, if an earlier action of the job is the one that
+	// is pending. The request of the waiting action was not sent.
+	Waiting string
+}
+
+func (e *PendingError) Error() string {
+	if e.Waiting != "" {
+		return fmt.Sprintf("action %q waits: %s is pending", e.Waiting, e.Action)
+	}
+	return fmt.Sprintf("action %q is pending", e.Action)
+}
+
+// Is reports whether target is [receipt.ErrPending], and the requested action is the pending one.
+func (e *PendingError) Is(target error) bool { return target == receipt.ErrPending && e.Waiting == "" }
+
+// RejectedError reports that the action had no effect and never will: the service or an operator
+// rejected it, it expired, or it was canceled. It matches [ErrNoEffect], and not
+// [receipt.ErrRejected].
 type RejectedError struct {
 	Action   string           // the action's ID
+	Reason   receipt.Reason   // ReasonRejected, ReasonExpired or ReasonCanceled
 	Message  string           // the service's message, or the operator's reason
-	By       string           // the operator who rejected the action; empty if the service did
+	By       string           // the operator who decided; empty if there is none
 	Response receipt.Response // the service's last response, if any
 }
 
 func (e *RejectedError) Error() string {
+	text := fmt.Sprintf("action %q %s", e.Action, cmp.Or(e.Reason, receipt.ReasonRejected))
 	if e.By != "" {
-		return fmt.Sprintf("action %q rejected by %s: %s", e.Action, e.By, e.Message)
+		text += " by " + e.By
 	}
-	return fmt.Sprintf("action %q rejected: %s", e.Action, e.Message)
+	return strings.TrimSuffix(text+": "+e.Message, ": ")
 }
 
 // Is reports whether target is [ErrNoEffect].
 func (e *RejectedError) Is(target error) bool { return target == ErrNoEffect }
 
-// abandoned adds an action ID and a reason to [ErrAbandoned].
-type abandoned struct{ action, message string }
+// abandonedError adds an action ID and a reason to [ErrAbandoned].
+type abandonedError struct{ action, message string }
 
-func (e *abandoned) Error() string {
-	return fmt.Sprintf("action %q: %s: %s", e.action, ErrAbandoned, e.message)
+func (e *abandonedError) Error() string {
+	return strings.TrimSuffix(fmt.Sprintf("action %q: %s: %s", e.action, ErrAbandoned, e.message), ": ")
 }
-func (e *abandoned) Unwrap() error { return ErrAbandoned }
+func (e *abandonedError) Unwrap() error { return ErrAbandoned }
 
-// noEffect makes an error match [ErrNoEffect] too.
-type noEffect struct{ error }
+// withoutNoEffect returns an error like err that doesn't match [ErrNoEffect]. It is for the errors
+// of user code, which may be those of other actions.
+func withoutNoEffect(err error) error {
+	if errors.Is(err, ErrNoEffect) {
+		return &maskedError{err}
+	}
+	return err
+}
 
-func (e noEffect) Unwrap() error        { return e.error }
-func (e noEffect) Is(target error) bool { return target == ErrNoEffect }
+type maskedError struct{ err error }
 
-// notInLog reports that the log has no such action. It matches [receipt.ErrAbsent].
-type notInLog struct{ action string }
+func (e *maskedError) Error() string        { return e.err.Error() }
+func (e *maskedError) Is(target error) bool { return target != ErrNoEffect && errors.Is(e.err, target) }
+func (e *maskedError) As(target any) bool   { return errors.As(e.err, target) }
 
-func (e *notInLog) Error() string        { return fmt.Sprintf("action %q is not in the log", e.action) }
-func (e *notInLog) Is(target error) bool { return target == receipt.ErrAbsent }
+// joinErrors is like errors.Join, but its text is one line, and has each message once.
+func joinErrors(errs ...error) error {
+	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) < 2 {
+		return cmp.Or(errs...)
+	}
+	return &joinedError{errs}
+}
+
+type joinedError struct{ errs []error }
+
+func (e *joinedError) Unwrap() []error { return e.errs }
+
+func (e *joinedError) Error() string {
+	var texts []string
+	for _, err := range e.errs {
+		text := err.Error()
+		texts = slices.DeleteFunc(texts, func(earlier string) bool { return strings.Contains(text, earlier) })
+		if !slices.ContainsFunc(texts, func(earlier string) bool { return strings.Contains(earlier, text) }) {
+			texts = append(texts, text)
+		}
+	}
+	return strings.Join(texts, "; ")
+}

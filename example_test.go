@@ -60,8 +60,8 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 			fmt.Fprintln(rw, "paid")
 		case errors.Is(err, intentlog.ErrNoEffect):
 			http.Error(rw, "not paid", http.StatusPaymentRequired)
-		default: // not known yet: ask again later
-			http.Error(rw, "pending", http.StatusAccepted)
+		default: // pending at the service, or not known yet
+			http.Error(rw, "ask again later", http.StatusAccepted)
 		}
 	})
 	return http.Serve(listener, nil)

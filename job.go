@@ -18,11 +18,11 @@ import (
 // Job is one run of a function by [Worker.Job]. Its methods are safe for concurrent use,
 // and run one at a time.
 type Job struct {
-	w    *Worker
-	id   string
-	run  *engine.Program
-	over atomic.Bool // the function has returned
-	done sync.Map    // names of the actions that took effect in this run
+	w        *Worker
+	id       string
+	run      *engine.Program
+	returned atomic.Bool // the function has returned
+	done     sync.Map    // names of the actions that took effect in this run
 }
 
 // jobKey is the context key of a *Job. Runs of different jobs may be nested.
@@ -31,7 +31,7 @@ type jobKey struct {
 	job string
 }
 
-type computing struct{} // context key set within the function of Compute
+type computeKey struct{} // context key set within the function of Compute
 
 // runOf returns the run of the job that ctx belongs to, or nil.
 func runOf(ctx context.Context, w *Worker, job string) *Job {
@@ -44,9 +44,11 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // and actions that are done return their recorded outcomes.
 //
 // The job finishes when fn returns nil, a [RejectedError] or [ErrAbandoned], and no action
-// is open. Later calls return the same result without running fn. If an action is open
-// when fn returns, Job returns its [HeldError]. After any other error, call Job again to
-// continue; [Worker.Unfinished] lists such jobs.
+// is open. Later calls return the same result without running fn, or [ErrJobDone] if a late
+// receipt has confirmed the action at which fn stopped. If an action is open when fn
+// returns, Job returns its [HeldError] or [PendingError]. Call Job again to continue
+// once that action has ended, and after any other error: [Worker.Unfinished] lists such jobs.
+// The error of a job never matches [ErrNoEffect], because other actions may have taken effect.
 //
 // To use an SDK in fn, see [Job.Call].
 func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *Job) error) error {
@@ -58,7 +60,7 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 		return err
 	}
 	w.heartbeat.Wake(ctx)
-	under, run, err := w.engine.Begin(ctx, job)
+	locked, run, err := w.engine.Begin(ctx, job)
 	if err != nil {
 		leave()
 		return err
@@ -75,77 +77,88 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 		case <-ctx.Done(): // a request in flight may take long
 		}
 	}()
-	if refusal, over, err := run.Ended(); over || err != nil {
-		if refusal != nil {
-			_, err = ending(*refusal, nil)
-			err = whole(err)
+	if refusal, finished := run.Ended(); finished {
+		if refusal == nil {
+			return nil
 		}
-		return err
+		if refusal.Status == history.Confirmed { // by a late receipt; the rest of fn has never run
+			return fmt.Errorf("%w: it stopped at action %q, which took effect after all", ErrJobDone, refusal.Request.Intent.Action)
+		}
+		return withoutNoEffect(errorOf(*refusal, nil))
 	}
 	j := &Job{w: w, id: job, run: run}
-	return w.finish(under, j, j.call(under, fn))
+	return j.finish(locked, j.call(locked, fn))
 }
 
 func (j *Job) call(ctx context.Context, fn func(context.Context, *Job) error) error {
-	defer j.over.Store(true) // goroutines that fn started can't use the job any more
-	return fn(context.WithValue(ctx, jobKey{j.w, j.id}, j), j)
+	defer j.returned.Store(true) // goroutines that fn started can't use the job any more
+	return fn(j.within(ctx), j)
 }
 
-// finish records that the job has finished, if err allows it, and returns the result of
-// the run.
-func (w *Worker) finish(ctx context.Context, j *Job, err error) error {
+// within returns a context in which the worker's calls for the job belong to this run.
+func (j *Job) within(ctx context.Context) context.Context {
+	return context.WithValue(ctx, jobKey{j.w, j.id}, j)
+}
+
+// finish records that the job has finished, if the error of its function allows that, and returns
+// the result of the run.
+func (j *Job) finish(ctx context.Context, fnErr error) error {
 	last := ""
-	if rejected, ok := errors.AsType[*RejectedError](err); ok {
+	if rejected, ok := errors.AsType[*RejectedError](fnErr); ok {
 		last = rejected.Action
-	} else if given, ok := errors.AsType[*abandoned](err); ok {
-		last = given.action
+	} else if abandoned, ok := errors.AsType[*abandonedError](fnErr); ok {
+		last = abandoned.action
 	}
-	if _, own := ids.Name(j.id, last); err != nil && !own {
+	if _, isOwn := ids.Name(j.id, last); fnErr != nil && !isOwn {
 		if out, open := j.run.Open(); open {
-			_, err = ending(out, nil)
+			return joinErrors(errorOf(out, nil), withoutNoEffect(fnErr))
 		}
-		return whole(err)
+		return withoutNoEffect(fnErr)
 	}
-	if ended := j.opened(ctx, j.run.Finish(ctx, last)); ended != nil {
-		return ended
+	if err := j.run.Finish(ctx, last); err != nil {
+		return j.blockedError(ctx, err)
 	}
-	return whole(err)
+	return withoutNoEffect(fnErr)
 }
 
-// opened converts an [engine.OpenError] to a [HeldError].
-func (j *Job) opened(ctx context.Context, err error) error {
+// blockedError converts an [engine.OpenError] to the error of the open action.
+func (j *Job) blockedError(ctx context.Context, err error) error {
 	if open, ok := errors.AsType[*engine.OpenError](err); ok {
-		j.w.noteHold(ctx, open.Outcome)
-		_, err = ending(open.Outcome, nil)
+		j.w.runner.Note(ctx, open.Outcome)
+		return errorOf(open.Outcome, nil)
 	}
 	return err
 }
-
-// whole converts an action's error to that of its job. The result doesn't match
-// [ErrNoEffect], because other actions may have taken effect.
-func whole(err error) error {
-	if errors.Is(err, ErrNoEffect) {
-		return &jobError{err}
-	}
-	return err
-}
-
-type jobError struct{ err error }
-
-func (e *jobError) Error() string        { return e.err.Error() }
-func (e *jobError) Is(target error) bool { return target != ErrNoEffect && errors.Is(e.err, target) }
-func (e *jobError) As(target any) bool   { return errors.As(e.err, target) }
 
 // ID returns the job's ID.
 func (j *Job) ID() string { return j.id }
 
-// check returns an error if the job can't be used in ctx, or no longer.
-func (j *Job) check(ctx context.Context) error {
+// checkUse returns an error if an action may not be performed in ctx, or no longer in the run j.
+// j may be nil.
+func checkUse(ctx context.Context, j *Job) error {
 	switch {
-	case ctx.Value(computing{}) != nil:
+	case ctx.Value(computeKey{}) != nil:
 		return fmt.Errorf("%w: inside the function of Compute", errMisplaced)
-	case j.over.Load():
+	case j != nil && j.returned.Load():
 		return fmt.Errorf("%w: the function of job %q has returned", errMisplaced, j.id)
+	}
+	return nil
+}
+
+// useName calls perform, unless the name has been used for an effect in this run. j may be nil.
+func (j *Job) useName(name string, perform func() error) error {
+	if j == nil {
+		return perform()
+	}
+	reused := fmt.Errorf("action %q of job %q: %w", name, j.id, ErrActionReused)
+	if _, done := j.done.Load(name); done {
+		return reused
+	}
+	if err := perform(); err != nil {
+		return err
+	}
+	if _, done := j.done.LoadOrStore(name, true); done { // by another goroutine
+		return reused
 	}
 	return nil
 }
@@ -154,26 +167,13 @@ func (j *Job) check(ctx context.Context) error {
 // for an effect in this run, Do returns [ErrActionReused]. That catches loops that would
 // otherwise skip effects silently.
 func (j *Job) Do(ctx context.Context, name string, in intent.Intent) (*receipt.Receipt, error) {
-	return j.w.do(context.WithValue(ctx, jobKey{j.w, j.id}, j), j.id, wanted(name, in), nil)
+	return j.w.Do(j.within(ctx), j.id, name, in)
 }
 
-func (j *Job) perform(ctx context.Context, want engine.Request) (out engine.Outcome, err error) {
-	if err := j.check(ctx); err != nil {
-		return out, err
-	}
-	if want.Direct { // Call checks the name itself
-		return j.run.Do(ctx, want)
-	}
-	if _, done := j.done.Load(want.Name); done {
-		return out, fmt.Errorf("action %q of job %q: %w", want.Name, j.id, ErrActionReused)
-	}
-	out, err = j.run.Do(ctx, want)
-	if err == nil && out.Waiting == "" && out.Action.Status == history.Confirmed {
-		if _, before := j.done.LoadOrStore(want.Name, true); before { // by another goroutine
-			return out, fmt.Errorf("action %q of job %q: %w", want.Name, j.id, ErrActionReused)
-		}
-	}
-	return out, err
+// Call performs one action of the job with an SDK, like [Worker.Call]. If the name has
+// already been used for an effect in this run, Call returns [ErrActionReused].
+func (j *Job) Call(ctx context.Context, name string, pattern intent.Intent, fn func(context.Context) error) error {
+	return j.w.Call(j.within(ctx), j.id, name, pattern, fn)
 }
 
 // Compute returns the result of fn, and records it under the given name. When the job
@@ -184,15 +184,15 @@ func (j *Job) perform(ctx context.Context, want engine.Request) (out engine.Outc
 // The result must survive a round trip through encoding/json. If fn returns an error,
 // Compute returns it and records no result.
 func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Context) (T, error)) (result T, err error) {
-	if err := j.check(ctx); err != nil {
+	if err := checkUse(ctx, j); err != nil {
 		return result, err
 	}
 	text, known, err := j.run.Computed(ctx, name)
 	if err != nil {
-		return result, j.opened(ctx, err)
+		return result, j.blockedError(ctx, err)
 	}
 	if !known { // other calls for the job may run during fn
-		got, err := fn(context.WithValue(ctx, computing{}, true))
+		got, err := fn(context.WithValue(ctx, computeKey{}, true))
 		if err != nil {
 			return result, err
 		}
@@ -200,7 +200,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 			return result, fmt.Errorf("%w: result of computation %q: %w", intent.ErrInvalid, name, err)
 		}
 		if text, err = j.run.Record(ctx, name, text); err != nil {
-			return result, j.opened(ctx, err)
+			return result, j.blockedError(ctx, err)
 		}
 	}
 	if err := json.Unmarshal(text, &result); err != nil {

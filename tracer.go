@@ -5,14 +5,12 @@ import (
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/receipt"
 )
 
 // Tracer receives a worker's steps, for spans and metrics. The module
 // recovery/otelintentlog implements it for OpenTelemetry.
 //
-// Tracer methods must be safe for concurrent use. The worker waits for them, for at most a
-// second. If a method takes longer, the worker ignores the Tracer until the method returns.
+// Its methods must be safe for concurrent use. The worker waits for them.
 type Tracer interface {
 	// Start is called when a step begins. The step and its inner steps use the context
 	// that Start returns.
@@ -31,83 +29,57 @@ type Step struct {
 	//
 	//	do       performs an action for a caller; errors as from [Worker.Do]
 	//	recover  resolves an open action; errors as from [Worker.Do]
+	//	report   records a report; errors as from [Worker.Do], or why it was not recorded
+	//	cancel   withdraws an action; errors likewise
 	//	send     sends one request; errors as from Target.Send
 	//	lookup   calls the contract's lookup; errors as from receipt.Lookup
 	//	append   writes events to the log
 	Kind string
 
 	Action  string // action ID; the job ID when a recover step starts; empty for append
-	Target  string // target name; empty for append and when a recover step starts
-	Attempt int32  // attempt of the job; zero for append, and when a do or recover step starts
+	Target  string // target name; empty for append, and when a recover, report or cancel step starts
+	Attempt int32  // attempt of the job; zero for append, and when one of the first four starts
 
 	// First is the Traceparent of the call that recorded the action, perhaps in another
-	// process. It is empty when a do or recover step starts.
+	// process. It is empty when one of the first four starts.
 	First string
 
 	Events int // number of events; for append only
 }
 
-// ended ends a step.
-type ended func(engine.Outcome, error)
-
-// beginStep starts a step around a call of the engine.
-func (w *Worker) beginStep(ctx context.Context, s Step) (under context.Context, end ended) {
-	if w.opts.Tracer == nil {
+// traceAction starts a step that ends with the outcome of an action.
+func (w *Worker) traceAction(ctx context.Context, s Step) (_ context.Context, end func(engine.Outcome, error)) {
+	if w.tracer == nil {
 		return ctx, func(engine.Outcome, error) {}
 	}
-	under, finish := w.step(ctx, s)
-	return under, func(out engine.Outcome, err error) {
-		if req, bad := out.Action.Request(); bad == nil && out.Action.ID != "" && (s.Kind == "recover" || out.Action.ID == s.Action) {
-			s.Action, s.Target, s.First, s.Attempt = out.Action.ID, req.Target, req.Trace, out.Request.Attempt
+	ctx = w.tracer.Start(ctx, s)
+	return ctx, func(out engine.Outcome, err error) {
+		if r := out.Request; r.Intent.Action != "" && out.Waiting == "" {
+			s.Action, s.Target, s.First, s.Attempt = r.Intent.Action, r.Intent.Target, out.Trace, r.Attempt
 		}
-		finish(s, err)
-	}
-}
-
-func (w *Worker) step(ctx context.Context, s Step) (under context.Context, finish func(Step, error)) {
-	started := make(chan context.Context, 1)
-	w.guard.Call(func() { started <- w.opts.Tracer.Start(ctx, s) })
-	select {
-	case under = <-started:
-	default:
-		return ctx, func(Step, error) {}
-	}
-	if under == nil {
-		under = ctx
-	}
-	return under, func(s Step, err error) { w.guard.Call(func() { w.opts.Tracer.End(under, s, err) }) }
-}
-
-// traces connects the Tracer to the engine.
-func (w *Worker) traces(opts *engine.Options) {
-	if w.opts.Tracer == nil {
-		return
-	}
-	opts.Traceparent = func(ctx context.Context) string {
-		parent := make(chan string, 1)
-		w.guard.Call(func() { parent <- w.opts.Tracer.Traceparent(ctx) })
-		select {
-		case text := <-parent:
-			return text
-		default:
-			return ""
+		if out.Status != history.Unrequested || err != nil {
+			err = errorOf(out, err)
 		}
-	}
-	opts.Trace = func(ctx context.Context, s engine.Step) (context.Context, func(error)) {
-		under, finish := w.step(ctx, Step(s))
-		return under, func(err error) { finish(Step(s), err) }
+		w.tracer.End(ctx, s, err)
 	}
 }
 
-// conclude ends the step and returns the caller's result. It also records a new hold, or
-// the end of one.
-func (w *Worker) conclude(ctx context.Context, out engine.Outcome, err error, end ended) (*receipt.Receipt, error) {
-	r, err := ending(out, err)
-	end(out, err)
-	if out.Action.Status == history.Held {
-		w.noteHold(ctx, out)
-	} else if out.Action.ID != "" && !out.Action.Status.Open() {
-		w.holds.remove(out.Request.Job)
+func (w *Worker) traceRecovery(ctx context.Context, job string) (_ context.Context, end func(engine.Outcome, error)) {
+	return w.traceAction(ctx, Step{Kind: "recover", Action: job})
+}
+
+// traceSpan implements [engine.Trace].
+func (w *Worker) traceSpan(ctx context.Context, s engine.Span) (_ context.Context, end func(error)) {
+	if w.tracer == nil {
+		return ctx, func(error) {}
 	}
-	return r, err
+	ctx = w.tracer.Start(ctx, Step(s))
+	return ctx, func(err error) { w.tracer.End(ctx, Step(s), err) }
+}
+
+func (w *Worker) traceparent(ctx context.Context) string {
+	if w.tracer == nil {
+		return ""
+	}
+	return w.tracer.Traceparent(ctx)
 }

@@ -1,24 +1,21 @@
 package intentlog
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"os"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/intent"
+	"github.com/google/uuid"
+
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/guard"
-	"github.com/intentlog/intentlog/internal/heartbeat"
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/internal/runner"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -26,15 +23,11 @@ import (
 type Options struct {
 	// Targets lists the services that intents can name.
 	Targets Targets
-	// FindTarget looks up a target that is not in Targets, such as a customer's
-	// webhook in a database. If the target does not exist, FindTarget returns
-	// [ErrUnknownTarget]. Its context ends after 10 seconds.
+	// FindTarget looks up a target that is not in Targets, such as a tenant's
+	// account in a database. If the target does not exist, FindTarget returns
+	// [ErrUnknownTarget]. Its context ends after 10 seconds. The log records the
+	// name and never the URL, so a Base may contain a secret path.
 	FindTarget func(ctx context.Context, target string) (Target, error)
-	// TargetOf returns the name to pass to FindTarget for an SDK's request whose URL
-	// is not below the Base of any target in Targets. Defaults to the URL's host.
-	// The log records the name and never the URL, so the Base of a webhook may
-	// contain a secret path.
-	TargetOf func(ctx context.Context, u *url.URL) (target string, err error)
 
 	// WorkerID identifies this worker. It must be unique among running workers, and
 	// stable across restarts. A restarted worker recovers the jobs of its previous
@@ -76,14 +69,13 @@ type Options struct {
 // Worker performs the actions of jobs, and recovers them after a crash. Its methods
 // are safe for concurrent use.
 type Worker struct {
-	opts      Options
 	log       store.Store
+	targets   *targets
 	engine    *engine.Engine
-	services  *services
-	guard     *guard.Guard
+	runner    *runner.Runner
+	heartbeat *engine.Heartbeat
+	tracer    Tracer
 	logger    *slog.Logger
-	heartbeat *heartbeat.Heartbeat
-	holds     holds
 	bookmark  bookmark
 
 	// mu keeps calls from starting while Close waits for the running ones.
@@ -92,71 +84,64 @@ type Worker struct {
 	calls   sync.WaitGroup
 	idle    chan struct{} // closed when the last call has returned
 	beating sync.WaitGroup
-	added   chan struct{} // gets a value when there is something for Run to do
 }
 
-// Open returns a worker that uses the given log. Call [Worker.Run] next, to recover the
-// actions that the previous process left open. Open does not take ownership of the log:
-// close the worker first, then the log.
+// Open returns a worker that uses the given log. opts may be nil. Call [Worker.Run] next, to
+// recover the actions that the previous process left open. Open does not take ownership of the
+// log: close the worker first, then the log.
 func Open(ctx context.Context, log store.Store, opts *Options) (*Worker, error) {
-	w := &Worker{log: log, closing: make(chan struct{}), idle: make(chan struct{}), added: make(chan struct{}, 1)}
-	if opts != nil {
-		w.opts = *opts
-	}
-	named := w.opts.WorkerID != "" || os.Getenv("POD_NAME") != ""
-	if w.opts.WorkerID == "" {
-		w.opts.WorkerID = defaultWorkerID()
-	}
-	if w.opts.TakeoverAfter <= 0 {
-		w.opts.TakeoverAfter = time.Minute
-	}
-	w.holds.notifies = w.opts.OnHold != nil
-	w.guard = guard.New()
-	w.logger = w.guard.Logger(w.opts.Logger)
-	if err := w.open(ctx, named); err != nil {
-		w.guard.Close()
-		return nil, fmt.Errorf("open worker %q: %w", w.opts.WorkerID, err)
+	opts = cmp.Or(opts, &Options{})
+	id := cmp.Or(opts.WorkerID, defaultWorkerID())
+	w, err := open(ctx, log, id, opts)
+	if err != nil {
+		return nil, fmt.Errorf("open worker %q: %w", id, err)
 	}
 	return w, nil
 }
 
-func (w *Worker) open(ctx context.Context, named bool) (err error) {
-	if w.log == nil {
-		return errors.New("store is nil")
+func open(ctx context.Context, log store.Store, id string, opts *Options) (*Worker, error) {
+	if log == nil {
+		return nil, errors.New("store is nil")
 	}
-	if err := ids.Check("worker ID", w.opts.WorkerID, ids.Max); err != nil {
-		return err
+	if err := ids.Check("worker ID", id, ids.Max); err != nil {
+		return nil, err
 	}
-	if log, ok := w.log.(interface{ CheckRetention(time.Duration) error }); ok {
-		if err := log.CheckRetention(w.opts.Retention); err != nil {
-			return err
+	if log, ok := log.(interface{ CheckRetention(time.Duration) error }); ok {
+		if err := log.CheckRetention(opts.Retention); err != nil {
+			return nil, err
 		}
 	}
-	if w.services, err = newServices(w.opts); err != nil {
-		return err
+	limits := runner.NewLimits()
+	targets, err := newTargets(opts, limits)
+	if err != nil {
+		return nil, err
 	}
-	me := store.Incarnation{Worker: w.opts.WorkerID}
-	if me.ID, err = ids.NewOwner(); err != nil {
-		return err
+	w := &Worker{
+		log: log, targets: targets, tracer: opts.Tracer, logger: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)),
+		closing: make(chan struct{}), idle: make(chan struct{}),
 	}
-	w.heartbeat = &heartbeat.Heartbeat{
-		Log: w.log, Me: me, Named: named, Expiry: w.opts.TakeoverAfter, Logger: w.logger,
-		Note: w.services.note, OnOthers: w.services.applyNotes, Soon: w.services.onPause,
+	me := store.Incarnation{Worker: id, ID: uuid.NewString()}
+	takeoverAfter := cmp.Or(max(opts.TakeoverAfter, 0), time.Minute)
+	w.heartbeat = &engine.Heartbeat{
+		Log: log, Me: me, Named: opts.WorkerID != "" || os.Getenv("POD_NAME") != "", Expiry: takeoverAfter, Logger: w.logger,
+		Note: limits.Note, OnOthers: limits.ApplyNotes, Soon: limits.Paused(),
 	}
-	opts := engine.Options{
-		Worker: me.Worker, Incarnation: me.ID, Services: w.services.get, Ended: w.heartbeat.Ended, Lease: w.opts.TakeoverAfter,
-		Closing: w.closing, Logger: w.logger, Appended: w.bookmark.add,
-	}
-	w.traces(&opts)
-	w.engine = engine.New(w.log, opts)
-	if err := w.bookmark.restore(ctx, w.log, w.opts.Bookmark); err != nil {
-		return err
+	w.engine = engine.New(log, engine.Options{
+		Worker: id, Incarnation: me.ID, Lease: takeoverAfter, Services: targets.service, Ended: w.heartbeat.Ended, Closing: w.closing,
+		Logger: w.logger, Trace: w.traceSpan, Traceparent: w.traceparent, Appended: w.bookmark.add,
+	})
+	w.runner = runner.New(runner.Options{
+		Log: log, Engine: w.engine, Heartbeat: w.heartbeat, Limits: limits, Logger: w.logger,
+		Retention: opts.Retention, OnHold: forOutcomes(opts.OnHold), Trace: w.traceRecovery,
+	})
+	if err := w.bookmark.restore(ctx, log, opts.Bookmark); err != nil {
+		return nil, err
 	}
 	if err := w.heartbeat.Beat(ctx, false); err != nil { // must precede the first claim of a job
-		return err
+		return nil, err
 	}
 	w.beating.Go(func() { w.heartbeat.Run(context.WithoutCancel(ctx), w.idle, w.engine.Release) })
-	return nil
+	return w, nil
 }
 
 // defaultWorkerID returns the name of the pod or the host, as a valid worker ID.
@@ -198,7 +183,6 @@ func (w *Worker) Close() error {
 	}
 	close(w.idle)
 	w.beating.Wait()
-	w.guard.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	_ = w.heartbeat.Beat(ctx, true) // lets other workers take over before TakeoverAfter
@@ -225,125 +209,19 @@ func (w *Worker) isClosed() bool {
 	}
 }
 
-// Do performs one action of a job: it records the request, sends it, and records the
-// receipt. A nil error means that the request took effect. [ErrNoEffect] means that it
-// did not, and never will. See the errors of this package for all others.
+// DeleteJobs deletes all events of the given jobs, for example when a customer requests the
+// deletion of their data. It keeps open jobs and returns an error that matches
+// [store.ErrJobActive]. Jobs that are not in the log are ignored. If the store can't delete jobs,
+// the error matches errors.ErrUnsupported. A log on Fluss only hides the events from readers;
+// they stay in the table until the table's TTL has passed. See docs/fluss.md.
 //
-// The service receives JOB/NAME as the idempotency key, unless its contract sets
-// HTTP.Key. If the log already has the action's outcome, Do returns that outcome and
-// sends nothing.
-//
-// Calls for the same job run one at a time. If the outcome of an earlier action of the
-// job is unknown, Do first tries to find it out. If it can't, it sends nothing and
-// returns a [HeldError] with Waiting set.
-//
-// When ctx ends, Do returns its error. A request in flight still completes, and its
-// outcome is recorded. Any retry is left to [Worker.Run] or to the next call.
-func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*receipt.Receipt, error) {
-	return w.do(ctx, job, wanted(name, in), nil)
-}
-
-// wanted returns a request with a copy of the intent, which the caller may change
-// meanwhile.
-func wanted(name string, in intent.Intent) engine.Request {
-	in.Payload, in.Header = bytes.Clone(in.Payload), in.Header.Clone()
-	return engine.Request{Name: name, Intent: in}
-}
-
-// do performs an action, as part of the [Job] in ctx if there is one. It calls seen with
-// the outcome, even if ctx has ended by then.
-func (w *Worker) do(ctx context.Context, job string, want engine.Request, seen func(engine.Outcome, *receipt.Receipt, error)) (*receipt.Receipt, error) {
-	if ctx.Value(computing{}) != nil {
-		return nil, fmt.Errorf("%w: inside the function of Compute", errMisplaced)
-	}
-	do := func(ctx context.Context) (engine.Outcome, error) { return w.engine.Do(ctx, job, want) }
-	if j := runOf(ctx, w, job); j != nil {
-		do = func(ctx context.Context) (engine.Outcome, error) { return j.perform(ctx, want) }
-	}
-	return w.detached(ctx, ids.Action(job, want.Name), func(ctx context.Context) (*receipt.Receipt, error) {
-		w.heartbeat.Wake(ctx)
-		under, end := w.beginStep(ctx, Step{Kind: "do", Action: ids.Action(job, want.Name), Target: want.Intent.Target})
-		out, err := do(under)
-		r, err := w.conclude(under, out, err, end)
-		if seen != nil {
-			seen(out, r, err)
-		}
-		return r, err
-	})
-}
-
-// detached runs call in its own goroutine and returns early when ctx ends. The call
-// continues.
-func (w *Worker) detached(ctx context.Context, action string, call func(context.Context) (*receipt.Receipt, error)) (*receipt.Receipt, error) {
+// Don't use the ID of a deleted job again: the worker would perform the actions a second
+// time. See docs/operations.md for the copies that may remain elsewhere.
+func (w *Worker) DeleteJobs(ctx context.Context, jobs ...string) error {
 	leave, err := w.enter()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	type result struct {
-		r   *receipt.Receipt
-		err error
-	}
-	done := make(chan result, 1)
-	go func() {
-		defer leave()
-		got := result{err: errors.New("call ended without a result")} // by runtime.Goexit, as in t.FailNow
-		defer func() { done <- got }()
-		growStack(0)
-		got.r, got.err = call(ctx)
-	}()
-	select {
-	case got := <-done:
-		return got.r, got.err
-	case <-ctx.Done():
-	}
-	select {
-	case got := <-done: // both were ready: prefer the result
-		return got.r, got.err
-	default:
-		return nil, canceled(ctx, action)
-	}
-}
-
-// canceled returns the error of an action whose context has ended. It doesn't wrap the context's
-// cause, which may be the outcome of another action, as in an errgroup.
-func canceled(ctx context.Context, action string) error {
-	err := ctx.Err()
-	if errors.Is(context.Cause(ctx), context.DeadlineExceeded) { // see [transport.RoundTrip]
-		err = context.DeadlineExceeded
-	}
-	return fmt.Errorf("action %q: %w", action, err)
-}
-
-// growStack gives a new goroutine the stack that a call needs. The runtime would otherwise copy
-// the stack several times, each time with more frames to adjust.
-//
-//go:noinline
-func growStack(i int) byte {
-	var frame [17 << 10]byte
-	return frame[i]
-}
-
-// ending converts an outcome to a receipt or to one of the package's errors.
-func ending(out engine.Outcome, err error) (*receipt.Receipt, error) {
-	switch {
-	case errors.Is(err, intent.ErrInvalid):
-		return nil, noEffect{err}
-	case err != nil:
-		return nil, err
-	case out.Waiting != "" || out.Worker != "":
-		return nil, &HeldError{Hold: holdOf(out), Waiting: out.Waiting}
-	}
-	switch out.Action.Status {
-	case history.Confirmed:
-		return out.Receipt, nil
-	case history.Rejected:
-		e := &RejectedError{Action: out.Action.ID, Message: out.Action.Reason.Message, By: out.Action.By, Response: out.Response}
-		if e.By != "" {
-			e.Message = out.Action.Why
-		}
-		return nil, e
-	case history.Abandoned:
-		return nil, &abandoned{out.Action.ID, out.Action.Reason.Message}
-	}
-	return nil, &HeldError{Hold: holdOf(out)}
+	defer leave()
+	return w.engine.Delete(ctx, jobs...)
 }

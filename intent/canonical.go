@@ -72,7 +72,8 @@ func validUTF8(v reflect.Value, depth int) bool {
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			if (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-" && !validUTF8(value, depth+1) {
+			isEncoded := (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
+			if isEncoded && !validUTF8(value, depth+1) {
 				return false
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -49,6 +50,46 @@ func TestPOST(t *testing.T) {
 		"invalid nested JSON": map[string]any{"a": json.RawMessage("{")},
 	} {
 		require.ErrorIs(t, intent.POST("bank", "/pay", body).Check(), intent.ErrInvalid, name)
+	}
+}
+
+func TestNew(t *testing.T) {
+	type mail struct {
+		To string   `json:"to"`
+		CC []string `json:"cc"`
+	}
+	in := intent.New("order-1", "mail", mail{"ann", []string{}})
+	require.NoError(t, in.Check())
+	require.Equal(t, "order-1/mail", in.Action)
+	require.Equal(t, `{"cc":[],"to":"ann"}`, string(in.Payload))
+	require.Equal(t, in, intent.New("order-1", "mail", json.RawMessage(`{"to": "ann", "cc": []}`)))
+	require.ErrorIs(t, intent.New("order-1", "mail", math.NaN()).Check(), intent.ErrInvalid)
+	require.ErrorIs(t, intent.New("", "mail", 1).Check(), intent.ErrInvalid)
+}
+
+func TestWithAction(t *testing.T) {
+	in := intent.POST("bank", "/pay", 1)
+	named := in.WithAction("order-1", "charge")
+	require.NoError(t, named.Check())
+	require.Equal(t, "order-1/charge", named.Action)
+	require.Empty(t, in.Action, "it returns a copy")
+	for _, c := range [][2]string{{"", "charge"}, {"order-1", ""}, {"order-1", "a/b"}, {"order 1", "charge"}, {"order-1", "a\nb"}} {
+		require.ErrorIs(t, in.WithAction(c[0], c[1]).Check(), intent.ErrInvalid, "%q", c)
+	}
+	require.ErrorContains(t, intent.POST("bank", "/pay", "text").WithAction("order-1", "charge").Check(), "string", "it keeps an earlier error")
+}
+
+func TestCheckExpires(t *testing.T) {
+	for expires, valid := range map[time.Time]bool{
+		{}: true,
+		time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC):                           true, // the worker rejects it as expired
+		time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC):                      true,
+		time.Date(9999, 12, 31, 23, 59, 59, 0, time.FixedZone("west", -3600)): false,
+		time.Date(1969, 12, 31, 23, 59, 59, 0, time.UTC):                      false,
+		time.Time{}.Add(time.Hour):                                            false,
+	} {
+		err := intent.Intent{Expires: expires}.Check()
+		require.Equal(t, valid, err == nil, "%v: %v", expires, err)
 	}
 }
 
@@ -132,16 +173,17 @@ func TestCheckCredentialInQuery(t *testing.T) {
 func TestCheckEveryByte(t *testing.T) {
 	const token = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 	for c := range 256 {
-		s := string([]byte{byte(c)})
+		s, isVisible := string([]byte{byte(c)}), c > ' ' && c < 0x7f
 		for what, row := range map[string]struct {
 			in    intent.Intent
 			legal bool
 		}{
 			"method":      {intent.Intent{Method: s, Path: "/"}, c >= 'A' && c <= 'Z'},
-			"path":        {intent.Intent{Method: "POST", Path: "/a" + s}, c > ' ' && c < 0x7f && c != '#' && c != '%'},
+			"path":        {intent.Intent{Method: "POST", Path: "/a" + s}, isVisible && !strings.Contains("#%\"<>\\^`{|}", s)},
+			"query":       {intent.Intent{Method: "POST", Path: "/?" + s}, isVisible && c != '#'},
 			"name":        {intent.Intent{Header: http.Header{s: {""}}}, strings.Contains(token, s)},
 			"value":       {intent.Intent{Header: http.Header{"A": {"x" + s + "y"}}}, c >= ' ' && c < 0x7f},
-			"value's end": {intent.Intent{Header: http.Header{"A": {s}}}, c > ' ' && c < 0x7f},
+			"value's end": {intent.Intent{Header: http.Header{"A": {s}}}, isVisible},
 		} {
 			row.in.Target = "bank"
 			err := row.in.Check()

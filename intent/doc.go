@@ -3,5 +3,7 @@
 //
 //	in := intent.POST("payments", "/charges", Charge{Amount: 1799})
 //
-// A worker records the [Intent] before it sends the request. A retry sends the same bytes.
+// The [Intent] is recorded before the request is sent. A retry sends the same bytes under the
+// same ID. A program that sends its requests itself names the action too, with
+// [Intent.WithAction] or [New].
 package intent

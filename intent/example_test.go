@@ -3,6 +3,7 @@ package intent_test
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/intentlog/intentlog/intent"
 )
@@ -13,12 +14,27 @@ func ExamplePOST() {
 		Amount int `json:"amount"`
 	}
 	in := intent.POST("payments", "/charges", Charge{Amount: 1799})
-	in.Action = "order-1729/charge" // set by the worker
+	in = in.WithAction("order-1729", "charge") // a worker does this for you
 	fmt.Printf("%s\n", in.Payload)
 	fmt.Println(in)
 	// Output:
 	// {"amount":1799}
 	// "order-1729/charge" POST "payments" (15 bytes)
+}
+
+// New is for a program that sends its requests itself. Equal values have equal payloads.
+func ExampleNew() {
+	in := intent.New("order-1729", "mail", map[string]any{"to": "ann", "cc": nil})
+	fmt.Printf("%s %s %v\n", in.Action, in.Payload, in.Check())
+	// Output: order-1729/mail {"cc":null,"to":"ann"} <nil>
+}
+
+// A login code that can't be sent within five minutes is not sent at all.
+func ExampleIntent_expires() {
+	in := intent.POST("sms", "/messages", map[string]string{"to": "+15550100", "text": "Your code is 1729."})
+	in.Expires = time.Now().Add(5 * time.Minute)
+	fmt.Println(in.Check())
+	// Output: <nil>
 }
 
 // Check rejects credentials, which must not get into the log. Target.Auth adds them instead.

@@ -1,19 +1,33 @@
 package intent
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // MaxPayload is the maximum size of a payload, in bytes.
 const MaxPayload = 1 << 20
 
+// ErrInvalid reports that a request can't be recorded because it is invalid. Nothing was
+// recorded or sent. Correct the call.
+var ErrInvalid = errors.New("invalid intent")
+
 // Intent is a request that has an effect in another service. Functions that receive an Intent
-// must not modify its Payload or Header.
+// must not modify its Payload or Header. Formatting or logging an Intent omits its payload.
 type Intent struct {
-	// Action is the action's ID, JOB/NAME. The worker sets it.
+	// Action is the action's stable ID, JOB/NAME, and by default its idempotency key.
+	// [New] and [Intent.WithAction] set it, and so does a worker.
 	Action string
 	// Target is the name of the service in the worker's configuration. It is not a URL.
 	Target string
@@ -26,7 +40,25 @@ type Intent struct {
 	// Payload is the request body.
 	Payload []byte
 
-	err error // encoding error of POST
+	// Expires is the time after which no request is begun, by the log's clock and to the
+	// millisecond. An action that expires is rejected if no request may have arrived, and
+	// held otherwise. The first recorded value counts: a repeated call may pass another.
+	// Defaults to no limit.
+	Expires time.Time
+
+	err error // of a constructor; Check returns it
+}
+
+// New returns the intent of the named action of a job, for a program that sends its requests
+// itself. The payload is the [Canonical] JSON of body, so equal values have equal bytes.
+// [Intent.Check] returns any error.
+//
+// The intent has no method and no path, and its target is "". For one that a Worker can send by
+// HTTP, use [POST] and [Intent.WithAction].
+func New(job, name string, body any) Intent {
+	var in Intent
+	in.Payload, in.err = Canonical(body)
+	return in.WithAction(job, name)
 }
 
 // POST returns an intent to send body to a path below the target's Base with the HTTP method
@@ -39,7 +71,7 @@ type Intent struct {
 //   - Any other type is encoded with encoding/json.
 //
 // It doesn't accept a string, which could mean text or JSON, or an io.Reader. [Intent.Check]
-// returns the error, or that of encoding/json.
+// returns the error, or that of encoding/json. For another method, set Method in the result.
 func POST(target, path string, body any) Intent {
 	in := Intent{Target: target, Method: http.MethodPost, Path: path}
 	switch body := body.(type) {
@@ -52,12 +84,22 @@ func POST(target, path string, body any) Intent {
 	case url.Values:
 		in.Payload = []byte(body.Encode())
 		return in.WithHeader("Content-Type", "application/x-www-form-urlencoded")
-	case string, interface{ Read([]byte) (int, error) }:
+	case string, io.Reader:
 		in.err = fmt.Errorf("body has type %T: pass a []byte", body)
 	default:
 		if in.Payload, in.err = json.Marshal(body); in.err == nil {
 			return in.WithHeader("Content-Type", "application/json")
 		}
+	}
+	return in
+}
+
+// WithAction returns a copy of the intent whose Action is JOB/NAME. [Intent.Check] returns an
+// error if the job ID or the name is invalid.
+func (in Intent) WithAction(job, name string) Intent {
+	in.Action = ids.Action(job, name)
+	if in.err == nil {
+		in.err = ids.CheckAction(job, name)
 	}
 	return in
 }
@@ -72,7 +114,57 @@ func (in Intent) WithHeader(name, value string) Intent {
 	return in
 }
 
+// Check returns an error that wraps [ErrInvalid] if the intent can't be recorded, for example
+// because its header contains a credential.
+func (in Intent) Check() error {
+	if err := in.check(); err != nil {
+		return fmt.Errorf("%w %q: %w", ErrInvalid, in.Action, err)
+	}
+	return nil
+}
+
+func (in Intent) check() error {
+	usesHTTP := in.Method != "" || in.Path != "" || len(in.Header) > 0
+	switch year := in.Expires.UTC().Year(); {
+	case in.err != nil:
+		return in.err
+	case len(in.Payload) > MaxPayload:
+		return fmt.Errorf("payload has %d bytes, at most %d", len(in.Payload), MaxPayload)
+	case !in.Expires.IsZero() && (year < 1970 || year > 9999):
+		return fmt.Errorf("expiry is in the year %d, want 1970 to 9999", year)
+	case in.Target == "-":
+		return errors.New(`target name "-" is reserved`)
+	case in.Target == "" && usesHTTP:
+		return errors.New("target is empty")
+	case in.Target == "":
+		return nil
+	}
+	if err := ids.Check("target", in.Target, ids.Max); err != nil {
+		return err
+	}
+	if err := headers.Check(in.Method, in.Path, in.Header); err != nil {
+		return err
+	}
+	return headers.CheckSecrets(in.Path, in.Header)
+}
+
 // String returns the action, method, target and payload size, but not the payload.
 func (in Intent) String() string {
 	return fmt.Sprintf("%q %s %q (%d bytes)", in.Action, in.Method, in.Target, len(in.Payload))
+}
+
+// GoString omits the payload from %#v.
+func (in Intent) GoString() string { return "intent.Intent{" + in.String() + "}" }
+
+// LogValue returns the text of String, without the payload.
+func (in Intent) LogValue() slog.Value { return slog.StringValue(in.String()) }
+
+// MarshalJSON encodes the text of String, so that payloads don't leak into JSON documents.
+func (in Intent) MarshalJSON() ([]byte, error) { return json.Marshal(in.String()) }
+
+// Digest returns the SHA-256 of a payload as 64 lower-case hex digits. The log and receipts
+// use the same form.
+func Digest(payload []byte) string {
+	sum := sha256.Sum256(payload)
+	return hex.EncodeToString(sum[:])
 }

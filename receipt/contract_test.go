@@ -3,103 +3,113 @@ package receipt_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net/url"
-	"strconv"
-	"strings"
+	"net/http"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/httpcall/wire"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-func TestCheckContradictions(t *testing.T) {
+func TestCheck(t *testing.T) {
 	lookup := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
-	for name, c := range map[string]receipt.Contract{
-		"negative KeyTTL":                  {KeyTTL: -1},
-		"negative SettlesWithin":           {SettlesWithin: -1, Lookup: lookup},
-		"a negative margin":                {Margin: -1},
-		"SettlesWithin without Lookup":     {SettlesWithin: time.Hour},
-		"replays without keys":             {Replays: true},
-		"a margin that leaves nothing":     {KeyTTL: time.Hour, Margin: time.Hour},
-		"a success as a refusal":           {HTTP: receipt.HTTP{FinalStatuses: []int{200}}},
-		"a server's error as a refusal":    {HTTP: receipt.HTTP{FinalStatuses: []int{402, 500}}},
-		"a header that is a credential":    {HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account", "X-Api-Key"}}},
-		"final status of a gateway":        {HTTP: receipt.HTTP{FinalStatuses: []int{429}}},
-		"final status of a retry":          {KeyTTL: time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{409}}},
-		"final status for bad credentials": {HTTP: receipt.HTTP{FinalStatuses: []int{401}}},
-		"final status 408":                 {HTTP: receipt.HTTP{FinalStatuses: []int{408}}},
-		"final status 425":                 {HTTP: receipt.HTTP{FinalStatuses: []int{425}}},
+	final := func(statuses ...int) receipt.HTTP { return receipt.HTTP{FinalStatuses: statuses} }
+	charges := []string{"POST /charges"}
+	for _, c := range []struct {
+		contract receipt.Contract
+		want     string // in the error; empty if the contract is valid
+	}{
+		{receipt.Contract{}, ""},
+		{receipt.Contract{KeyTTL: receipt.Forever, Replays: true}, ""},
+		{receipt.Contract{KeyTTL: time.Hour, Margin: time.Minute, SettlesWithin: time.Minute, Repeatable: true, Lookup: lookup}, ""},
+		{receipt.Contract{KeyTTL: -1}, "negative"},
+		{receipt.Contract{Margin: -1}, "negative"},
+		{receipt.Contract{SettlesWithin: -1, Lookup: lookup}, "negative"},
+		{receipt.Contract{PendingLimit: -1}, "negative"},
+		{receipt.Contract{PollInterval: -1}, "negative"},
+		{receipt.Contract{KeyTTL: time.Hour, Margin: time.Hour}, "Margin of 1h0m0s"},
+		{receipt.Contract{SettlesWithin: time.Hour}, "requires a Lookup"},
+		{receipt.Contract{Replays: true}, "requires a KeyTTL"},
+
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: charges, KeyTTL: time.Hour}}}, ""},
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: charges}}, KeyTTL: time.Hour}, "move the promises"},
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: charges}}, Repeatable: true}, "move the promises"},
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: charges}, {KeyTTL: time.Hour}}}, "Endpoints[1] has no patterns"},
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: charges, Replays: true}}}, `endpoint "POST /charges" has Replays`},
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: []string{"POST /a", "POST b"}}}}, `Endpoints[0]: pattern "POST b"`},
+		{receipt.Contract{Endpoints: []receipt.Endpoint{{Patterns: charges, KeyTTL: time.Hour}}, HTTP: final(409)}, "409"},
+
+		{receipt.Contract{HTTP: final(400, 402, 404, 409, 422)}, ""},
+		{receipt.Contract{HTTP: final(409), KeyTTL: time.Hour}, "409"},
+		{receipt.Contract{HTTP: final(200)}, "status 200"},
+		{receipt.Contract{HTTP: final(402, 500)}, "status 500"},
+		{receipt.Contract{HTTP: final(401)}, "status 401"},
+		{receipt.Contract{HTTP: final(403)}, "status 403"},
+		{receipt.Contract{HTTP: final(407)}, "status 407"},
+		{receipt.Contract{HTTP: final(408)}, "status 408"},
+		{receipt.Contract{HTTP: final(425)}, "status 425"},
+		{receipt.Contract{HTTP: final(429)}, "status 429"},
+		{receipt.Contract{HTTP: receipt.HTTP{RetryStatuses: []int{429, 529}}}, ""},
+		{receipt.Contract{HTTP: receipt.HTTP{RetryStatuses: []int{202}}}, "RetryStatuses: status 202"},
+		{receipt.Contract{HTTP: receipt.HTTP{RetryStatuses: []int{400}, FinalStatuses: []int{400}}}, "also in RetryStatuses"},
+		{receipt.Contract{HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account", "X-Api-Key"}}}, `SignificantHeaders: "X-Api-Key"`},
+		{receipt.Contract{HTTP: receipt.HTTP{KeepHeaders: []string{"Set-Cookie"}}}, `KeepHeaders: "Set-Cookie"`},
+		{receipt.Contract{HTTP: receipt.HTTP{NoEffect: []string{"POST /{a"}}}, `NoEffect: pattern "POST /{a"`},
 	} {
-		require.Error(t, c.Check(), name)
-	}
-	for name, c := range map[string]receipt.Contract{
-		"the zero contract promises nothing": {},
-		"keys":                               {KeyTTL: 24 * time.Hour, Margin: time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{400, 402, 404, 422}}},
-		"keys forever":                       {KeyTTL: receipt.Forever},
-		"all reasons at once":                {KeyTTL: time.Hour, SettlesWithin: time.Minute, Lookup: lookup, HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}}},
-		"409 where there are no keys":        {HTTP: receipt.HTTP{FinalStatuses: []int{409}}},
-	} {
-		require.NoError(t, c.Check(), name)
+		if err := c.contract.Check(); c.want == "" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, c.want)
+		}
 	}
 }
 
-// The service would treat the second action as a repetition of the first.
-func TestCheckCollidingKeys(t *testing.T) {
-	replace := func(old, with string) func(string) string {
-		return func(action string) string { return strings.ReplaceAll(action, old, with) }
-	}
-	for name, key := range map[string]func(string) string{
-		"slash becomes a dash": replace("/", "-"), "slash becomes an underscore": replace("/", "_"), "slash becomes a dot": replace("/", "."),
-		"no slash": replace("/", ""), "two dashes": replace("/", "--"), "tilde becomes a slash": replace("~", "/"), "tilde becomes a dash": replace("~", "-"),
-		"lower case": strings.ToLower, "cut": func(action string) string { return action[:min(len(action), 64)] },
-		"only the job":  func(action string) string { job, _, _ := strings.Cut(action, "/"); return job },
-		"only the name": func(action string) string { return action[strings.LastIndexByte(action, '/')+1:] },
-		"a panic":       func(action string) string { return action[100:] },
+func TestEndpointOf(t *testing.T) {
+	c := receipt.Contract{Endpoints: []receipt.Endpoint{
+		{Patterns: []string{"POST /charges/search"}}, // an exception comes first
+		{Patterns: []string{"POST /charges/{id}", "POST / X-Operation:Charge"}, KeyTTL: time.Hour},
+		{Patterns: []string{"/charges/{rest...}"}, KeyTTL: time.Minute},
+	}}
+	for _, row := range []struct {
+		in   intent.Intent
+		want time.Duration
+	}{
+		{intent.POST("pay", "/charges/search", nil), 0},
+		{intent.POST("pay", "/charges/1?expand=all", nil), time.Hour},
+		{intent.POST("pay", "/", nil).WithHeader("X-Operation", "Charge"), time.Hour},
+		{intent.Intent{Method: http.MethodDelete, Path: "/charges/1"}, time.Minute},
+		{intent.POST("pay", "/", nil), 0},
+		{intent.POST("pay", "/customers", nil), 0},
 	} {
-		require.Error(t, receipt.Contract{HTTP: receipt.HTTP{Key: key}}.Check(), name)
+		require.Equal(t, row.want, c.EndpointOf(row.in).KeyTTL, row.in.Path)
 	}
-	for name, key := range map[string]func(string) string{
-		"hashed": receipt.HashKey([]byte("0123456789abcdef")), "quoted": strconv.Quote, "escaped": url.PathEscape,
-		"with a prefix": func(action string) string { return "prod:" + action },
+
+	all := receipt.Contract{KeyTTL: 5, Margin: 1, Replays: true, Repeatable: true, SettlesWithin: 2}
+	require.Equal(t, receipt.Endpoint{KeyTTL: 5, Margin: 1, Replays: true, Repeatable: true, SettlesWithin: 2}, all.EndpointOf(intent.Intent{}))
+}
+
+func TestByField(t *testing.T) {
+	parse := receipt.ByField("payout.state", map[string]error{"paid": nil, "7": nil, "sent": receipt.ErrPending, "failed": receipt.ErrRejected})
+	for _, row := range []struct {
+		object string
+		want   error
+		text   string
+	}{
+		{`{"payout":{"state":"paid"}}`, nil, ""},
+		{`{"payout":{"state":7}}`, nil, ""},
+		{`{"payout":{"state":"sent"}}`, receipt.ErrPending, "payout.state is sent"},
+		{`{"payout":{"state":"failed"},"message":"No such account"}`, receipt.ErrRejected, "payout.state is failed: No such account"},
+		{`{"payout":{"state":"PAID"}}`, receipt.ReasonUnexpectedResponse, `payout.state is "PAID"`},
+		{`{"payout":{"state":null}}`, receipt.ReasonUnexpectedResponse, `payout.state is ""`},
+		{`{"state":"paid"}`, receipt.ReasonUnexpectedResponse, `payout.state is ""`},
+		{`<html>paid</html>`, receipt.ReasonUnexpectedResponse, `payout.state is ""`},
 	} {
-		require.NoError(t, receipt.Contract{HTTP: receipt.HTTP{Key: key}}.Check(), name)
+		_, err := parse(receipt.Request{}, []byte(row.object))
+		require.True(t, errors.Is(err, row.want), "%s: %v", row.object, err)
+		if err != nil {
+			require.EqualError(t, err, row.text)
+		}
 	}
-}
-
-func TestHashKey(t *testing.T) {
-	secret := []byte("0123456789abcdef")
-	key := receipt.HashKey(secret)
-	first := key("order-1/charge")
-	// printf order-1/charge | openssl dgst -sha256 -hmac 0123456789abcdef
-	require.Equal(t, "act-b1b08183c159273c00ecb5fd3e5fa9f07c51da4f1b6c0a8a6b09cce1d2604e97", first)
-	require.NotEqual(t, first, key("order-1/refund"))
-	require.NotEqual(t, first, receipt.HashKey([]byte("0123456789abcdeX"))("order-1/charge"), "the key depends on the secret")
-	secret[0] = 'X'
-	require.Equal(t, first, key("order-1/charge"), "HashKey copies the secret")
-	require.Panics(t, func() { receipt.HashKey(secret[:15]) })
-}
-
-func TestRequestGet(t *testing.T) {
-	r := receipt.Request{}
-	_, err := r.Get(t.Context(), "/payouts")
-	require.ErrorContains(t, err, "worker")
-	ctx := context.WithValue(t.Context(), wire.GetKey{}, func(_ context.Context, path string) (receipt.Response, error) {
-		return receipt.Response{Code: 200, Body: []byte(path)}, nil
-	})
-	a, err := r.Get(ctx, "/payouts")
-	require.NoError(t, err)
-	require.Equal(t, "/payouts", string(a.Body))
-}
-
-func TestReasonAsError(t *testing.T) {
-	err := fmt.Errorf("ask the bank: %w", receipt.ReasonAuth)
-	require.ErrorIs(t, err, receipt.ReasonAuth)
-	reason, ok := errors.AsType[receipt.Reason](err)
-	require.True(t, ok)
-	require.Equal(t, receipt.ReasonAuth, reason)
-	require.True(t, strings.HasSuffix(err.Error(), "unknown: auth"))
 }

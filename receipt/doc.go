@@ -12,6 +12,6 @@
 //
 // A function that performs or looks up an action returns a [Receipt] and an error. A nil
 // error means that the request took effect. The errors of this package report other known
-// outcomes, such as [ErrAbsent] and [ErrRejected]. After any other error the outcome is
+// outcomes, such as [ErrPending] and [ErrRejected]. After any other error the outcome is
 // unknown.
 package receipt

@@ -9,33 +9,76 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// A lookup has three kinds of results: a receipt, ErrAbsent, and any other error if the outcome
-// is unknown.
-func ExampleLookup() {
-	payouts := map[string]string{"order-1729/payout": "po_1"} // the bank's records
-	var lookup receipt.Lookup = func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
-		if payouts == nil {
-			return nil, errors.New("the bank does not respond")
-		}
-		if id, ok := payouts[r.Key]; ok {
-			return &receipt.Receipt{Reference: id, Key: r.Key}, nil
-		}
-		return nil, receipt.ErrAbsent // a request in flight may still change that
+// A service keeps the keys of charges and refunds for a day, and has none for its other requests.
+// Its own responses have a request ID.
+func ExampleContract() {
+	contract := receipt.Contract{
+		Endpoints: []receipt.Endpoint{{Patterns: []string{"POST /charges", "POST /charges/{id}/refunds"}, KeyTTL: 24 * time.Hour}},
+		Reference: "id",
+		HTTP: receipt.HTTP{
+			Base:          "https://pay.example",
+			FromService:   func(resp receipt.Response) bool { return resp.Header.Get("Pay-Request-Id") != "" },
+			FinalStatuses: []int{400, 402},
+		},
 	}
-	r, _ := lookup(context.Background(), receipt.Request{Key: "order-1729/payout"})
-	fmt.Println(r.Reference)
-	_, err := lookup(context.Background(), receipt.Request{Key: "order-1730/payout"})
-	fmt.Println(errors.Is(err, receipt.ErrAbsent))
-	payouts = nil
-	_, err = lookup(context.Background(), receipt.Request{Key: "order-1730/payout"})
-	fmt.Println(errors.Is(err, receipt.ErrAbsent))
+	fmt.Println(contract.EndpointOf(intent.POST("pay", "/charges/ch_1/refunds", nil)).KeyTTL)
+	fmt.Println(contract.EndpointOf(intent.POST("pay", "/customers", nil)).KeyTTL)
 	// Output:
-	// po_1
-	// true
-	// false
+	// 24h0m0s
+	// 0s
+}
+
+// A bank accepts a payout, and pays later. The same function judges its response, the result of the
+// lookup, and the object of a webhook.
+func ExampleByField() {
+	contract := receipt.Contract{
+		Reference: "id",
+		ParseObject: receipt.ByField("state", map[string]error{
+			"processing": receipt.ErrPending,
+			"paid":       nil,
+			"bounced":    receipt.ErrRejected,
+		}),
+		Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if r.Pending == nil {
+				return nil, receipt.ReasonNoLookup // the bank finds a payout only by its own ID
+			}
+			resp, err := r.Get(ctx, "/payouts/"+url.PathEscape(r.Pending.Reference))
+			if err != nil {
+				return nil, err
+			}
+			return &receipt.Receipt{Response: resp}, nil
+		},
+	}
+	r, err := contract.Judge(receipt.Request{}, receipt.Response{Code: 202, Body: []byte(`{"id":"po_1","state":"processing"}`)})
+	fmt.Println(r.Reference, errors.Is(err, receipt.ErrPending))
+	// Output: po_1 true
+}
+
+// Judge tells what a response proves. Use it to test a contract, or if your program sends its
+// requests itself.
+func ExampleContract_Judge() {
+	contract := receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}}
+	for _, status := range []int{201, 402, 429, 503} {
+		switch _, err := contract.Judge(receipt.Request{}, receipt.Response{Code: status}); {
+		case err == nil:
+			fmt.Println(status, "took effect")
+		case errors.Is(err, receipt.ErrRejected):
+			fmt.Println(status, "was rejected")
+		case errors.Is(err, receipt.ErrUnprocessed):
+			fmt.Println(status, "may be sent again")
+		default:
+			fmt.Println(status, "proves nothing")
+		}
+	}
+	// Output:
+	// 201 took effect
+	// 402 was rejected
+	// 429 may be sent again
+	// 503 proves nothing
 }
 
 // A bank has no idempotency keys. It books a payout within ten minutes or never, and lists the
@@ -72,7 +115,7 @@ func ExampleContract_Check() {
 	fmt.Println(c.Check())
 	// Output:
 	// <nil>
-	// HTTP.Key returns the same key for actions "a-b/c" and "a/b-c": use HashKey
+	// HTTP.Key returns the same key for actions "a/b/c" and "a-b/c": use UUIDKey
 }
 
 // Pass the results of Worker.Do to As.
@@ -88,12 +131,10 @@ func ExampleAs() {
 	// Output: ch_1 1799 <nil>
 }
 
-// Use HashKey for a service whose callers share one key space, so that others can't guess the
-// keys.
-func ExampleHashKey() {
-	key := receipt.HashKey([]byte("at least 16 random bytes"))
-	first, again := key("order-1729/charge"), key("order-1729/charge")
-	fmt.Println(first == again, len(first))
-	// Output:
-	// true 68
+// Use UUIDKey for a service that requires UUIDs, or short keys. Contract.Key returns the key of an
+// action, for a service that takes it in the body.
+func ExampleUUIDKey() {
+	contract := receipt.Contract{HTTP: receipt.HTTP{Key: receipt.UUIDKey(nil)}}
+	fmt.Println(contract.Key("order-1729/charge"))
+	// Output: c9deed18-aada-4e00-b4ba-15ce8d87f68b
 }

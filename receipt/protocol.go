@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
 // Respond writes a response of the receipt protocol, for use in a service. It responds to the
@@ -52,10 +54,10 @@ func Respond(w http.ResponseWriter, key string, r *Receipt, err error) {
 func Protocol(path string, keyTTL time.Duration) Contract {
 	return Contract{
 		KeyTTL: keyTTL,
-		HTTP:   HTTP{ParseResponse: parseResponse},
+		HTTP:   HTTP{FromService: hasDocument, ParseResponse: parseResponse},
 		Lookup: func(ctx context.Context, r Request) (*Receipt, error) {
 			a, err := r.Get(ctx, strings.TrimSuffix(path, "/")+"/"+r.Key)
-			if err != nil && (a.Code == 0 || undocumented(a.Code)) {
+			if a.Code == 0 {
 				return nil, err
 			}
 			doc, err := parseDocument(r.Key, a)
@@ -76,9 +78,6 @@ func Protocol(path string, keyTTL time.Duration) Contract {
 
 // parseResponse implements [HTTP.ParseResponse].
 func parseResponse(r Request, a Response) (*Receipt, error) {
-	if undocumented(a.Code) {
-		return nil, nil
-	}
 	doc, err := parseDocument(r.Key, a)
 	if err != nil {
 		return nil, err
@@ -96,13 +95,5 @@ func parseResponse(r Request, a Response) (*Receipt, error) {
 	return nil, fmt.Errorf("%w: request returned state %q", ReasonUnexpectedResponse, doc.State)
 }
 
-// undocumented reports whether responses with the status never have a document. Their status
-// determines the outcome.
-func undocumented(status int) bool {
-	switch status {
-	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired,
-		http.StatusRequestTimeout, http.StatusTooManyRequests:
-		return true
-	}
-	return status >= 500 || status >= 300 && status < 400
-}
+// hasDocument implements [HTTP.FromService].
+func hasDocument(a Response) bool { return httpbody.Field(a.Body, "contract") == protocolVersion }

@@ -55,7 +55,7 @@ func service(t *testing.T, status int, contentType, body string, asked *int) (*h
 	t.Cleanup(srv.Close)
 	c := receipt.Protocol("/receipts/", time.Hour)
 	require.NoError(t, c.Check())
-	s := &httpcall.Service{Base: srv.URL, HTTP: c.HTTP}
+	s := &httpcall.Service{Base: srv.URL, Contract: c}
 	require.NoError(t, s.Check())
 	return s, c
 }
@@ -66,19 +66,21 @@ func TestProtocolLookup(t *testing.T) {
 		status      int
 		contentType string
 		body        string
-		kind        decide.Kind
+		kind        decide.Proof
 		reason      receipt.Reason
 	}{
-		"committed":                           {200, asJSON, exists, decide.Committed, ""},
+		"committed":                           {200, asJSON, exists, decide.Confirmed, ""},
 		"absent":                              {404, asJSON, absent, decide.Absent, ""},
-		"in flight":                           {202, asJSON, inFlight, decide.Working, ""},
-		"401":                                 {401, asJSON, absent, decide.Unknown, receipt.ReasonAuth},
-		"403":                                 {403, asJSON, absent, decide.Unknown, receipt.ReasonAuth},
-		"407":                                 {407, asJSON, absent, decide.Unknown, receipt.ReasonAuth},
-		"408":                                 {408, asJSON, absent, decide.Unknown, receipt.ReasonTransport},
-		"429":                                 {429, asJSON, absent, decide.Unknown, receipt.ReasonThrottled},
-		"500":                                 {500, asJSON, exists, decide.Unknown, receipt.ReasonTransport},
-		"503":                                 {503, asJSON, absent, decide.Unknown, receipt.ReasonTransport},
+		"in flight":                           {202, asJSON, inFlight, decide.InFlight, ""},
+		"401":                                 {401, asJSON, "{}", decide.Unknown, receipt.ReasonAuth},
+		"403":                                 {403, asJSON, "{}", decide.Unknown, receipt.ReasonAuth},
+		"407":                                 {407, asJSON, "{}", decide.Unknown, receipt.ReasonAuth},
+		"408":                                 {408, asJSON, "{}", decide.Unknown, receipt.ReasonTransport},
+		"429":                                 {429, asJSON, "{}", decide.Unknown, receipt.ReasonThrottled},
+		"500":                                 {500, asJSON, "{}", decide.Unknown, receipt.ReasonTransport},
+		"503":                                 {503, asJSON, "{}", decide.Unknown, receipt.ReasonTransport},
+		"absent with status 401":              {401, asJSON, absent, decide.Unknown, receipt.ReasonUnexpectedResponse},
+		"committed with status 500":           {500, asJSON, exists, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"redirect":                            {302, asJSON, absent, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"not modified":                        {304, "", "", decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"bare 404":                            {404, "", "", decide.Unknown, receipt.ReasonUnexpectedResponse},
@@ -101,7 +103,7 @@ func TestProtocolLookup(t *testing.T) {
 		"receipt of no payload":               {200, asJSON, document(&receipt.Receipt{Reference: "1"}, nil), decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"committed without a receipt":         {200, asJSON, strings.Replace(absent, "absent", "committed", 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"absent with a receipt":               {404, asJSON, strings.Replace(exists, "committed", "absent", 1), decide.Unknown, receipt.ReasonUnexpectedResponse},
-		"oversized":                           {200, asJSON, exists + strings.Repeat(" ", 5<<20), decide.Unknown, receipt.ReasonUnexpectedResponse},
+		"oversized":                           {200, asJSON, exists + strings.Repeat(" ", 17<<20), decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"not JSON":                            {200, asJSON, exists[:40], decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"null":                                {404, asJSON, "null", decide.Unknown, receipt.ReasonUnexpectedResponse},
 		"a key twice":                         {404, asJSON, `{"state":"committed",` + absent[1:], decide.Unknown, receipt.ReasonUnexpectedResponse},
@@ -113,11 +115,16 @@ func TestProtocolLookup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := 0
 			s, c := service(t, row.status, row.contentType, row.body, &n)
-			f := decide.Ask(s.LookupContext(t.Context(), asked), c.Lookup, asked)
-			require.Equal(t, row.kind, f.Kind, f.Message())
-			require.Equal(t, row.reason, f.Reason, f.Message())
+			r := asked
+			r.Get = func(ctx context.Context, path string) (receipt.Response, error) { return s.Get(ctx, asked, nil, path) }
+			got, err := c.Lookup(t.Context(), r)
+			f := decide.OfLookup(c, r, got, err)
+			require.Equal(t, row.kind, f.Proof, f.Message())
+			if row.kind == decide.Unknown {
+				require.Equal(t, row.reason, f.Reason, f.Message())
+			}
 			require.Equal(t, 1, n, "never followed, never repeated")
-			if row.kind == decide.Committed {
+			if row.kind == decide.Confirmed {
 				require.Equal(t, "effect-1", f.Receipt.Reference)
 				require.Equal(t, row.body, string(f.Receipt.Body))
 			}
@@ -130,30 +137,33 @@ func TestProtocolResponse(t *testing.T) {
 	for _, row := range []struct {
 		status int
 		body   string
-		result decide.Result
+		result decide.Proof
 		reason receipt.Reason
 	}{
-		{200, exists, decide.Accepted, ""},
-		{201, exists, decide.Accepted, ""},
-		{200, otherwise, decide.Lost, receipt.ReasonUnexpectedResponse},
+		{200, exists, decide.Confirmed, ""},
+		{201, exists, decide.Confirmed, ""},
+		{200, otherwise, decide.Unknown, receipt.ReasonUnexpectedResponse},
 		{409, conflict, decide.Conflict, receipt.ReasonConflict},
 		{409, inFlight, decide.InFlight, receipt.ReasonInFlight},
 		{202, inFlight, decide.InFlight, receipt.ReasonInFlight},
-		{422, rejected, decide.Refused, receipt.ReasonUnclearRefusal},
-		{404, absent, decide.Lost, receipt.ReasonUnexpectedResponse},
-		{400, rejected, decide.Lost, receipt.ReasonUnexpectedResponse},
-		{400, "", decide.Lost, receipt.ReasonUnexpectedResponse},
-		{200, "<html>", decide.Lost, receipt.ReasonUnexpectedResponse},
-		{403, rejected, decide.Lost, receipt.ReasonAuth},
-		{503, rejected, decide.Lost, receipt.ReasonTransport},
-		{303, exists, decide.Lost, receipt.ReasonUnexpectedResponse},
+		{422, rejected, decide.Rejected, receipt.ReasonRetryRejected},
+		{404, absent, decide.Unknown, receipt.ReasonUnexpectedResponse},
+		{400, rejected, decide.Unknown, receipt.ReasonUnexpectedResponse},
+		{400, "", decide.Unknown, receipt.ReasonUnexpectedResponse},
+		{200, "<html>", decide.Unknown, receipt.ReasonUnexpectedResponse},
+		{403, "", decide.Unknown, receipt.ReasonAuth},
+		{503, "", decide.Unknown, receipt.ReasonTransport},
+		{503, rejected, decide.Unknown, receipt.ReasonUnexpectedResponse},
+		{303, exists, decide.Unknown, receipt.ReasonUnexpectedResponse},
 	} {
 		n := 0
 		s, _ := service(t, row.status, asJSON, row.body, &n)
-		a := decide.Send(t.Context(), s.Send, asked)
-		require.Equal(t, row.result, a.Result, "%d %s: %s", row.status, row.body, a.Message())
+		prepared, err := s.Prepare(t.Context(), httpcall.Outgoing{Request: asked})
+		require.NoError(t, err)
+		a, _ := s.Send(t.Context(), prepared, asked)
+		require.Equal(t, row.result, a.Proof, "%d %s: %s", row.status, row.body, a.Message())
 		require.Equal(t, row.reason, a.Reason, "%d %s", row.status, row.body)
-		if row.result == decide.Refused {
+		if row.result == decide.Rejected {
 			require.Contains(t, a.Message(), "sold out")
 		}
 	}
@@ -164,7 +174,4 @@ func TestProtocolUnknownOutcome(t *testing.T) {
 	receipt.Respond(w, "job/1", nil, errors.New("the database is down"))
 	require.Equal(t, 503, w.Code)
 	require.Empty(t, w.Body.String())
-
-	_, err := asked.Get(context.Background(), "/")
-	require.ErrorContains(t, err, "does not come from a worker")
 }

@@ -1,27 +1,33 @@
 package receipt
 
-// Reason is why the outcome of an action is unknown. The log and the operator's console show
-// it with each hold. It implements error, so that a [Lookup] can return it.
+// Reason is why an action is held, or why it was rejected. The log and the operator's console
+// show it. It implements error, so that a [Lookup] or a Target's Send can return it.
+//
+// A reason doesn't tell whether a request may have arrived: Request.MayHaveArrived does.
 type Reason string
 
-// The reasons, grouped by what resolves them.
+// The reasons of holds, grouped by what ends them.
 const (
-	// These may resolve automatically: a running worker retries.
+	// A running worker retries these, if the contract or the log makes that safe.
 	ReasonTransport   Reason = "transport"   // connection error, timeout or 5xx status
 	ReasonThrottled   Reason = "throttled"   // the service asked for a retry later, as with status 429
-	ReasonUnreachable Reason = "unreachable" // the request was never sent
+	ReasonUnreachable Reason = "unreachable" // the last request never left
 	ReasonInFlight    Reason = "in_flight"   // the service is still processing the request
+	ReasonAuth        Reason = "auth"        // status 401, 403 or 407, or Target.Auth failed
 
-	// These resolve once an operator corrects the configuration.
-	ReasonAuth          Reason = "auth"           // status 401, 403 or 407: check the credentials
-	ReasonUnknownTarget Reason = "unknown_target" // the worker has no target with this name
+	// These end once an operator corrects the configuration.
+	ReasonUnknownTarget      Reason = "unknown_target"      // the worker has no target that accepts the request
+	ReasonMissingCredentials Reason = "missing_credentials" // the request had a secret that Target.Auth doesn't set
 
 	// These need an operator's decision.
 	ReasonUnsafeRetry    Reason = "unsafe_retry"    // the service has no record, but the contract doesn't allow a retry
 	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup for the request
 	ReasonKeyExpired     Reason = "key_expired"     // the service may have deleted the idempotency key
 	ReasonUnclearRefusal Reason = "unclear_refusal" // an error status that the contract doesn't list as final
-	ReasonMaxAttempts    Reason = "max_attempts"    // all allowed attempts ended without a clear outcome
+	ReasonForbidden      Reason = "forbidden"       // status 403, and the contract doesn't allow a retry
+	ReasonRetryRejected  Reason = "retry_rejected"  // one request was rejected, but another may have arrived
+	ReasonOverdue        Reason = "overdue"         // the action is pending beyond the contract's PendingLimit
+	ReasonRestored       Reason = "restored"        // the log is an older copy; the request may have been sent since
 
 	// These need a developer.
 	ReasonConflict           Reason = "conflict"            // the service has the idempotency key with a different request
@@ -30,4 +36,13 @@ const (
 	ReasonCorruptHistory     Reason = "corrupt_history"     // the job's events in the log are inconsistent
 )
 
-func (r Reason) Error() string { return "unknown: " + string(r) }
+// The reasons of rejections.
+const (
+	ReasonRejected Reason = "rejected" // by the service, or by an operator's decision about a hold
+	ReasonCanceled Reason = "canceled" // withdrawn before any request may have arrived
+	// ReasonExpired reports that Intent.Expires has passed. If a request may have arrived, it
+	// is the reason of a hold instead.
+	ReasonExpired Reason = "expired"
+)
+
+func (r Reason) Error() string { return string(r) }

@@ -12,8 +12,8 @@ import (
 // recorded without its body.
 const MaxReceipt = 1 << 20
 
-// Receipt is the evidence that a request took effect. It can be encoded with encoding/json.
-// Formatting or logging a receipt omits the response body.
+// Receipt is the evidence that a request took effect, or that the service has accepted it.
+// Formatting it, logging it or encoding it as JSON omits the response body.
 type Receipt struct {
 	// Key is the idempotency key, and Digest the SHA-256 of the payload in hex, as the
 	// service recorded them. Functions that return a receipt may leave them empty. The
@@ -30,14 +30,18 @@ type Receipt struct {
 // Response is an HTTP response of a service, or the recorded part of it.
 type Response struct {
 	Code int `json:"code,omitempty"`
-	// Header never has cookies or credentials once it was recorded. If the body was too
-	// long to record, Content-Length and Repr-Digest describe it.
-	Header http.Header `json:"header,omitempty"`
-	Body   []byte      `json:"body,omitempty"`
+	// Header and Body are left out of JSON, because loggers encode receipts in slices and maps
+	// that way. Header never has cookies or credentials once it was recorded.
+	Header http.Header `json:"-"`
+	Body   []byte      `json:"-"`
+	// BodyOmitted reports that the response had a body that is not in Body, because it was
+	// too long or could not be decoded.
+	BodyOmitted bool `json:"body_omitted,omitempty"`
 }
 
-// ErrNoBody reports that the request took effect, but that its receipt has no response body.
-var ErrNoBody = errors.New("request took effect, but its receipt has no body")
+// ErrNoBody reports that the service has the request, but that the log doesn't have the body of
+// its response. Calling again doesn't help.
+var ErrNoBody = errors.New("the receipt has no body")
 
 // As decodes the JSON body of a receipt. It takes the results of Worker.Do:
 //
@@ -83,10 +87,10 @@ func (r Receipt) GoString() string { return "receipt.Receipt{" + r.String() + "}
 func (r Receipt) LogValue() slog.Value { return slog.StringValue(r.String()) }
 
 // String returns the status and the size of the body.
-func (a Response) String() string { return fmt.Sprintf("status %d (%d bytes)", a.Code, len(a.Body)) }
+func (r Response) String() string { return fmt.Sprintf("status %d (%d bytes)", r.Code, len(r.Body)) }
 
 // GoString omits the body from %#v.
-func (a Response) GoString() string { return "receipt.Response{" + a.String() + "}" }
+func (r Response) GoString() string { return "receipt.Response{" + r.String() + "}" }
 
 // LogValue returns the text of String, without the body.
-func (a Response) LogValue() slog.Value { return slog.StringValue(a.String()) }
+func (r Response) LogValue() slog.Value { return slog.StringValue(r.String()) }

@@ -1,36 +1,51 @@
 package receipt_test
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// A receipt can be the result of a computation. Printing it omits the body.
-func TestReceiptJSON(t *testing.T) {
-	r := receipt.Receipt{
-		Key: "order-1/charge", Digest: "d", Reference: "ch_1", By: "ada",
-		Response: receipt.Response{Code: 201, Header: http.Header{"Request-Id": {"1"}}, Body: []byte("secret\x00")},
+// No way of printing or logging shows a body, even inside another value.
+func TestBodiesHidden(t *testing.T) {
+	const secret, inBase64 = "4111-1111", "NDExMS0xMTEx"
+	resp := receipt.Response{Code: 201, Body: []byte(secret)}
+	r := receipt.Receipt{Key: "order-1/charge", Reference: "ch_1", Response: resp}
+	request := receipt.Request{Intent: intent.Intent{Payload: []byte(secret)}, Pending: &r}
+	failure := &receipt.ResponseError{Response: resp, Err: receipt.ErrRejected}
+	for _, value := range []any{
+		resp, &resp, r, &r, request, &request, failure, *failure,
+		[]receipt.Receipt{r},
+		[]*receipt.Receipt{&r},
+		[]receipt.Response{resp},
+		[]receipt.Request{request},
+		[]error{failure},
+		map[string]receipt.Receipt{"a": r},
+		map[string]*receipt.Receipt{"a": &r},
+		map[string]any{"a": []any{resp, request}},
+		struct{ R receipt.Receipt }{r},
+	} {
+		var out strings.Builder
+		slog.New(slog.NewJSONHandler(&out, nil)).Info("done", "value", value)
+		slog.New(slog.NewTextHandler(&out, nil)).Info("done", "value", value)
+		fmt.Fprintf(&out, "%v %+v %#v", value, value, value)
+		for _, form := range []string{secret, inBase64, "52 49 49 49", "0x34, 0x31"} {
+			require.NotContains(t, out.String(), form, "%T", value)
+		}
 	}
-	text, err := json.Marshal(&r)
-	require.NoError(t, err)
-	var again receipt.Receipt
-	require.NoError(t, json.Unmarshal(text, &again))
-	require.Equal(t, r, again)
-	for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
-		require.NotContains(t, fmt.Sprintf(verb, r), "secret")
-		require.NotContains(t, fmt.Sprintf(verb, &r.Response), "secret")
-	}
-	require.NotContains(t, r.LogValue().String(), "secret")
-	require.Equal(t, `receipt "ch_1" for "order-1/charge" (status 201, 7 bytes)`, r.String())
-	r.Reference = ""
-	require.Equal(t, `receipt for "order-1/charge" (status 201, 7 bytes)`, r.String())
+}
+
+func TestReceiptString(t *testing.T) {
+	r := receipt.Receipt{Key: "order-1/charge", Reference: "ch_1", Response: receipt.Response{Code: 201, Body: []byte("secret")}}
+	require.Equal(t, `receipt "ch_1" for "order-1/charge" (status 201, 6 bytes)`, r.String())
+	require.Equal(t, "receipt (status 0, 0 bytes)", receipt.Receipt{}.String())
 }
 
 func TestAs(t *testing.T) {

@@ -3,45 +3,41 @@ package receipt
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/httpcall/wire"
 )
 
-// Request is the request of an action, as passed to a [Lookup] or a Target's Send. They must
-// not modify its Intent.
+// Request is the request of an action, with what the log knows about it. Functions that
+// receive one must not modify its Intent.
 type Request struct {
 	Job, Name string // the action's ID is JOB/NAME
 	Key       string // the idempotency key
 	Intent    intent.Intent
-	Attempt   int32 // increases each time a call or worker takes over the job
-	Sends     int   // how often the current call has sent the request
-	Repeated  bool  // whether an earlier request of the action may have arrived
-	// Deadline is when the contract's KeyTTL, less its Margin, ends. After that, the worker
-	// doesn't repeat the request. It is zero if there is no limit.
-	Deadline time.Time
-}
+	Attempt   int32 // increases each time a call claims the job
 
-// Get sends a GET request to the action's service, for use in a [Lookup]. path is relative
-// to the target's Base. Get adds the target's credentials. Unless the response is complete
-// and has a 2xx status, it returns an error, with the response if there is one. ctx must be
-// the context that the worker passed to the Lookup, or derived from it.
-func (r Request) Get(ctx context.Context, path string) (Response, error) {
-	get, ok := ctx.Value(wire.GetKey{}).(func(context.Context, string) (Response, error))
-	if !ok {
-		return Response{}, errors.New("Request.Get: ctx does not come from a worker: use the context passed to the Lookup")
-	}
-	return get(ctx, path)
+	// MayHaveArrived reports whether the service may have processed a request of the action.
+	// It is false only if the log proves that it has not. For a request that is being sent or
+	// judged, it is about the earlier ones.
+	MayHaveArrived bool
+	// Pending is the receipt with which the service accepted the request, if the action is or
+	// was pending. Otherwise it is nil.
+	Pending *Receipt
+	// Deadline is when the contract's KeyTTL, less its Margin, ends. After that, the key no
+	// longer makes a retry safe. It is zero if the key has no such limit, or if there is none.
+	Deadline time.Time
+
+	// Get sends a GET request to the action's service. It is set only for a [Lookup]. path is
+	// relative to the target's Base. Get adds the target's credentials and the request's
+	// recorded headers. For a status other than 2xx it returns the response and an error. For
+	// a response that is incomplete or fails HTTP.FromService it returns only an error.
+	Get func(ctx context.Context, path string) (Response, error)
 }
 
 // String describes the request without its payload.
-func (r Request) String() string {
-	return fmt.Sprintf("%s, attempt %d, %d sends", r.Intent, r.Attempt, r.Sends)
-}
+func (r Request) String() string { return fmt.Sprintf("%s, attempt %d", r.Intent, r.Attempt) }
 
 // GoString omits the payload from %#v.
 func (r Request) GoString() string { return "receipt.Request{" + r.String() + "}" }

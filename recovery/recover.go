@@ -3,183 +3,278 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
+	"net/http"
 	"slices"
-	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
-// maxLookups limits the concurrent lookups.
-const maxLookups = 8
+// ReceiptLookup asks the service what became of an action. It returns the receipt if the request
+// took effect, and [receipt.ErrAbsent] if the service has no record of it. [receipt.Lookup] has
+// the details.
+type ReceiptLookup = receipt.Lookup
 
-// Options configures [Recover]. Zero fields select the defaults.
+// Options configures [Record] and [Recover]. Zero fields select the defaults.
 type Options struct {
-	// Audit also looks up confirmed actions, and returns a HoldUnknown for each one that the
-	// lookup doesn't find. Defaults to open actions only.
+	// Lease is how long others leave a job alone after this program has claimed it. Choose more
+	// than the duration of a request. It only chooses when to look at a job, never whether a
+	// retry is safe. Defaults to 1 minute.
+	Lease time.Duration
+	// Alone declares that no other call is working on the log, as at the start of its only
+	// program. Recover then waits for no lease. Defaults to leaving a job alone until the lease
+	// of its claim has passed, whether that is a program's or a Worker's.
+	Alone bool
+
+	// Targets has the current contracts, by the names that intents use. With it, a promise counts
+	// only if both the recorded contract and the current one make it, and lookups can use
+	// Request.Get. Actions of other targets are left alone; the target of intent.New is "".
+	// Defaults to deciding about all actions, by the promises in the log.
+	//
+	// The log has only a contract's promises. So without Targets, the lookup must set the receipt's
+	// Reference itself, and each action of a contract with a ParseObject gets a HoldUnknown with
+	// the reason unknown_target.
+	Targets map[string]Target
+
+	// Audit also looks up confirmed actions, and returns a HoldUnknown for each one about which
+	// the service says something else. Defaults to open actions only.
 	Audit bool
 	// Timeout limits each lookup. Defaults to 10 seconds.
 	Timeout time.Duration
 }
 
-// Recover returns a decision for the first open action of each job, sorted by action ID.
-// Enqueued actions behind it must wait for its outcome. Recover reads a consistent snapshot of
-// the log, taken after the call started.
+// Target describes a service for [Recover]. Its fields mean the same as those of
+// intentlog.Target. Without a Base, here or in the contract, lookups can't use Request.Get.
+type Target struct {
+	Contract  receipt.Contract
+	Base      string
+	Auth      func(*http.Request) error
+	Transport http.RoundTripper
+}
+
+// engine returns an engine for a program without a heartbeat. opts may be nil.
+func (opts *Options) engine(log store.Store, services func(context.Context, string) (*engine.Service, error)) *engine.Engine {
+	opts = cmp.Or(opts, &Options{})
+	return engine.New(log, engine.Options{Worker: "recovery", Lease: max(opts.Lease, 0), Alone: opts.Alone, Services: services})
+}
+
+// Recover reads the log up to its current end, the prefix [0, H), and returns a decision for the
+// first open action of each job, sorted by action ID. It also returns a HoldUnknown for each action
+// that may have taken effect twice, and for each open job whose events are damaged. It leaves out
+// jobs whose lease has not passed: see Options.Alone.
 //
-// The decision is [Retry] only if the request was never sent, or if the contract recorded with
-// it allows a repetition. The contract's permission ends at Decision.Deadline, if that is set.
-// Recover ignores retries that an operator has requested: only a worker carries them out.
+// Recover sends no requests and writes nothing, so it can run at any time. [Decision.Apply] carries
+// a decision out.
 //
-// If lookup is nil, Recover decides by the log alone. If the log can't be read completely, or
-// if ctx ends, Recover returns an error and no decisions.
-func Recover(ctx context.Context, log store.Store, lookup receipt.Lookup, opts *Options) ([]Decision, error) {
-	r := &recovering{lookup: lookup}
-	if opts != nil {
-		r.Options = *opts
-	}
-	if r.Timeout <= 0 {
-		r.Timeout = 10 * time.Second
-	}
-	r.begun = time.Now()
-	var all []subject
-	err := log.Scan(ctx, r.Audit, func(h store.History) error {
-		all = append(all, r.subjects(&h)...)
-		return nil
-	})
+// It calls lookup for each action whose request may have arrived, several at a time. If lookup is
+// nil, it uses the Lookup of the target's contract, or else decides by the log alone. If the log
+// can't be read completely, or if ctx ends, Recover returns an error and no decisions.
+func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
+	opts = cmp.Or(opts, &Options{})
+	services, err := opts.services(lookup)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
-	decisions := make([]*Decision, len(all))
-	slots := make(chan struct{}, maxLookups)
-	var wg sync.WaitGroup
-	for i, s := range all {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			decisions[i] = r.decide(ctx, s)
+	r := &reading{engine: opts.engine(log, services), opts: opts, begun: time.Now()}
+	err = log.Scan(ctx, opts.Audit, r.add)
+	if errors.Is(err, store.ErrCorrupt) && !opts.Audit { // one damaged job must not stop the others
+		r = &reading{engine: r.engine, opts: opts, begun: time.Now()}
+		if failure := r.loadEach(ctx, log); failure != nil || len(r.damaged) > 0 {
+			err = failure
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("recover: %w", err)
+	}
+	plans, decisions := r.plans, r.damaged
+
+	const maxLookups = 8
+	matters := make([]bool, len(plans))
+	var lookups errgroup.Group
+	lookups.SetLimit(maxLookups)
+	for i, p := range plans {
+		lookups.Go(func() error {
+			matters[i] = ctx.Err() == nil && p.Decide(ctx, opts.Timeout)
+			return nil
 		})
 	}
-	wg.Wait()
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(lookups.Wait(), ctx.Err()); err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
-	var out []Decision
-	for _, d := range decisions {
-		if d != nil {
-			out = append(out, *d)
+	for i, p := range plans {
+		if matters[i] {
+			decisions = append(decisions, Decision{
+				Request: p.Request, Kind: Kind(p.Decision), Receipt: p.Receipt, Reason: p.Reason, Message: p.Message, plan: p,
+			})
 		}
 	}
-	slices.SortFunc(out, func(a, b Decision) int {
+	slices.SortFunc(decisions, func(a, b Decision) int {
 		return cmp.Or(cmp.Compare(a.Intent.Action, b.Intent.Action), cmp.Compare(a.Job, b.Job))
 	})
-	return out, nil
+	return decisions, nil
 }
 
-type recovering struct {
-	Options
-	lookup receipt.Lookup
-	begun  time.Time // before the snapshot
+// reading collects what [Recover] finds in the log.
+type reading struct {
+	engine *engine.Engine
+	opts   *Options
+	begun  time.Time
+
+	plans   []*engine.Plan
+	damaged []Decision
 }
 
-// subject is an action that needs a decision, or a job that can't be read.
-type subject struct {
-	job     string
-	attempt int32
-	action  history.Action
-	age     time.Duration // time since the first request may have been sent, by the log's clock
-	broken  error         // why the job can't be read
-}
-
-// subjects returns the subjects of a job.
-func (r *recovering) subjects(h *store.History) (all []subject) {
-	j, err := history.Read(h)
+// add takes the history of one job.
+func (r *reading) add(h store.History) error {
+	plans, err := r.engine.Plans(&h, r.begun, r.opts.Audit)
 	if err != nil {
-		return []subject{{job: h.Job, broken: err}}
+		r.addDamaged(h.Job, err)
 	}
-	for i, a := range j.Actions {
-		if &j.Actions[i] == j.Open() || a.Conflict != "" || r.Audit && a.Status == history.Confirmed {
-			s := subject{job: h.Job, attempt: j.Attempt, action: a}
-			if a.SendableMS != 0 {
-				s.age = h.Now.Sub(time.UnixMilli(a.SendableMS))
-			}
-			if s.age < 0 || a.SendableMS != 0 && j.SetBack(h.Now) { // the log's clock was set back: the age is unknown
-				s.age = receipt.Forever
-			}
-			all = append(all, s)
+	for _, p := range plans {
+		if _, known := r.opts.Targets[p.Request.Intent.Target]; known || r.opts.Targets == nil {
+			r.plans = append(r.plans, p)
 		}
 	}
-	return all
+	return nil
 }
 
-// decide calls the lookup and returns the decision about one action. It returns nil for a
-// confirmed action that the lookup finds.
-func (r *recovering) decide(ctx context.Context, s subject) *Decision {
-	d := &Decision{}
-	d.Job, d.Attempt = s.job, s.attempt
-	if s.broken != nil {
-		d.Reason, d.Message = receipt.ReasonCorruptHistory, decide.Clip(s.broken.Error())
-		return d
-	}
-	d.Name, _ = ids.Name(s.job, s.action.ID)
-	req, err := s.action.Request()
-	if err != nil {
-		d.Reason, d.Message = receipt.ReasonCorruptHistory, decide.Clip(err.Error())
-		return d
-	}
-	d.Intent, d.Key = req.Intent, cmp.Or(req.Terms.Key, s.action.ID)
-	if s.action.Conflict != "" {
-		d.Reason, d.Message = receipt.ReasonDuplicateEffect, decide.Clip(s.action.Conflict)
-		return d
-	}
-	e := decide.Evidence{
-		Conflicted: s.action.Reason.Reason == string(receipt.ReasonConflict),
-		Refused:    s.action.Reason.Reason == string(receipt.ReasonUnclearRefusal) && s.action.Status == history.Held,
-		// A worker sends nothing while the action is held or has no claim.
-		Unsent: s.action.FreeNext() && !s.action.Sent && s.action.Decisions == 0,
-	}
-	if kept := req.Terms.Kept(); kept > 0 {
-		e.Guarantee, e.Holds = decide.Keys, s.age < kept
-		if s.age != receipt.Forever && kept != receipt.Forever {
-			d.Deadline = r.begun.Add(kept - s.age)
+func (r *reading) addDamaged(job string, err error) {
+	r.damaged = append(r.damaged, Decision{
+		Request: receipt.Request{Job: job, MayHaveArrived: true}, Reason: receipt.ReasonCorruptHistory, Message: decide.Clip(err.Error()),
+	})
+}
+
+// loadEach reads the open jobs one at a time. Unlike a scan, that tells which ones are damaged.
+func (r *reading) loadEach(ctx context.Context, log store.Store) error {
+	seen := map[string]bool{} // a job that changes meanwhile may be listed again
+	for filter := (store.Filter{}); ; {
+		page, err := log.List(ctx, filter)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		filter.After = page[len(page)-1]
+		for _, entry := range page {
+			job := entry.Job
+			if seen[job] {
+				continue
+			}
+			seen[job] = true
+			switch h, err := log.Load(ctx, job); {
+			case errors.Is(err, store.ErrCorrupt):
+				r.addDamaged(job, err)
+			case err != nil:
+				return err
+			default:
+				_ = r.add(h) // it has an error only to suit Scan
+			}
 		}
 	}
-	if req.Terms.Repeatable {
-		e.Guarantee, e.Holds = decide.Repeatable, true
-	}
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	found := decide.Ask(ctx, r.lookup, d.Request)
-	if e.Guarantee == decide.Keys && !d.Deadline.IsZero() {
-		e.Holds = time.Now().Before(d.Deadline) // the key has aged since the snapshot
-	}
-	if s.action.Status == history.Confirmed {
-		return audited(d, found, e)
-	}
-	e.Find, e.Reason = found.Kind, found.Reason
-	choice, reason := decide.Decide(e)
-	d.Kind, d.Reason, d.Receipt = Kind(choice), reason, found.Receipt
-	if d.Kind == HoldUnknown {
-		d.Message = cmp.Or(found.Message(), s.action.Reason.Message)
-	}
-	return d
 }
 
-// audited returns the decision about a confirmed action, or nil if the lookup finds it.
-func audited(d *Decision, found decide.LookupResult, e decide.Evidence) *Decision {
+// services checks the targets, and returns the function with which an engine finds them.
+func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, string) (*engine.Service, error), error) {
+	all := map[string]*engine.Service{}
+	for name, t := range opts.Targets {
+		if lookup != nil {
+			t.Contract.Lookup = lookup
+		}
+		all[name] = &engine.Service{Contract: t.Contract}
+		err := t.Contract.Check()
+		if err == nil && cmp.Or(t.Base, t.Contract.HTTP.Base) != "" {
+			all[name].HTTP = &httpcall.Service{Contract: t.Contract, Base: t.Base, Auth: t.Auth, Transport: t.Transport}
+			err = all[name].HTTP.Check()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("target %q: %w", name, err)
+		}
+	}
+	byLog := &engine.Service{Contract: receipt.Contract{Lookup: lookup}, TrustLog: true}
+	// The log doesn't tell which rejections the service stores. Only an error of Contract.Judge does.
+	byLog.Contract.HTTP.Stored = func(receipt.Response) bool { return false }
+	return func(_ context.Context, target string) (*engine.Service, error) {
+		return cmp.Or(all[target], byLog), nil
+	}, nil
+}
+
+// Kind is the type of a decision. The zero Kind is HoldUnknown.
+type Kind uint8
+
+// The three decisions after a crash.
+const (
+	HoldUnknown = Kind(decide.Hold)    // nobody can know the outcome yet: send nothing
+	Retry       = Kind(decide.Send)    // send the recorded request, with the same idempotency key
+	Reconcile   = Kind(decide.Confirm) // the request took effect: record the receipt
+)
+
+// The decisions about an action that is known not to have taken effect, or not yet. They need
+// nothing but [Decision.Apply]. They are not Reconcile, so that nobody takes them for a success.
+const (
+	Pending  = Kind(decide.Pend)   // the service has accepted the request, and the result comes later
+	Rejected = Kind(decide.Reject) // the action has failed or expired, and never takes effect
+)
+
+func (k Kind) String() string { return decide.Verb(k).String() }
+
+// Decision is the decision about one action. Its MayHaveArrived tells whether the service may have
+// processed a request.
+type Decision struct {
+	receipt.Request
+	Kind    Kind
+	Receipt *receipt.Receipt // for Reconcile and Pending
+	Reason  receipt.Reason   // for HoldUnknown and Rejected
+	Message string           // details of the reason; at most 256 bytes
+	// Err is the action's outcome, as from Worker.Do. Nil means that the request took
+	// effect. Only Worker.Recover sets it.
+	Err error
+
+	plan *engine.Plan
+}
+
+// Apply records a decision of [Recover]: the receipt, the hold, or a claim for the retry. Only for
+// [Retry] does it return a claim. With any error, don't send.
+//
+// Apply appends only if the job is as Recover saw it. Otherwise it returns [store.ErrConflict], so
+// of two programs that recover at once, one sends. It also decides again at the time of its append:
+// if the key or the intent has expired since, it records that instead, and returns an error. It
+// refuses the retry of a Worker.Call whose secret headers, parameters or fields were not recorded.
+//
+// Apply appends nothing, and so finds no conflict, if the log says the same already, or for a
+// decision about damaged events, a duplicate effect, an audit or a missing contract.
+func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 	switch {
-	case found.Kind == decide.Committed:
-		return nil
-	case found.Kind == decide.Absent && e.Guarantee == decide.Keys && !e.Holds:
-		d.Reason, d.Message = receipt.ReasonKeyExpired, "no record: the service may have deleted the idempotency key"
-	case found.Kind == decide.Absent:
-		d.Reason, d.Message = receipt.ReasonUnexpectedResponse, "the log has a receipt, but the service has no record of the action"
-	default:
-		d.Reason, d.Message = cmp.Or(found.Reason, receipt.ReasonUnexpectedResponse), found.Message()
+	case d.plan != nil:
+		claim, err := d.plan.Apply(ctx)
+		return claimOf(claim), err
+	case d.Reason == receipt.ReasonCorruptHistory:
+		return nil, nil
 	}
-	return d
+	return nil, errors.New("only a decision of recovery.Recover can be applied")
 }
+
+// String returns the action ID, the kind and the reason.
+func (d Decision) String() string {
+	s := fmt.Sprintf("%s: %s", cmp.Or(d.Intent.Action, d.Job), d.Kind)
+	if d.Reason != "" {
+		s += " (" + string(d.Reason) + ")"
+	}
+	return s
+}
+
+// LogValue returns the text of String, without the payload.
+func (d Decision) LogValue() slog.Value { return slog.StringValue(d.String()) }
+
+// MarshalJSON encodes the text of String, without the payload.
+func (d Decision) MarshalJSON() ([]byte, error) { return json.Marshal(d.String()) }
+
+// GoString omits the payload from %#v.
+func (d Decision) GoString() string { return "recovery.Decision{" + d.String() + "}" }

@@ -2,8 +2,10 @@ package recovery_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 var (
@@ -47,8 +50,14 @@ func finds(err error, d time.Duration) receipt.Lookup {
 	}
 }
 
+func headOf(t *testing.T, log store.Store) store.Head {
+	h, err := log.Load(t.Context(), "order")
+	require.NoError(t, err)
+	return h.Head
+}
+
 func TestRecover(t *testing.T) {
-	keys, absent := receipt.Contract{KeyTTL: time.Hour}, finds(receipt.ErrAbsent, 0)
+	absent := finds(receipt.ErrAbsent, 0)
 	for name, row := range map[string]struct {
 		contract receipt.Contract
 		sent     error // result of the request
@@ -64,18 +73,21 @@ func TestRecover(t *testing.T) {
 		"absent/key_expires_during_lookup": {
 			contract: keys, sent: errReset, lookup: finds(receipt.ErrAbsent, time.Hour), want: "HoldUnknown (key_expired)",
 		},
-		"lookup_fails": {contract: keys, sent: errReset, lookup: finds(errReset, 0), want: "HoldUnknown (transport)"},
-		"audit/absent": {lookup: absent, want: "HoldUnknown (unexpected_response)"},
+		"lookup_fails":   {contract: keys, sent: errReset, lookup: finds(errReset, 0), want: "HoldUnknown (transport)"},
+		"audit/rejected": {lookup: finds(receipt.ErrRejected, 0), want: "HoldUnknown (rejected)"},
+		"audit/absent":   {lookup: absent, want: "HoldUnknown (unexpected_response)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log := memstore.New()
 				performed(t, log, row.contract, row.sent)
 				time.Sleep(row.age)
+				before := headOf(t, log)
 				all, err := recovery.Recover(t.Context(), log, row.lookup, &recovery.Options{Audit: row.sent == nil, Timeout: 2 * time.Hour})
 				require.NoError(t, err)
 				require.Equal(t, "[order/charge: "+row.want+"]", fmt.Sprint(all))
 				require.Equal(t, charge.Payload, all[0].Intent.Payload)
+				require.Equal(t, before, headOf(t, log), "Recover writes nothing")
 			})
 		})
 	}
@@ -90,15 +102,17 @@ func TestRecoverBehindHold(t *testing.T) {
 	require.Equal(t, recovery.HoldUnknown, all[0].Kind)
 }
 
+// shortScan is a log whose Scan fails after it has delivered some jobs.
+type shortScan struct{ store.Store }
+
+func (s shortScan) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	return errors.Join(s.Store.Scan(ctx, all, fn), errReset)
+}
+
 func TestRecoverWithShortRead(t *testing.T) {
-	log := memstore.NewWith(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
-		if op == "Scan" {
-			after = errReset
-		}
-		return nil, after
-	}})
+	log := memstore.New()
 	performed(t, log, receipt.Contract{}, errReset)
-	all, err := recovery.Recover(t.Context(), log, nil, nil)
+	all, err := recovery.Recover(t.Context(), shortScan{log}, nil, nil)
 	require.ErrorIs(t, err, errReset)
 	require.Empty(t, all)
 }
@@ -129,4 +143,23 @@ func TestRecoverClockSkew(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRecoverWithDamagedJob(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log.db")
+	log, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	defer log.Close()
+	for _, job := range []string{"a", "b", "c"} {
+		_, err := recovery.Record(t.Context(), log, intent.New(job, "charge", 1799), keys, nil)
+		require.NoError(t, err)
+	}
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Exec("UPDATE intentlog_job_events SET emitted_at_ms = 1 WHERE job_id = 'b'")
+	require.NoError(t, err)
+	all, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true})
+	require.NoError(t, err)
+	require.Equal(t, "[b: HoldUnknown (corrupt_history) a/charge: Retry c/charge: Retry]", fmt.Sprint(all))
 }

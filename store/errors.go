@@ -8,16 +8,15 @@ import "errors"
 var (
 	// ErrConflict reports that another writer has appended to the job. Load it again.
 	ErrConflict = errors.New("job history has changed")
-	// ErrJobActive reports that a job can't be deleted because it is still open.
+	// ErrJobActive reports that a job can't be deleted because it is still open, or
+	// because one of its outcomes is [Owed].
 	ErrJobActive = errors.New("job is still open")
 	// ErrClosed reports that the store is closed.
 	ErrClosed = errors.New("store is closed")
-	// ErrLocked reports that another process has the log open for writing.
-	ErrLocked = errors.New("log is locked by another process")
 	// ErrReadOnly reports a write to a store that was opened for reading.
 	ErrReadOnly = errors.New("store is read-only")
 	// ErrPoisoned reports that an I/O error has left the store in an unknown state. The
-	// store of package sqlitestore reopens its file by itself, so a later call may succeed.
+	// store of package sqlitestore recovers once its disk does, so a later call may succeed.
 	ErrPoisoned = errors.New("store is unusable after an I/O error")
 	// ErrNotFound reports that there is no log to open.
 	ErrNotFound = errors.New("log not found")

@@ -18,9 +18,10 @@ const (
 	ComputeStarted  = "COMPUTE_STARTED"  // a computation has started
 	ComputeFinished = "COMPUTE_FINISHED" // the result of a computation
 	ActionRequested = "ACTION_REQUESTED" // the complete request of an action, before it is sent
+	ActionPending   = "ACTION_PENDING"   // the service has accepted the request; the result comes later
 	ActionConfirmed = "ACTION_CONFIRMED" // the request took effect; has the receipt
 	Reconciled      = "RECONCILED"       // a lookup found the receipt
-	ActionRejected  = "ACTION_REJECTED"  // the request was rejected permanently, without an effect
+	ActionRejected  = "ACTION_REJECTED"  // rejected, expired or canceled: there is no effect, and never will be
 	HoldUnknown     = "HOLD_UNKNOWN"     // the outcome is unknown; the action is held
 	HoldResolved    = "HOLD_RESOLVED"    // the hold has ended; has the decision and its reason
 	Completed       = "COMPLETED"        // the job has finished
@@ -95,10 +96,10 @@ func CheckAppend(job string, after Head, events []Event) error {
 	return nil
 }
 
-// CheckWhole returns [ErrCorrupt] if the history is incomplete: if its records don't have the
+// CheckComplete returns [ErrCorrupt] if the history is incomplete: if its records don't have the
 // steps 1, 2, 3 and so on up to the head, or belong to another job. Every store must call it
 // after reading a history, so that a partial read can't pass for a complete one.
-func (h *History) CheckWhole() error {
+func (h *History) CheckComplete() error {
 	if int(h.Events) != len(h.Records) {
 		return fmt.Errorf("job %q: %w: read %d events, want %d", h.Job, ErrCorrupt, len(h.Records), h.Events)
 	}

@@ -33,12 +33,13 @@ type State uint8
 // The states of a job.
 const (
 	Active  State = iota // an action is in progress, or waits for a worker
-	Held                 // the outcome of an action is unknown
+	Held                 // an action is held, or may have taken effect twice
 	Waiting              // the next call of Worker.Job must continue the job
+	Pending              // the service has accepted an action, and its result comes later
 	Ended                // the job has ended; the store removes it from the index
 )
 
-var stateNames = [...]string{"active", "held", "waiting", "ended"}
+var stateNames = [...]string{"active", "held", "waiting", "pending", "ended"}
 
 func (s State) String() string {
 	if int(s) < len(stateNames) {
@@ -53,6 +54,18 @@ type Entry struct {
 	Events int32 // number of events
 	Index
 	Due time.Time // when a worker should process the job, by the store's clock; zero for [Never]
+}
+
+// CompareDue orders entries for [Store.Due]: those that have been due longest come first, but
+// pending ones after all others. So a request never waits behind a backlog of polls.
+func CompareDue(a, b *Entry) int {
+	switch {
+	case a.State == Pending && b.State != Pending:
+		return 1
+	case a.State != Pending && b.State == Pending:
+		return -1
+	}
+	return a.Due.Compare(b.Due)
 }
 
 // Filter selects entries of the index. An entry must match all fields that are not zero.

@@ -35,7 +35,9 @@ type Store interface {
 	// Append adds events to the history of a job, if that history ends at after. It stores
 	// either all of the events or none. When it returns a nil error, the events are durable
 	// and visible to every later Load, and the job's entry in the index is set to index.
-	// now is the commit time of the events, by the store's clock.
+	// now is the commit time of the events, by the store's clock. For a job's first append, and
+	// for one whose index says [Ended], it may be up to a second earlier, but never later. So may
+	// the CommitMS of these events when they are read. A key then only looks older than it is.
 	//
 	// Append returns [ErrConflict] if the history ends elsewhere. The events are then not
 	// stored, and never will be. After any other error they may be stored, or may still
@@ -49,9 +51,8 @@ type Store interface {
 	Append(ctx context.Context, job string, after Head, events []Event, index Index) (now time.Time, err error)
 
 	// Due returns at most limit open jobs that are due, and postpones each of them by lease.
-	// It returns the jobs that have been due longest first, or nearly so, and leaves out jobs
-	// whose target is in skip. Usually only one worker receives a job; callers must not rely
-	// on that.
+	// It chooses the first jobs by [CompareDue], or nearly so, and leaves out jobs whose target
+	// is in skip. Usually only one worker receives a job; callers must not rely on that.
 	Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]Entry, error)
 
 	// Postpone makes an open job due after wait. It does nothing if the job's number of
@@ -71,7 +72,8 @@ type Store interface {
 	Scan(ctx context.Context, all bool, fn func(History) error) error
 
 	// Delete removes all events of the given jobs. It keeps the open ones and returns
-	// [ErrJobActive] for them, but still deletes the others. It ignores jobs without events.
+	// [ErrJobActive] for them, but still deletes the others. A job with an [Owed] outcome
+	// counts as open, here and in Expire. Delete ignores jobs without events.
 	// A store that can't delete returns errors.ErrUnsupported.
 	Delete(ctx context.Context, jobs ...string) error
 
@@ -99,6 +101,20 @@ type Browser interface {
 	// ScanResolved calls fn for each [HoldResolved] event that was committed at or after
 	// since, the latest first. If fn returns an error, ScanResolved stops and returns it.
 	ScanResolved(ctx context.Context, since time.Time, fn func(Record) error) error
+}
+
+// Purger is a [Store] that can delete a job whose events are damaged. Such a job can't end, so
+// Delete would keep it forever.
+type Purger interface {
+	// Purge removes whatever the log has of a job, even if it is open or can't be read. It
+	// ignores a job of which the log has nothing.
+	Purge(ctx context.Context, job string) error
+}
+
+// Debtor is a [Store] that calls a function of the program with each [Outcome].
+type Debtor interface {
+	// Owed returns the first owed outcome of at most limit jobs, the oldest first.
+	Owed(ctx context.Context, limit int) ([]Owed, error)
 }
 
 // Landing is the longest time after an error of Append in which its events may still be
@@ -138,6 +154,6 @@ type Incarnation struct {
 	Closed bool          // argument of [Store.Heartbeat]: the worker is closing
 
 	// Note is a message to the other workers, of a few KB at most. A store may drop it if
-	// it has no place for it, or if only one process uses the log.
+	// it has no place for it.
 	Note string
 }

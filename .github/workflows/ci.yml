@@ -12,7 +12,6 @@ jobs:
         with: { distribution: temurin, java-version: 17 }
       - uses: actions/setup-go@v5
         with: { go-version-file: go.mod }
-      - uses: mamba-org/setup-micromamba@v2
       # Some tests mount file systems, hence root; the Go and Java paths come along.
       - run: sudo -E env "PATH=$PATH" bash .ci/run
   embedded:
@@ -28,4 +27,4 @@ jobs:
       - uses: actions/setup-go@v5
         with: { go-version-file: go.mod }
       - run: go vet ./...
-      - run: go test . ./internal/test/workertest ./intent ./receipt/... ./recovery ./store ./store/memstore ./store/sealed ./store/sqlitestore ./store/storetest ./cmd/...
+      - run: go test . ./intent ./receipt/... ./recovery ./store ./store/memstore ./store/sealed ./store/sqlitestore ./store/storetest ./cmd/...

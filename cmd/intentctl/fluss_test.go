@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -41,12 +42,12 @@ func TestFluss(t *testing.T) {
 	require.ErrorAs(t, err, new(*intentlog.HeldError))
 	<-sent
 
-	ctl := func(want int, args ...string) string {
+	ctl := func(want exitStatus, args ...string) string {
 		t.Helper()
 		var out, errs bytes.Buffer
-		status := run(t.Context(), append([]string{"-log", "fluss://" + fake.Bootstrap()}, args...), nothing, &out, &errs)
+		status := run(t.Context(), append([]string{"--log", "fluss://" + fake.Bootstrap()}, args...), &out, &errs)
 		require.Equal(t, want, status, "%v: %s%s", args, out.String(), errs.String())
-		return out.String()
+		return out.String() + errs.String()
 	}
 	events := func() int32 {
 		h, err := st.View(t.Context(), "one")
@@ -54,14 +55,18 @@ func TestFluss(t *testing.T) {
 		return h.Events
 	}
 	before := events()
-	require.Contains(t, ctl(openHold, "list"), "1 request needs a decision")
-	require.Contains(t, ctl(fine, "trace", "one"), "Bank gave no clear response")
-	ctl(fine, "verify")
-	require.Contains(t, ctl(fine, "reindex"), "jobs: 1.")
+	appends := fake.Count(wire.API_PRODUCE_LOG)
+	require.Contains(t, ctl(exitAttention, "list"), "1 request needs a decision")
+	require.Contains(t, ctl(exitOK, "trace", "one"), "Bank gave no clear response")
+	require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG), "these need no right to write")
+	ctl(exitOK, "verify")
+	require.Contains(t, ctl(exitOK, "reindex"), "jobs: 1.")
 	require.Equal(t, before, events())
 
+	testInterventions(t, st, ctl)
+
 	go w.Run(t.Context())
-	ctl(fine, "retry", "one", "-by", "ada", "-why", "the bank has nothing")
+	ctl(exitOK, "retry", "one", "--by", "ada", "--why", "the bank has nothing")
 	require.Greater(t, <-sent, int32(1))
-	require.Eventually(t, func() bool { return strings.Contains(ctl(fine, "trace", "one"), "one: Done") }, time.Minute, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(ctl(exitOK, "trace", "one"), "one: Done") }, time.Minute, 50*time.Millisecond)
 }

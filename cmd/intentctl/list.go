@@ -4,192 +4,203 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
-var states = []string{store.Active.String(), store.Held.String(), store.Waiting.String()}
+// maxRows is the maximum number of jobs to print.
+const maxRows = 50
 
-// query returns the query that the flags describe.
-func (c *call) query() (q explain.Query, err error) {
-	q = explain.Query{Target: c.target, Reason: c.reason, Job: c.job}
-	if c.largest && (c.csv || c.json) {
-		return q, misuse("an export is ordered by age: leave out -largest")
+// exportFlags selects a complete export instead of text.
+type exportFlags struct{ csv, json bool }
+
+func (e *exportFlags) register(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&e.csv, "csv", false, "print all as CSV, with amounts and names")
+	cmd.Flags().BoolVar(&e.json, "json", false, "print all as JSON, with amounts and names")
+	cmd.MarkFlagsMutuallyExclusive("csv", "json")
+}
+
+// lister is the command list.
+type lister struct {
+	*tool
+	filter
+	exportFlags
+	largest bool
+}
+
+func listCommand(t *tool) *cobra.Command {
+	l := &lister{tool: t}
+	cmd := &cobra.Command{
+		Use: "list", Args: cobra.NoArgs, Short: "Show what is on hold, and why",
+		Long: `Show what is on hold, and why, in one group for each service and reason. A target's service is
+the part of its name before the first / or :.
+
+The exit status is 3 while a request is on hold, or no worker is processing it, and while
+OnOutcome keeps failing for an outcome. Pending requests don't change it.`,
+		Example: "  intentctl list\n  intentctl list --target bank --csv > bank.csv\n  intentctl list --state pending",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			return t.withLog(ctx, readOnly, func(log store.Store) error { return l.list(ctx, log) })
+		}),
 	}
-	if c.older > 0 {
-		q.Before = time.Now().Add(-time.Duration(c.older))
+	l.filter.register(cmd)
+	l.exportFlags.register(cmd)
+	cmd.Flags().StringVar(&l.state, "state", "", "held, pending, active or waiting; defaults to held; find shows jobs that have ended")
+	cmd.Flags().BoolVar(&l.largest, "largest", false, "show the largest amounts first; this reads every matching request")
+	cmd.MarkFlagsMutuallyExclusive("largest", "csv", "json")
+	complete(cmd, "state", explain.OpenStates()...)
+	return cmd
+}
+
+func (l *lister) list(ctx context.Context, log store.Store) error {
+	q, o, err := l.query(ctx, log)
+	if err != nil {
+		return err
 	}
-	if c.state != "" {
-		i := slices.Index(states, c.state)
-		if i < 0 {
-			return q, misuse(fmt.Sprintf("there is no state %q%s: a job is %s, %s or %s", c.state, explain.Nearest(c.state, states), states[0], states[1], states[2]))
+	matches, notes := o.Jobs(q), l.stdout
+	byGroups := q.Job == "" && q.Before.IsZero() // the overview can't tell otherwise
+	if !byGroups {
+		if matches, err = q.Count(ctx, log); err != nil {
+			return err
 		}
-		q.States = []store.State{store.State(i)}
 	}
-	if c.reason != "" && !slices.Contains(explain.Reasons(), c.reason) {
-		return q, misuse(fmt.Sprintf("there is no reason %q%s", c.reason, explain.Nearest(c.reason, explain.Reasons())))
-	}
-	return q, nil
-}
-
-// checkTarget returns an error if the target is not in the log. Otherwise a
-// misspelled target would appear to have no holds.
-func (c *call) checkTarget(ctx context.Context, log store.Store, o *explain.Overview) error {
-	if c.target == "" || slices.Contains(o.Targets, c.target) {
-		return nil
-	}
-	targets, found, err := explain.Targets(ctx, log, c.target)
-	if found || err != nil {
-		return err
-	}
-	return misuse(fmt.Sprintf("no open job has the target %q%s", c.target, explain.Nearest(c.target, append(targets, o.Targets...))))
-}
-
-// few is the maximum number of jobs to print.
-const few = 50
-
-func list(ctx context.Context, c *call) (err error) {
-	q, err := c.query()
-	if err != nil {
-		return err
-	}
-	log, err := c.openLog(ctx, false)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	o, err := explain.Look(ctx, log)
-	if err == nil {
-		err = c.checkTarget(ctx, log, o)
-	}
-	if err != nil {
-		return err
-	}
-	n, held, notes := 0, q.States == nil || q.States[0] == store.Held, c.out
 	switch {
-	case c.csv || c.json:
-		notes = c.err
-		err = explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Timeline) error) error {
-			return q.Each(ctx, log, func(s *explain.Timeline) error { n++; return fn(s) })
-		})
-	case !held || q.Job != "" || c.older > 0 || c.largest:
-		if n, err = c.printEntries(ctx, log, q); n == 0 && err == nil {
-			fmt.Fprintf(c.out, "No job matches. In the whole log, %s on hold.\n", explain.Count(o.Needing+o.Resolving, "request is", "requests are"))
-		}
+	case l.csv || l.json:
+		notes = l.stderr
+		err = explain.Export(l.stdout, l.json, l.hide, func(fn func(*explain.Timeline) error) error { return q.Each(ctx, log, fn) })
+	case byGroups && q.SelectsHolds() && !l.largest:
+		err = l.printGroups(ctx, log, o, q)
+	case matches == 0:
+		l.printf("No job matches. In the whole log, %s on hold.\n", explain.Count(o.Jobs(explain.Query{}), "request is", "requests are"))
 	default:
-		n, err = c.printGroups(ctx, log, o, q)
+		err = l.printJobs(ctx, log, q, matches)
 	}
-	alarm := held && n > 0
-	for _, stall := range o.Stalls {
-		if (c.reason == "" || c.reason == string(stall.Reason)) && c.job == "" && (c.target == "" || c.target == stall.Target) {
-			fmt.Fprintln(notes, stall.Text)
-			alarm = true
-		}
+	var stalls []string
+	// The index has no reason for a damaged job, so only the search for stalls finds it.
+	reasonFits := q.Reason == "" || q.Reason == string(receipt.ReasonCorruptHistory)
+	if err == nil && q.Job == "" && reasonFits {
+		stalls, err = o.Stalls(ctx, log, q.Target)
 	}
-	if err == nil && alarm {
-		return status(openHold)
+	for _, stall := range stalls {
+		printf(notes, "%s\n", stall)
+	}
+	hasHolds := q.SelectsHolds() && matches > 0
+	if err == nil && (hasHolds || len(stalls) > 0) {
+		return exitAttention
 	}
 	return err
 }
 
-// printGroups prints the groups of a query, and returns how many holds they have.
-func (c *call) printGroups(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) (int, error) {
-	need, auto, groups := 0, 0, q.Groups(o)
+func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) error {
+	groups, total, auto := o.Groups(q), o.Jobs(q), 0
 	for _, g := range groups {
-		if g.Who == explain.Worker {
+		if g.Auto {
 			auto += g.Jobs
-		} else {
-			need += g.Jobs
 		}
-	}
-	for _, g := range groups {
-		fmt.Fprintf(c.out, "%s (%s): %s, the oldest for %s\n  %s %s\n", g.Service(), string(g.Reason), explain.Count(g.Jobs, "request", "requests"),
-			explain.Age(time.Since(g.Oldest)), g.Title(), g.Next())
-		if need+auto <= few || len(groups) == 1 {
-			if _, err := c.printEntries(ctx, log, g.Query()); err != nil {
-				return 0, err
+		l.printf("%s (%s): %s, the oldest for %s\n", strings.TrimSuffix(g.Name()+", "+g.Targets(), ", "), g.Reason, explain.Requests(g.Jobs), explain.Age(time.Since(g.Oldest)))
+		l.printf("  %s %s\n", g.Title(), g.Next())
+		if total <= maxRows || len(groups) == 1 {
+			if err := l.printJobs(ctx, log, g.Query(q.Target), g.Jobs); err != nil {
+				return err
 			}
 		}
 	}
-	fmt.Fprintf(c.out, "%s a decision, %s may resolve automatically. %s\n", explain.Count(need, "request needs", "requests need"), explain.Number(auto), o.Rest())
-	if others := o.Needing + o.Resolving - need - auto; others > 0 {
-		fmt.Fprintf(c.out, "%s on hold outside of this filter.\n", explain.Count(others, "request is", "requests are"))
+	l.printf("%s a decision, %s may resolve automatically. %s\n", explain.Count(total-auto, "request needs", "requests need"), explain.Number(auto), o.Unheld(q.Target))
+	if others := o.Jobs(explain.Query{}) - total; others > 0 {
+		l.printf("%s on hold outside of this filter.\n", explain.Count(others, "request is", "requests are"))
 	}
-	return need + auto, nil
+	return nil
 }
 
-// printEntries prints the first jobs of a query, and returns their number.
-func (c *call) printEntries(ctx context.Context, log store.Store, q explain.Query) (int, error) {
-	entries, err := q.Entries(ctx, log, few+1)
-	timelines := explain.ReadAll(ctx, log, explain.JobsOf(entries[:min(few, len(entries))])...)
-	if c.largest && err == nil {
-		timelines, err = q.Largest(ctx, log, few, func(n int) { c.statusLine(explain.Number(n) + " amounts compared") })
-		c.statusLine("")
+// printJobs prints the first jobs of a query that has the given number of matches.
+func (l *lister) printJobs(ctx context.Context, log store.Store, q explain.Query, matches int) (err error) {
+	var timelines []*explain.Timeline
+	if l.largest {
+		show, done := l.progress("amounts compared")
+		timelines, err = q.Largest(ctx, log, maxRows, show)
+		done()
+	} else {
+		var entries []store.Entry
+		entries, err = q.Entries(ctx, log, min(matches, maxRows))
+		timelines = explain.ReadEntries(ctx, log, entries)
 	}
-	if err != nil {
-		return 0, err
-	}
-	w := tabwriter.NewWriter(c.out, 0, 4, 2, ' ', 0)
-	for _, s := range timelines {
-		c.printRow(w, s)
-	}
-	if len(entries) > few {
-		fmt.Fprintln(w, "  There are more: -csv and -json have all.")
-	}
-	return len(timelines), w.Flush()
-}
-
-func (c *call) printRow(w *tabwriter.Writer, s *explain.Timeline) {
-	what := "the job waits for its program"
-	if a := s.Last(); a != nil {
-		req, _ := a.Request() // already validated with the history
-		what = explain.Route(req.Intent) + "\t" + explain.Title(req.Intent, c.hide)
-	}
-	if s.Err != nil {
-		what = explain.Line(s.Err.Error(), 200)
-	}
-	fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", explain.Plain(s.Job), s.State(), s.Age(), what)
-}
-
-func search(ctx context.Context, c *call) (err error) {
-	s := explain.Search{Hide: c.hide, Ended: !c.open, Limit: few, Time: time.Minute}
-	s.Progress = func(n int, _ []*explain.Timeline) { c.statusLine(explain.Number(n) + " jobs searched") }
-	if len(c.args) > 0 {
-		s.Text = strings.TrimSpace(strings.Join(c.args, " "))
-	}
-	if c.since > 0 {
-		s.Decided = time.Now().Add(-time.Duration(c.since))
-	}
-	if s.Text == "" && c.since == 0 {
-		return misuse("find what? Give a text, or -decided 12h")
-	}
-	log, err := c.openLog(ctx, false)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	if c.json || c.csv {
-		return explain.Export(c.out, c.json, c.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
+	if printRows(l.tool, timelines); matches > maxRows {
+		l.printf("  These are %s of %s: --csv and --json have all.\n", maxRows, explain.Number(matches))
 	}
-	found, err := s.Run(ctx, log)
-	if c.statusLine(""); err != nil && (found.Searched == 0 || ctx.Err() != nil) {
-		return err
-	}
-	w := tabwriter.NewWriter(c.out, 0, 4, 2, ' ', 0)
-	for _, j := range found.Jobs {
-		c.printRow(w, j)
-		if d := j.Decision(); d != nil {
-			fmt.Fprintf(w, "  \t%s\n", d)
+	return nil
+}
+
+// printRows prints a table of jobs.
+func printRows(t *tool, timelines []*explain.Timeline) {
+	w := tabwriter.NewWriter(t.stdout, 0, 4, 2, ' ', 0)
+	defer w.Flush()
+	for _, timeline := range timelines {
+		row := explain.RowOf(timeline, t.hide)
+		printf(w, "  %s\t%s\t%s\t%s\t%s\t%s\n", row.Job, row.State, row.Age, row.Target, row.Route, row.Title)
+		if len(row.Schedule) > 0 {
+			printf(w, "  \t%s\n", explain.JoinFields(row.Schedule))
+		}
+		if row.Decision != nil {
+			printf(w, "  \t%s\n", row.Decision)
 		}
 	}
-	for _, b := range found.Bulk {
-		fmt.Fprintf(w, "%s requests: %s\n", explain.Number(b.N), b.Decision)
+}
+
+func findCommand(t *tool) *cobra.Command {
+	var export exportFlags
+	var decided age
+	var open, expired, canceled bool
+	cmd := &cobra.Command{
+		Use: "find [TEXT]", Short: "Find jobs by any text: a customer, an amount, who decided",
+		Example: "  intentctl find nordwind\n  intentctl find --decided 12h\n  intentctl find --expired",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			s := explain.Search{Text: strings.TrimSpace(strings.Join(args, " ")), Hide: t.hide, OpenOnly: open, Decided: decided.ago()}
+			switch {
+			case expired:
+				s.Rejected = receipt.ReasonExpired
+			case canceled:
+				s.Rejected = receipt.ReasonCanceled
+			case s.Text == "" && decided == 0:
+				return usageErrorf("nothing to find: give a text, --decided, --expired or --canceled")
+			}
+			return t.withLog(ctx, readOnly, func(log store.Store) error {
+				if export.csv || export.json {
+					return explain.Export(t.stdout, export.json, t.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
+				}
+				return search(ctx, t, log, s)
+			})
+		}),
 	}
-	fmt.Fprintln(w, s.Summary(found))
-	return errors.Join(err, w.Flush())
+	export.register(cmd)
+	cmd.Flags().Var(&decided, "decided", "only operators' decisions about holds within this time, such as 12h")
+	cmd.Flags().BoolVar(&expired, "expired", false, "only requests that expired without an effect")
+	cmd.Flags().BoolVar(&canceled, "canceled", false, "only requests that were canceled")
+	cmd.Flags().BoolVar(&open, "open", false, "only open jobs, which is quicker")
+	cmd.MarkFlagsMutuallyExclusive("decided", "expired", "canceled")
+	return cmd
+}
+
+func search(ctx context.Context, t *tool, log store.Store, s explain.Search) error {
+	show, done := t.progress("jobs searched")
+	found, err := s.Run(ctx, log, maxRows, func(n int, _ []*explain.Timeline) { show(n) })
+	if done(); err != nil && (found.Searched == 0 || errors.Is(err, context.Canceled)) {
+		return err
+	}
+	printRows(t, found.Jobs)
+	for _, b := range found.Bulk {
+		t.printf("%s: %s\n", explain.Requests(b.N), b.Decision)
+	}
+	if t.printf("%s\n", found.Summary()); err != nil {
+		return fmt.Errorf("search is incomplete: %w", err)
+	}
+	return nil
 }

@@ -1,179 +1,163 @@
-// Command intentctl is the operator's tool. It lists held requests, shows the
+// Command intentctl is the operator's tool. It lists held and pending requests, shows the
 // history of a job, and records an operator's decisions.
 //
 //	export INTENTLOG_LOG=intents.db
 //	intentctl list
 //	intentctl trace invoice-20817
-//	intentctl confirm invoice-20817 -by ada -why "on the statement"
+//	intentctl confirm invoice-20817 --by ada --why "on the statement"
 //
-// It works while the service runs. If the log is a file, it reaches the running
-// worker through a socket beside the file. Commands that only display information
-// don't write to the log. Run intentctl help for a list of commands.
+// It works while the service runs: it writes decisions to the log, where workers find
+// them. Commands that only display information don't write to the log. Run intentctl help
+// for a list of commands.
+//
+// The exit status is 1 after a failure, 2 after a usage error, and 3 if list has found
+// something that needs attention.
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
-	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the process at once
-	os.Exit(run(ctx, os.Args[1:], os.Getenv, os.Stdout, os.Stderr))
+	os.Exit(int(run(ctx, os.Args[1:], os.Stdout, os.Stderr)))
 }
 
-// The exit statuses.
+// exitStatus is the status of the process. As an error, it ends a command that has printed all
+// there is to say.
+type exitStatus int
+
 const (
-	fine     = 0
-	failed   = 1
-	misused  = 2
-	openHold = 3
+	exitOK exitStatus = iota
+	exitFailure
+	exitUsage
+	exitAttention
 )
 
-// status is an error that only sets the exit status.
-type status int
+func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 
-func (s status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
+// usageError is an error in the command line.
+type usageError struct{ error }
 
-// misuse is a usage error.
-type misuse string
+func usageErrorf(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
-func (m misuse) Error() string { return string(m) }
-
-// call is one run of a command.
-type call struct {
-	cmd      *command
-	out, err io.Writer
-	args     []string
-
-	log, keys, schema string
-	json, csv, hide   bool
-
-	target, reason, state, job      string
-	older, since                    age
-	count                           int
-	by, why, reference              string
-	yes, open, largest, allowDelete bool
-	addr, role, plan                string
-}
-
-func run(ctx context.Context, args []string, env func(string) string, out, errs io.Writer) int {
-	c := &call{out: out, err: errs, log: env("INTENTLOG_LOG")}
-	err := c.run(ctx, args)
-	var s status
-	var m misuse
-	switch {
-	case err == nil:
-		return fine
-	case errors.As(err, &s):
-		return int(s)
-	case ctx.Err() != nil && errors.Is(err, context.Canceled):
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) exitStatus {
+	t := &tool{stdout: stdout, stderr: stderr}
+	root := t.root()
+	root.SetArgs(args)
+	err := root.ExecuteContext(ctx)
+	if status, ok := errors.AsType[exitStatus](err); ok || err == nil {
+		return status
+	}
+	status := exitFailure
+	if _, ok := errors.AsType[usageError](err); ok || !t.started {
+		status = exitUsage
+	}
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = errors.New("interrupted")
 	}
-	for line := range strings.SplitSeq(c.redact(err.Error()), "\n") {
-		fmt.Fprintf(errs, "intentctl: %s\n", explain.Plain(strings.TrimSpace(line)))
+	for line := range strings.Lines(t.log.redact(err.Error())) {
+		if line = strings.TrimSpace(line); line != "" {
+			printf(stderr, "intentctl: %s\n", line)
+		}
 	}
-	if errors.As(err, &m) {
-		return misused
-	}
-	return failed
+	return status
 }
 
-// run finds the command and its flags, which may come before or after it.
-func (c *call) run(ctx context.Context, args []string) error {
-	rest, err := parse(c.flags("intentctl", nil), args, true)
-	switch {
-	case errors.Is(err, flag.ErrHelp) || err == nil && len(rest) == 0:
-		c.help(nil)
-		if len(args) == 0 {
-			return status(misused)
-		}
-		return nil
-	case err != nil:
-		return misuse(err.Error())
+// printf is like fmt.Fprintf, with %s for every argument. It escapes the arguments, because text from
+// the log could move the cursor or forge a line.
+func printf(w io.Writer, format string, args ...any) {
+	escaped := make([]any, len(args))
+	for i, arg := range args {
+		escaped[i] = explain.Plain(fmt.Sprint(arg))
 	}
-	if rest[0] == "help" {
-		if len(rest) == 1 {
-			c.help(nil)
-			return nil
-		}
-		rest = []string{rest[1], "-help"}
-	}
-	if rest[0] == "completion" {
-		rest = rest[:min(2, len(rest))] // shells append words that are also in COMP_LINE
-	}
-	if c.cmd = find(rest[0]); c.cmd == nil {
-		return misuse(fmt.Sprintf("there is no command %q%s: see intentctl help", rest[0], explain.Nearest(rest[0], names())))
-	}
-	c.args, err = parse(c.flags(c.cmd.name, c.cmd.flags), rest[1:], false)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		c.help(c.cmd)
-		return nil
-	case err != nil:
-		return misuse(fmt.Sprintf("%s: %v: see intentctl help %s", c.cmd.name, err, c.cmd.name))
-	case len(c.args) < c.cmd.least || len(c.args) > c.cmd.most:
-		return misuse(fmt.Sprintf("usage: intentctl %s %s", c.cmd.name, c.cmd.args))
-	case c.log == "" && !c.cmd.noLog:
-		return misuse("no log: set INTENTLOG_LOG, or use -log")
-	}
-	return c.cmd.run(ctx, c)
+	fmt.Fprintf(w, format, escaped...)
 }
 
-// flags returns the flags that every command has, and those of one command.
-func (c *call) flags(name string, more func(*call, *flag.FlagSet)) *flag.FlagSet {
-	fs := flag.NewFlagSet(name, flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
-	fs.StringVar(&c.log, "log", c.log, "the log: a file, postgres://… or fluss://HOST:PORT/DATABASE.TABLE; defaults to INTENTLOG_LOG")
-	fs.StringVar(&c.keys, "keys", c.keys, "the file with the keys of a sealed log")
-	fs.StringVar(&c.schema, "schema", c.schema, "the schema of a log in PostgreSQL; defaults to intentlog")
-	fs.BoolVar(&c.json, "json", c.json, "print JSON")
-	fs.BoolVar(&c.hide, "hide", c.hide, "show no bodies of requests and responses")
-	if more != nil {
-		more(c, fs)
-	}
-	return fs
+// tool is what all commands share.
+type tool struct {
+	stdout, stderr io.Writer
+	log            logFlags
+	hide           bool
+	started        bool // the command line is valid, so that an error is the command's own
 }
 
-// parse parses flags in any position, or only those before the first argument.
-func parse(fs *flag.FlagSet, args []string, before bool) (words []string, err error) {
-	for {
-		if err := fs.Parse(args); err != nil {
-			return nil, err
+func (t *tool) root() *cobra.Command {
+	root := &cobra.Command{
+		Use: "intentctl",
+		Long: `intentctl shows what is on hold in a log, and records what you find out about it.
+
+Keep passwords out of the command: for PostgreSQL, PGPASSWORD, ~/.pgpass and service files
+work as they do with psql.`,
+		Example:       "  export INTENTLOG_LOG=intents.db\n  intentctl list",
+		SilenceErrors: true, // run prints them, without passwords
+		SilenceUsage:  true,
+	}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		root.Version = info.Main.Version + " " + info.GoVersion
+	}
+	root.SetOut(t.stdout)
+	root.SetErr(t.stderr)
+	t.log.register(root.PersistentFlags())
+	root.PersistentFlags().BoolVar(&t.hide, "hide", false, "show no bodies of requests and responses")
+	for _, group := range []struct {
+		title    string
+		commands []*cobra.Command
+	}{
+		{"Look:", []*cobra.Command{listCommand(t), traceCommand(t), findCommand(t)}},
+		{"Decide:", append(resolveCommands(t), cancelCommand(t), reportCommand(t), recoverCommand(t))},
+		{"Serve:", []*cobra.Command{serveCommand(t), proxyCommand(t)}},
+		{"Maintain:", []*cobra.Command{verifyCommand(t), reindexCommand(t), expireCommand(t), deleteCommand(t), backupCommand(t), restoredCommand(t), migrateCommand(t)}},
+	} {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
+		for _, cmd := range group.commands {
+			cmd.GroupID = group.title
+			root.AddCommand(cmd)
 		}
-		args = fs.Args()
-		if before || len(args) == 0 {
-			return append(words, args...), nil
-		}
-		words, args = append(words, args[0]), args[1:]
+	}
+	return root
+}
+
+// run returns the RunE of a command.
+func (t *tool) run(fn func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		t.started = true
+		return fn(cmd.Context(), args)
 	}
 }
 
-// age is a duration that may be in days.
-type age time.Duration
-
-func (a *age) String() string { return time.Duration(*a).String() }
-
-// Set implements [flag.Value].
-func (a *age) Set(s string) error {
-	unit := time.Duration(1)
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		s, unit = days+"h", 24
+// withLog opens the log, calls fn, and closes it.
+func (t *tool) withLog(ctx context.Context, mode access, fn func(store.Store) error) error {
+	log, err := t.log.open(ctx, mode)
+	if err != nil {
+		return err
 	}
-	d, err := time.ParseDuration(s)
-	if err != nil || d < 0 || d > math.MaxInt64/unit { // a negative age would turn the filter off
-		return errors.New("want an age such as 2h or 3d")
+	return errors.Join(fn(log), log.Close())
+}
+
+func (t *tool) printf(format string, args ...any) { printf(t.stdout, format, args...) }
+
+// progress returns a function that shows a count in the current line of a terminal, and one that
+// clears the line. They print nothing to a file or a pipe.
+func (t *tool) progress(what string) (show func(int), done func()) {
+	if f, ok := t.stderr.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
+			const clearLine = "\r\x1b[K"
+			return func(n int) { fmt.Fprint(f, clearLine, explain.Number(n), " ", what) }, func() { fmt.Fprint(f, clearLine) }
+		}
 	}
-	*a = age(d * unit)
-	return nil
+	return func(int) {}, func() {}
 }

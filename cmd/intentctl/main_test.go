@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/signal"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,19 +33,19 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			// until FILE [TEXT N] waits until a program in the background has made a file,
-			// and written a text there N times.
-			// until-held JOB waits until the job is on hold again.
-			"until-held": func(ts *testscript.TestScript, _ bool, args []string) {
+			// until-state JOB PATTERN waits until the job's trace begins with a state that matches.
+			"until-state": func(ts *testscript.TestScript, _ bool, args []string) {
 				for range 1200 {
 					ts.Check(ts.Exec("intentctl", "trace", args[0]))
-					if strings.HasPrefix(ts.ReadFile("stdout"), args[0]+": On hold") {
+					if regexp.MustCompile("^" + args[0] + ": " + args[1]).MatchString(ts.ReadFile("stdout")) {
 						return
 					}
 					<-time.After(50 * time.Millisecond)
 				}
-				ts.Fatalf("%s is not on hold", args[0])
+				ts.Fatalf("%s is not %s", args[0], args[1])
 			},
+			// until FILE [TEXT N] waits until a program in the background has made a file,
+			// and written a text there N times.
 			"until": func(ts *testscript.TestScript, _ bool, args []string) {
 				for range 1200 {
 					text, err := os.ReadFile(ts.MkAbs(args[0]))
@@ -101,12 +102,6 @@ func pay(ctx context.Context, invoices []string) error {
 		w.Do(ctx, id, "payout", intent.POST("bank", "/payouts", map[string]string{"amount": "92.50", "to": "Atelier \x1b[31mFerrand\u202e"}))
 	}
 	go w.Run(ctx)
-	for { // wait until Run serves the socket
-		if _, err := os.Stat("intents.db-ctl"); err == nil {
-			break
-		}
-		<-time.After(10 * time.Millisecond)
-	}
 	if err := os.WriteFile("ready", nil, 0o600); err != nil {
 		return err
 	}
@@ -126,13 +121,13 @@ func note(file, line string) {
 
 func TestExitStatus(t *testing.T) {
 	ctl := func(args ...string) int {
-		return run(t.Context(), args, nothing, io.Discard, io.Discard)
+		return int(run(t.Context(), args, io.Discard, io.Discard))
 	}
 	path := t.TempDir() + "/intents.db"
 	st, err := sqlitestore.Open(t.Context(), path, nil)
 	require.NoError(t, err)
 	defer st.Close()
-	require.Equal(t, 0, ctl("-log", path, "list"))
+	require.Equal(t, 0, ctl("--log", path, "list"))
 	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
 	}}})
@@ -140,12 +135,14 @@ func TestExitStatus(t *testing.T) {
 	defer w.Close()
 	_, err = w.Do(t.Context(), "a", "b", intent.POST("bank", "/", nil))
 	require.Error(t, err)
-	require.Equal(t, 3, ctl("list", "-log", path))
-	require.Equal(t, 3, ctl("list", "-log", path, "-json"))
-	require.Equal(t, 2, ctl("list", "-log", path, "-target", "mail"), "a service that the log does not know is no all-clear")
-	require.Equal(t, 2, ctl("list", "-log", path, "-reason", "unsafe_retri"))
-	require.Equal(t, 1, ctl("list", "-log", path+"-none"))
-	require.Equal(t, 0, ctl("list", "-log", path, "-reason", "auth", "-json"), "the status is that of the filter")
+	require.Equal(t, 3, ctl("list", "--log", path))
+	require.Equal(t, 3, ctl("list", "--log", path, "--json"))
+	require.Equal(t, 2, ctl("list", "--log", path, "--target", "mail"), "a service that the log does not know is no all-clear")
+	require.Equal(t, 2, ctl("list", "--log", path, "--reason", "unsafe_retri"))
+	require.Equal(t, 1, ctl("list", "--log", path+"-none"))
+	require.Equal(t, 0, ctl("list", "--log", path, "--reason", "auth", "--json"), "the status is that of the filter")
 	require.Equal(t, 2, ctl("list"))
-	require.Equal(t, 2, ctl("-log", path, "lsit"))
+	require.Equal(t, 2, ctl("--log", path, "list", "--none"))
+	require.Equal(t, 2, ctl("--log", path, "cancel", "a"))
+	require.Equal(t, 2, ctl("--log", path, "lsit"))
 }

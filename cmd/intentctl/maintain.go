@@ -4,147 +4,291 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/control"
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
-	"github.com/intentlog/intentlog/store/pgstore"
-	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// audit reads the whole log.
-func (c *call) audit(ctx context.Context, before time.Time) (found *explain.Audit, err error) {
-	log, err := c.openLog(ctx, false)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	found, err = explain.AuditLog(ctx, log, before)
-	if file, ok := log.(*sqlitestore.Store); ok && err == nil {
-		err = file.Verify(ctx)
-	}
-	return found, err
+// dryRun ends the output of a command that was run without --yes.
+const dryRun = "Nothing was done. To do this, add: --yes\n"
+
+func registerYes(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVar(yes, "yes", false, "do it; without this you see what would be done")
 }
 
-func verify(ctx context.Context, c *call) error {
-	found, err := c.audit(ctx, time.Time{})
-	if found == nil {
-		return err
+// eachJob calls fn for every open job, or for every job if all is true.
+func eachJob(ctx context.Context, log store.Store, all bool, fn func(*explain.Timeline)) error {
+	return log.Scan(ctx, all, func(h store.History) error {
+		timeline := explain.NewTimeline(h)
+		if timeline.State() == explain.Unread {
+			return timeline.Err
+		}
+		fn(timeline)
+		return nil
+	})
+}
+
+func verifyCommand(t *tool) *cobra.Command {
+	return &cobra.Command{
+		Use: "verify", Args: cobra.NoArgs, Short: "Read every event, check every job, and count the jobs by state",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			return t.withLog(ctx, readOnly, func(log store.Store) error { return verify(ctx, t, log) })
+		}),
+	}
+}
+
+func verify(ctx context.Context, t *tool, log store.Store) error {
+	var damage []error
+	events, jobs := 0, map[explain.State]int{}
+	err := eachJob(ctx, log, true, func(timeline *explain.Timeline) {
+		events += len(timeline.Records)
+		if jobs[timeline.State()]++; timeline.Err != nil {
+			damage = append(damage, timeline.Err)
+		}
+	})
+	if err == nil && t.log.isFile() { // SQLite's own checks are below the keys of a sealed log
+		file, openErr := t.log.openFile(ctx, readOnly)
+		if err = openErr; err == nil {
+			err = errors.Join(file.Verify(ctx), file.Close())
+		}
 	}
 	if err != nil { // the counts would look like those of the whole log
-		return errors.Join(append(found.Broken, fmt.Errorf("stopped after %s: %w", explain.Count(found.Events, "event", "events"), err))...)
+		return errors.Join(append(damage, fmt.Errorf("stopped after %s: %w", explain.Count(events, "event", "events"), err))...)
 	}
-	fmt.Fprintf(c.out, "%s read. Jobs: %s ended, %s in progress, %s on hold, %s damaged.\n", explain.Count(found.Events, "event", "events"),
-		explain.Number(found.Ended), explain.Number(found.Open), explain.Number(found.Held), explain.Number(len(found.Broken)))
-	return errors.Join(found.Broken...)
+	delete(jobs, explain.Damaged)
+	t.printf("%s read. Jobs: ", explain.Count(events, "event", "events"))
+	for _, state := range slices.Sorted(maps.Keys(jobs)) {
+		t.printf("%s %s, ", explain.Number(jobs[state]), strings.ToLower(string(state)))
+	}
+	t.printf("%s damaged.\n", explain.Number(len(damage)))
+	return errors.Join(damage...)
 }
 
-func reindex(ctx context.Context, c *call) error {
-	derive := func(h store.History) (store.Index, error) { return history.IndexOf(&h) }
-	if c.embedded() {
-		return sqlitestore.Reindex(ctx, c.log, derive)
+func reindexCommand(t *tool) *cobra.Command {
+	return &cobra.Command{
+		Use: "reindex", Args: cobra.NoArgs, Short: "Rebuild the index of open jobs from the events",
+		Long: "Rebuild the index of open jobs from the events.\nIf the log is a large file, stop the service first: its appends would wait.",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			if t.log.isFluss() {
+				return fillSQLTables(ctx, t)
+			}
+			return t.withLog(ctx, readWrite, func(log store.Store) error {
+				indexed, ok := log.(interface {
+					Reindex(context.Context, func(store.History) (store.Index, error)) error
+				})
+				if !ok {
+					return errors.New("the index of a sealed log cannot be rebuilt")
+				}
+				return indexed.Reindex(ctx, func(h store.History) (store.Index, error) { return history.IndexOf(&h) })
+			})
+		}),
 	}
-	if !c.isPostgres() {
-		return c.fillJobs(ctx)
-	}
-	log, err := pgstore.Open(ctx, c.log, &pgstore.Options{Schema: c.schema})
+}
+
+// fillSQLTables repairs the tables for SQL, the only index that a log on Fluss stores.
+func fillSQLTables(ctx context.Context, t *tool) error {
+	log, err := t.log.openFluss(ctx, flussstore.Options{SQLTables: true})
 	if err != nil {
 		return err
 	}
-	return errors.Join(log.Reindex(ctx, derive), log.Close())
-}
-
-func expire(ctx context.Context, c *call) (err error) {
-	if c.older <= 0 {
-		return misuse("how long ago must jobs have ended? Add: -older 30d")
-	}
-	if !c.yes {
-		found, err := c.audit(ctx, time.Now().Add(-time.Duration(c.older)))
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(c.out, "%s of %s would be deleted.\nNothing was done. To do this, add: -yes\n", explain.Count(found.Old, "job", "jobs"), explain.Number(found.Ended))
-		return nil
-	}
-	log, err := c.openLog(ctx, true)
-	if errors.Is(err, store.ErrLocked) {
-		return fmt.Errorf("%w: a running service deletes old jobs by itself, with Options.Retention", err)
-	}
-	if err != nil {
+	if _, err := t.log.unseal(log); err != nil { // this lets log read the events
 		return err
 	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	deleted := 0
-	for n := 1; n > 0 && err == nil; deleted += n {
-		n, err = log.Expire(ctx, time.Duration(c.older))
+	n, err := log.FillSQLTables(ctx)
+	if err == nil {
+		t.printf("Jobs written to the tables events_by_id and jobs: %s.\n", n)
 	}
-	fmt.Fprintf(c.out, "%s deleted.\n", explain.Count(deleted, "job was", "jobs were"))
-	return err
+	return errors.Join(err, log.Close())
 }
 
-func deleteJobs(ctx context.Context, c *call) (err error) {
-	d, err := c.session(ctx, c.yes)
-	if err != nil {
-		return err
+func expireCommand(t *tool) *cobra.Command {
+	var older age
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "expire", Args: cobra.NoArgs, Short: "Delete jobs that ended long ago",
+		Long: `Delete jobs that ended long ago. A running worker does this by itself, with Options.Retention.
+
+The ID of a deleted job stands for a new one. So keep jobs longer than a message can be delivered
+again, and longer than any service keeps its keys.`,
+		Example: "  intentctl expire --older 30d\n  intentctl expire --older 30d --yes",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			return t.withLog(ctx, writeIf(yes), func(log store.Store) (err error) {
+				if !yes {
+					return countOld(ctx, t, log, older.ago())
+				}
+				deleted := 0
+				for n := 1; n > 0 && err == nil; deleted += n {
+					n, err = log.Expire(ctx, time.Duration(older))
+				}
+				t.printf("%s deleted.\n", explain.Count(deleted, "job was", "jobs were"))
+				return err
+			})
+		}),
 	}
-	defer func() { err = errors.Join(err, d.log.Close()) }()
-	events := make([]int32, len(c.args))
-	for i, job := range c.args {
-		if s, err := explain.Find(ctx, d.log, job); err == nil && s.Job != job {
-			return misuse(fmt.Sprintf("%q is one request of a job, and jobs are deleted as a whole: name the job, %q", job, s.Job))
-		}
-		h, err := d.log.View(ctx, job)
-		if err != nil && !errors.Is(err, store.ErrCorrupt) {
-			return err
-		}
-		events[i] = h.Events
-	}
-	if c.yes {
-		err = d.act(ctx, func(worker *control.Client) error { return worker.DeleteJobs(ctx, c.args...) },
-			func(log store.Store) error { return log.Delete(ctx, c.args...) })
-	}
-	for i, job := range c.args {
-		h, unread := d.log.View(ctx, job)
-		switch {
-		case events[i] == 0:
-			fmt.Fprintf(c.out, "%s  The job is not in the log.\n", explain.Plain(job))
-		case h.Events == 0 && unread == nil:
-			fmt.Fprintf(c.out, "%s  %s deleted. The job is no longer in the log.\n", explain.Plain(job), explain.Count(int(events[i]), "event was", "events were"))
-		default:
-			fmt.Fprintf(c.out, "%s  %s.\n", explain.Plain(job), explain.Count(int(events[i]), "event", "events"))
-		}
-	}
-	if !c.yes {
-		fmt.Fprintln(c.out, "Nothing was done. To delete them, add: -yes")
-	}
-	return err
+	cmd.Flags().Var(&older, "older", "how long ago they must have ended, such as 30d")
+	cobra.CheckErr(cmd.MarkFlagRequired("older"))
+	registerYes(cmd, &yes)
+	return cmd
 }
 
-func backup(ctx context.Context, c *call) error {
-	if !c.embedded() {
-		return misuse("backup is for a log in a file: use the tools of the database")
-	}
-	if err := sqlitestore.Backup(ctx, c.log, c.args[0]); err != nil {
-		return err
-	}
-	fmt.Fprintf(c.out, "%s is a complete copy.\n", explain.Plain(c.args[0]))
-	return nil
-}
-
-func version(_ context.Context, c *call) error {
-	text := "unknown"
-	if info, ok := debug.ReadBuildInfo(); ok {
-		text = info.Main.Version
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				text += " " + s.Value
+func countOld(ctx context.Context, t *tool, log store.Store, before time.Time) error {
+	ended, old := 0, 0
+	err := eachJob(ctx, log, true, func(timeline *explain.Timeline) {
+		if timeline.Err == nil && timeline.Job.Index().State == store.Ended {
+			if ended++; timeline.Job.LastMS < before.UnixMilli() {
+				old++
 			}
 		}
-		text += " " + info.GoVersion
+	})
+	if err == nil {
+		t.printf("%s of %s would be deleted.\n"+dryRun, explain.Count(old, "job", "jobs"), explain.Number(ended))
 	}
-	fmt.Fprintln(c.out, "intentctl", text)
-	return nil
+	return err
+}
+
+func deleteCommand(t *tool) *cobra.Command {
+	var damaged, yes bool
+	cmd := &cobra.Command{
+		Use: "delete JOB...", Args: cobra.MinimumNArgs(1), Short: "Delete jobs that have ended, with their requests and receipts",
+		Long:    "Delete jobs that have ended, with their requests and receipts.\nYou cannot undo this, and must not ask for these jobs again: they would be new ones.",
+		Example: "  intentctl delete order-1700\n  intentctl delete order-1700 --yes\n  intentctl delete order-1701 --damaged --yes",
+		RunE: t.run(func(ctx context.Context, jobs []string) error {
+			return t.withLog(ctx, writeIf(yes), func(log store.Store) error { return deleteJobs(ctx, t, log, jobs, damaged, yes) })
+		}),
+	}
+	cmd.Flags().BoolVar(&damaged, "damaged", false, "also delete jobs that cannot be read; their requests may have taken effect")
+	registerYes(cmd, &yes)
+	return cmd
+}
+
+func deleteJobs(ctx context.Context, t *tool, log store.Store, jobs []string, damaged, yes bool) error {
+	var timelines []*explain.Timeline
+	for _, job := range jobs {
+		switch timeline, err := explain.Find(ctx, log, job); {
+		case errors.Is(err, explain.ErrNoJob):
+			t.printf("%s  The job is not in the log.\n", job)
+		case err != nil:
+			return err
+		case timeline.ID != job:
+			return usageErrorf("%q is an action: name its job, %q, to delete all its actions", job, timeline.ID)
+		case isDamaged(timeline) && !damaged:
+			return fmt.Errorf("%w\njob %q is damaged, and its requests may have taken effect: to delete it anyway, add --damaged", timeline.Err, job)
+		default:
+			timelines = append(timelines, timeline)
+		}
+	}
+	var errs []error
+	for _, timeline := range timelines {
+		if !yes {
+			t.printf("%s  %s, %s.\n", timeline.ID, timeline.State(), explain.Count(len(timeline.Records), "event", "events"))
+		} else if err := deleteJob(ctx, log, timeline); err != nil {
+			errs = append(errs, err)
+		} else {
+			t.printf("%s  The job is no longer in the log.\n", timeline.ID)
+		}
+	}
+	if !yes {
+		t.printf(dryRun)
+	}
+	return errors.Join(errs...)
+}
+
+// isDamaged reports whether no worker can read a job. One that a later version wrote is not
+// damaged.
+func isDamaged(timeline *explain.Timeline) bool {
+	return timeline.State() == explain.Damaged && !errors.Is(timeline.Err, history.ErrUnsupported)
+}
+
+// deleteJob deletes a job that has ended, or one that is damaged and so can't end.
+func deleteJob(ctx context.Context, log store.Store, timeline *explain.Timeline) error {
+	if purger, ok := log.(store.Purger); ok && isDamaged(timeline) {
+		return purger.Purge(ctx, timeline.ID)
+	}
+	return log.Delete(ctx, timeline.ID)
+}
+
+func backupCommand(t *tool) *cobra.Command {
+	return &cobra.Command{
+		Use: "backup FILE", Args: cobra.ExactArgs(1), Short: "Copy a log in a file while its service runs",
+		Long:    "Copy a log in a file while its service runs. A plain copy of the file misses what was written last.\nA service that continues from an older copy can repeat effects: see intentctl help restored.",
+		Example: "  intentctl backup /backup/intents-2026-12-17.db",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			if !t.log.isFile() {
+				return usageErrorf("backup needs a log in a file: for a database, use its own tools")
+			}
+			log, err := t.log.openFile(ctx, readOnly)
+			if err != nil {
+				return err
+			}
+			if err := errors.Join(log.Backup(ctx, args[0]), log.Close()); err != nil {
+				return err
+			}
+			t.printf("%s is a complete copy.\n", args[0])
+			return nil
+		}),
+	}
+}
+
+func restoredCommand(t *tool) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "restored", Args: cobra.NoArgs, Short: "After a restore, put the requests on hold that the copy has as unsent",
+		Long:    "After a restore, put the requests on hold that the copy has as unsent.\nThey may have been sent after the copy was made. Run this before any worker starts on the copy.",
+		Example: "  intentctl restored\n  intentctl restored --yes",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			err := t.withLog(ctx, writeIf(yes), func(log store.Store) error { return holdRestored(ctx, t, log, yes) })
+			if err != nil {
+				return fmt.Errorf("%w\ndon't start a worker until this command has succeeded", err)
+			}
+			return nil
+		}),
+	}
+	registerYes(cmd, &yes)
+	return cmd
+}
+
+func holdRestored(ctx context.Context, t *tool, log store.Store, yes bool) error {
+	var jobs []string
+	var unreadable []error
+	requests, programs := 0, 0
+	err := eachJob(ctx, log, false, func(timeline *explain.Timeline) {
+		if timeline.Err != nil { // a later version's worker may be able to send its requests
+			unreadable = append(unreadable, timeline.Err)
+		}
+		if n := len(timeline.Job.Unsent()); n > 0 {
+			jobs, requests = append(jobs, timeline.ID), requests+n
+		}
+		if timeline.Job.Program && !timeline.Job.Finished {
+			programs++
+		}
+	})
+	if err := errors.Join(append(unreadable, err)...); err != nil {
+		return err
+	}
+	if programs > 0 {
+		t.printf("%s code that may have made further requests. Check those before you call Worker.Job again.\n", explain.Count(programs, "unfinished job has", "unfinished jobs have"))
+	}
+	if !yes {
+		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))
+		return nil
+	}
+	e := engine.New(log, engine.Options{})
+	show, done := t.progress("of " + explain.Count(len(jobs), "job", "jobs"))
+	for i := 0; i < len(jobs) && err == nil; i++ {
+		show(i)
+		err = e.HoldRestored(ctx, jobs[i])
+	}
+	if done(); err == nil {
+		t.printf("%s put on hold. To see them: intentctl list --reason restored\n", explain.Count(requests, "request was", "requests were"))
+	}
+	return err
 }

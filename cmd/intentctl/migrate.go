@@ -2,40 +2,48 @@ package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 
+	"github.com/spf13/cobra"
+
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-func migrateCommand() *command {
-	var show bool
+func migrateCommand(t *tool) *cobra.Command {
+	var opts pgstore.MigrateOptions
+	var printSQL bool
 	var dir string
-	return &command{
-		name: "migrate", what: "create the tables of a log in PostgreSQL, or bring them up to date", noLog: true,
-		examples: []string{"intentctl -log postgres://owner@db/shop migrate -role shop", "intentctl migrate -print", "intentctl migrate -dir migrations"},
-		flags: func(c *call, fs *flag.FlagSet) {
-			fs.StringVar(&c.role, "role", "", "the role of the services; it gets the rights that they need")
-			fs.BoolVar(&c.allowDelete, "delete", false, "let that role delete jobs too, as Options.Retention needs")
-			fs.BoolVar(&show, "print", false, "print the SQL for a new log, and change nothing")
-			fs.StringVar(&dir, "dir", "", "write the SQL to this folder, as files for golang-migrate, goose or Atlas")
-		},
-		run: func(ctx context.Context, c *call) error {
-			if show || dir != "" {
-				return writeMigrations(c, dir)
+	cmd := &cobra.Command{
+		Use: "migrate", Args: cobra.NoArgs, Short: "Create the tables of a log in PostgreSQL, or bring them up to date",
+		Example: "  intentctl --log postgres://owner@db/shop migrate --role shop\n  intentctl migrate --print\n  intentctl migrate --dir migrations",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			if opts.Schema = t.log.schema; printSQL || dir != "" {
+				return writeMigrations(t, opts, dir)
 			}
-			return migrate(ctx, c)
-		},
+			if !t.log.isPostgres() {
+				return usageErrorf("migrate needs a log in PostgreSQL: set INTENTLOG_LOG, or use --log")
+			}
+			if err := pgstore.Migrate(ctx, t.log.address(), &opts); err != nil {
+				return err
+			}
+			t.printf("The tables are up to date.\n")
+			return nil
+		}),
 	}
+	cmd.Flags().StringVar(&opts.Role, "role", "", "the role of the services; it gets the rights that they need")
+	cmd.Flags().BoolVar(&opts.Delete, "delete", false, "let that role delete jobs too, as Options.Retention needs")
+	cmd.Flags().BoolVar(&printSQL, "print", false, "print the SQL for a new log, and change nothing")
+	cmd.Flags().StringVar(&dir, "dir", "", "write the SQL to this folder, as files for golang-migrate, goose or Atlas")
+	return cmd
 }
 
 // writeMigrations writes the migrations to a folder, or prints them. It prints the grants.
-func writeMigrations(c *call, dir string) error {
-	for _, m := range pgstore.Migrations(c.schema) {
+func writeMigrations(t *tool, opts pgstore.MigrateOptions, dir string) error {
+	for _, m := range pgstore.Migrations(opts.Schema) {
 		if dir == "" {
-			fmt.Fprintf(c.out, "-- %s\n%s\n", m.Name, m.SQL)
+			fmt.Fprintf(t.stdout, "-- %s\n%s\n", m.Name, m.SQL)
 			continue
 		}
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -45,22 +53,8 @@ func writeMigrations(c *call, dir string) error {
 			return err
 		}
 	}
-	if c.role != "" {
-		fmt.Fprint(c.out, pgstore.Grants(c.schema, c.role, c.allowDelete))
+	if opts.Role != "" {
+		fmt.Fprint(t.stdout, pgstore.Grants(opts.Schema, opts.Role, opts.Delete))
 	}
-	return nil
-}
-
-func migrate(ctx context.Context, c *call) error {
-	switch {
-	case c.log == "":
-		return misuse("no log: set INTENTLOG_LOG, or use -log")
-	case !c.isPostgres():
-		return misuse("migrate is for a log in PostgreSQL: others need none")
-	}
-	if err := pgstore.Migrate(ctx, c.log, &pgstore.MigrateOptions{Schema: c.schema, Role: c.role, Delete: c.allowDelete}); err != nil {
-		return err
-	}
-	fmt.Fprintln(c.out, "The tables are up to date.")
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 
 func TestMigrateWithoutServer(t *testing.T) {
 	var out strings.Builder
-	dir, env := filepath.Join(t.TempDir(), "new"), func(string) string { return "" }
-	require.Equal(t, fine, run(t.Context(), []string{"migrate", "-print", "-role", "shop"}, env, &out, &out))
-	require.Equal(t, fine, run(t.Context(), []string{"migrate", "-dir", dir}, env, &out, &out))
+	dir := filepath.Join(t.TempDir(), "new")
+	require.Equal(t, exitOK, run(t.Context(), []string{"migrate", "--print", "--role", "shop"}, &out, &out))
+	require.Equal(t, exitOK, run(t.Context(), []string{"migrate", "--dir", dir}, &out, &out))
 	for _, m := range pgstore.Migrations(pgstore.DefaultSchema) {
 		require.Contains(t, out.String(), m.SQL)
 		require.FileExists(t, filepath.Join(dir, m.Name))

@@ -6,40 +6,66 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
+	"os/signal"
+	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/proxy"
 	"github.com/intentlog/intentlog/recovery/console"
+	"github.com/intentlog/intentlog/store"
 )
+
+func serveCommand(t *tool) *cobra.Command {
+	var listen, by string
+	cmd := &cobra.Command{
+		Use: "serve", Args: cobra.NoArgs, Short: "Show the page for this log in a browser",
+		Long:    "Show the page for this log in a browser.\nOpen the address that the command prints. It contains the key that grants access.",
+		Example: "  intentctl serve\n  intentctl serve --listen 127.0.0.1:8080 --by ada",
+		RunE: t.run(func(ctx context.Context, _ []string) error {
+			if err := history.CheckOperator(by); by != "" && err != nil {
+				return usageError{err}
+			}
+			return t.withLog(ctx, writeIf(by != ""), func(log store.Store) error { return serve(ctx, t, log, listen, by) })
+		}),
+	}
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "the address to listen on")
+	cmd.Flags().StringVar(&by, "by", "", "your name, for decisions; without it the page is read-only")
+	return cmd
+}
+
+// withoutWorker gives the console a log.
+type withoutWorker struct{ log store.Store }
+
+func (w withoutWorker) Log() store.Store { return w.log }
 
 // serve serves the console until it is interrupted. Access requires the key in the
 // printed URL, because other local users can connect to the port, and other sites
 // can make a browser do so.
-func serve(ctx context.Context, c *call) (err error) {
-	d, err := c.session(ctx, false)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, d.log.Close()) }()
-	l, err := net.Listen("tcp", c.addr)
+func serve(ctx context.Context, t *tool, log store.Store, listen, by string) error {
+	l, err := net.Listen("tcp", listen)
 	if err != nil {
 		return err
 	}
 	key := rand.Text()
-	handler := console.Handler(d, &console.Options{User: func(*http.Request) string { return c.by }, HidePayloads: c.hide, Name: c.name()})
-	s := &http.Server{Handler: locked(handler, key), ReadHeaderTimeout: 10 * time.Second}
+	page := console.Handler(withoutWorker{log}, &console.Options{User: func(*http.Request) string { return by }, HidePayloads: t.hide, Name: t.log.displayName()})
+	s := &http.Server{Handler: requireKey(page, key), ReadHeaderTimeout: 10 * time.Second}
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
 		<-ctx.Done()
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 		defer cancel()
-		s.Shutdown(last)
+		_ = s.Shutdown(grace) // after the grace period, the process ends anyway
 	}()
-	fmt.Fprintf(c.out, "http://%s/?key=%s\n", l.Addr(), key)
-	if c.by == "" {
-		fmt.Fprintln(c.err, "The page is read-only. To make decisions, add -by and your name.")
+	fmt.Fprintf(t.stdout, "http://%s/?key=%s\n", l.Addr(), key)
+	if by == "" {
+		fmt.Fprintln(t.stderr, "The page is read-only. To make decisions, add --by and your name.")
 	}
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -48,22 +74,42 @@ func serve(ctx context.Context, c *call) (err error) {
 	return nil
 }
 
-// locked admits only browsers that have presented the key in a URL.
-func locked(next http.Handler, key string) http.Handler {
+// requireKey admits only browsers that have presented the key in a URL.
+func requireKey(next http.Handler, key string) http.Handler {
 	cookie := "intentctl-" + rand.Text()[:6] // a browser shares cookies among all ports of a host
-	same := func(s string) bool { return subtle.ConstantTimeCompare([]byte(s), []byte(key)) == 1 }
+	isKey := func(s string) bool { return subtle.ConstantTimeCompare([]byte(s), []byte(key)) == 1 }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if same(r.URL.Query().Get("key")) {
+		if isKey(r.URL.Query().Get("key")) {
 			http.SetCookie(w, &http.Cookie{Name: cookie, Value: key, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
 			w.Header().Set("Referrer-Policy", "no-referrer")
 			w.Header().Set("Location", "/")
 			w.WriteHeader(http.StatusSeeOther)
 			return
 		}
-		if has, err := r.Cookie(cookie); err != nil || !same(has.Value) {
+		if sent, err := r.Cookie(cookie); err != nil || !isKey(sent.Value) {
 			http.Error(w, "Open the address that intentctl has printed.", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+func proxyCommand(t *tool) *cobra.Command {
+	var listen string
+	cmd := &cobra.Command{
+		Use: "proxy CONFIG", Args: cobra.ExactArgs(1), Short: "Send requests for programs that are not written in Go",
+		Long: `Send requests for programs that are not written in Go. The proxy also performs what programs enqueue
+by SQL, and recovers what they left open. docs/other-languages.md describes its requests and its configuration.`,
+		Example: "  intentctl --log intents.db proxy proxy.json",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM) // sent when a pod is terminated
+			defer stop()
+			// No other program would create the log's file.
+			return t.withLog(ctx, create, func(log store.Store) error {
+				return proxy.Serve(ctx, log, args[0], listen, slog.New(slog.NewTextHandler(t.stderr, nil)))
+			})
+		}),
+	}
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7777", "the address to listen on")
+	return cmd
 }

@@ -13,28 +13,24 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/control"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sealed"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-func nothing(string) string { return "" }
-
 // serving starts intentctl serve, and returns the address that it prints.
 func serving(t *testing.T, args ...string) string {
 	ctx, stop := context.WithCancel(t.Context())
 	r, w := io.Pipe()
-	ended := make(chan int, 1)
+	ended := make(chan exitStatus, 1)
 	go func() {
 		var errs bytes.Buffer
-		status := run(ctx, append([]string{"serve"}, args...), nothing, w, &errs)
+		status := run(ctx, append([]string{"serve"}, args...), w, &errs)
 		w.CloseWithError(fmt.Errorf("intentctl serve ended: %s", errs.String()))
 		ended <- status
 	}()
@@ -76,21 +72,14 @@ func TestServeSealed(t *testing.T) {
 	_, err = w.Do(t.Context(), "invoice", "pay", intent.POST("bank", "/", map[string]string{"to": "Nordwind"}))
 	require.Error(t, err)
 	go w.Run(t.Context())
-	require.Eventually(t, func() bool {
-		c, err := control.Dial(path)
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
-	}, time.Minute, 10*time.Millisecond)
 
 	keys := t.TempDir() + "/keys.json"
 	text, err := json.Marshal(keyFile{Log: "prod/payments", Use: "a", Keys: map[string][]byte{"a": key}})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(keys, text, 0o600))
-	require.Equal(t, failed, run(t.Context(), []string{"-log", path, "list"}, nothing, io.Discard, io.Discard), "without the keys")
+	require.Equal(t, exitFailure, run(t.Context(), []string{"--log", path, "list"}, io.Discard, io.Discard), "without the keys")
 
-	address := serving(t, "-log", path, "-keys", keys, "-by", "ada")
+	address := serving(t, "--log", path, "--keys", keys, "--by", "ada")
 	base, _, _ := strings.Cut(address, "?")
 	status, _ := read(t, func() (*http.Response, error) { return http.Get(base) })
 	require.Equal(t, http.StatusForbidden, status, "only who has the key of the address comes in")
@@ -105,7 +94,7 @@ func TestServeSealed(t *testing.T) {
 	holds, err := w.Holds(t.Context())
 	require.NoError(t, err)
 	status, body = read(t, func() (*http.Response, error) {
-		return browser.PostForm(base+"decide", url.Values{"hold": {holds[0].ID}, "decision": {"confirm"}, "why": {"on the statement"}})
+		return browser.PostForm(base+"decide", url.Values{"id": {"invoice"}, "hold": {holds[0].ID}, "decision": {"confirm"}, "why": {"on the statement"}})
 	})
 	require.Equal(t, http.StatusOK, status, body)
 	require.Contains(t, body, "ada")

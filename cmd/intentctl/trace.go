@@ -2,145 +2,165 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf16"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/spf13/cobra"
+
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
 
-func trace(ctx context.Context, c *call) (err error) {
-	log, err := c.openLog(ctx, false)
-	if err != nil {
-		return err
+func traceCommand(t *tool) *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "trace JOB", Args: cobra.ExactArgs(1), Short: "Show what happened in a job, and what can be done",
+		Long:    "Show what happened in a job, and what can be done.\nThe ID of an action, as logs and alerts show it, stands for its job: invoice-20817/payout.",
+		Example: "  intentctl trace invoice-20817",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			return t.withLog(ctx, readOnly, func(log store.Store) error {
+				timeline, err := explain.Find(ctx, log, args[0])
+				switch {
+				case errors.Is(err, explain.ErrNoJob):
+					return fmt.Errorf("%w: to search for a part of an ID, use intentctl find", err)
+				case err != nil:
+					return err
+				case asJSON:
+					return printEvents(t, timeline)
+				}
+				printSituation(t, timeline)
+				printSteps(t, timeline)
+				return nil
+			})
+		}),
 	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	s, err := explain.Find(ctx, log, c.args[0])
-	if errors.Is(err, explain.ErrNoJob) {
-		return fmt.Errorf("%w: to search for part of an ID, use intentctl find", err)
-	}
-	if err != nil {
-		return err
-	}
-	if c.json {
-		return c.print(c.document(s))
-	}
-	fmt.Fprintf(c.out, "%s: %s\n\n", s.Job, s.State())
-	if k := s.Case(); k != nil {
-		c.explain(s, k)
-	}
-	fmt.Fprintln(c.out, "What happened (UTC)")
-	for _, step := range s.Steps() {
-		text := step.Text
-		for _, more := range []struct{ before, text, after string }{{"", step.Worker, ""}, {"[", string(step.State), "]"}, {"reference ", step.Reference, ""}} {
-			if more.text != "" {
-				text += " " + more.before + more.text + more.after
-			}
-		}
-		fmt.Fprintf(c.out, "  %s  %s\n", step.At.Format("2006-01-02 15:04:05.000"), text)
-		if step.IfWrong != "" {
-			fmt.Fprintf(c.out, "%27s%s\n", "", step.IfWrong)
-		}
-		if e := step.Request; e != nil && (s.Case() == nil || s.Last() == nil || e.ActionID != s.Last().ID) {
-			c.request(e.ActionID, e.Detail, strings.Repeat(" ", 27))
-		}
-		if r := step.Response; r != nil && len(r.Body) > 0 && !c.hide {
-			fmt.Fprintf(c.out, "%27s%s\n", "", explain.Line(string(r.Body), 4000))
-		}
-	}
-	return nil
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the events as JSON")
+	return cmd
 }
 
-// explain prints why the job is held, and what the operator can do.
-func (c *call) explain(s *explain.Timeline, k *explain.Case) {
-	fmt.Fprintf(c.out, "%s\n", k.Title)
-	if a := s.Last(); a != nil {
-		c.request(a.ID, a.Detail, "  ")
+// printSituation prints the job's state, and the commands that apply to it.
+func printSituation(t *tool, timeline *explain.Timeline) {
+	t.printf("%s: %s\n", timeline.ID, timeline.State())
+	if summary := timeline.Summary(); summary != "" {
+		t.printf("%s\n", summary)
 	}
-	for _, line := range k.Why {
-		fmt.Fprintf(c.out, "  %s\n", line)
+	for _, f := range timeline.Schedule() {
+		t.printf("  %s: %s\n", f.Name, f.Value)
 	}
-	if k.ID == "" {
-		fmt.Fprintf(c.out, "  %s\n\n", k.Next)
-		return
-	}
-	if k.Who != explain.Operator {
-		fmt.Fprintf(c.out, "  %s\n", k.Next)
-	}
-	if !k.Unsent {
-		c.clues(k)
-	}
-	fmt.Fprintln(c.out, "\nThen decide")
-	for _, choice := range k.Choices {
-		fmt.Fprintf(c.out, "  intentctl %s %s -by YOU -why \"WHAT YOU SAW\"\n    %s. %s\n", choice.Value, k.ID, choice.Label, choice.Effect)
-		if choice.Value == detail.Confirm {
-			fmt.Fprintf(c.out, "    If %s shows an ID for it, add: -reference ID\n", k.Service)
+	c := explain.CaseOf(timeline)
+	if c != nil {
+		t.printf("\n%s\n", c.Title)
+		for _, line := range append(c.Known, c.Next) {
+			t.printf("  %s\n", line)
 		}
-		if choice.Safe != "" {
-			fmt.Fprintf(c.out, "    %s\n", choice.Safe)
+	}
+	if c != nil && c.MayHaveArrived {
+		printClues(t, c)
+	}
+	if len(c.Choices())+len(timeline.Cancelable()) > 0 {
+		t.printf("\nWhat you can decide\n")
+	}
+	for _, choice := range c.Choices() {
+		t.printf("  intentctl %s %s --by YOU --why \"WHAT YOU SAW\"\n    %s. %s\n", choice.Value, c.ID, choice.Label, strings.TrimSpace(choice.Effect+" "+choice.Safe))
+		if choice.Value == history.Confirm {
+			t.printf("    If %s shows an ID for it, add: --reference ID\n", c.Service)
 		}
 		if choice.Risk != "" {
-			fmt.Fprintf(c.out, "    It can happen twice. %s\n", choice.Risk)
+			t.printf("    It can happen twice. %s\n", choice.Risk)
 		}
-		fmt.Fprintf(c.out, "    %s\n", choice.IfWrong)
+		t.printf("    %s\n", choice.IfWrong)
 	}
-	fmt.Fprintln(c.out)
+	for _, a := range timeline.Cancelable() {
+		t.printf("  intentctl cancel %s --by YOU --why \"THE REASON\"\n    No request has arrived, and none is ever sent.\n", a.ID)
+	}
 }
 
-// clues prints where an operator can find the request at the service.
-func (c *call) clues(k *explain.Case) {
-	fmt.Fprintf(c.out, "\nCheck the records of %s\n", k.Service)
-	if where := k.Clues.Words + k.Clues.Link; where != "" {
-		fmt.Fprintf(c.out, "  %s\n", where)
+// printClues prints where an operator can find the request at the service.
+func printClues(t *tool, c *explain.Case) {
+	t.printf("\nLook for this at %s\n", c.Service)
+	if where := c.Clues.Words + c.Clues.Link; where != "" {
+		t.printf("  %s\n", where)
 	}
-	if !c.hide {
-		for _, f := range k.Clues.Fields {
-			fmt.Fprintf(c.out, "  %s: %s\n", f.Name, f.Value)
+	if !t.hide {
+		for _, f := range c.Clues.Fields {
+			t.printf("  %s: %s\n", f.Name, f.Value)
 		}
 	}
-	if k.Clues.Key != "" {
-		fmt.Fprintf(c.out, "  %s: %s\n    %s\n", k.Clues.In, k.Clues.Key, k.Clues.Caution)
+	if c.Clues.Key != "" {
+		t.printf("  %s: %s\n    %s\n", c.Clues.In, c.Clues.Key, c.Clues.Caution)
 	}
 }
 
-// request prints a saved request.
-func (c *call) request(action, text, indent string) {
-	req, err := detail.ParseRequest(action, text)
-	if err != nil {
-		fmt.Fprintf(c.out, "%sThe request cannot be read: %s\n", indent, explain.Plain(err.Error()))
-		return
-	}
-	fmt.Fprintf(c.out, "%s%s to %s\n", indent, explain.Route(req.Intent), explain.Service(req.Target))
-	for _, name := range slices.Sorted(maps.Keys(req.Header)) {
-		fmt.Fprintf(c.out, "%s%s\n", indent, explain.Plain(name+": "+strings.Join(req.Header[name], ", ")))
-	}
-	switch {
-	case c.hide:
-		fmt.Fprintf(c.out, "%s%s that are not shown\n", indent, explain.Count(len(req.Payload), "byte", "bytes"))
-	case len(req.Payload) > 0:
-		fmt.Fprintf(c.out, "%s%s\n", indent, explain.Line(string(req.Payload), 4000))
+func printSteps(t *tool, timeline *explain.Timeline) {
+	const maxBody = 4000
+	t.printf("\nWhat happened (UTC)\n")
+	for _, step := range explain.StepsOf(timeline) {
+		text, details := strings.TrimSpace(step.Text+" "+step.Worker), []string{step.IfWrong}
+		if step.State != "" {
+			text += " [" + string(step.State) + "]"
+		}
+		if step.Reference != "" {
+			text += " reference " + step.Reference
+		}
+		body := step.Response.Body
+		if step.Saved != nil {
+			req := explain.RequestOf(step.Saved)
+			names := "action " + req.Action
+			if req.Target != "" {
+				names += ", target " + req.Target
+			}
+			body, details = req.Payload, append(details, names)
+			for _, name := range slices.Sorted(maps.Keys(req.Header)) {
+				details = append(details, name+": "+strings.Join(req.Header[name], ", "))
+			}
+		}
+		if !t.hide {
+			details = append(details, explain.Line(string(body), maxBody))
+		}
+		t.printf("  %s  %s\n", step.At.Format("2006-01-02 15:04:05.000"), text)
+		for _, line := range details {
+			if line != "" {
+				t.printf("%27s%s\n", "", line)
+			}
+		}
 	}
 }
 
-// document is the machine-readable form of a timeline. It has every event as recorded,
-// except for credentials in URLs.
-func (c *call) document(s *explain.Timeline) any {
+// invisible matches the characters that JSON leaves as they are, although they can move a terminal's
+// cursor or change the direction of the text.
+var invisible = regexp.MustCompile(`[^\pL\pM\pN\pP\pS\p{Zs}\n]`)
+
+// printEvents prints every event as recorded, except for credentials in URLs.
+func printEvents(t *tool, timeline *explain.Timeline) error {
 	events := []map[string]any{}
-	for _, r := range s.Records {
+	for _, r := range timeline.Records {
 		e := map[string]any{
 			"step": r.Step, "committed": time.UnixMilli(r.CommitMS).UTC(), "event_id": r.EventID, "type": r.Type,
 			"action_id": r.ActionID, "payload_digest": r.PayloadDigest, "detail": headers.Redact(r.Detail),
 		}
-		if c.hide && r.Type != store.Started && r.Type != store.HoldResolved {
+		if t.hide && r.Type != store.Started && r.Type != store.HoldResolved {
 			delete(e, "detail")
 		}
 		events = append(events, e)
 	}
-	return map[string]any{"job": s.Job, "state": s.State(), "events": events}
+	text, err := json.MarshalIndent(map[string]any{"job": timeline.ID, "state": timeline.State(), "events": events}, "", "  ")
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(t.stdout, invisible.ReplaceAllStringFunc(string(text), func(char string) (escaped string) {
+		for _, unit := range utf16.Encode([]rune(char)) {
+			escaped += fmt.Sprintf(`\u%04x`, unit)
+		}
+		return escaped
+	}))
+	return err
 }

@@ -71,7 +71,7 @@ func Post(ctx context.Context, w *intentlog.Worker, page string, holds []intentl
 func text(page string, holds []intentlog.Hold) string {
 	const maxListed = 10
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s on <%s|hold>: the outcome is unknown.", count(len(holds)), page)
+	fmt.Fprintf(&b, "%s on <%s|hold>.", count(len(holds)), page)
 	for _, h := range holds[:min(len(holds), maxListed)] {
 		name, next := h.Intent.Action, "needs a decision"
 		if name == "" {

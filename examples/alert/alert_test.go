@@ -91,7 +91,7 @@ func TestPostAfterRestart(t *testing.T) {
 	go func() { served <- slack.Serve(listener) }()
 
 	nothing := func(*intentlog.Worker) {}
-	require.Equal(t, "An action is on <https://shop.example/holds/|hold>: the outcome is unknown.\n"+
+	require.Equal(t, "An action is on <https://shop.example/holds/|hold>.\n"+
 		"• <https://shop.example/holds/job?id=order-1729|order-1729/charge> (transport): needs a decision", run(nothing, messages))
 	run(nothing, nil) // reports the hold again, and sends nothing
 	require.NoError(t, slack.Close())

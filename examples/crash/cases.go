@@ -99,7 +99,7 @@ var cases = []testCase{
 		scenario: lateEffect(false),
 		want: want{
 			decision: "Retry", effects: 1, computations: 1, sends: 2,
-			log: requested + confirmed,
+			log: requested + retried,
 		},
 	},
 	{
@@ -108,7 +108,7 @@ var cases = []testCase{
 		scenario: lateEffect(true),
 		want: want{
 			decision: "Retry", effects: 1, computations: 1, sends: 2,
-			log: requested + confirmed,
+			log: requested + retried,
 		},
 	},
 	{

@@ -96,7 +96,7 @@ func openLog(ctx context.Context, address string, readOnly bool) (store.Store, e
 	kind, location, _ := strings.Cut(address, ":")
 	switch kind {
 	case "sqlite":
-		return sqlitestore.Open(ctx, location, &sqlitestore.Options{ReadOnly: readOnly, Wait: true})
+		return sqlitestore.Open(ctx, location, &sqlitestore.Options{ReadOnly: readOnly})
 	case "postgres":
 		schema, url, _ := strings.Cut(location, ",")
 		return pgstore.Open(ctx, url, &pgstore.Options{Schema: schema})

@@ -90,7 +90,7 @@ func freshDir(dir string) error {
 		return err
 	}
 	for _, name := range []string{"service.db", "intents.db"} {
-		for _, ext := range []string{"", "-wal", "-shm", "-lock", "-new"} {
+		for _, ext := range []string{"", "-wal", "-shm", "-acked", "-new"} {
 			if err := os.Remove(filepath.Join(dir, name+ext)); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/fakeservice"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -81,7 +81,7 @@ func compare(events []store.Record, snap fakeservice.Snapshot, wrong func(string
 			continue
 		}
 		intent := events[at]
-		in, err := detail.ParseRequest(intent.ActionID, intent.Detail)
+		in, err := history.ParseRequest(intent.ActionID, intent.Detail)
 		switch {
 		case err != nil:
 			wrong("the intent of %s: %v", send.Key, err)
@@ -97,7 +97,7 @@ func compare(events []store.Record, snap fakeservice.Snapshot, wrong func(string
 	for _, r := range events {
 		switch r.Type {
 		case store.ActionConfirmed, store.Reconciled:
-			got, err := detail.ParseReceipt(r.Detail, r.ActionID)
+			got, err := history.ParseReceipt(r.Detail, r.ActionID)
 			if err != nil {
 				wrong("%s holds no receipt: %v", r.EventID, err)
 			} else if !slices.Contains(snap.Receipts, fakeservice.Receipt{Key: got.Key, Digest: got.Digest, Reference: got.Reference}) {
@@ -164,9 +164,9 @@ func decided(events []store.Record, from, seen, sends int) decision {
 	case slices.ContainsFunc(events[seen:], is(store.Reconciled)):
 		return decision{kind: recovery.Reconcile.String()}
 	case held != "":
-		var h detail.Hold
+		var h history.Hold
 		_ = json.Unmarshal([]byte(held), &h) // on an error the reason is empty, and the case fails
-		return decision{recovery.HoldUnknown.String(), h.Reason}
+		return decision{recovery.HoldUnknown.String(), string(h.Reason)}
 	case sends > 1, sends > 0 && slices.ContainsFunc(events[:from], is(store.ActionRequested)):
 		return decision{kind: recovery.Retry.String()}
 	case sends > 0 && from > 0:

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/fakeservice"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -18,8 +18,8 @@ func TestCompare(t *testing.T) {
 	const payload = `{"outcome":"needs-followup"}`
 	digest := intent.Digest([]byte(payload))
 	good := fakeservice.Receipt{Key: followUp, Digest: digest, Reference: "followup-1"}
-	text := detail.EncodeReceipt(followUp, digest, &receipt.Receipt{Reference: good.Reference})
-	asked, err := detail.Request{Intent: intent.Intent{
+	text := history.EncodeReceipt(followUp, digest, &receipt.Receipt{Reference: good.Reference})
+	asked, err := history.Request{Intent: intent.Intent{
 		Action: followUp, Target: "desk", Method: "POST", Path: "/followups", Payload: []byte(payload),
 	}}.Encode()
 	require.NoError(t, err)

@@ -1,17 +1,24 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/test/flinktest"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/projection"
@@ -35,13 +42,14 @@ type namedCase struct {
 func (l *lab) cases() []namedCase {
 	return []namedCase{
 		{"trace.sql", l.trace},
-		{"import", l.importTwice},
+		{"import", l.importAgain},
 		{"fresh-taskmanager", l.freshTaskManager},
 		{"kv-snapshot", l.kvSnapshot},
 		{"jobs", l.lookUpJob},
 		{"open_intents.sql", l.query("open_intents.sql")},
 		{"held_intents.sql", l.query("held_intents.sql")},
 		{"effects_per_hour.sql", l.query("effects_per_hour.sql")},
+		{"contention", l.contention},
 	}
 }
 
@@ -69,60 +77,122 @@ func unequal(what string, got, want any) error {
 	return fmt.Errorf("%s: got %v, want %v", what, got, want)
 }
 
-// trace reads the job that was recovered, by Flink up to the end of the log, and by Go.
-func (l *lab) trace(ctx context.Context) (o outcome, err error) {
-	h, err := l.log.Load(ctx, recovered)
-	if err != nil {
-		return o, err
-	}
-	var events []store.Event
-	var rows []flinktest.TraceRow
-	for _, r := range h.Records {
-		events = append(events, r.Event)
-		rows = append(rows, flinktest.TraceRow{Attempt: r.Attempt, Step: r.Step, Type: r.Type, Action: r.ActionID})
-	}
-	log, err := l.client.Table(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable})
-	if err != nil {
-		return o, err
-	}
-	end, err := log.Offset(ctx, 0, fluss.Latest)
-	if err != nil {
-		return o, err
-	}
-	t, err := flinktest.ReadTrace(ctx, l.session, flussstore.DefaultTable, recovered, end)
-	if err != nil {
-		return o, err
-	}
-	o = outcome{int64(len(t.Rows)), "four columns as Go reads them, in a batch"}
-	if err = unequal("rows", t.Rows, rows); t.Offsets > 0 { // only a stream has the others
-		o.note = fmt.Sprintf("nine columns as Go reads them, offsets [0, %d) once each", t.Offsets)
-		err = errors.Join(err, unequal("events", t.Events, events))
-	}
-	return o, err
+// trace runs trace.sql for the job that was recovered. Only workers have written the table so far.
+func (l *lab) trace(ctx context.Context) (outcome, error) {
+	rows, err := l.checkTrace(ctx, recovered)
+	return outcome{rows, "four columns as Go reads them"}, err
 }
 
-// importTwice fills the projection, and again, which writes nothing. Flink reads the same.
-func (l *lab) importTwice(ctx context.Context) (o outcome, err error) {
-	first, err := projection.Import(ctx, l.log, l.sink)
-	if err != nil {
-		return o, err
+// traceQuery returns trace.sql for another table and job.
+func traceQuery(table, job string) (string, error) {
+	statement, err := query("trace.sql")
+	return strings.NewReplacer("events_by_id", table, recovered, job).Replace(statement), err
+}
+
+// historyOf returns the rows that trace.sql should return for a job.
+func (l *lab) historyOf(ctx context.Context, job string) (rows [][]any, err error) {
+	h, err := l.log.Load(ctx, job)
+	for _, r := range h.Records {
+		rows = append(rows, []any{int64(r.Attempt), int64(r.Step), r.Type, r.ActionID})
 	}
-	second, err := projection.Import(ctx, l.log, l.sink)
+	return rows, err
+}
+
+// checkTrace compares the result of trace.sql with a job's history, as a stream and as a batch.
+func (l *lab) checkTrace(ctx context.Context, job string) (rows int64, err error) {
+	want, err := l.historyOf(ctx, job)
 	if err != nil {
-		return o, err
+		return 0, err
 	}
-	_, changes, err := l.changes(ctx)
+	statement, err := traceQuery("events_by_id", job)
 	if err != nil {
-		return o, err
+		return 0, err
 	}
-	o = outcome{second.Events, fmt.Sprintf("%d rows, and none by the second import", first.Written)}
+	var lines []string
+	for _, row := range want {
+		lines = append(lines, words(row))
+	}
+	slices.Sort(lines)
+	unordered, _, _ := strings.Cut(statement, " ORDER BY")
+	if err := converge(ctx, l.session, unordered, lines); err != nil {
+		return 0, err
+	}
+	got, err := l.batch(ctx, statement)
+	return int64(len(got)), cmp.Or(err, unequal("as a batch", got, want))
+}
+
+// contention lets workers race for new jobs until the log has void rows of one. Neither the trace
+// of that job nor the whole of events_by_id may have them.
+func (l *lab) contention(ctx context.Context) (o outcome, err error) {
+	var workers []*intentlog.Worker
+	for n := range 3 {
+		log, err := flussstore.Open(ctx, l.fluss.Bootstrap(), &l.options)
+		if err != nil {
+			return o, err
+		}
+		defer log.Close()
+		w, err := intentlog.Open(ctx, log, &intentlog.Options{WorkerID: fmt.Sprint("rival-", n), Targets: intentlog.Targets{"desk": {
+			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return &receipt.Receipt{}, nil },
+		}}})
+		if err != nil {
+			return o, err
+		}
+		defer w.Close()
+		workers = append(workers, w)
+	}
+	for n := range 500 {
+		job := fmt.Sprint("race-", n)
+		var rivals errgroup.Group
+		for _, w := range workers {
+			rivals.Go(func() error {
+				_, err := w.Do(ctx, job, "reply", intent.POST("desk", "/", n))
+				return err
+			})
+		}
+		if err := rivals.Wait(); err != nil {
+			return o, err
+		}
+		counting, errLoad := l.historyOf(ctx, job)
+		inLog, errRead := l.rowsInLog(ctx, job)
+		if err := errors.Join(errLoad, errRead); err != nil {
+			return o, err
+		}
+		if inLog > len(counting) {
+			rows, err := l.checkTrace(ctx, job)
+			if err == nil {
+				_, err = l.readProjection(ctx)
+			}
+			return outcome{rows, fmt.Sprintf("job_events has %d rows of %s, the trace %d", inLog, job, rows)}, err
+		}
+	}
+	return o, errors.New("the workers never raced")
+}
+
+// rowsInLog counts the rows of a job in job_events, void or not.
+func (l *lab) rowsInLog(ctx context.Context, job string) (n int, err error) {
+	table, end, err := l.table(ctx, flussstore.DefaultTable)
+	if err != nil {
+		return 0, err
+	}
+	err = table.Read(ctx, 0, 0, end, func(batch []fluss.Record) error {
+		for _, r := range batch {
+			if r.Row[0].Text == job {
+				n++
+			}
+		}
+		return nil
+	})
+	return n, err
+}
+
+// importAgain repeats what the workers have done, which writes nothing. Flink reads the same rows.
+func (l *lab) importAgain(ctx context.Context) (o outcome, err error) {
 	if _, err = l.readProjection(ctx); err != nil {
 		return o, err
 	}
-	return o, errors.Join(
-		unequal("rows written", []int64{first.Written, second.Written}, []int64{first.Events, 0}),
-		unequal("changes of the table", changes, first.Events),
-	)
+	report, err := projection.Import(ctx, l.log, l.sink)
+	o = outcome{report.Events, "the workers had written all rows, and the import none"}
+	return o, cmp.Or(err, unequal("rows written", report.Written, int64(0)))
 }
 
 // lookUpJob reads the row that the worker wrote for the held job.
@@ -164,7 +234,7 @@ func (l *lab) readProjection(ctx context.Context) (*reading, error) {
 	}
 	var bad error
 	r, err := l.session.Stream(ctx, "SELECT "+strings.Join(store.Columns[:], ", ")+" FROM events_by_id", func(row flinktest.Row) bool {
-		e, err := flinktest.EventOf(row.Fields)
+		e, err := eventOf(row.Fields)
 		switch {
 		case err != nil:
 			bad = err
@@ -183,4 +253,16 @@ func (l *lab) readProjection(ctx context.Context) (*reading, error) {
 		return nil, fmt.Errorf("read projection: %w", err)
 	}
 	return &reading{rows: int64(len(got)), jobID: r.JobID}, nil
+}
+
+// eventOf returns the event in a row of nine columns.
+func eventOf(fields []any) (store.Event, error) {
+	if types := fmt.Sprintf(strings.Repeat("%T ", len(fields)), fields...); types != "string string int64 int64 string string string int64 string " {
+		return store.Event{}, fmt.Errorf("not an event: %v", fields)
+	}
+	text, number := func(i int) string { return fields[i].(string) }, func(i int) int64 { return fields[i].(int64) }
+	return store.Event{
+		JobID: text(0), EventID: text(1), Attempt: int32(number(2)), Step: int32(number(3)), Type: text(4),
+		ActionID: text(5), PayloadDigest: text(6), EmittedAtMS: number(7), Detail: text(8),
+	}, nil
 }

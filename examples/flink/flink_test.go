@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/flinktest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
-	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 var long = flag.Bool("long", false, "run the cases on every release line of Flink")
@@ -49,7 +48,7 @@ func TestRun(t *testing.T) {
 			}
 			require.Equal(t, map[string]int64{
 				"trace.sql": 8, "import": 18, "fresh-taskmanager": 18, "kv-snapshot": 18, "jobs": 1,
-				"open_intents.sql": 2, "held_intents.sql": 1, "effects_per_hour.sql": 1,
+				"open_intents.sql": 2, "held_intents.sql": 1, "effects_per_hour.sql": 1, "contention": 3,
 			}, runCases(t, v, "-flink", name))
 		})
 	}
@@ -59,10 +58,4 @@ func TestRunUnknownArguments(t *testing.T) {
 	for _, args := range [][]string{{"-flink", "1.19"}, {"-lake", "-flink", "2.2"}, {"more"}, {"-x"}} {
 		require.Error(t, run(t.Context(), args, &bytes.Buffer{}), args)
 	}
-}
-
-func TestTraceFile(t *testing.T) {
-	text, err := query("trace.sql")
-	require.NoError(t, err)
-	require.Equal(t, flinktest.TraceSQL(flussstore.DefaultTable, recovered), text)
 }

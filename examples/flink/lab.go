@@ -20,6 +20,7 @@ import (
 
 // lab is a Fluss and a Flink beside it, with a log and its projection.
 type lab struct {
+	version flinktest.Version
 	fluss   *flusstest.Cluster
 	flink   *flinktest.Cluster
 	client  *fluss.Client // sees the tables as they are
@@ -34,7 +35,7 @@ type lab struct {
 }
 
 func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err error) {
-	l := &lab{}
+	l := &lab{version: v}
 	defer func() {
 		if err != nil {
 			l.Close()
@@ -62,7 +63,7 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 	if l.session, err = l.flink.OpenSession(ctx); err != nil {
 		return nil, err
 	}
-	l.options = flussstore.Options{Jobs: true}
+	l.options = flussstore.Options{SQLTables: true}
 	if lake {
 		l.options = flussstore.Options{Lake: true, Retention: 4 * time.Second, ReadRemote: flussstore.RemoteDir(l.fluss.RemoteDir())}
 	}
@@ -163,14 +164,12 @@ func (l *lab) fill(ctx context.Context) error {
 	return nil
 }
 
-// changes returns the projection's table ID, and how many changes the table has seen.
-func (l *lab) changes(ctx context.Context) (id, n int64, err error) {
-	t, err := l.client.Table(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: flussstore.ProjectionTable})
-	if err != nil {
-		return 0, 0, err
+// table returns a table of one bucket, and the end of its log.
+func (l *lab) table(ctx context.Context, name string) (t *fluss.Table, end int64, err error) {
+	if t, err = l.client.OpenTable(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: name}); err == nil {
+		end, err = t.End(ctx, 0)
 	}
-	n, err = t.Offset(ctx, 0, fluss.Latest)
-	return t.Info().ID, n, err
+	return t, end, err
 }
 
 // poll asks until the answer is yes.

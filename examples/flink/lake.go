@@ -7,17 +7,16 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/internal/fluss"
-	"github.com/intentlog/intentlog/internal/fluss/row"
-	"github.com/intentlog/intentlog/internal/test/flinktest"
+	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 // lakehouse is a lab whose log is copied into a lakehouse, and then expires.
 type lakehouse struct {
 	*lab
-	table *fluss.Table // the log
-	end   int64        // of the log, behind the tickets
-	want  [][]any      // the trace of the recovered job
+	events *fluss.Table // the log
+	end    int64        // of the log, behind the tickets
+	want   [][]any      // the trace of the recovered job
 }
 
 func (l *lakehouse) cases() []namedCase {
@@ -34,35 +33,28 @@ func (l *lakehouse) cases() []namedCase {
 
 // startTiering reads the trace from the log, and starts the job that fills the lakehouse.
 func (l *lakehouse) startTiering(ctx context.Context) (o outcome, err error) {
-	if l.table, err = l.client.Table(ctx, fluss.Path{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable}); err != nil {
+	if l.events, l.end, err = l.table(ctx, flussstore.DefaultTable); err != nil {
 		return o, err
 	}
-	if l.end, err = l.table.Offset(ctx, 0, fluss.Latest); err != nil {
-		return o, err
-	}
-	err = l.table.Read(ctx, 0, 0, l.end, func(r *fluss.Records) error {
-		for r.Next() {
-			if v := r.Row(); v[0].Text() == recovered {
-				l.want = append(l.want, []any{v[2].Int64(), v[3].Int64(), v[4].Text(), v[5].Text()})
-			}
-		}
-		return nil
-	})
-	if err != nil {
+	if l.want, err = l.historyOf(ctx, recovered); err != nil {
 		return o, err
 	}
 	return outcome{int64(len(l.want)), "the trace as Go reads it"}, l.flink.StartTiering(ctx, l.fluss.Bootstrap(), l.fluss.LakeConfig())
 }
 
-// trace runs the trace query on a table until it returns the rows of the log.
+// trace runs the trace query on a table until it returns the rows of the log. None is void here.
 func (l *lakehouse) trace(table string) func(context.Context) (outcome, error) {
 	return func(ctx context.Context) (o outcome, err error) {
 		if _, err := l.session.Exec(ctx, "SET 'execution.runtime-mode' = 'batch'"); err != nil {
 			return o, err
 		}
+		statement, err := traceQuery(table, recovered)
+		if err != nil {
+			return o, err
+		}
 		var last error // at first the lakehouse has no snapshot
 		err = poll(ctx, func() (bool, error) {
-			r, err := l.session.Exec(ctx, flinktest.TraceSQL(table, recovered))
+			r, err := l.session.Exec(ctx, statement)
 			if last = err; err == nil {
 				last = unequal("rows", r.Fields(), l.want)
 			}
@@ -78,25 +70,25 @@ func (l *lakehouse) trace(table string) func(context.Context) (outcome, error) {
 // expire fills more segments, and waits until Fluss has deleted the one with the tickets.
 // A new store still has the open job, from a checkpoint.
 func (l *lakehouse) expire(ctx context.Context) (o outcome, err error) {
-	if l.table == nil {
+	if l.events == nil {
 		return o, errors.New("the log was not read")
 	}
-	padding := []row.Value{
-		row.String(""), row.String("padding"), row.Int(0), row.Int(0), row.String("BARRIER"),
-		row.String(""), row.String(""), row.Bigint(0), row.String(strings.Repeat("x", 600<<10)),
+	padding := record.Row{
+		record.String(""), record.String("padding"), record.Int(0), record.Int(0), record.String("BARRIER"),
+		record.String(""), record.String(""), record.Bigint(0), record.String(strings.Repeat("x", 600<<10)),
 	}
 	for range 4 {
-		if _, err := l.table.Append(ctx, 0, padding); err != nil {
+		if _, err := l.events.Append(ctx, 0, []record.Row{padding}); err != nil {
 			return o, err
 		}
 	}
 	want, err := l.log.Load(ctx, abandoned)
-	if err = errors.Join(err, l.log.Checkpoint(ctx)); err != nil {
+	if err != nil {
 		return o, err
 	}
 	var first int64
 	err = poll(ctx, func() (_ bool, err error) {
-		first, err = l.table.Offset(ctx, 0, fluss.Earliest)
+		first, err = l.events.Start(ctx, 0)
 		return first >= l.end, err
 	})
 	if err != nil {

@@ -61,23 +61,15 @@ func (l *lab) query(name string) func(context.Context) (outcome, error) {
 		if strings.Contains(statement, "AS age_s") {
 			statement = "SELECT job_id, action_id, attempt FROM (" + statement + ") WHERE age_s >= 0"
 		}
-		if _, err := l.session.Exec(ctx, "SET 'execution.runtime-mode' = 'streaming'"); err != nil {
-			return o, err
-		}
 		if err := converge(ctx, l.session, statement, want); err != nil {
 			return o, err
 		}
-		if _, err := l.session.Exec(ctx, "SET 'execution.runtime-mode' = 'batch'"); err != nil {
+		rows, err := l.batch(ctx, statement)
+		if err != nil {
 			return o, err
 		}
-		// LIMIT is correct for up to 2048 rows of a table with a primary key, also with a
-		// 0.9.1 connector.
-		r, err := l.session.Exec(ctx, strings.ReplaceAll(statement, "events_by_id", "(SELECT * FROM events_by_id LIMIT 2048)"))
-		if err != nil {
-			return o, fmt.Errorf("as a batch: %w", err)
-		}
 		var got []string
-		for _, fields := range r.Fields() {
+		for _, fields := range rows {
 			got = append(got, words(fields))
 		}
 		slices.Sort(got)
@@ -85,9 +77,28 @@ func (l *lab) query(name string) func(context.Context) (outcome, error) {
 	}
 }
 
+// batch runs a query of events_by_id as a batch job.
+func (l *lab) batch(ctx context.Context, statement string) ([][]any, error) {
+	if _, err := l.session.Exec(ctx, "SET 'execution.runtime-mode' = 'batch'"); err != nil {
+		return nil, err
+	}
+	if l.version != flinktest.Flink120Fluss1 {
+		// A 0.9.1 connector scans a table with a primary key only with a LIMIT, of up to 2048 rows.
+		statement = strings.ReplaceAll(statement, "events_by_id", "(SELECT * FROM events_by_id LIMIT 2048)")
+	}
+	r, err := l.session.Exec(ctx, statement)
+	if err != nil {
+		return nil, fmt.Errorf("as a batch: %w", err)
+	}
+	return r.Fields(), nil
+}
+
 // converge runs a streaming query until its result is the wanted one; the end of ctx is
 // an error that shows what it was. The result is what the changes so far add up to.
 func converge(ctx context.Context, s *flinktest.Session, statement string, want []string) error {
+	if _, err := s.Exec(ctx, "SET 'execution.runtime-mode' = 'streaming'"); err != nil {
+		return err
+	}
 	var have []string
 	var bad error
 	_, err := s.Stream(ctx, statement, func(row flinktest.Row) bool {

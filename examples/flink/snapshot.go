@@ -60,11 +60,11 @@ func (l *lab) kvSnapshot(ctx context.Context) (o outcome, err error) {
 	if l.reading == nil || l.reading.tm == nil {
 		return o, errors.New("no fresh TaskManager has read")
 	}
-	id, end, err := l.changes(ctx)
+	table, end, err := l.table(ctx, "events_by_id")
 	if err != nil {
 		return o, err
 	}
-	line, err := l.reading.tm.WaitLog(ctx, 0, fmt.Sprintf("TableBucket{tableId=%d, bucket=0}", id))
+	line, err := l.reading.tm.WaitLog(ctx, 0, fmt.Sprintf("TableBucket{tableId=%d, bucket=0}", table.Info().ID))
 	if err != nil {
 		return o, err
 	}
@@ -111,11 +111,11 @@ func (s *snapshot) files() (paths []string) {
 
 // awaitSnapshot waits for a snapshot of a projection that holds all of its changes.
 func (l *lab) awaitSnapshot(ctx context.Context) (*snapshot, error) {
-	id, end, err := l.changes(ctx)
+	table, end, err := l.table(ctx, "events_by_id")
 	if err != nil {
 		return nil, err
 	}
-	pattern := filepath.Join(l.fluss.RemoteDir(), "kv", flussstore.DefaultDatabase, fmt.Sprintf("events_by_id-%d", id), "0", "snap-*", "_METADATA")
+	pattern := filepath.Join(l.fluss.RemoteDir(), "kv", flussstore.DefaultDatabase, fmt.Sprintf("events_by_id-%d", table.Info().ID), "0", "snap-*", "_METADATA")
 	var s *snapshot
 	err = poll(ctx, func() (bool, error) {
 		names, err := filepath.Glob(pattern)

@@ -1,4 +1,3 @@
--- The trace of one job, from the log itself. This text runs in batch mode with a 1.0
--- connector, and in any SQLite shell on the embedded log. A 0.9.1 connector refuses it:
--- see docs/flink.md. On Fluss the result includes void events; events_by_id has none.
-SELECT attempt, step, event_type, action_id FROM job_events WHERE job_id = 'ticket-1042' ORDER BY attempt, step;
+-- The trace of one job. It reads events_by_id, because job_events also has rows that don't count.
+-- This is a batch query, for a 1.0 connector. With 0.9.1, leave out ORDER BY: it then runs as a stream.
+SELECT attempt, step, event_type, action_id FROM events_by_id WHERE job_id = 'ticket-1042' ORDER BY attempt, step;

@@ -2,6 +2,7 @@
 // durably, and prints how that ended. Run it twice: the second time the log answers, and
 // nothing is sent.
 //
+//	go run ./examples/flusscluster    # in another terminal, unless you have a cluster
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123
 package main
 

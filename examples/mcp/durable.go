@@ -1,11 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
@@ -13,20 +12,24 @@ import (
 	"github.com/intentlog/intentlog/intent"
 )
 
-// Durable returns middleware that records the requests of the named tools, so that a
-// repeated tool call does not repeat them. The handlers must send their requests with
-// w.Client() and the context of the call.
+// Durable returns middleware that records the requests of tools, so that a repeated tool call
+// does not repeat them. tools has the one request with an effect that each tool makes, as a pattern
+// for [intentlog.Worker.Call]. The handlers must send it with w.Client() and the context of the call.
 //
 // chat returns the ID of a call's conversation, which must be stable across restarts.
 // Within a conversation, calls of one tool with equal arguments are one action: a
-// repeated call returns the first response. While an action is held, the tools send no
+// repeated call returns the first response. While an action is held or pending, the tools send no
 // other request in that conversation, even if the model rephrases it. The result
 // explains that to the model.
-func Durable(w *intentlog.Worker, chat func(*mcp.CallToolRequest) string, tools ...string) mcp.Middleware {
+func Durable(w *intentlog.Worker, chat func(*mcp.CallToolRequest) string, tools map[string]intent.Intent) mcp.Middleware {
 	return func(next mcp.MethodHandler) mcp.MethodHandler {
 		return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {
 			call, ok := r.(*mcp.CallToolRequest)
-			if !ok || !slices.Contains(tools, call.Params.Name) {
+			if !ok {
+				return next(ctx, method, r)
+			}
+			request, ok := tools[call.Params.Name]
+			if !ok {
 				return next(ctx, method, r)
 			}
 			arguments := []byte("{}")
@@ -39,52 +42,46 @@ func Durable(w *intentlog.Worker, chat func(*mcp.CallToolRequest) string, tools 
 			}
 			job, name := chat(call), call.Params.Name+"-"+intent.Digest(arguments)[:32]
 			var result mcp.Result
-			callErr := w.Call(ctx, job, name, func(ctx context.Context) error {
-				result, err = next(ctx, method, r)
-				return err
+			err = w.Call(ctx, job, name, request, func(ctx context.Context) (err error) {
+				if result, err = next(ctx, method, r); err != nil {
+					return err
+				}
+				if reply, ok := result.(*mcp.CallToolResult); ok && reply.IsError {
+					return cmp.Or(reply.GetError(), errors.New("the tool has failed"))
+				}
+				return nil
 			})
-			if result == nil && err == nil {
-				return nil, callErr // the handler was not called
-			}
-			reply, ok := result.(*mcp.CallToolResult)
-			succeeded := err == nil && ok && !reply.IsError
-			if succeeded && callErr == nil {
+			if err == nil {
 				return result, nil
 			}
-			if held := heldIn(ctx, w, job); held != nil {
-				return textResult(inDoubt(held, name), true), nil
+			// A model that reads only of a failure would try again in other words.
+			if _, outcome := w.Receipt(ctx, job, name); outcome == nil {
+				return textResult("The request took effect; don't repeat it. The tool could not finish: "+err.Error(), false), nil
 			}
-			if succeeded { // the handler has ignored a failed request
-				return textResult(callErr.Error(), true), nil
-			}
-			if r, err := w.Receipt(ctx, job, name); err == nil && r.By != "" {
-				return textResult("An operator confirmed that the last request of this call took effect. "+
-					"Its response was lost, so the tool stopped there.", false), nil
-			}
-			return result, err
+			return textResult(explain(err), true), nil
 		}
 	}
 }
 
-// heldIn returns the held action of a conversation, or nil. It reads the log, because a
-// handler may have replaced the error.
-func heldIn(ctx context.Context, w *intentlog.Worker, job string) (held *intentlog.HeldError) {
-	actions, err := w.Actions(ctx, job)
-	if err != nil || len(actions) == 0 {
-		return nil
+// explain tells the model why an action is not known to have taken effect.
+func explain(err error) string {
+	const askAgain = " A rephrased call will be refused. Call again with the same arguments later, or tell the user."
+	pending, isPending := errors.AsType[*intentlog.PendingError](err)
+	held, isHeld := errors.AsType[*intentlog.HeldError](err)
+	switch {
+	case isPending && pending.Waiting != "":
+		return "Nothing was sent. Another call in this conversation awaits its result, which blocks all new requests."
+	case isHeld && held.Waiting != "":
+		return "Nothing was sent. Another call in this conversation has no outcome yet, which blocks all new requests. " +
+			"That call's request: " + string(held.Intent.Payload)
+	case isPending:
+		return "This is not done yet, and may still fail. The service has accepted it, and tells the result later." + askAgain
+	case isHeld:
+		return "It is not known yet whether this was done, or will be." + askAgain
+	case errors.Is(err, intentlog.ErrNoEffect):
+		return "This was not done: " + err.Error()
 	}
-	errors.As(actions[len(actions)-1].Err, &held) // only the last can be held
-	return held
-}
-
-// inDoubt explains a held action to the model. name is the action of the current call.
-func inDoubt(held *intentlog.HeldError, name string) string {
-	if call, _, _ := strings.Cut(held.Name, "~"); call == name { // later requests are NAME~2 and so on
-		return "It is not known yet whether this was done. A rephrased call will be refused. " +
-			"Call again with the same arguments later, or tell the user."
-	}
-	return "Nothing was sent. The outcome of another call in this conversation is unknown, " +
-		"which blocks all new requests. That call sent: " + string(held.Intent.Payload)
+	return err.Error()
 }
 
 func textResult(text string, isError bool) *mcp.CallToolResult {

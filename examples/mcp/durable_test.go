@@ -8,40 +8,50 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 )
 
 // The result reports neither more nor less than the log knows, whatever the handler says.
 func TestDurable(t *testing.T) {
-	noContent := intenttest.Respond(204, "")
+	contract := receipt.Contract{
+		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "pending": receipt.ErrPending}),
+		HTTP:        receipt.HTTP{FinalStatuses: []int{402}},
+	}
 	for name, c := range map[string]struct {
-		responses []intenttest.Fault // the handler sends one request for each, and ignores errors
-		fails     bool               // the handler then reports an error
-		want      string
+		faults   []intenttest.Fault
+		requests int  // that the handler sends, ignoring errors
+		fails    bool // the handler then reports an error
+		want     string
 	}{
-		"lost_response_ignored": {[]intenttest.Fault{intenttest.LoseResponse}, false, "not known yet"},
-		"refusal_ignored":       {[]intenttest.Fault{intenttest.Respond(402, "")}, false, "402"},
-		"second_response_lost":  {[]intenttest.Fault{noContent, intenttest.LoseResponse}, true, "not known yet"},
-		"error_after_204":       {[]intenttest.Fault{noContent}, true, "from the handler"},
+		"done":             {requests: 1, want: "from the handler"},
+		"lost_response":    {faults: []intenttest.Fault{intenttest.LoseResponse}, requests: 1, want: "not known yet"},
+		"refusal":          {faults: []intenttest.Fault{intenttest.Respond(402, "")}, requests: 1, want: "not done: "},
+		"pending":          {faults: []intenttest.Fault{intenttest.Pending}, requests: 1, want: "not done yet"},
+		"second_request":   {requests: 2, want: "took effect"},
+		"error_afterwards": {requests: 1, fails: true, want: "took effect"},
+		"no_request":       {want: "no matching request"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			pay := intenttest.NewService(t, receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}})
-			pay.Next(c.responses...)
+			pay := intenttest.NewService(t, contract)
+			pay.Next(c.faults...)
 			w := intenttest.Open(t, intentlog.Targets{"pay": pay.Target()})
 			handler := func(ctx context.Context, _ string, _ mcp.Request) (mcp.Result, error) {
-				for i := range c.responses {
+				for i := range c.requests {
 					_, _, _ = post[int](w.Client(), pay.URL())(ctx, nil, i)
 				}
-				return &mcp.CallToolResult{IsError: c.fails, Content: []mcp.Content{&mcp.TextContent{Text: "from the handler"}}}, nil
+				return textResult("from the handler", c.fails), nil
 			}
-			call := Durable(w, func(*mcp.CallToolRequest) string { return "chat" }, "charge")(handler)
+			tools := map[string]intent.Intent{"charge": intent.POST("pay", "/", nil)}
+			call := Durable(w, func(*mcp.CallToolRequest) string { return "chat" }, tools)(handler)
 
 			r, err := call(t.Context(), "tools/call", &mcp.CallToolRequest{Params: &mcp.CallToolParamsRaw{Name: "charge"}})
 			require.NoError(t, err)
 			result := r.(*mcp.CallToolResult)
 			require.Contains(t, result.Content[0].(*mcp.TextContent).Text, c.want)
-			require.True(t, result.IsError)
+			require.Equal(t, len(c.faults) > 0 || c.requests == 0, result.IsError)
+			require.LessOrEqual(t, pay.Requests(), 1)
 		})
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -70,7 +71,7 @@ func run(ctx context.Context, args []string) error {
 		Logger: slog.Default(),
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // in production, alert an operator
 			for _, h := range holds {
-				slog.ErrorContext(ctx, "action needs a decision", "hold", h)
+				slog.ErrorContext(ctx, "action is held", "hold", h)
 			}
 		},
 	})
@@ -83,7 +84,10 @@ func run(ctx context.Context, args []string) error {
 	go w.Run(ctx)
 
 	server := mcp.NewServer(&mcp.Implementation{Name: "shop", Version: "1.0.0"}, nil)
-	server.AddReceivingMiddleware(Durable(w, func(*mcp.CallToolRequest) string { return *chat }, "charge", "send_mail"))
+	server.AddReceivingMiddleware(Durable(w, func(*mcp.CallToolRequest) string { return *chat }, map[string]intent.Intent{
+		"charge":    intent.POST("payments", "/charges", nil),
+		"send_mail": intent.POST("mail", "/messages", nil),
+	}))
 	mcp.AddTool(server, &mcp.Tool{Name: "charge", Description: "charges the customer's card"}, post[Charge](w.Client(), *payments+"/charges"))
 	mcp.AddTool(server, &mcp.Tool{Name: "send_mail", Description: "sends a mail"}, post[Mail](w.Client(), *mail+"/messages"))
 	if err := server.Run(ctx, &mcp.StdioTransport{}); !errors.Is(err, io.EOF) {

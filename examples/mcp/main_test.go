@@ -134,7 +134,7 @@ func TestMailRephrased(t *testing.T) {
 	w.session(func(call func(string, any) (string, error)) {
 		text, err := call("send_mail", mail)
 		require.NoError(t, err)
-		require.Contains(t, text, "An operator confirmed")
+		require.Contains(t, text, "The request took effect")
 		text, err = call("send_mail", reworded) // now it is another mail
 		require.NoError(t, err)
 		require.Equal(t, "Done. ref-1", text)
@@ -153,5 +153,5 @@ func decide(t *testing.T, file string) {
 	holds, err := w.Holds(t.Context())
 	require.NoError(t, err)
 	require.Len(t, holds, 1)
-	require.NoError(t, w.Resolve(t.Context(), holds[0].ID, intentlog.Confirm, "ada", "it is among the sent mails"))
+	require.NoError(t, w.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "it is among the sent mails"}))
 }

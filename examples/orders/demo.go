@@ -88,7 +88,10 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 	}
 	charges, mails = w.sum()
 	fmt.Fprintf(stdout, "the other one takes over: %d charges, %d mails\n", charges, mails)
-	if err := decide(ctx, database, services.URL, stdout); err != nil {
+	if err := decide(ctx, database, stdout); err != nil {
+		return err
+	}
+	if err := awaitIdle(ctx, database); err != nil {
 		return err
 	}
 	charges, mails = w.sum()
@@ -96,16 +99,14 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 	return nil
 }
 
-// decide resolves the hold, as an operator would in the console.
-func decide(ctx context.Context, database, services string, stdout io.Writer) error {
-	log, err := pgstore.Open(ctx, database, &pgstore.Options{OnOutcome: charged})
+// decide resolves the hold, as an operator would in the console. A replica then sends the mail.
+func decide(ctx context.Context, database string, stdout io.Writer) error {
+	log, err := pgstore.Open(ctx, database, nil)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{
-		WorkerID: "operator", Targets: targets(config{Payments: services + "/payments/operator", Mail: services + "/mail/operator"}),
-	})
+	w, err := intentlog.Open(ctx, log, &intentlog.Options{WorkerID: "operator"})
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func decide(ctx context.Context, database, services string, stdout io.Writer) er
 	for _, h := range holds {
 		fmt.Fprintln(stdout, h)
 		fmt.Fprintln(stdout, "ada checks the mail server's log, and decides to retry")
-		if err := w.Resolve(ctx, h.ID, intentlog.Retry, "ada", "the mail server has no such mail"); err != nil {
+		if err := w.Resolve(ctx, h.ID, intentlog.Resolution{Verdict: intentlog.Retry, By: "ada", Reason: "the mail server has no such mail"}); err != nil {
 			return err
 		}
 	}
@@ -132,7 +133,8 @@ func awaitIdle(ctx context.Context, database string) error {
 	}
 	defer db.Close()
 	for left := 1; left > 0; {
-		if err := db.QueryRowContext(ctx, "SELECT count(*) FROM intentlog.jobs WHERE due IS NOT NULL").Scan(&left); err != nil {
+		const query = `SELECT (SELECT count(*) FROM intentlog.jobs WHERE due IS NOT NULL) + (SELECT count(*) FROM intentlog.owed_outcomes)`
+		if err := db.QueryRowContext(ctx, query).Scan(&left); err != nil {
 			return err
 		}
 		select {

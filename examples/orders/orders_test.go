@@ -43,7 +43,7 @@ func TestDemo(t *testing.T) {
 19 charges, 19 mails
 one more, and the replica that sends its mail is killed
 the other one takes over: 20 charges, 19 mails
-order-19-mail/confirm is held (no_lookup): the service cannot say whether the request arrived
+order-19-mail/confirm is held (no_lookup)
 ada checks the mail server's log, and decides to retry
 in the end: 20 charges, 20 mails
 `, out.String())

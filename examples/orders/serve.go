@@ -36,7 +36,8 @@ func migrate(ctx context.Context, url string) error {
 // targets returns the services that the shop calls.
 func targets(c config) intentlog.Targets {
 	return intentlog.Targets{
-		// The provider keeps keys for a day, so a charge in doubt is retried.
+		// The provider keeps keys for a day, so a charge in doubt is retried. It answers 2xx only
+		// for a charge that is paid; examples/payouts has a bank that tells its result later.
 		"payments": {Base: c.Payments, Auth: intentlog.Bearer(c.Key), Contract: receipt.Contract{
 			KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
 		}},
@@ -63,11 +64,10 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 	defer log.Close()
 	w, err := intentlog.Open(ctx, log, &intentlog.Options{
 		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Retention: 30 * 24 * time.Hour, Logger: logger,
-		// Alert an operator here. Mount package console in this program for their
-		// decisions: a decision by intentctl would not call charged.
+		// Alert an operator here. Their decisions, in package console or intentctl, reach charged too.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
-				logger.WarnContext(ctx, "request needs a decision", "hold", h)
+				logger.WarnContext(ctx, "request is held", "hold", h)
 			}
 		},
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
@@ -80,13 +81,14 @@ func (s *shop) place(ctx context.Context, o order) error {
 	return tx.Commit()
 }
 
-// charged runs in the transaction that records an outcome. So the receipt, the order's state
-// and the request for its mail are committed together.
-func charged(ctx context.Context, tx pgx.Tx, out pgstore.Outcome) error {
-	if out.Action != "charge" {
+// charged gets a transaction for each outcome, until one commits. So the order's state and the
+// request for its mail are committed together, and once. A charge that is held or pending has no
+// outcome yet, so its order stays placed.
+func charged(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
+	switch {
+	case out.Action != "charge", out.State == store.OutcomeAbandoned: // that says neither paid nor declined
 		return nil
-	}
-	if !out.Confirmed {
+	case out.State == store.OutcomeRejected:
 		_, err := tx.Exec(ctx, "UPDATE orders SET state = 'declined' WHERE id = $1", out.Job)
 		return err
 	}

@@ -1,42 +1,73 @@
-// Command payouts is an example service that pays invoices. Its bank has neither
-// idempotency keys nor a lookup, so a payout in doubt needs an operator. The service
-// alerts a chat channel, and serves the console on which the operator decides.
+// Command payouts is a service that sends its tenants' payouts to a bank. Copy it.
 //
-//	payouts world   # a bank, a mail server and a chat channel for it
-//	payouts serve   # the service
+//	go run ./examples/payouts    # then open http://localhost:8080
 //
-// docs/operations.md uses it to walk through an incident.
+// The bank accepts a payout with status 202, and tells the result later: in a webhook, or on
+// request. Each tenant has its own credentials, and their tokens expire. A payout has a cut-off,
+// and can be canceled until it has left.
+//
+//	payouts.go    the table, and how its status column follows the log
+//	bank.go       the bank's contract, and each tenant's credentials
+//	webhook.go    the bank's reports
+//	page.go       a page with a cancel button
+//	fakebank.go   a bank to try it with; not to be copied
+//
+// The payouts and the log share one SQLite file. For PostgreSQL, use package pgstore: its Enqueue
+// and OnOutcome work in the same way.
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
-	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 )
 
 func main() {
+	file := flag.String("db", "payouts.db", "the SQLite `file`")
+	address := flag.String("listen", "localhost:8080", "the `address` of the page and the webhook")
+	bankURL := flag.String("bank", "", "the bank's `URL`; defaults to a fake that runs in this process")
+	flag.Parse()
+	if *bankURL == "" {
+		*bankURL = httptest.NewServer(newFakeBank("http://" + *address)).URL
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
+	err := run(ctx, *file, *address, *bankURL)
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "payouts:", err)
-		stop()
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, args []string, stdout io.Writer) error {
-	address := cmp.Or(os.Getenv("ADDRESS"), "localhost:8080")
-	others := cmp.Or(os.Getenv("WORLD"), "localhost:8081")
-	switch {
-	case len(args) == 1 && args[0] == "world":
-		return listen(ctx, others, world(stdout))
-	case len(args) == 1 && args[0] == "serve":
-		return serve(ctx, "payouts.db", address, "http://"+others)
+// run serves until ctx ends.
+func run(ctx context.Context, file, address, bankURL string) error {
+	s, err := openService(ctx, file, bankURL)
+	if err != nil {
+		return err
 	}
-	return errors.New("the commands are world and serve")
+	defer s.close()
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("Open http://%s\n", listener.Addr())
+	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second}
+	defer server.Close()
+	ctx, end := context.WithCancelCause(ctx)
+	go func() { end(server.Serve(listener)) }()
+	// Run sends the payouts, polls those that are pending, and recovers after a crash.
+	go func() { end(s.worker.Run(ctx)) }()
+	<-ctx.Done()
+	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
 }

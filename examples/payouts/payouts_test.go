@@ -1,142 +1,226 @@
-//go:build unix
-
 package main
 
 import (
-	"bufio"
+	"bytes"
+	"context"
+	"database/sql"
+	"encoding/json"
 	"fmt"
-	"html"
 	"io"
+	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
-	"regexp"
+	"path/filepath"
 	"strings"
-	"syscall"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/javatest"
+	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// TestOperationsDoc runs the commands of docs/operations.md in one shell, and compares
-// their output with the document. Where Ada decides, the test submits the console's
-// form.
-func TestOperationsDoc(t *testing.T) {
-	testenv.Long(t)
-	for _, tool := range []string{"bash", "curl"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
+// TestMain lets the test's binary play the service, so that it can be killed.
+func TestMain(m *testing.M) {
+	if os.Getenv("ROLE") == "service" {
+		main()
+		return
+	}
+	m.Run()
+}
+
+// gateway stands before the bank. It loses requests and responses, and throttles some payouts.
+type gateway struct {
+	bank      http.Handler
+	throttled sync.Map      // the time until which a payout gets a 429, by its ID
+	posted    chan struct{} // signals that a payout's request is in flight
+}
+
+func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	var p payout
+	if json.Unmarshal(body, &p) == nil {
+		select {
+		case g.posted <- struct{}{}:
+		default:
 		}
 	}
-	text, err := os.ReadFile("../../docs/operations.md")
-	require.NoError(t, err)
-	address, others := free(t), free(t)
-	sh := open(t, "ADDRESS="+address, "WORLD="+others)
-	here := strings.NewReplacer("localhost:8080", address, "localhost:8081", others,
-		"-o bin/", "-o "+sh.dir+"/", "cd bin", "cd "+sh.dir, "\nintentctl", "\n./intentctl")
-
-	printed := ""
-	for part := range strings.SplitSeq(here.Replace(string(text)), "\n```") {
-		kind, block, _ := strings.Cut(part, "\n")
-		switch {
-		case kind == "sh":
-			printed = sh.run(block)
-		case kind == "text":
-			for line := range strings.Lines(block) {
-				require.Contains(t, printed, strings.TrimSpace(line))
-			}
-		case strings.Contains(block, "**Ada opens the page**"):
-			decide(t, "http://"+address+"/holds/", "invoice-20817")
-		case strings.Contains(block, "## What to run"): // repeat the incident
-			sh.run(here.Replace(`curl -s -X POST localhost:8080/invoices/invoice-20818 &
-until grep 'bank: paid invoice-20818' world.txt; do sleep 0.1; done
-kill -9 $service
-./payouts serve & service=$!
-until grep 'job?id=invoice-20818' world.txt; do sleep 0.1; done`))
-		}
+	if until, ok := g.throttled.Load(p.ID); ok && time.Now().Before(until.(time.Time)) {
+		w.WriteHeader(http.StatusTooManyRequests)
+		return
 	}
-	require.Contains(t, sh.run("./intentctl verify -log payouts-copy.db"), "0 damaged")
-}
-
-// decide opens the page of a job, and fills in its form.
-func decide(t *testing.T, page, job string) {
-	visit := func(method, path, form string) string {
-		req, err := http.NewRequestWithContext(t.Context(), method, page+path, strings.NewReader(form))
-		require.NoError(t, err)
-		req.SetBasicAuth("ada", "lovelace")
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		resp, err := http.DefaultClient.Do(req)
-		require.NoError(t, err)
-		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		require.NoError(t, err)
-		require.Equal(t, http.StatusOK, resp.StatusCode, string(body))
-		return string(body)
+	if r.URL.Path == "/token" || rand.N(8) > 0 {
+		g.bank.ServeHTTP(w, r)
+		return
 	}
-	require.Contains(t, visit(http.MethodGet, "", ""), "1 request needs a decision")
-	shown := visit(http.MethodGet, "job?id="+job, "")
-	require.Contains(t, shown, job+"/payout")
-	hold := regexp.MustCompile(`name="hold" value="([^"]+)"`).FindStringSubmatch(shown)
-	require.NotNil(t, hold, shown)
-	shown = visit(http.MethodPost, "decide", url.Values{
-		"hold": {html.UnescapeString(hold[1])}, "decision": {"confirm"}, "why": {"on the statement"},
-	}.Encode())
-	require.Contains(t, shown, "The decision is saved")
-}
-
-// shell runs commands one after another.
-type shell struct {
-	t   *testing.T
-	dir string // an empty folder
-	in  io.Writer
-	out *bufio.Reader
-	n   int
-}
-
-// open starts a shell in the repository. The shell and its children end with the test.
-func open(t *testing.T, env ...string) *shell {
-	cmd := exec.Command("bash", "-e")
-	cmd.Dir, cmd.Env = "../..", append(os.Environ(), env...)
-	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	in, err := cmd.StdinPipe()
-	require.NoError(t, err)
-	out, err := cmd.StdoutPipe()
-	require.NoError(t, err)
-	sh := &shell{t: t, dir: t.TempDir(), in: in, out: bufio.NewReader(out)}
-	require.NoError(t, cmd.Start())
-	_, err = fmt.Fprintln(in, "trap 'kill $(jobs -p)' EXIT") // else they keep the pipe open
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		_ = cmd.Wait()
-	})
-	return sh
-}
-
-// run returns what commands print. The test fails if one of them does.
-func (sh *shell) run(commands string) (printed string) {
-	sh.n++
-	end := fmt.Sprintf("end of %d\n", sh.n)
-	_, err := fmt.Fprintf(sh.in, "%s\nprintf '\\n%%s' %q\necho\n", commands, strings.TrimSpace(end))
-	require.NoError(sh.t, err)
-	for !strings.HasSuffix(printed, "\n"+end) {
-		line, err := sh.out.ReadString('\n')
-		require.NoError(sh.t, err, "after %s%s", commands, printed)
-		printed += line
+	if rand.N(2) == 0 {
+		g.bank.ServeHTTP(httptest.NewRecorder(), r)
 	}
-	sh.t.Log(commands, strings.TrimSuffix(printed, end))
-	return printed
+	w.WriteHeader([]int{200, 404, 422, 502}[rand.N(4)])
+	fmt.Fprint(w, "<html>Maintenance</html>")
 }
 
-// free returns an address that is not in use.
-func free(t *testing.T) string {
+// The service is killed again and again, while webhooks are lost and repeated. In the end its
+// table must agree with the bank's ledger.
+func TestKilled(t *testing.T) {
 	ports, release, err := javatest.Ports(1)
 	require.NoError(t, err)
-	t.Cleanup(release)
-	return fmt.Sprint("127.0.0.1:", ports[0])
+	defer release()
+	address, file := fmt.Sprint("127.0.0.1:", ports[0]), filepath.Join(t.TempDir(), "payouts.db")
+	bank := newFakeBank("http://" + address)
+	bank.delay, bank.copies = 20*time.Millisecond, func() int { return rand.N(3) }
+	front := &gateway{bank: bank, posted: make(chan struct{})}
+	bankServer := httptest.NewServer(front)
+	defer bankServer.Close()
+	start := func() *proctest.Child {
+		service, err := proctest.Start([]string{"ROLE=service"}, os.Args[0], "-db", file, "-listen", address, "-bank", bankServer.URL)
+		require.NoError(t, err)
+		t.Cleanup(service.Close)
+		return service
+	}
+
+	// A client orders payouts, and repeats each request until it gets an answer.
+	want := map[string]string{} // the status that each job must end with
+	ordering, stopOrdering := context.WithCancel(t.Context())
+	var client sync.WaitGroup
+	client.Go(func() {
+		for i := 0; ordering.Err() == nil; i++ {
+			p := payout{Tenant: []string{"acme", "globex"}[i%2], ID: fmt.Sprint("p", i), IBAN: "DE02", Cents: int64(100 + i), CutOff: time.Now().Add(time.Hour)}
+			job := jobOf(p.Tenant, p.ID)
+			switch want[job] = "paid"; i % 7 {
+			case 0:
+				p.IBAN, want[job] = "CLOSED", "failed"
+			case 1: // the bank would take it, but only after its cut-off
+				p.CutOff, want[job] = time.Now().Add(200*time.Millisecond), "expired"
+				front.throttled.Store(p.ID, p.CutOff.Add(3*time.Second))
+			case 2: // there is time to cancel it
+				front.throttled.Store(p.ID, time.Now().Add(2*time.Second))
+			}
+			post(t.Context(), address, "/payouts", url.Values{
+				"tenant": {p.Tenant}, "id": {p.ID}, "iban": {p.IBAN}, "cents": {fmt.Sprint(p.Cents)}, "cutoff": {p.CutOff.Format(time.RFC3339Nano)},
+			})
+			if canceled := i%7 == 2 || i%7 == 3; canceled && post(t.Context(), address, "/cancel", url.Values{"job": {job}}) == http.StatusSeeOther {
+				want[job] = "canceled"
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	defer client.Wait()
+	defer stopOrdering()
+
+	kills := testenv.Sample(t, 200)
+	for range kills {
+		service := start()
+		for range 1 + rand.N(8) {
+			select {
+			case <-front.posted:
+			case <-time.After(time.Minute):
+				t.Fatal("the service sends nothing:", service.Kill())
+			}
+		}
+		time.Sleep(rand.N(3 * time.Millisecond))
+		require.NoError(t, service.Kill())
+	}
+	start()
+	stopOrdering()
+	client.Wait()
+
+	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(5000)")
+	require.NoError(t, err)
+	defer db.Close()
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		var open string
+		require.NoError(t, db.QueryRow("SELECT coalesce(group_concat(job), '') FROM payouts WHERE status = 'open'").Scan(&open))
+		require.Empty(t, open)
+	}, 5*time.Minute, 100*time.Millisecond)
+
+	bank.mu.Lock()
+	defer bank.mu.Unlock()
+	booked := map[string]*transfer{}
+	for _, tr := range bank.ledger {
+		job := jobOf(tr.Tenant, tr.ID)
+		require.NotContains(t, booked, job, "booked twice")
+		require.Contains(t, want, job, "booked for another tenant")
+		booked[job] = tr
+	}
+	counts := map[string]int{}
+	for job, wanted := range want {
+		var status, note string
+		var cents int64
+		require.NoError(t, db.QueryRow("SELECT status, note, cents FROM payouts WHERE job = ?", job).Scan(&status, &note, &cents), job)
+		require.Equal(t, wanted, status, job)
+		counts[status]++
+		if status == "expired" || status == "canceled" {
+			require.NotContains(t, booked, job, status)
+			continue
+		}
+		require.Contains(t, booked, job, status)
+		require.Equal(t, booked[job].Status, status, job)
+		require.Equal(t, booked[job].Cents, cents, job)
+		if status == "paid" {
+			require.Equal(t, booked[job].BankID, note, job)
+		}
+	}
+	t.Log(kills, "kills:", counts)
+	require.Len(t, counts, 4, "the run must have each status")
+}
+
+// post repeats a request until the service answers it.
+func post(ctx context.Context, address, path string, form url.Values) (status int) {
+	for ctx.Err() == nil {
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+path, strings.NewReader(form.Encode()))
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		if resp, err := http.DefaultTransport.RoundTrip(req); err == nil {
+			if resp.Body.Close(); resp.StatusCode < 500 {
+				return resp.StatusCode
+			}
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+	return 0
+}
+
+func TestWebhook(t *testing.T) {
+	s, err := openService(t.Context(), filepath.Join(t.TempDir(), "payouts.db"), "http://localhost:1")
+	require.NoError(t, err)
+	defer s.close()
+	require.NoError(t, s.create(t.Context(), payout{Tenant: "acme", ID: "p1", IBAN: "DE02", Cents: 100}))
+	require.ErrorIs(t, s.create(t.Context(), payout{Tenant: "acme", ID: "p1", IBAN: "DE03", Cents: 100}), errIDTaken)
+	require.ErrorIs(t, s.create(t.Context(), payout{Tenant: "nobody", ID: "p1", IBAN: "DE02", Cents: 100}), errNoTenant)
+	serve := func(req *http.Request) *httptest.ResponseRecorder {
+		w := httptest.NewRecorder()
+		s.handler().ServeHTTP(w, req)
+		return w
+	}
+	deliver := func(tenant, secret, status string) int {
+		object := fmt.Sprintf(`{"id":"tr_1","reference":"p1","status":%q}`, status)
+		req := httptest.NewRequest(http.MethodPost, "/webhooks/"+tenant, strings.NewReader(object))
+		req.Header.Set("Bank-Signature", sign(secret, []byte(object)))
+		return serve(req).Code
+	}
+	shown := func() string { return serve(httptest.NewRequest(http.MethodGet, "/", nil)).Body.String() }
+
+	require.Equal(t, http.StatusUnauthorized, deliver("acme", "globex-webhook", "paid"))
+	require.Equal(t, http.StatusUnauthorized, deliver("nobody", "", "paid"))
+	require.Equal(t, http.StatusOK, deliver("globex", "globex-webhook", "paid"), "globex has no such payout")
+	require.Equal(t, http.StatusInternalServerError, deliver("acme", "acme-webhook", "on the moon"))
+	require.Contains(t, shown(), `value="acme/p1">Cancel`)
+
+	require.Equal(t, http.StatusOK, deliver("acme", "acme-webhook", "processing"))
+	require.Contains(t, shown(), "<td>at the bank<td>tr_1")
+	require.Equal(t, http.StatusConflict, serve(httptest.NewRequest(http.MethodPost, "/cancel?job=acme/p1", nil)).Code)
+	for _, status := range []string{"paid", "processing", "paid", "failed"} {
+		require.Equal(t, http.StatusOK, deliver("acme", "acme-webhook", status), status)
+	}
+	require.Eventually(t, func() bool { return strings.Contains(shown(), "<td>paid<td>tr_1") }, time.Minute, 10*time.Millisecond)
 }

@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -46,7 +47,7 @@ func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*intentl
 		// In production, alert an operator: see examples/alert.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
-				slog.ErrorContext(ctx, "follow-up needs a decision", "hold", h)
+				slog.ErrorContext(ctx, "follow-up is held", "hold", h)
 			}
 		},
 	})
@@ -90,6 +91,11 @@ func classify(ctx context.Context, desk intentlog.Target, ticket string) (string
 		return "", fmt.Errorf("classify: status %d", resp.StatusCode)
 	}
 	var result FollowUp
-	err = json.NewDecoder(resp.Body).Decode(&result)
-	return result.Outcome, err
+	if err := json.NewDecoder(resp.Body).Decode(&result); err != nil {
+		return "", err
+	}
+	if result.Outcome == "" { // the log would keep it as "no follow-up"
+		return "", errors.New("classify: the response has no outcome")
+	}
+	return result.Outcome, nil
 }

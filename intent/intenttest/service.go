@@ -1,5 +1,6 @@
 // Package intenttest provides a fake service and an in-memory log for tests of programs that
-// use intentlog. The service can lose requests and responses, and crash the worker.
+// use intentlog. The service can lose requests and responses, leave an effect pending, and crash
+// the worker.
 //
 //	pay := intenttest.NewService(t, provider.Stripe())
 //	w := intenttest.Open(t, intentlog.Targets{"payments": pay.Target()})
@@ -25,10 +26,11 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Effect is the record of a request that took effect.
+// Effect is the record of a request that took effect, or that is pending.
 type Effect struct {
 	Key    string // idempotency key; empty if the request had none
 	Method string
@@ -40,9 +42,10 @@ type Effect struct {
 // repeats an earlier one and the contract says that a repetition has no effect. It responds
 // with status 201 and the Body of the effect.
 type Service struct {
-	// Body returns the response body for the n-th effect, counted from 1. Set it before
-	// the first request, such as for an SDK that expects a number as the ID. Defaults to
-	// {"id":"effect-1"}, {"id":"effect-2"} and so on.
+	// Body returns the response body for the n-th effect, counted from 1. The contract judges it, so
+	// it must look like the real service's. Set it before the first request, such as for an SDK that
+	// expects a number as the ID. Defaults to {"id":"effect-1"}, {"id":"effect-2"} and so on, which
+	// count as effects under any contract.
 	Body func(n int) string
 
 	tb       testing.TB
@@ -51,10 +54,16 @@ type Service struct {
 
 	// mu guards the fields below.
 	mu       sync.Mutex
-	effects  []Effect
+	objects  []object
 	requests int
 	next     []Fault
 	logs     []*log // logs of the workers that use the service
+}
+
+// object is what the service has made for a request.
+type object struct {
+	Effect
+	status string // "pending", "failed", "succeeded" after Settle, or ""
 }
 
 // NewService starts a service that behaves as the contract says. Use a contract of package
@@ -67,22 +76,50 @@ func NewService(tb testing.TB, contract receipt.Contract) *Service {
 	return s
 }
 
-// Target returns the target for a worker. If the contract has a Lookup, it is replaced by one
-// that searches the recorded effects.
+// Target returns the target for a worker. Its contract has the same promises and checks, and
+// differs in three ways:
+//
+//   - A Lookup searches the recorded effects. It finds each one, even where the real lookup needs
+//     the action's ID in the request.
+//   - A FromService accepts any response but a web page.
+//   - The service's default bodies bypass ParseResponse and ParseObject.
 func (s *Service) Target() intentlog.Target {
-	t := intentlog.Target{Base: s.server.URL, Contract: s.contract, Transport: link{http.DefaultTransport, s}, Timeout: 5 * time.Second}
-	if s.contract.Lookup != nil {
-		t.Contract.Lookup = s.lookup
+	c := s.contract
+	if c.Lookup != nil {
+		c.Lookup = s.lookup
 	}
-	if parse := s.contract.HTTP.ParseResponse; parse != nil {
-		t.Contract.HTTP.ParseResponse = func(r receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
-			if s.Body == nil && a.Code == http.StatusCreated && strings.HasPrefix(string(a.Body), `{"id":"effect-`) {
-				return nil, nil
-			}
-			return parse(r, a)
+	if c.HTTP.FromService != nil {
+		c.HTTP.FromService = func(resp receipt.Response) bool {
+			return !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html")
 		}
 	}
-	return t
+	if parse := c.HTTP.ParseResponse; parse != nil {
+		c.HTTP.ParseResponse = func(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+			if id := defaultID(resp.Body); id != "" {
+				return &receipt.Receipt{Reference: id}, nil
+			}
+			return parse(r, resp)
+		}
+	}
+	if parse := c.ParseObject; parse != nil {
+		c.ParseObject = func(r receipt.Request, body []byte) (string, error) {
+			if id := defaultID(body); id != "" {
+				outcomes := map[string]error{"": nil, "succeeded": nil, "pending": receipt.ErrPending, "failed": receipt.ErrRejected}
+				_, err := receipt.ByField("status", outcomes)(r, body)
+				return id, err
+			}
+			return parse(r, body)
+		}
+	}
+	return intentlog.Target{Base: s.server.URL, Contract: c, Transport: link{http.DefaultTransport, s}, Timeout: 5 * time.Second}
+}
+
+// defaultID returns the ID in a default body of a [Service], or "" for any other body.
+func defaultID(body []byte) string {
+	if id := httpbody.Field(body, "id"); strings.HasPrefix(id, "effect-") {
+		return id
+	}
+	return ""
 }
 
 // link marks the transport of a target as that of a [Service], so that [Open] can register the
@@ -95,11 +132,34 @@ type link struct {
 // URL returns the service's base URL, to configure an SDK.
 func (s *Service) URL() string { return s.server.URL }
 
-// Effects returns the recorded effects, in order.
-func (s *Service) Effects() []Effect {
+// Effects returns the recorded effects, in order. It includes those that are pending, but not those
+// that have failed.
+func (s *Service) Effects() (effects []Effect) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.effects)
+	for _, o := range s.objects {
+		if o.status != "failed" {
+			effects = append(effects, o.Effect)
+		}
+	}
+	return effects
+}
+
+// Settle lets the oldest pending effect succeed or fail. The lookup then finds that. Settle returns
+// the object that a webhook would have, for Worker.Report. If nothing is pending, the test fails.
+func (s *Service) Settle(succeeds bool) []byte {
+	s.tb.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.IndexFunc(s.objects, func(o object) bool { return o.status == "pending" })
+	if i < 0 {
+		s.tb.Error("intenttest: Settle: nothing is pending")
+		return nil
+	}
+	if s.objects[i].status = "failed"; succeeds {
+		s.objects[i].status = "succeeded"
+	}
+	return []byte(s.body(i))
 }
 
 // Requests returns the number of requests received, including those that had no effect.
@@ -109,11 +169,12 @@ func (s *Service) Requests() int {
 	return s.requests
 }
 
-// Fault is a failure of one request. See [Service.Next].
+// Fault is what happens to one request instead of a plain success. See [Service.Next].
 type Fault struct {
-	effect, crash bool
-	status        int // zero cuts the connection
-	body          string
+	effect, pending, crash bool
+
+	status int // zero cuts the connection
+	body   string
 }
 
 // The faults.
@@ -126,9 +187,13 @@ var (
 	// their logs return errors from then on. Continue with [Reopen]. The workers must come
 	// from [Open] or [OpenWith]; if there are none, the test fails.
 	Crash = Fault{effect: true, crash: true}
+	// Pending accepts the request, and leaves its result to [Service.Settle]. Its body is always
+	// {"id":"effect-1","status":"pending"} or the like. The contract must have a ParseObject.
+	Pending = Fault{effect: true, pending: true, status: http.StatusAccepted}
 )
 
-// Respond returns a fault that responds with the given status and body, without an effect.
+// Respond returns a fault that responds with the given status and body, without an effect. A body
+// that begins with <html> is a web page, as from a gateway.
 func Respond(status int, body string) Fault { return Fault{status: status, body: body} }
 
 // Next injects faults into the next requests, one fault for each request.
@@ -152,8 +217,10 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fault, s.next = s.next[0], s.next[1:]
 	}
 	if fault.effect {
-		key := r.Header.Get(cmp.Or(s.contract.HTTP.KeyHeader, "Idempotency-Key"))
-		fault.body = s.do(Effect{Key: key, Method: r.Method, Path: r.URL.Path, Body: string(body)})
+		fault.body = s.body(s.record(r, body, fault.pending))
+	}
+	if fault.pending && s.contract.ParseObject == nil {
+		s.tb.Error("intenttest.Pending: the contract has no ParseObject, so it takes the response for an effect")
 	}
 	if fault.crash && len(s.logs) == 0 {
 		s.tb.Error("intenttest.Crash: no worker to crash: open it with intenttest.Open or OpenWith")
@@ -166,31 +233,45 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if fault.status == 0 {
 		panic(http.ErrAbortHandler)
 	}
-	w.Header().Set("Content-Type", "application/json")
+	if !strings.HasPrefix(fault.body, "<html") { // which net/http detects
+		w.Header().Set("Content-Type", "application/json")
+	}
 	w.WriteHeader(fault.status)
-	io.WriteString(w, fault.body)
+	_, _ = io.WriteString(w, fault.body)
 }
 
-// do records the effect, unless the contract deduplicates it, and returns the response body.
-func (s *Service) do(e Effect) string {
-	c := s.contract
-	once := c.KeyTTL > 0 && (e.Key != "" || c.HTTP.KeyHeader == "-") ||
-		c.Repeatable != nil && c.Repeatable(intent.Intent{Method: e.Method, Path: e.Path, Payload: []byte(e.Body)})
-	n := s.find(e)
-	if n < 0 || !once {
-		n = len(s.effects)
-		s.effects = append(s.effects, e)
+// record makes an object for a request, unless the contract deduplicates it, and returns its index.
+func (s *Service) record(r *http.Request, body []byte, pending bool) int {
+	keyHeader := cmp.Or(s.contract.HTTP.KeyHeader, "Idempotency-Key")
+	o := object{Effect: Effect{Key: r.Header.Get(keyHeader), Method: r.Method, Path: r.URL.Path, Body: string(body)}}
+	promises := s.contract.EndpointOf(intent.Intent{Method: r.Method, Path: r.URL.RequestURI(), Header: r.Header})
+	hasKey := o.Key != "" || keyHeader == "-" // then it is in the body
+	deduplicates := promises.Repeatable || promises.KeyTTL > 0 && hasKey
+	if i := s.find(o.Effect); i >= 0 && deduplicates {
+		return i
 	}
-	if s.Body != nil {
-		return s.Body(n + 1)
+	if pending {
+		o.status = "pending"
 	}
-	return fmt.Sprintf(`{"id":"effect-%d"}`, n+1)
+	s.objects = append(s.objects, o)
+	return len(s.objects) - 1
 }
 
-// find returns the index of the effect with the same key, or of the same request if the key is
+// body returns the response body for the object with the index i.
+func (s *Service) body(i int) string {
+	switch status := s.objects[i].status; {
+	case status != "":
+		return fmt.Sprintf(`{"id":"effect-%d","status":%q}`, i+1, status)
+	case s.Body != nil:
+		return s.Body(i + 1)
+	}
+	return fmt.Sprintf(`{"id":"effect-%d"}`, i+1)
+}
+
+// find returns the index of the object with the same key, or of the same request if the key is
 // part of the request. It returns -1 if there is none.
 func (s *Service) find(e Effect) int {
-	return slices.IndexFunc(s.effects, func(known Effect) bool { return e.Key != "" && known.Key == e.Key || known == e })
+	return slices.IndexFunc(s.objects, func(o object) bool { return e.Key != "" && o.Key == e.Key || o.Effect == e })
 }
 
 func (s *Service) lookup(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
@@ -201,8 +282,10 @@ func (s *Service) lookup(_ context.Context, r receipt.Request) (*receipt.Receipt
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := s.find(e); n >= 0 {
-		return &receipt.Receipt{Reference: fmt.Sprintf("effect-%d", n+1)}, nil
+	i := s.find(e)
+	if i < 0 {
+		return nil, receipt.ErrAbsent
 	}
-	return nil, receipt.ErrAbsent
+	resp := receipt.Response{Code: http.StatusCreated, Header: http.Header{"Content-Type": {"application/json"}}, Body: []byte(s.body(i))}
+	return &receipt.Receipt{Key: r.Key, Reference: defaultID(resp.Body), Response: resp}, nil
 }

@@ -19,39 +19,95 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// With any contract, a lost response leads to one effect. The worker finds it or holds the
-// action.
-func TestServiceResponseLost(t *testing.T) {
-	square := provider.Square()
-	square.KeyTTL = time.Hour
+// With any contract, a request has one effect. After a lost response, the worker finds it or holds
+// the action.
+func TestServiceContracts(t *testing.T) {
+	post := func(path string) intent.Intent { return intent.POST("s", path, nil) }
+	sqs := intent.POST("s", "/", map[string]string{"MessageDeduplicationId": "job/thing"}).WithHeader("X-Amz-Target", "AmazonSQS.SendMessage")
 	for name, row := range map[string]struct {
 		contract receipt.Contract
+		in       intent.Intent
 		held     bool
 		requests int
 	}{
-		"empty contract":    {held: true, requests: 1},
-		"keys":              {contract: receipt.Contract{KeyTTL: time.Hour}, requests: 2},
-		"custom key header": {contract: provider.PayPalOrders(), requests: 2},
-		"key in body":       {contract: square, requests: 2},
-		"lookup":            {contract: provider.GitHub(), requests: 1},
-		"receipt protocol":  {contract: receipt.Protocol("/receipts/", time.Hour), requests: 1},
-		"repeatable":        {contract: receipt.Contract{Repeatable: func(intent.Intent) bool { return true }}, requests: 2},
+		"empty contract":     {receipt.Contract{}, post("/"), true, 1},
+		"keys":               {receipt.Contract{KeyTTL: time.Hour}, post("/"), false, 2},
+		"repeatable":         {receipt.Contract{Repeatable: true}, post("/"), false, 2},
+		"receipt protocol":   {receipt.Protocol("/receipts/", time.Hour), post("/"), false, 1},
+		"Adyen":              {provider.Adyen(), post("/payments"), false, 2},
+		"Anthropic":          {provider.Anthropic(), post("/v1/messages"), true, 1},
+		"FIFO":               {provider.FIFO(), sqs, false, 2},
+		"GitHub":             {provider.GitHub(), post("/repos/a/b/issues"), false, 1},
+		"OpenAI":             {provider.OpenAI(), post("/responses"), true, 1},
+		"PagerDuty":          {provider.PagerDuty(), post("/v2/enqueue"), true, 1},
+		"PayPal":             {provider.PayPal(), post("/v2/checkout/orders"), false, 1},
+		"Resend":             {provider.Resend(), post("/emails"), false, 2},
+		"Resend without key": {provider.Resend(), post("/broadcasts"), true, 1},
+		"S3":                 {provider.S3(), post("/bucket/key"), false, 1},
+		"SES":                {provider.SES(), post("/v2/email/outbound-emails"), true, 1},
+		"SQS":                {provider.SQS(), sqs, true, 1},
+		"SendGrid":           {provider.SendGrid(), post("/v3/mail/send"), true, 1},
+		"Slack":              {provider.Slack(), post("/chat.postMessage"), false, 1},
+		"Stripe":             {provider.Stripe(), post("/v1/payouts"), false, 1},
+		"Twilio":             {provider.Twilio(), post("/Messages.json"), true, 1},
 	} {
-		t.Run(name, func(t *testing.T) {
-			s := intenttest.NewService(t, row.contract)
-			w := intenttest.Open(t, intentlog.Targets{"s": s.Target()})
-			s.Next(intenttest.LoseResponse)
-			in := intent.POST("s", "/things", map[string]string{"idempotency_key": "job/thing"})
-			_, err := w.Do(t.Context(), "job", "thing", in)
-			if row.held {
-				require.ErrorAs(t, err, new(*intentlog.HeldError))
-			} else {
-				require.NoError(t, err)
-			}
-			require.Len(t, s.Effects(), 1)
-			require.Equal(t, row.requests, s.Requests())
-		})
+		for _, faults := range [][]intenttest.Fault{nil, {intenttest.LoseResponse}} {
+			t.Run(fmt.Sprint(name, "/", len(faults)), func(t *testing.T) {
+				s := intenttest.NewService(t, row.contract)
+				w := intenttest.Open(t, intentlog.Targets{"s": s.Target()})
+				s.Next(faults...)
+				_, err := w.Do(t.Context(), "job", "thing", row.in)
+				require.Len(t, s.Effects(), 1)
+				if faults != nil {
+					require.Equal(t, row.requests, s.Requests())
+				}
+				if faults != nil && row.held {
+					require.ErrorAs(t, err, new(*intentlog.HeldError))
+				} else {
+					require.NoError(t, err)
+				}
+			})
+		}
 	}
+}
+
+// The worker learns the result of a pending effect from the lookup.
+func TestPendingPolled(t *testing.T) {
+	for succeeds, want := range map[bool]error{true: nil, false: intentlog.ErrNoEffect} {
+		s := intenttest.NewService(t, provider.PayPal())
+		w := intenttest.Open(t, intentlog.Targets{"s": s.Target()})
+		s.Next(intenttest.Pending)
+		_, err := w.Do(t.Context(), "job", "refund", intent.POST("s", "/v2/payments/captures/1/refund", nil))
+		require.ErrorIs(t, err, receipt.ErrPending)
+		s.Settle(succeeds)
+		_, err = w.Recover(t.Context(), "job")
+		require.NoError(t, err)
+		_, err = w.Receipt(t.Context(), "job", "refund")
+		require.ErrorIs(t, err, want)
+		require.Equal(t, 1, s.Requests())
+	}
+}
+
+func TestPendingMisused(t *testing.T) {
+	tb := &failing{TB: t}
+	s := intenttest.NewService(tb, receipt.Contract{})
+	s.Settle(true)
+	require.Len(t, tb.errors, 1, "nothing is pending")
+	s.Next(intenttest.Pending)
+	_, _ = intenttest.Open(t, intentlog.Targets{"s": s.Target()}).Do(t.Context(), "job", "thing", intent.POST("s", "/", nil))
+	require.Len(t, s.Effects(), 1)
+	require.Len(t, tb.errors, 2, "the contract can't say pending")
+}
+
+// The real contract judges a body of the test's own.
+func TestRespondJudged(t *testing.T) {
+	s := intenttest.NewService(t, provider.Stripe())
+	w := intenttest.Open(t, intentlog.Targets{"s": s.Target()})
+	s.Next(intenttest.Respond(402, `{"error":{"message":"Declined"}}`), intenttest.Respond(200, `{"object":"payout","id":"po_1","status":"in_transit"}`))
+	_, err := w.Do(t.Context(), "job-1", "payout", intent.POST("s", "/v1/payouts", nil))
+	require.ErrorIs(t, err, intentlog.ErrNoEffect)
+	_, err = w.Do(t.Context(), "job-2", "payout", intent.POST("s", "/v1/payouts", nil))
+	require.ErrorIs(t, err, receipt.ErrPending)
 }
 
 // An SDK decodes the response into its own types. The contract reads the same response.
@@ -89,7 +145,7 @@ func TestCrash(t *testing.T) {
 			}
 			s.Next(intenttest.Crash)
 			do := func() error {
-				_, err := w.Do(t.Context(), "job", "charge", intent.POST("s", "/charges", nil))
+				_, err := w.Do(t.Context(), "job", "charge", intent.POST("s", "/v1/charges", nil))
 				return err
 			}
 			err = do()

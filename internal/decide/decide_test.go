@@ -1,25 +1,27 @@
 package decide
 
 import (
+	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"text/tabwriter"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/decide.golden")
 
-// other represents all reasons of a lookup except no_lookup. The decision has the same reason.
-const other = receipt.Reason("other")
-
-// column is a field of the evidence with all its values.
+// column is one aspect of the facts, with all its values.
 type column struct {
 	name   string
 	values []value
@@ -27,86 +29,184 @@ type column struct {
 
 type value struct {
 	name string
-	set  func(*Evidence)
+	set  func(*Facts, *history.Action)
 }
 
-// columns cover all possible evidence.
-var columns = []column{
-	{"lookup", []value{
-		{"committed", func(e *Evidence) { e.Find, e.Reason = Committed, "" }},
-		{"absent", func(e *Evidence) { e.Find, e.Reason = Absent, "" }},
-		{"in flight", func(e *Evidence) { e.Find, e.Reason = Working, "" }},
-		{"conflict", func(e *Evidence) { e.Find, e.Reason = Mismatched, "" }},
-		{"refused", func(e *Evidence) { e.Find, e.Reason = Refusal, "" }},
-		{"no lookup", func(e *Evidence) { e.Find, e.Reason = Unknown, receipt.ReasonNoLookup }},
-		{"unknown", func(e *Evidence) { e.Find, e.Reason = Unknown, other }},
-	}},
-	{"before", []value{
-		{"sent", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, false, false }},
-		{"unsent", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = true, false, false, false }},
-		{"conflict", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, true, false, false }},
-		{"refused", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, true, false }},
-		{"allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, false, true }},
-		{"conflict+allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, true, false, true }},
-		{"refused+allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = false, false, true, true }},
-		{"unsent+allowed", func(e *Evidence) { e.Unsent, e.Conflicted, e.Refused, e.Allowed = true, false, false, true }},
-	}},
-	{"contract", []value{
-		{"none", func(e *Evidence) { e.Guarantee, e.Holds = None, false }},
-		{"keys", func(e *Evidence) { e.Guarantee, e.Holds = Keys, true }},
-		{"keys:expired", func(e *Evidence) { e.Guarantee, e.Holds = Keys, false }},
-		{"repeatable", func(e *Evidence) { e.Guarantee, e.Holds = Repeatable, true }},
-		{"settles", func(e *Evidence) { e.Guarantee, e.Holds = Settled, true }},
-		{"settles:pending", func(e *Evidence) { e.Guarantee, e.Holds = Settled, false }},
-	}},
+// All requests of these tests were sent an hour ago.
+var now = time.UnixMilli(1e12)
+
+func sent(a *history.Action, n int) {
+	a.Sent, a.FirstSendMS, a.LastSendMS = n, now.Add(-time.Hour).UnixMilli(), now.Add(-time.Hour).UnixMilli()
 }
 
-// rows lists the decisions for all values of the columns. It merges values with the same
-// decision, and writes "*" for a column that makes no difference.
-func rows(e Evidence, cols []column) (all []string) {
-	if len(cols) == 0 {
-		decision, reason := Decide(e)
-		return []string{decision.String() + "\t" + string(reason)}
+func held(a *history.Action, reason receipt.Reason) { a.Status, a.Hold.Reason = history.Held, reason }
+
+func accepted(a *history.Action) {
+	sent(a, 1)
+	a.Status, a.Accepted, a.AcceptedMS, a.Reference = history.Pending, "{}", now.Add(time.Hour).UnixMilli(), "po_1"
+}
+
+// result returns what a function that returns err proves about the object po_1.
+func result(err error) *Result {
+	r := &Result{Proof: proofOf(err), Reason: reasonOf(err), Err: err, Stored: true}
+	if slices.Contains([]Proof{Confirmed, Pending, Rejected}, r.Proof) {
+		r.Receipt = &receipt.Receipt{Reference: "po_1"}
 	}
-	type group struct{ values, below []string }
+	return r
+}
+
+var errReset = errors.New("connection reset")
+
+func lookup(name string, err error) value {
+	return value{name, func(f *Facts, _ *history.Action) { f.HasLookup, f.Lookup = true, result(err) }}
+}
+
+func response(name string, err error) value {
+	return value{name, func(f *Facts, a *history.Action) {
+		a.Grant, a.FirstSendMS = 9, cmp.Or(a.FirstSendMS, now.UnixMilli())
+		f.Response, f.Unused = result(err), errors.Is(err, receipt.ErrUnprocessed)
+	}}
+}
+
+func terms(name string, t history.Terms) value {
+	return value{name, func(f *Facts, _ *history.Action) { f.Terms = t }}
+}
+
+var (
+	unsent  = value{"unsent", func(*Facts, *history.Action) {}}
+	once    = value{"sent", func(_ *Facts, a *history.Action) { sent(a, 1) }}
+	retried = value{"retried", func(_ *Facts, a *history.Action) { sent(a, 2) }}
+	forced  = value{"forced", func(_ *Facts, a *history.Action) { sent(a, 2); a.Forced = 1 }}
+	pending = value{"pending", func(_ *Facts, a *history.Action) { accepted(a) }}
+	refused = value{"refused", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnclearRefusal) }}
+
+	logs = column{"log", []value{
+		unsent, once, retried, forced,
+		{"sending", func(_ *Facts, a *history.Action) { sent(a, 0); a.Grant = 2 }},
+		{"allowed", func(_ *Facts, a *history.Action) { sent(a, 1); a.Allowed, a.Forced = true, 1 }},
+		refused,
+		{"conflict", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonConflict); a.Hold.Manual = true }},
+		pending,
+		{"overdue", func(_ *Facts, a *history.Action) { accepted(a); a.AcceptedMS = now.UnixMilli() }},
+	}}
+	lookups = column{"lookup", []value{
+		{"none", func(*Facts, *history.Action) {}},
+		{"not asked", func(f *Facts, _ *history.Action) { f.HasLookup = true }},
+		lookup("found", nil), lookup("pending", receipt.ErrPending), lookup("failed", receipt.ErrRejected), lookup("absent", receipt.ErrAbsent),
+		lookup("in flight", receipt.ErrInFlight), lookup("conflict", receipt.ErrConflict), lookup("can't", receipt.ReasonNoLookup), lookup("error", errReset),
+	}}
+	contracts = column{"contract", []value{
+		terms("none", history.Terms{}),
+		terms("keys", history.Terms{KeyTTL: 2 * time.Hour}),
+		terms("replays", history.Terms{KeyTTL: 2 * time.Hour, Replays: true}),
+		terms("old keys", history.Terms{KeyTTL: time.Hour, Replays: true}),
+		terms("repeatable", history.Terms{Repeatable: true}),
+		terms("settled", history.Terms{Settles: time.Minute}),
+		terms("unsettled", history.Terms{Settles: 2 * time.Hour}),
+	}}
+	expiries = column{"expired", []value{
+		{"no", func(f *Facts, _ *history.Action) { f.Expires = now.Add(time.Millisecond) }},
+		{"yes", func(f *Facts, _ *history.Action) { f.Expires = now }},
+	}}
+	responses = column{"response", []value{
+		response("receipt", nil), response("pending", receipt.ErrPending), response("rejected", receipt.ErrRejected),
+		{"rejected, not stored", func(f *Facts, a *history.Action) {
+			response("", receipt.ErrRejected).set(f, a)
+			f.Response.Stored = false
+		}},
+		response("unprocessed", receipt.ErrUnprocessed), response("conflict", receipt.ErrConflict), response("refusal", receipt.ReasonUnclearRefusal),
+		response("403", receipt.ReasonAuth), response("lost", errReset),
+	}}
+	settings = column{"InDoubt", []value{
+		{"unset", func(*Facts, *history.Action) {}},
+		{"AtLeastOnce", func(f *Facts, _ *history.Action) { f.InDoubt = AtLeastOnce }},
+		{"AtLeastOnce, used", func(f *Facts, a *history.Action) { f.InDoubt, a.SettingRetries = AtLeastOnce, 1 }},
+		{"AtMostOnce", func(f *Facts, _ *history.Action) { f.InDoubt = AtMostOnce }},
+	}}
+	endedLogs = column{"log", []value{
+		unsent, once, retried, forced, pending,
+		{"another pending", func(_ *Facts, a *history.Action) { accepted(a); a.Reference = "po_2" }},
+		{"confirmed", func(_ *Facts, a *history.Action) {
+			sent(a, 1)
+			a.Status, a.Receipt, a.Reference = history.Confirmed, "{}", "po_1"
+		}},
+		{"rejected", func(_ *Facts, a *history.Action) { sent(a, 1); a.Status = history.Rejected }},
+	}}
+	reports = column{"report", []value{lookup("success", nil), lookup("pending", receipt.ErrPending), lookup("failure", receipt.ErrRejected)}}
+)
+
+func describe(step Step, err error) string {
+	if err != nil {
+		return "error\t" + errors.Unwrap(err).Error()
+	}
+	text := step.Verb.String() + "\t" + string(step.Reason)
+	if step.Resolve != "" {
+		text += ", then " + step.Resolve
+	}
+	return text
+}
+
+// each calls fn with the facts for all values of the columns, and returns its results as the rows
+// of a table. It merges values with the same result, and writes "*" for a column that makes no
+// difference.
+func each(f Facts, a history.Action, columns []column, fn func(Facts) string) (rows []string) {
+	if len(columns) == 0 {
+		f.Action, f.Now, f.AskedAt, a.Status = &a, now, now, cmp.Or(a.Status, history.Requested)
+		return []string{fn(f)}
+	}
+	type group struct{ values, rows []string }
 	var groups []group
-	for _, v := range cols[0].values {
-		v.set(&e)
-		below := rows(e, cols[1:])
-		i := slices.IndexFunc(groups, func(g group) bool { return slices.Equal(g.below, below) })
+	for _, v := range columns[0].values {
+		f, a := f, a
+		v.set(&f, &a)
+		below := each(f, a, columns[1:], fn)
+		i := slices.IndexFunc(groups, func(g group) bool { return slices.Equal(g.rows, below) })
 		if i < 0 {
-			groups, i = append(groups, group{below: below}), len(groups)
+			groups, i = append(groups, group{rows: below}), len(groups)
 		}
 		groups[i].values = append(groups[i].values, v.name)
 	}
 	for _, g := range groups {
-		name := strings.Join(g.values, ", ")
+		name := strings.Join(g.values, " | ")
 		if len(groups) == 1 {
 			name = "*"
 		}
-		for _, row := range g.below {
-			all = append(all, name+"\t"+row)
+		for _, row := range g.rows {
+			rows = append(rows, name+"\t"+row)
 		}
 	}
-	return all
+	return rows
 }
 
-func TestDecide(t *testing.T) {
+func TestGolden(t *testing.T) {
+	next := func(f Facts) string { return describe(Next(f), nil) }
 	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "lookup\tbefore\tcontract\tdecision\treason")
-	for _, row := range rows(Evidence{}, columns) {
-		fmt.Fprintln(w, row)
+	for _, table := range []struct {
+		title   string
+		columns []column
+		fn      func(Facts) string
+	}{
+		{"What follows from the log and the lookup", []column{logs, lookups, expiries, contracts}, next},
+		{"What follows from a response, without a lookup", []column{responses, {"before", []value{unsent, once}}, contracts}, next},
+		{"What InDoubt adds, without a promise", []column{settings, {"log", []value{once, refused, pending}}, expiries, lookups}, next},
+		{"What follows from a report", []column{reports, endedLogs, contracts}, func(f Facts) string {
+			report := f.Lookup
+			f.Lookup = nil
+			return describe(Report(f, report))
+		}},
+		{"What follows from a cancellation", []column{endedLogs}, func(f Facts) string { return describe(Cancel(f, "", "")) }},
+	} {
+		fmt.Fprintf(&b, "# %s\n", table.title)
+		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+		for _, c := range table.columns {
+			fmt.Fprintf(w, "%s\t", c.name)
+		}
+		fmt.Fprintf(w, "step\treason\n%s\n\n", strings.Join(each(Facts{}, history.Action{}, table.columns, table.fn), "\n"))
+		require.NoError(t, w.Flush())
 	}
-	require.NoError(t, w.Flush())
-	lines := strings.Split(b.String(), "\n")
-	for i := range lines {
-		lines[i] = strings.TrimRight(lines[i], " ")
-	}
-	got := strings.Join(lines, "\n")
+	got := regexp.MustCompile(` +\n`).ReplaceAllString(strings.TrimSuffix(b.String(), "\n"), "\n")
 	const golden = "testdata/decide.golden"
 	if *update {
-		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(golden, []byte(got), 0o644))
 	}
 	want, err := os.ReadFile(golden)
@@ -114,30 +214,32 @@ func TestDecide(t *testing.T) {
 	require.Equal(t, string(want), got, "go test ./internal/decide -update rewrites it")
 }
 
-// Covers impossible evidence too: all values of all fields, and some invalid ones.
-func TestDecideInvariants(t *testing.T) {
-	for find := Unknown; find <= Refusal+1; find++ {
-		for _, reason := range []receipt.Reason{receipt.ReasonNoLookup, other} {
-			for guarantee := None; guarantee <= Settled+1; guarantee++ {
-				for bits := range 16 {
-					e := Evidence{
-						Find: find, Reason: reason, Guarantee: guarantee,
-						Holds: bits&1 != 0, Unsent: bits&2 != 0, Allowed: bits&4 != 0, Conflicted: bits&8 != 0,
-					}
-					decision, why := Decide(e)
-					require.Equal(t, decision == HoldUnknown, why != "", "a hold, and nothing else, has a reason: %+v", e)
-					require.Equal(t, find == Committed, decision == Reconcile, "%+v", e)
-					if decision != Retry {
-						continue
-					}
-					require.NotContains(t, []Kind{Working, Mismatched, Refusal}, find, "%+v", e)
-					covered := e.Holds && guarantee != None && !e.Conflicted && (find == Absent || guarantee == Repeatable || guarantee == Keys && reason == receipt.ReasonNoLookup)
-					first := e.Unsent && !e.Conflicted
-					require.Contains(t, []bool{e.Allowed, covered, first}, true, "%+v", e)
-				}
+// The rules that hold for every combination, also for those that the golden file leaves out.
+func TestInvariants(t *testing.T) {
+	anyResponse := column{values: append([]value{{"none", func(*Facts, *history.Action) {}}}, responses.values...)}
+	targets := column{values: []value{unsent, {"no target", func(f *Facts, _ *history.Action) { f.NoTarget = errReset }}}}
+	each(Facts{}, history.Action{}, []column{logs, anyResponse, lookups, expiries, contracts, settings, targets}, func(f Facts) string {
+		step, a := Next(f), f.Action
+		holds := func(rule string, ok bool) {
+			if !ok {
+				t.Fatalf("%s: %+v for %+v, %+v", rule, step, f, *a)
 			}
 		}
-	}
-	decision, _ := Decide(Evidence{})
-	require.Equal(t, HoldUnknown, decision, "the zero evidence")
+		hasReceipt := f.Response.Is(Confirmed) || f.Lookup.Is(Confirmed)
+		holds("a receipt, and nothing else, confirms", hasReceipt == (step.Verb == Confirm))
+		holds("a hold and a rejection have a reason", (step.Reason != "") == (step.Verb == Hold || step.Verb == Reject))
+		if step.Verb == Send || step.Resolve == history.Retry {
+			holds("nothing is sent after the expiry", !f.Expired())
+			holds("a pending action is never sent", a.Accepted == "")
+		}
+		if step.Verb == Send && f.MayHaveArrived() {
+			promised := f.Terms.Repeatable || f.KeyLeft() > 0 || f.Terms.Settles == time.Minute && f.Lookup.Is(Absent)
+			holds("doubt is no reason to retry", promised || a.Allowed)
+		}
+		if step.Verb == Reject && f.MayHaveArrived() {
+			holds("a rejection needs the service's word", f.Response.Is(Rejected) || f.Lookup.Is(Rejected) || f.Terms.Settles > 0)
+			holds("a rejection needs a promise for the other requests", f.requests() == 1 || f.Terms.KeyTTL > 0 || f.Terms.Settles > 0)
+		}
+		return ""
+	})
 }

@@ -1,9 +1,9 @@
-// Package decide decides what to do about an open action: Retry, Reconcile or HoldUnknown.
+// Package decide has the library's rules. It does no I/O, and reads no clock.
 //
-// [Decide] is a pure function of the [Evidence]. testdata/decide.golden lists its result for
-// every case.
+// [Next] takes the [Facts] about an action and returns the next [Step]. The worker, Plan,
+// recovery.Recover and the operator's page all ask it. testdata/decide.golden lists its answer
+// for every case. The asker is whoever calls Next.
 //
-// A [Response] is the result of a request, and a [LookupResult] that of a lookup. Both are
-// derived from the receipt and the error that the user's code returns. If these contradict each
-// other, or if the code panics, the outcome is unknown.
+// A [Result] is what one request, lookup or report proves. If the receipt and the error that it
+// is made from contradict each other, it proves nothing.
 package decide

@@ -16,8 +16,9 @@ type cache struct {
 }
 
 type cached struct {
-	job *history.Job
-	at  time.Time
+	job   *history.Job
+	clock clock
+	at    time.Time
 }
 
 const (
@@ -26,14 +27,14 @@ const (
 	cacheTime  = 5 * time.Second // the job may have been deleted since
 )
 
-// take removes a job from the cache and returns it. It returns nil if there is none.
-func (k *cache) take(id string) *history.Job {
+// take removes a job from the cache and returns it. It returns an empty job if there is none.
+func (k *cache) take(id string) (*history.Job, clock) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if c := k.remove(id); time.Since(c.at) < cacheTime {
-		return c.job
+		return c.job, c.clock
 	}
-	return nil
+	return &history.Job{ID: id}, clock{}
 }
 
 func (k *cache) remove(id string) cached {
@@ -46,7 +47,7 @@ func (k *cache) remove(id string) cached {
 }
 
 // put adds a job to the cache, unless it is empty or too large.
-func (k *cache) put(j *history.Job) {
+func (k *cache) put(j *history.Job, known clock) {
 	if j.Events == 0 || j.Size > cacheBytes/2 {
 		return
 	}
@@ -62,6 +63,6 @@ func (k *cache) put(j *history.Job) {
 		}
 		k.remove(id)
 	}
-	k.jobs[j.ID] = cached{j, time.Now()}
+	k.jobs[j.ID] = cached{j, known, time.Now()}
 	k.bytes += j.Size
 }

@@ -1,33 +1,45 @@
-// Package engine performs the actions of jobs and recovers them. Only this package writes the
-// events of jobs and sends their requests.
+// Package engine performs the steps that package decide returns. Only this package sends requests.
+// It also writes all events, except those of the SQL stores' own enqueue and cancel.
 //
 // A call decides by the job's complete history. Its appends are stored only if the history
 // hasn't changed since. So a call needs no state of earlier calls, and no locks between
-// processes. Do, the requests of an SDK, recovery, takeover and an operator's retry all run the
-// same loop.
+// processes.
 //
-// A call may send a request only directly after its own append, or after the store has
-// confirmed that the history is complete. After a wait, a lookup or any other I/O, it must check
-// again.
+// To follow a call, read three files:
 //
-// The steps of a call are in do.go (read the log), settle.go (decide), send.go (send a request),
-// record.go (record the outcome) and append.go (write events).
+//   - do.go records the request of an action.
+//   - settle.go is the loop that takes an open action to its outcome. Do, the requests of an SDK,
+//     recovery and takeovers all run it.
+//   - journal.go reads and appends the events of one job.
+//
+// For a program with its own loop, claim.go and recover.go take the same steps one at a time.
+//
+// A call may send a request only directly after its own append, or after the store has confirmed
+// that the history hasn't changed. After a wait, a lookup or any other I/O, it must check again.
 package engine
 
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
-	"slices"
+	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/joblock"
-	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/store"
+)
+
+// The errors of a call, for use with errors.Is. The public packages describe them.
+var (
+	ErrMismatch      = errors.New("action name is recorded with a different request")
+	ErrJobDone       = errors.New("job has finished")
+	ErrJobDeleted    = errors.New("job was deleted")
+	ErrJobCycle      = errors.New("jobs wait for each other")
+	ErrJobBusy       = errors.New("job is busy")
+	ErrNotHeld       = errors.New("no such hold")
+	ErrUnknownTarget = errors.New("unknown target")
 )
 
 // The timeouts of a call.
@@ -35,34 +47,38 @@ const (
 	maxLookup    = 10 * time.Second      // for one lookup
 	maxBusy      = 20 * time.Second      // for a service that is busy or unreachable
 	maxElsewhere = time.Minute           // for another worker that processes the job
-	maxWrite     = 30 * time.Second      // for one call of the store
+	maxStoreCall = 30 * time.Second      // for one call of the store, and for appends that keep failing
 	minBackoff   = 50 * time.Millisecond // first wait between requests, then doubling
 	maxBackoff   = 2 * time.Second       // longest wait between requests
 )
 
-// Options configures an [Engine].
+// Options configures an [Engine]. With the zero Options it can record what bystanders decide.
 type Options struct {
-	Worker      string                                                            // the worker's ID
-	Incarnation string                                                            // the ID of the worker's process
-	Services    func(ctx context.Context, target string) (*remote.Service, error) // must limit its own duration
-	// Ended reports whether another worker process has ended, so that its jobs may be taken
-	// over. A wrong result delays jobs; it never causes duplicates. If nil, all other processes
-	// count as ended.
-	Ended func(detail.Claim) bool
-	// Lease is the time before another worker checks an active job. Defaults to 1 minute.
-	Lease  time.Duration
-	Logger *slog.Logger // must not block or panic; if nil, logging is disabled
+	Worker      string        // the worker's ID
+	Incarnation string        // the ID of the worker's process; empty if it has no heartbeat
+	Lease       time.Duration // of its claims; defaults to history.DefaultLease
+
+	// Services returns the service of a target. It must limit its own duration. If nil, no target
+	// is known.
+	Services func(ctx context.Context, target string) (*Service, error)
+	// Ended reports whether another worker's process has ended, so that its jobs may be taken over.
+	// If nil, or for a claim without a heartbeat, the claim's lease decides. A wrong result delays
+	// jobs; it never causes duplicates.
+	Ended func(history.Claim) bool
+	// Alone declares that no other process uses the log, so that every claim may be taken over.
+	Alone bool
 	// Closing is closed when the worker closes. Calls then stop waiting for services, and stop
 	// retrying appends after a few seconds.
 	Closing <-chan struct{}
 
+	Logger      *slog.Logger                          // if nil, logging is disabled
 	Trace       Trace                                 // may be nil
 	Traceparent func(context.Context) string          // returns the traceparent to record; may be nil
 	Appended    func(job, event string, at time.Time) // receives the end of each append; may be nil
 }
 
-// Step is one operation of the engine, for tracing.
-type Step struct {
+// Span describes one operation, for tracing.
+type Span struct {
 	Kind    string // "send", "lookup" or "append"; callers add others
 	Action  string
 	Target  string
@@ -71,84 +87,105 @@ type Step struct {
 	Events  int    // for append only
 }
 
-// Trace is called when a step begins. The step uses the returned context, and calls end when it is
-// done. Trace and end must not block or panic.
-type Trace func(ctx context.Context, s Step) (under context.Context, end func(error))
+// Trace is called when an operation begins. The operation uses the returned context, and calls end
+// when it is done.
+type Trace func(ctx context.Context, s Span) (_ context.Context, end func(error))
 
 // Engine processes the jobs of one log. It is safe for concurrent use.
 type Engine struct {
 	Options
-	store    store.Store
-	locks    joblock.Set
-	cache    cache
-	enqueued cache       // for Enqueue, whose jobs are open
-	stranded chan string // jobs for Release
+	store store.Store
+
+	locks    jobLocks
+	ended    cache         // jobs without an open action, for Do
+	enqueued cache         // jobs with open actions, for Enqueue
+	stranded chan *journal // for Release
+
+	appendErr atomic.Pointer[error] // why appends fail; nil if the last one succeeded
 }
 
 // New returns an Engine for a log.
 func New(log store.Store, opts Options) *Engine {
-	e := &Engine{Options: opts, store: log, stranded: make(chan string, maxStranded)}
-	e.Lease = cmp.Or(e.Lease, history.Look)
+	e := &Engine{Options: opts, store: log}
+	e.Lease = cmp.Or(e.Lease, history.DefaultLease)
 	e.Logger = cmp.Or(e.Logger, slog.New(slog.DiscardHandler))
+	if e.Trace == nil {
+		e.Trace = func(ctx context.Context, _ Span) (context.Context, func(error)) { return ctx, func(error) {} }
+	}
+	if e.Incarnation != "" { // other claims end with their lease
+		// The first calls that fail in an outage are those whose claims can have been stored.
+		const maxStranded = 4096
+		e.stranded = make(chan *journal, maxStranded)
+	}
 	return e
 }
 
-// call is the state of one call for a job.
-type call struct {
-	*Engine
-	job     string
-	id      string   // part of the IDs of its events
-	past    []string // its earlier IDs: see [call.append]
-	program bool     // the call is that of a Worker.Job
-	called  time.Time
-	direct  bool // the caller receives each response and retries itself
-	waits   bool // whether to wait for services and other workers
-	brief   bool // calls of the store end with the context: no outcome can be lost
-
-	j       *history.Job // the last known state, including own appends; nil if unknown
-	whole   bool         // j had every acknowledged event when it was read
-	fresh   bool         // no time has passed since: a request may be sent
-	missed  bool         // an append had a conflict or an unknown outcome
-	claimed bool         // an append may have stored a claim
-	seen    store.Head   // the end of the last history that was read or written
-	clock   clock
-	sent    int32 // the attempt in which this call may have sent a request
-	settling
+// AppendError returns why the last append failed, or nil if it succeeded. A caller that stops
+// waiting can tell by it what it has waited for.
+func (e *Engine) AppendError() error {
+	if err := e.appendErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
-func (e *Engine) newCall(job string, program, waits bool) *call {
-	return &call{Engine: e, job: job, id: uuid.NewString(), program: program, waits: waits, called: time.Now()}
+// noteAppend keeps the result of an append, and logs when the log fails and when it recovers.
+func (e *Engine) noteAppend(ctx context.Context, err error) {
+	switch {
+	case err == nil && e.appendErr.Load() != nil && e.appendErr.Swap(nil) != nil:
+		e.Logger.InfoContext(ctx, "log available again")
+	case err != nil && e.appendErr.Swap(&err) == nil:
+		e.Logger.WarnContext(ctx, "log unavailable", "error", err)
+	}
 }
 
-// mine reports whether the current claim has this call's ID.
-func (c *call) mine() bool { return c.j.Call == c.id }
-
-// ours reports whether this call made the current claim, under its current ID or an earlier
-// one.
-func (c *call) ours() bool { return c.mine() || slices.Contains(c.past, c.j.Call) }
-
-// free reports whether no other worker is processing the job.
-func (c *call) free() bool {
-	claim := c.j.Claim
-	return c.j.Idle() || claim.Incarnation == c.Incarnation || c.Ended == nil || c.Ended(claim)
+func (e *Engine) isClosing() bool {
+	select {
+	case <-e.Closing:
+		return true
+	default:
+		return false
+	}
 }
 
-// clock estimates the store's time. It adds the time since the start of the last read or append
-// to the store's response, so that the estimate is never too early.
-type clock struct {
-	now   time.Time // the store's response
-	asked time.Time // when the read or append started
-	got   time.Time // when it ended
-	back  bool      // the store's clock was set back
+// Busy reports whether a call in this process is processing the job.
+func (e *Engine) Busy(job string) bool { return e.locks.Held(job) }
+
+// Running reports whether the function of a Worker.Job is running for the job in this process.
+func (e *Engine) Running(job string) bool { return e.locks.Held(programLock(job)) }
+
+// Release gives up the claims that calls have left behind in an outage of the log. Other workers
+// would wait for as long as this one runs. It stops at the first error; the next call continues.
+func (e *Engine) Release(ctx context.Context) {
+	for range len(e.stranded) {
+		j := <-e.stranded
+		if e.Busy(j.job) || e.Running(j.job) {
+			j.strand()
+			continue
+		}
+		j.forget()
+		err := j.release(ctx, history.Claim{})
+		if isTransient(err) || time.Since(j.lastDoubt) < store.Landing { // a claim may still be stored
+			j.strand()
+		}
+		if isTransient(err) {
+			return
+		}
+	}
 }
 
-func (k *clock) latest() time.Time { return k.now.Add(passed(k.asked)) }
-
-// earliest is an estimate that is never too late, for a wait that must be over.
-func (k *clock) earliest() time.Time { return k.now.Add(time.Since(k.got)) }
-
-// passed returns the time since t. The wall clock includes the time in which the machine was
-// suspended; the monotonic clock may not.
-func passed(t time.Time) time.Duration {
-	return max(time.Since(t), time.Now().Round(0).Sub(t.Round(0)), 0)
+// Protect calls code of the user, and converts a panic to an error. Such code runs in the
+// library's goroutines, where a panic would end the process and lose the outcome of a request.
+// The error has only the type of the panic value, which may contain a payload.
+func Protect(who string, fn func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = &panicError{fmt.Sprintf("%s panicked (%T)", who, p)}
+		}
+	}()
+	return fn()
 }
+
+type panicError struct{ text string }
+
+func (e *panicError) Error() string { return e.text }

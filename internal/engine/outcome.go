@@ -2,89 +2,134 @@ package engine
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/remote"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Outcome is the state of an action at the end of a call.
+// Outcome is the state of an action at the end of a call. The zero Outcome has no action.
 type Outcome struct {
-	Action   history.Action
-	Request  receipt.Request
-	Receipt  *receipt.Receipt // if Confirmed
-	Response receipt.Response // the service's last error response, if any
-	Doubt    bool             // an earlier request than that of Response may have taken effect
-	Decision decide.Decision  // the last decision
-	Waiting  string           // ID of the requested action, if an earlier one is open
-	Worker   string           // the worker that is processing the job, if the call timed out waiting for it
-	Checked  time.Time        // time of the last lookup
-}
+	Request receipt.Request
+	Status  history.Status
+	Receipt *receipt.Receipt // if the action is confirmed or pending
+	Trace   string           // traceparent of the call that recorded the action
 
-// outcome returns the state of an action, including what this call knows beyond the log.
-func (c *call) outcome(a *history.Action) (Outcome, error) {
-	if r := c.last.Receipt; r != nil && c.action == a.ID && a.Status == history.Confirmed && !c.looked {
-		// The caller gets the complete response, not only the recorded part.
-		out := Outcome{Action: *a, Request: remote.Request(c.job, c.j.Attempt, c.req), Receipt: r, Decision: decide.Retry}
-		out.Request.Sends = c.sends + 1
-		return out, nil
-	}
-	out, err := Recorded(c.j, a)
-	if c.action != a.ID {
-		return out, err
-	}
-	if out.Request.Sends = c.sends; c.verdict {
-		out.Request.Sends++
-	}
-	if c.found != nil {
-		out.Checked = time.Now()
-		if said := c.found.Message(); a.Status == history.Held && said != "" {
-			out.Action.Reason.Message = said // newer than the message in the log
-		}
-	}
-	switch {
-	case c.looked:
-		out.Decision = decide.Reconcile
-	case c.sends > 0 || c.verdict:
-		out.Decision = decide.Retry
-	}
-	return out, err
+	// Why the action is held, rejected or abandoned. A confirmed action has the reason
+	// duplicate_effect if the evidence contradicts itself.
+	Reason   receipt.Reason
+	Message  string
+	By       string           // the operator or the setting that decided
+	Response receipt.Response // the service's last response, if it is no receipt
+	// OthersMayHaveArrived reports that Response doesn't answer all requests that may have arrived.
+	OthersMayHaveArrived bool
+
+	HoldID          string    // empty unless an operator can decide
+	AutoResolves    bool      // whether the hold is expected to end without a person
+	OperatorRetries int       // how often an operator has had the request sent again
+	Requested       time.Time // when the request was recorded
+	Since           time.Time // when the action got its status
+	Checked         time.Time // of the call's last lookup; zero if there was none
+
+	// Decision is what the call did, or would do: Send, Confirm, Pend, Reject or Hold.
+	Decision decide.Verb
+	// IsOwnResponse reports that the outcome is that of the response to the call's last request.
+	IsOwnResponse bool
+	// Waiting is the ID of the action that the caller asked for, if that was not sent because of
+	// this one, or because another worker has the job.
+	Waiting string
 }
 
 // Recorded returns the state of an action in the log.
-func Recorded(j *history.Job, a *history.Action) (out Outcome, err error) {
-	out.Action = *a
-	req, err := a.Request()
-	if err != nil {
-		return out, err
+func Recorded(j *history.Job, a *history.Action) Outcome {
+	req, _ := a.Request() // all details were checked with the history
+	out := Outcome{
+		Request: requestOf(req), Status: a.Status, Trace: req.Trace, By: a.By, OperatorRetries: a.OperatorRetries,
+		Requested: time.UnixMilli(a.RequestedMS), Since: time.UnixMilli(cmp.Or(a.SettledMS, a.RequestedMS)),
 	}
-	out.Request = remote.Request(j.ID, j.Attempt, req)
-	if a.Status == history.Confirmed {
-		out.Decision = decide.Reconcile
-		if a.Receipt == "" {
-			out.Receipt = &receipt.Receipt{Key: out.Request.Key, Digest: a.Digest, Reference: a.Reference, By: a.By}
-			return out, nil
-		}
-		if out.Receipt, err = detail.ParseReceipt(a.Receipt, out.Request.Key); err == nil {
-			out.Receipt.Reference = cmp.Or(out.Receipt.Reference, a.Reference)
-		}
-		return out, err
+	r := &out.Request
+	r.Attempt, r.MayHaveArrived = j.Attempt, a.MayHaveArrived()
+	if a.Accepted != "" {
+		r.Pending, _ = history.ParseReceipt(a.Accepted, r.Key)
 	}
-	out.Response, err = a.Reason.Response()
-	out.Doubt = a.Reason.Doubt
-	return out, err
+	if kept := a.KnownTerms().Kept(); kept > 0 && kept != receipt.Forever && a.FirstSendMS > 0 {
+		r.Deadline = time.UnixMilli(a.FirstSendMS).Add(kept)
+	}
+	switch a.Status {
+	case history.Requested:
+		out.Reason, out.Message, out.AutoResolves = receipt.ReasonInFlight, "no outcome is recorded yet", true
+	case history.Pending:
+		out.Decision, out.Receipt, out.Since = decide.Pend, r.Pending, time.UnixMilli(a.AcceptedMS)
+	case history.Confirmed:
+		out.Decision, out.Receipt = decide.Confirm, a.Confirmation(r.Key)
+		if a.Conflict != "" {
+			out.Decision, out.Reason, out.Message = decide.Hold, receipt.ReasonDuplicateEffect, decide.Clip(a.Conflict)
+		}
+	default:
+		out.explain(a)
+	}
+	return out
 }
 
-// elsewhere returns the outcome of a call that timed out waiting for another worker.
-func (c *call) elsewhere(wanted string) (out Outcome, err error) {
-	if a := c.j.Open(); a != nil {
-		out, err = c.outcome(a)
+// explain adds why an action is held, rejected or abandoned.
+func (out *Outcome) explain(a *history.Action) {
+	h := a.Hold
+	out.Reason, out.Message = h.Reason, h.Message
+	out.Response, _ = h.Response()
+	switch a.Status {
+	case history.Held:
+		out.HoldID, out.Since, out.AutoResolves = a.HoldID, time.UnixMilli(a.HeldMS), decide.AutoResolves(h.Reason, h.Manual)
+	case history.Rejected:
+		if out.Decision = decide.Reject; a.Why != "" {
+			out.Reason, out.Message = receipt.ReasonRejected, a.Why
+		}
+		return
 	}
-	if out.Worker = c.j.Claim.Worker; out.Action.ID != wanted {
+	out.OthersMayHaveArrived = a.Sent > 1 || h.Unsent && a.Sent > 0
+}
+
+// blocked returns the outcome of a call that has waited in vain for another worker.
+func (j *journal) blocked(wanted string) Outcome {
+	out := Outcome{Status: history.Requested, AutoResolves: true}
+	out.Request.Job, out.Request.Name = ids.Split(wanted)
+	if a := j.state.Open(); a != nil {
+		out = Recorded(j.state, a)
+	}
+	out.Reason, out.Message = receipt.ReasonInFlight, "worker "+j.state.Claim.Worker+" is processing the job"
+	return out.blocking(wanted)
+}
+
+// blocking sets Waiting, unless the outcome is that of the wanted action.
+func (out Outcome) blocking(wanted string) Outcome {
+	if out.Request.Intent.Action != wanted {
 		out.Waiting = wanted
 	}
-	return out, err
+	return out
+}
+
+// Err returns the outcome as an error of package receipt, or nil if the request took effect.
+func (out Outcome) Err() error {
+	var kind error
+	switch out.Status {
+	case history.Confirmed:
+		return nil
+	case history.Pending:
+		return receipt.ErrPending
+	case history.Rejected:
+		kind = errors.Join(receipt.ErrRejected, out.Reason)
+	default:
+		kind = out.Reason
+	}
+	text := out.Status.String()
+	if out.Reason != receipt.ReasonRejected {
+		text += fmt.Sprintf(" (%s)", out.Reason)
+	}
+	if out.Message != "" {
+		text += ": " + out.Message
+	}
+	return decide.Mark(errors.New(text), kind)
 }

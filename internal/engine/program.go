@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
@@ -15,103 +15,92 @@ import (
 // Program is one run of the function of a Worker.Job. Its methods are safe for concurrent use,
 // and run one at a time.
 type Program struct {
-	c      *call
+	j      *journal
 	unlock func()
 }
 
 // Begin starts a run. It waits until no other run of the job is active in this process. The
 // caller must use the returned context for the function, and call End after it.
-func (e *Engine) Begin(ctx context.Context, job string) (under context.Context, p *Program, err error) {
+func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Program, error) {
 	if err := ids.Check("job ID", job, ids.Max); err != nil {
 		return ctx, nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
-	under, unlock, err := e.locks.Lock(ctx, codeOf(job))
+	locked, unlock, err := e.locks.Lock(ctx, programLock(job))
 	if err != nil {
 		return ctx, nil, err
 	}
-	c := e.newCall(job, true, true)
-	c.brief = true
-	if err := c.read(ctx, false); err != nil {
+	j := e.newJournal(job)
+	j.program = true
+	if err := j.read(ctx, recent); err != nil {
 		unlock()
 		return ctx, nil, err
 	}
-	c.brief = false
-	return under, &Program{c, unlock}, nil
+	return locked, &Program{j, unlock}, nil
 }
 
-// codeOf returns the name of the lock that a run of the job holds.
-func codeOf(job string) string { return "code of " + job }
-
-// Busy reports whether a call in this process is processing the job.
-func (e *Engine) Busy(job string) bool { return e.locks.Held(job) }
-
-// Running reports whether a run of the job is active in this process.
-func (e *Engine) Running(job string) bool { return e.locks.Held(codeOf(job)) }
+// programLock returns the name of the lock that a run of the job holds. No job has such an ID.
+func programLock(job string) string { return "code of " + job }
 
 // turn waits until no other call in this process is processing the job.
-func (p *Program) turn(ctx context.Context) (context.Context, func(), error) {
-	ctx, unlock, err := p.c.locks.Lock(ctx, p.c.job)
+func (p *Program) turn(ctx context.Context) (_ context.Context, unlock func(), err error) {
+	ctx, unlock, err = p.j.locks.Lock(ctx, p.j.job)
 	if err == nil {
-		p.c.fresh, p.c.whole = false, false // other calls may have appended since
+		p.j.certainty = min(p.j.certainty, recent) // other calls may have appended since
 	}
 	return ctx, unlock, err
 }
 
+// refresh drops a state with an open action. An operator, a report or another worker may have
+// ended it since.
+func (p *Program) refresh() {
+	if p.j.state != nil && p.j.state.Open() != nil {
+		p.j.forget()
+	}
+}
+
 // Ended reports whether the job has finished. If it ended with a rejected or abandoned action,
 // Ended returns that action's outcome.
-func (p *Program) Ended() (refusal *Outcome, over bool, err error) {
-	j := p.c.j
-	a := j.Action(j.End.Action)
-	if a == nil {
-		return nil, j.Finished, nil
+func (p *Program) Ended() (refusal *Outcome, finished bool) {
+	state := p.j.state
+	if a := state.Action(state.End.Action); a != nil {
+		refusal = new(Recorded(state, a))
 	}
-	out, err := Recorded(j, a)
-	return &out, true, err
+	return refusal, state.Finished
 }
 
 // Do performs one action of the job: see [Engine.Do].
 func (p *Program) Do(ctx context.Context, want Request) (Outcome, error) {
+	if err := checkNames(p.j.job, want.Name); err != nil {
+		return Outcome{}, err
+	}
 	ctx, unlock, err := p.turn(ctx)
 	if err != nil {
 		return Outcome{}, err
 	}
 	defer unlock()
-	p.c.dropHeld()
-	return p.c.do(ctx, &want)
+	p.refresh()
+	return p.j.do(ctx, &want)
 }
 
-// dropHeld drops the state of a held action. Meanwhile an operator or another worker may resolve it,
-// and a lookup may have a new result.
-func (c *call) dropHeld() {
-	if c.found = nil; c.j == nil || c.verdict {
-		return
-	}
-	if a := c.j.Open(); a != nil {
-		if a.Status == history.Held {
-			c.settling = settling{}
-		}
-		c.j = nil
-	}
-}
-
-// OpenError reports that an open action blocks the job.
+// OpenError reports that an open action, or another worker, blocks the job.
 type OpenError struct{ Outcome Outcome }
 
-func (e *OpenError) Error() string { return fmt.Sprintf("action %q is open", e.Outcome.Action.ID) }
+func (e *OpenError) Error() string { return fmt.Sprintf("job %q is blocked", e.Outcome.Request.Job) }
 
 // write appends an event of the run, once no action is open and no other worker is processing the
-// job. Before that, it calls done with the current state, and returns if done returns true.
-// When ctx ends, write returns and continues in the background, so done may still be called.
-func (p *Program) write(ctx context.Context, ev event, done func(*history.Job) (bool, error)) error {
+// job. Before that, it calls isDone with the current state, and returns if that returns true.
+// When ctx ends, write returns and continues in the background, so isDone may still be called.
+func (p *Program) write(ctx context.Context, ev event, isDone func(*history.Job) (bool, error)) error {
 	ctx, unlock, err := p.turn(ctx)
 	if err != nil {
 		return err
 	}
 	result := make(chan error, 1)
 	go func() {
-		err := errors.New("call ended without a result") // by runtime.Goexit
+		err := ErrGoexit
 		defer func() { unlock(); result <- err }()
-		err = p.c.writeWhenFree(ctx, ev, done)
+		p.refresh()
+		err = p.j.writeWhenFree(ctx, ev, isDone)
 	}()
 	select {
 	case err := <-result:
@@ -121,30 +110,33 @@ func (p *Program) write(ctx context.Context, ev event, done func(*history.Job) (
 	}
 }
 
-func (c *call) writeWhenFree(ctx context.Context, ev event, done func(*history.Job) (bool, error)) (err error) {
-	c.dropHeld()
+// ErrGoexit is the result of a goroutine that the user's code has ended, as t.FailNow does.
+var ErrGoexit = errors.New("call ended without a result")
+
+func (j *journal) writeWhenFree(ctx context.Context, ev event, isDone func(*history.Job) (bool, error)) error {
 	for {
-		if err := c.read(ctx, false); err != nil {
+		if err := j.read(context.WithoutCancel(ctx), recent); err != nil {
 			return err
 		}
-		if over, err := done(c.j); over || err != nil {
+		if done, err := isDone(j.state); done || err != nil {
 			return err
 		}
-		written := false
-		open, settled, err := c.step(ctx, func() error {
-			written = true
-			return c.append(ctx, ev)
-		})
+		ready, blocker, err := j.makeWay(ctx)
+		if ready {
+			err = j.append(context.WithoutCancel(ctx), j.workerClaim(), ev)
+		}
 		switch {
-		case errors.Is(err, store.ErrConflict):
-		case errors.Is(err, ErrElsewhere):
-			out, _ := c.elsewhere("")
+		case errors.Is(err, ErrJobBusy):
+			out := j.blocked(ids.Action(j.job, ""))
+			out.Waiting = ""
 			return &OpenError{out}
-		case err != nil || written:
+		case errors.Is(err, store.ErrConflict):
+		case err != nil:
 			return err
-		case settled && open.Status.Open():
-			out, err := c.outcome(open)
-			return errors.Join(err, &OpenError{out})
+		case blocker != nil:
+			return &OpenError{*blocker}
+		case ready:
+			return nil
 		}
 	}
 }
@@ -155,7 +147,7 @@ func (p *Program) Computed(ctx context.Context, name string) ([]byte, bool, erro
 	if name == "" {
 		return nil, false, fmt.Errorf("%w: computation name is empty", intent.ErrInvalid)
 	}
-	return p.compute(ctx, name, event{typ: store.ComputeStarted, detail: detail.Computation{Name: name}})
+	return p.compute(ctx, name, event{typ: store.ComputeStarted, detail: encode(history.Computation{Name: name})})
 }
 
 // Record records the result of a computation. If the log already has a result, Record returns
@@ -164,7 +156,8 @@ func (p *Program) Record(ctx context.Context, name string, result []byte) ([]byt
 	if len(result) > intent.MaxPayload {
 		return nil, fmt.Errorf("%w: result of computation %q has %d bytes, at most %d", intent.ErrInvalid, name, len(result), intent.MaxPayload)
 	}
-	first, known, err := p.compute(ctx, name, event{typ: store.ComputeFinished, digest: intent.Digest(result), detail: detail.NewComputation(name, result)})
+	finished := event{typ: store.ComputeFinished, digest: intent.Digest(result), detail: encode(history.NewComputation(name, result))}
+	first, known, err := p.compute(ctx, name, finished)
 	if known || err != nil {
 		return first, err
 	}
@@ -188,12 +181,12 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 }
 
 // Finish records that the job has finished. refusal is the rejected or abandoned action that the
-// function ended with, or empty. Finish first resolves an open action. If it can't, it returns an
+// function ended with, or empty. Finish first settles an open action. If it can't, it returns an
 // [OpenError], and the job isn't finished.
 func (p *Program) Finish(ctx context.Context, refusal string) error {
 	last := event{typ: store.Completed}
 	if refusal != "" {
-		last.detail = detail.End{Action: refusal}
+		last.detail = encode(history.End{Action: refusal})
 	}
 	return p.write(ctx, last, func(j *history.Job) (bool, error) { return j.Finished, nil })
 }
@@ -208,33 +201,28 @@ func (p *Program) Open() (out Outcome, open bool) {
 		return out, false
 	}
 	defer unlock()
-	if p.c.j == nil || p.c.j.Open() == nil {
-		return out, false
+	if state := p.j.state; state != nil && state.Open() != nil {
+		return Recorded(state, state.Open()), true
 	}
-	out, _ = p.c.outcome(p.c.j.Open())
-	return out, true
+	return out, false
 }
 
 // End waits for the run's last call and ends the run. If the job hasn't finished, End releases its
 // claim in the log.
 func (p *Program) End(ctx context.Context) {
 	defer p.unlock()
-	_, unlock, err := p.turn(context.WithoutCancel(ctx))
+	ctx, unlock, err := p.turn(context.WithoutCancel(ctx))
 	if err != nil {
 		return
 	}
 	defer unlock()
-	c := p.c
-	if !c.claimed {
+	if !p.j.appended {
 		return
 	}
-	err = c.persist(ctx, func() error {
-		if !c.ours() || c.j.Idle() {
-			return nil
-		}
-		return c.appendAs(ctx, detail.Claim{Program: true}, -1)
-	})
-	if err != nil && !errors.Is(err, ErrJobDeleted) {
-		c.Logger.WarnContext(ctx, "job not released", "job", c.job, "error", err)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // after that, Release tries again
+	defer cancel()
+	if err := p.j.release(ctx, history.Claim{Program: true}); isTransient(err) {
+		p.j.Logger.WarnContext(ctx, "job not released", "job", p.j.job, "error", err)
 	}
+	p.j.close()
 }

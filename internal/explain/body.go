@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
 	"mime"
 	"net/url"
@@ -15,8 +16,17 @@ import (
 	"github.com/intentlog/intentlog/intent"
 )
 
-// Field is a value in the body of a request.
+// Field is a named value, such as one in the body of a request.
 type Field struct{ Name, Value string }
+
+// JoinFields formats fields as one line.
+func JoinFields(fields []Field) string {
+	var parts []string
+	for _, f := range fields {
+		parts = append(parts, f.Name+": "+f.Value)
+	}
+	return strings.Join(parts, "; ")
+}
 
 const (
 	maxFields = 40
@@ -33,9 +43,9 @@ func Fields(in intent.Intent) []Field {
 	if !utf8.Valid(in.Payload) || !bytes.HasPrefix(bytes.TrimSpace(in.Payload), []byte("{")) || !json.Valid(in.Payload) {
 		return nil
 	}
-	all := make([]Field, 0, 8)
-	jsonFields(string(in.Payload), "", &all)
-	return all
+	dec := json.NewDecoder(bytes.NewReader(in.Payload))
+	dec.UseNumber() // amounts keep their digits
+	return appendJSONFields(nil, dec, "")
 }
 
 func formFields(body string) (all []Field) {
@@ -53,59 +63,28 @@ func formFields(body string) (all []Field) {
 	return all
 }
 
-// jsonFields adds the fields of the first value in text, which must be valid JSON, and returns
-// the rest. Nested values have names with dots. With a json.Decoder, this took a quarter of the
-// time to sort by amount.
-func jsonFields(text, name string, all *[]Field) (rest string) {
-	token, rest := jsonToken(text)
-	if token != "{" && token != "[" {
-		if token != "null" {
-			*all = append(*all, Field{Line(name, 80), Line(unquote(token), maxValue)})
-		}
-		return rest
+// appendJSONFields appends the fields of the decoder's next value, which must be valid. Nested
+// values have names with dots.
+func appendJSONFields(fields []Field, dec *json.Decoder, name string) []Field {
+	token, _ := dec.Token()
+	if token == nil {
+		return fields
+	}
+	if _, isNested := token.(json.Delim); !isNested {
+		return append(fields, Field{Line(name, 80), Line(fmt.Sprint(token), maxValue)})
 	}
 	if name != "" {
 		name = Line(name, 80) + "."
 	}
-	for i := 1; len(*all) < maxFields; i++ {
-		switch next, after := jsonToken(rest); {
-		case next == "}" || next == "]":
-			return after
-		case token == "{":
-			rest = jsonFields(after, name+unquote(next), all)
-		default:
-			rest = jsonFields(rest, name+strconv.Itoa(i), all)
+	for i := 1; len(fields) < maxFields && dec.More(); i++ {
+		var key any = i
+		if token == json.Delim('{') {
+			key, _ = dec.Token()
 		}
+		fields = appendJSONFields(fields, dec, name+fmt.Sprint(key))
 	}
-	return ""
-}
-
-// jsonToken cuts the next token from the rest of a valid JSON object. It skips separators.
-func jsonToken(text string) (token, rest string) {
-	text = strings.TrimLeft(text, ",: \t\r\n")
-	end := 1
-	switch text[0] {
-	case '{', '}', '[', ']':
-	case '"':
-		for ; text[end] != '"'; end++ {
-			if text[end] == '\\' {
-				end++
-			}
-		}
-		end++
-	default:
-		end = strings.IndexAny(text, ",}] \t\r\n")
-	}
-	return text[:end], text[end:]
-}
-
-func unquote(token string) string {
-	if !strings.Contains(token, `\`) {
-		return strings.Trim(token, `"`)
-	}
-	var text string
-	_ = json.Unmarshal([]byte(token), &text) // the token is valid
-	return text
+	_, _ = dec.Token() // the closing bracket
+	return fields
 }
 
 // keyFields lists substrings of field names, the most useful to an operator first.
@@ -123,8 +102,8 @@ func (f Field) rank(words []string) int {
 	return len(words)
 }
 
-// Party returns the person or company that a request is about, or an empty string.
-func Party(fields []Field) string {
+// partyOf returns the person or company that a request is about, or an empty string.
+func partyOf(fields []Field) string {
 	best := Field{}
 	for _, f := range fields {
 		if f.Value != "" && f.rank(parties) < best.rank(parties) {
@@ -134,16 +113,16 @@ func Party(fields []Field) string {
 	return best.Value
 }
 
-// Distinctive returns at most n fields that distinguish a request from similar ones.
-func Distinctive(fields []Field, n int) []Field {
+// distinctive returns at most n fields that distinguish a request from similar ones.
+func distinctive(fields []Field, n int) []Field {
 	all := slices.DeleteFunc(slices.Clone(fields), func(f Field) bool { return f.Value == "" })
 	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.rank(keyFields), b.rank(keyFields)) })
 	return all[:min(n, len(all))]
 }
 
-// Amount returns the amount of a request and its currency, judging by the names of its fields.
+// amountOf returns the amount of a request and its currency, judging by the names of its fields.
 // It prefers "amount" to "fee_amount", and "total" to "items.1.amount".
-func Amount(fields []Field) (amount float64, text, currency string) {
+func amountOf(fields []Field) (amount float64, text, currency string) {
 	best := math.MaxInt
 	for _, f := range fields {
 		name := strings.ToLower(f.Name)
@@ -156,19 +135,21 @@ func Amount(fields []Field) (amount float64, text, currency string) {
 			continue
 		}
 		rank := len(money)*strings.Index(name, money[word]) + word
-		if v, err := strconv.ParseFloat(f.Value, 64); err == nil && rank < best && !math.IsNaN(v) && !math.IsInf(v, 0) {
-			best, amount, text = rank, v, f.Value
+		number, err := strconv.ParseFloat(f.Value, 64)
+		isFinite := err == nil && !math.IsNaN(number) && !math.IsInf(number, 0)
+		if isFinite && rank < best {
+			best, amount, text = rank, number, f.Value
 		}
 	}
 	return amount, text, currency
 }
 
-// Title returns a label that distinguishes a request from similar ones. If hide is
+// titleOf returns a label that distinguishes a request from similar ones. If hide is
 // true, it omits values from the body.
-func Title(in intent.Intent, hide bool) string {
+func titleOf(in intent.Intent, hide bool) string {
 	var parts []string
 	if !hide {
-		for _, f := range Distinctive(Fields(in), 2) {
+		for _, f := range distinctive(Fields(in), 2) {
 			parts = append(parts, f.Name+" "+Line(f.Value, 60))
 		}
 	}

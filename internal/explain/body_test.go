@@ -1,4 +1,4 @@
-package explain_test
+package explain
 
 import (
 	"strings"
@@ -7,19 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/explain"
 )
 
 const nested = ` { "to" : "A \"}\" \u0026 B\\", "none":null, "lines":[{"price":"NaN"},[],{},-1.50e2 ,true],"}":"null","total":7.10}`
 
 func TestFields(t *testing.T) {
-	fields := explain.Fields(intent.Intent{Payload: []byte(nested)})
+	fields := Fields(intent.Intent{Payload: []byte(nested)})
 	var got []string
 	for _, f := range fields {
 		got = append(got, f.Name+"="+f.Value)
 	}
 	require.Equal(t, []string{`to=A "}" & B\`, "lines.1.price=NaN", "lines.4=-1.50e2", "lines.5=true", "}=null", "total=7.10"}, got)
-	_, amount, _ := explain.Amount(fields)
+	_, amount, _ := amountOf(fields)
 	require.Equal(t, "7.10", amount)
 }
 
@@ -31,7 +30,7 @@ func TestAmount(t *testing.T) {
 		`{"amount":{"currency":"EUR","value":"90.00"}}`: "90.00",
 		`{"count":1}`: "",
 	} {
-		_, got, _ := explain.Amount(explain.Fields(intent.Intent{Payload: []byte(body)}))
+		_, got, _ := amountOf(Fields(intent.Intent{Payload: []byte(body)}))
 		require.Equal(t, want, got, body)
 	}
 }
@@ -40,8 +39,8 @@ func FuzzFields(f *testing.F) {
 	f.Add([]byte(nested))
 	f.Add([]byte(`{"a":[[` + strings.Repeat("1,", 50) + `1]],"b":2}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		for _, field := range explain.Fields(intent.Intent{Payload: body}) {
-			require.Equal(t, explain.Plain(field.Name+field.Value), field.Name+field.Value)
+		for _, field := range Fields(intent.Intent{Payload: body}) {
+			require.Equal(t, Plain(field.Name+field.Value), field.Name+field.Value)
 		}
 	})
 }

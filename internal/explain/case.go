@@ -7,28 +7,178 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // Case is a held request, and what an operator must know to decide about it.
 type Case struct {
-	ID          string // the hold's ID; empty if no decision is possible
-	Service     string
-	Reason      receipt.Reason
-	Who         Who
-	Title, Next string   // what is wrong, and what to do
-	Why         []string // the known facts, in order
-	Since       time.Time
-	Unsent      bool // the service has processed no request, so there is nothing to find out
-	Request     detail.Request
-	Clues       Clues
-	Check       string // what a check with the service leads to; empty if a check can't help
-	Safe, Risk  string // why a retry cannot take effect twice, or how it can
-	Choices     []Choice
+	ID             string // of the hold; empty if no decision is possible
+	Service        string
+	Reason         receipt.Reason
+	Title, Next    string   // what is wrong, and what to do
+	Known          []string // what the log says, in order
+	Since          time.Time
+	MayHaveArrived bool
+	Clues          Clues
+
+	Check      string // what a worker's check leads to; empty if no worker checks the hold
+	NoRetry    string // why the request is never sent again; empty if it can be
+	Safe, Risk string // why a retry cannot take effect twice, or how it can
+}
+
+// CaseOf returns the hold of a job, or nil if it has none.
+func CaseOf(t *Timeline) *Case {
+	if t.State() == Damaged {
+		c := &Case{Reason: receipt.ReasonCorruptHistory, Known: []string{Line(t.Err.Error(), 500)}}
+		c.Title, c.Next = describeHold(c.Reason, "", false)
+		return c
+	}
+	if t.State() != OnHold {
+		return nil
+	}
+	a := t.Subject()
+	c := &Case{Service: ServiceName(a.Target()), MayHaveArrived: a.MayHaveArrived(), Clues: cluesOf(a)}
+	if a.Conflict != "" {
+		c.Reason, c.Since, c.Known = receipt.ReasonDuplicateEffect, time.UnixMilli(a.SettledMS), []string{Line(a.Conflict, 300)}
+		c.Title, c.Next = describeHold(c.Reason, a.Target(), false)
+		return c
+	}
+	c.ID, c.Reason, c.Since = a.HoldID, a.Hold.Reason, time.UnixMilli(a.HeldMS)
+	c.Title, c.Next = describeHold(c.Reason, a.Target(), decide.AutoResolves(c.Reason, a.Hold.Manual))
+	c.Known = []string{
+		Clock(time.UnixMilli(a.EmittedMS), t.Now) + ": The request was saved. " + c.arrival(a),
+		strings.TrimSpace(Clock(c.Since, t.Now) + ": It was put on hold. " + evidenceOf(a)),
+	}
+	f := t.facts(a)
+	c.describeRetry(f)
+	if !a.Hold.Manual {
+		c.describeCheck(f)
+	}
+	return c
+}
+
+// arrival says whether the service may have processed a request.
+func (c *Case) arrival(a *history.Action) string {
+	switch {
+	case a.Accepted != "":
+		return c.Service + " has accepted it."
+	case !a.MayHaveArrived():
+		return c.Service + " has not processed it."
+	case a.Requests() > 1:
+		return "It may have arrived up to " + Number(a.Requests()) + " times."
+	}
+	return "It may have arrived."
+}
+
+// describeRetry says what an operator's retry leads to. It is safe if a worker would send the
+// request without that decision, and without a lookup, if nothing held it.
+func (c *Case) describeRetry(f decide.Facts) {
+	if err := f.CheckRetry(); err != nil {
+		c.NoRetry = err.Error()
+		return
+	}
+	released := *f.Action
+	released.Status, released.Allowed = history.Requested, false
+	f.Action = &released
+	step := decide.Next(f)
+	switch {
+	case step.Verb == decide.Send:
+		c.Safe = "That is safe" + safeUntil(f) + ": " + step.Message + "."
+	case step.Reason == receipt.ReasonKeyExpired:
+		c.Risk = c.Service + " detects duplicates for " + Age(f.Terms.KeyTTL) + " only, and may have forgotten the first request."
+	default:
+		c.Risk = c.Service + " is not known to detect duplicates, and the first request may still arrive."
+	}
+}
+
+// safeUntil returns the time limit of a retry that is safe now, as part of a sentence. It is
+// empty if the retry stays safe without the idempotency key.
+func safeUntil(f decide.Facts) string {
+	left := f.KeyLeft()
+	if f.Terms.KeyTTL = 0; left == receipt.Forever || decide.Next(f).Verb == decide.Send {
+		return ""
+	}
+	return " until " + Clock(f.Now.Add(left), f.Now)
+}
+
+// describeCheck says what a worker does if it checks the request now.
+func (c *Case) describeCheck(f decide.Facts) {
+	f.HasLookup, f.Lookup, f.AskedAt = true, &decide.Result{Proof: decide.Absent}, f.Now
+	step := decide.Next(f)
+	c.Check = "it stays on hold, unless Target.InDoubt decides."
+	switch {
+	case step.Verb == decide.Send && !c.MayHaveArrived:
+		c.Check = "The worker tries to send it."
+		return
+	case !c.MayHaveArrived:
+		c.Check = "The worker records that it has expired."
+		return
+	case step.Verb == decide.Send:
+		c.Check = "it is sent again: " + step.Message + "."
+	case step.Verb == decide.Reject:
+		c.Check = "it expires without an effect."
+	case step.Reason == receipt.ReasonInFlight:
+		c.Check = "it is sent again once the last request can no longer arrive."
+	}
+	c.Check = "If " + c.Service + " can be asked and has a result, that is recorded. Otherwise " + c.Check
+}
+
+// CheckNow stands for a worker's check where a decision is expected.
+const CheckNow = "check"
+
+// Allows reports whether a decision, or [CheckNow], is possible. c may be nil.
+func (c *Case) Allows(decision string) bool {
+	switch {
+	case c == nil || c.ID == "":
+		return false
+	case decision == history.Retry:
+		return c.NoRetry == ""
+	case decision == CheckNow:
+		return c.Check != ""
+	}
+	return true
+}
+
+// Choices returns the decisions to offer. A request that has not arrived needs no finding: a
+// worker sends it, unless it is canceled.
+func (c *Case) Choices() []Choice {
+	if c == nil || c.ID == "" {
+		return nil
+	}
+	all := Choices(c.Service, c.Safe, c.Risk, c.NoRetry == "")
+	if !c.MayHaveArrived {
+		all[0].Label = "It was done another way"
+		return all[:1]
+	}
+	return all
+}
+
+// Choice is a decision that an operator can make.
+type Choice struct {
+	Value, Label, Button string
+	Effect               string // the consequence
+	Safe, Risk           string // why a retry cannot take effect twice, or how it can
+	IfWrong              string // how to repair it
+}
+
+// Choices returns the decisions about a request that may have arrived.
+func Choices(service, safe, risk string, withRetry bool) []Choice {
+	all := []Choice{
+		{Value: history.Confirm, Label: "It happened", Button: "Mark as done", Effect: "Nothing is sent, and the job continues."},
+		{Value: history.Reject, Label: "It did not happen. Do not send it", Button: "Reject it", Effect: "The job continues without it."},
+	}
+	if withRetry {
+		all = append(all, Choice{
+			Value: history.Retry, Label: "It did not happen. Send it again", Button: "Send again", Effect: "A worker repeats the same request.", Safe: safe, Risk: risk,
+		})
+	}
+	for i := range all {
+		all[i].IfWrong = IfWrong(all[i].Value, service)
+	}
+	return all
 }
 
 // Clues help an operator find a request in the service's records.
@@ -40,154 +190,35 @@ type Clues struct {
 	Fields      []Field // of the body
 }
 
-// Choice is a decision that an operator can make.
-type Choice struct {
-	Value, Label, Button string
-	Effect               string // the consequence
-	Safe, Risk           string // why a retry cannot take effect twice, or how it can
-	IfWrong              string // how to repair it
-}
+var passwordName = regexp.MustCompile(`(?i)pass(w|$)|pwd|secret|api.?key|access.?token`)
 
-// Case returns the job's hold, or nil if it has none.
-func (s *Timeline) Case() *Case {
-	if s.Err != nil {
-		return &Case{
-			Service: "The service", Reason: receipt.ReasonCorruptHistory, Who: Developer,
-			Title: byReason[receipt.ReasonCorruptHistory].title, Next: byReason[receipt.ReasonCorruptHistory].next, Why: []string{Line(s.Err.Error(), 500)},
-		}
+// cluesOf returns the values that an operator can search for.
+func cluesOf(a *history.Action) Clues {
+	req := RequestOf(a)
+	c := Clues{Words: Line(a.Hold.Where, 1000), Fields: distinctive(Fields(req.Intent), 8)}
+	if c.Key, c.In = sentKey(a, &req); c.Key != "" {
+		c.Caution = ServiceName(req.Target) + " may not show this ID. If a search for it finds nothing, that proves nothing."
 	}
-	a := s.Open()
-	if a == nil || a.Status != history.Held && a.Conflict == "" {
-		return nil
-	}
-	c := &Case{ID: a.Hold, Service: Service(a.Target()), Reason: receipt.Reason(a.Reason.Reason), Since: time.UnixMilli(a.HeldMS).UTC()}
-	c.Request, _ = a.Request() // already validated with the history
-	if a.Conflict != "" {
-		c.ID, c.Reason, c.Since = "", receipt.ReasonDuplicateEffect, time.UnixMilli(a.SettledMS).UTC()
-		c.Why = []string{Line(a.Conflict, 300)}
-	}
-	w := wordsOf(c.Reason, a.Reason.Manual)
-	c.Who, c.Title, c.Next = w.who, named(w.title, a.Target()), named(w.next, a.Target())
-	c.Clues = cluesOf(a, &c.Request)
-	if c.ID != "" {
-		c.explain(s, a)
-	}
-	return c
-}
-
-// explain fills in the known facts and the consequences of each decision.
-func (c *Case) explain(s *Timeline, a *history.Action) {
-	saved := Clock(time.UnixMilli(a.EmittedMS), s.Now) + ": The request was saved."
-	switch {
-	case s.sent(a.ID):
-		c.Why = append(c.Why, saved+" Then it was sent.")
-	case a.Sent:
-		c.Why = append(c.Why, saved+" Then the process ended. It may have been sent.")
-	default:
-		c.Unsent = true
-		c.Why = append(c.Why, saved+" "+c.Service+" has not processed it.")
-	}
-	c.Why = append(c.Why, Clock(c.Since, s.Now)+": "+held(a, c.Service))
-
-	terms := c.Request.Terms
-	until := time.UnixMilli(a.SendableMS).Add(min(terms.Kept(), 1000*24*time.Hour))
-	// The worker knows the current contract, which may promise less than the recorded one.
-	distrusted := c.Reason == receipt.ReasonKeyExpired || c.Reason == receipt.ReasonUnsafeRetry || c.Reason == receipt.ReasonNoLookup
-	otherwise := "it stays on hold, and nothing is sent."
-	switch {
-	case c.Unsent:
-		c.Safe = "No request has taken effect so far."
-	case (terms.Repeatable || terms.KeyTTL > 0 && s.Now.Before(until)) && distrusted:
-		c.Risk = "The worker no longer relies on " + c.Service + " to detect a duplicate."
-	case terms.Repeatable:
-		c.Safe, otherwise = "This request may be repeated.", "it is sent again, which is safe."
-	case terms.KeyTTL > 0 && s.Now.Before(until):
-		c.Safe = "Safe until " + Clock(until, s.Now) + ": " + c.Service + " detects duplicates."
-		otherwise = "it is sent again. That is safe until " + Clock(until, s.Now) + "."
-	case terms.KeyTTL > 0:
-		c.Risk = c.Service + " detects duplicates for " + Age(terms.KeyTTL) + " only, and may have forgotten the first request."
-	default:
-		c.Risk = c.Service + " does not detect duplicates, and the first request may still arrive."
-		if terms.Settles > 0 {
-			otherwise = "it is sent again once the first request can no longer arrive."
-		}
-	}
-	if a.FreeNext() {
-		otherwise = "it is sent again, as was decided before."
-	}
-	switch {
-	case a.Reason.Manual:
-	case c.Unsent:
-		c.Check = "The worker tries to send it."
-	default:
-		c.Check = "If " + c.Service + " has a record, the request is marked as done. If not, " + otherwise
-	}
-	c.Choices = Choices(c.Service, c.Safe, c.Risk)
-	if c.Reason == receipt.ReasonConflict { // a retry would cause the same conflict
-		c.Choices = c.Choices[:2]
-	}
-}
-
-// Choices returns the three decisions, the retry last.
-func Choices(service, safe, risk string) []Choice {
-	all := []Choice{
-		{Value: detail.Confirm, Label: "It happened", Button: "Mark as done", Effect: "Nothing is sent, and the job continues."},
-		{Value: detail.Reject, Label: "It did not happen. Cancel it", Button: "Cancel it", Effect: "It is never sent, and the job continues."},
-		{Value: detail.Retry, Label: "It did not happen. Send it again", Button: "Send again", Effect: "A worker repeats the same request.", Safe: safe, Risk: risk},
-	}
-	for i := range all {
-		all[i].IfWrong = IfWrong(all[i].Value, service)
-	}
-	return all
-}
-
-// IfWrong says how to repair a wrong decision.
-func IfWrong(decision, service string) string {
-	switch decision {
-	case detail.Confirm:
-		return "If it did not happen after all, do it by hand at " + service + ": it is never sent again."
-	case detail.Reject:
-		return "If it happened after all, undo it at " + service + "."
-	}
-	return "If it happens twice, undo one of the two at " + service + "."
-}
-
-// sent reports whether a request of the action is known to have been sent.
-func (s *Timeline) sent(action string) bool {
-	for i := range s.Records {
-		e := &s.Records[i].Event
-		if e.Type == store.HoldUnknown && e.ActionID == action {
-			if h, err := detail.ParseHold(e.Detail); err == nil && !h.Unsent {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-var password = regexp.MustCompile(`(?i)pass(w|$)|pwd|secret|api.?key|access.?token`)
-
-// cluesOf returns the values that an operator can search for. It omits the action's
-// ID if the service never received it, because the operator could mistake an empty
-// result for proof that the request had no effect.
-func cluesOf(a *history.Action, req *detail.Request) (c Clues) {
-	key := cmp.Or(req.Terms.Key, a.ID)
-	switch {
-	case a.Reason.KeyHeader != "" && req.Terms.KeyHeader != "-": // the contract may have changed since the request
-		c.Key, c.In = key, "header "+cmp.Or(req.Terms.KeyHeader, "Idempotency-Key")
-	case strings.Contains(string(req.Payload), key):
-		c.Key, c.In = key, "body"
-	case strings.Contains(req.Path, key):
-		c.Key, c.In = key, "path"
-	}
-	if c.Key != "" {
-		c.Caution = Service(req.Target) + " may not show this ID. If a search for it finds nothing, that proves nothing."
-	}
-	c.Words = Line(a.Reason.Where, 1000)
-	if u, err := url.Parse(a.Reason.Where); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" {
+	u, err := url.Parse(a.Hold.Where)
+	isWeb := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if isWeb && u.Host != "" {
 		// A parameter such as "key" stays. It may be what the link searches for.
-		c.Words, c.Link = "", headers.RedactFunc(u.String(), func(name, _ string) bool { return password.MatchString(name) })
+		c.Words, c.Link = "", headers.RedactFunc(u.String(), func(name, _ string) bool { return passwordName.MatchString(name) })
 	}
-	c.Fields = Distinctive(Fields(req.Intent), 8)
 	return c
+}
+
+// sentKey returns the action's idempotency key, and the part of the request that had it. They are
+// empty if the service never received the key: an operator could mistake a search without results
+// for proof that the request had no effect.
+func sentKey(a *history.Action, req *history.Request) (key, part string) {
+	switch key = cmp.Or(req.Terms.Key, a.ID); {
+	case a.Hold.KeyHeader != "" && req.Terms.KeyHeader != "-": // the contract may have changed since the request
+		return key, "header " + cmp.Or(req.Terms.KeyHeader, "Idempotency-Key")
+	case strings.Contains(string(req.Payload), key):
+		return key, "body"
+	case strings.Contains(req.Path, key):
+		return key, "path"
+	}
+	return "", ""
 }

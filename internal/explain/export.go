@@ -9,49 +9,57 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/receipt"
 )
 
 // columns lists the columns of an export, which has one row per job.
 var columns = []string{
-	"service", "state", "reason", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
-	"reference", "message", "decision", "decided_by", "decided_at", "why",
+	"target", "state", "reason", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
+	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue",
 }
 
-// row returns the exported values of a job. If hide is true, it omits the contents
+// exportRow returns the exported values of a job. If hide is true, it omits the contents
 // of requests and responses.
-func (s *Timeline) row(hide bool) map[string]string {
-	row := map[string]string{"state": string(s.State()), "job": s.Job}
-	if a := s.Last(); a != nil {
-		req, _ := a.Request() // already validated with the history
-		row["service"], row["id_at_service"], row["method"], row["path"] = req.Target, cluesOf(a, &req).Key, req.Method, req.Path
-		row["requested"] = time.UnixMilli(a.EmittedMS).UTC().Format(time.RFC3339)
-		if a.Status == history.Held {
-			row["reason"] = a.Reason.Reason
+func exportRow(t *Timeline, hide bool) map[string]string {
+	row := map[string]string{"state": string(t.State()), "job": t.ID}
+	setTime := func(column string, at time.Time) {
+		if !at.IsZero() {
+			row[column] = at.UTC().Format(time.RFC3339)
 		}
-		if a.Conflict != "" {
-			row["reason"] = string(receipt.ReasonDuplicateEffect)
+	}
+	if a := t.Subject(); a != nil {
+		req := RequestOf(a)
+		row["target"], row["method"], row["path"] = req.Target, req.Method, req.Path
+		row["id_at_service"], _ = sentKey(a, &req)
+		setTime("requested", time.UnixMilli(a.EmittedMS))
+		setTime("expires", req.Expires)
+		outcome := engine.Recorded(t.Job, a)
+		if a.Status != history.Requested {
+			row["reason"] = string(outcome.Reason)
+		}
+		if a.Status.Open() && a.Accepted != "" {
+			setTime("pending_since", time.UnixMilli(a.AcceptedMS))
+			setTime("next_check", t.due)
+			setTime("overdue", a.Overdue())
+		}
+		if StateOf(a) == Canceled {
+			row["decision"], row["decided_by"], row["why"] = "cancel", a.By, a.Hold.Message
+			setTime("decided_at", outcome.Since)
 		}
 		if !hide {
 			fields := Fields(req.Intent)
-			_, row["amount"], row["currency"] = Amount(fields)
-			for _, f := range fields {
-				row["request"] += f.Name + ": " + f.Value + "; "
-			}
-			row["request"], row["name"] = strings.TrimSuffix(row["request"], "; "), Party(fields)
-			if a.Status != history.Confirmed {
-				row["message"] = a.Reason.Message
-			}
-			row["reference"] = cmp.Or(detail.Reference(a.Receipt), a.Reference)
+			_, row["amount"], row["currency"] = amountOf(fields)
+			row["request"], row["name"], row["message"] = JoinFields(fields), partyOf(fields), outcome.Message
+			row["reference"] = cmp.Or(a.OperatorReference, a.Reference)
 		}
 	}
-	if s.Err != nil {
-		row["message"] = s.Err.Error()
+	if t.Err != nil {
+		row["message"] = t.Err.Error()
 	}
-	if d := s.Decision(); d != nil {
-		row["decision"], row["decided_by"], row["decided_at"], row["why"] = d.Decision, d.By, d.At.Format(time.RFC3339), d.Reason
+	if d := t.Decision(); d != nil && (d == t.decision || row["decision"] == "") {
+		row["decision"], row["decided_by"], row["why"] = d.Decision, d.By, d.Reason
+		setTime("decided_at", d.At)
 	}
 	for name, value := range row {
 		row[name] = Line(value, 2000)
@@ -65,8 +73,8 @@ func (s *Timeline) row(hide bool) map[string]string {
 func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) error) error {
 	if asJSON {
 		before, end := "[\n", "[]\n"
-		err := each(func(s *Timeline) error {
-			text, err := detail.Encode(s.row(hide))
+		err := each(func(t *Timeline) error {
+			text, err := history.Encode(exportRow(t, hide))
 			if err == nil {
 				_, err = io.WriteString(w, before+text)
 			}
@@ -81,10 +89,10 @@ func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) err
 	table := csv.NewWriter(w)
 	err := table.Write(columns)
 	if err == nil {
-		err = each(func(s *Timeline) error {
-			row, cells := s.row(hide), make([]string, len(columns))
+		err = each(func(t *Timeline) error {
+			row, cells := exportRow(t, hide), make([]string, len(columns))
 			for i, name := range columns {
-				cells[i] = harmless(row[name])
+				cells[i] = escapeFormula(row[name])
 			}
 			return table.Write(cells)
 		})
@@ -93,8 +101,8 @@ func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) err
 	return errors.Join(err, table.Error())
 }
 
-// harmless escapes a text that a spreadsheet would interpret as a formula.
-func harmless(text string) string {
+// escapeFormula escapes a text that a spreadsheet would interpret as a formula.
+func escapeFormula(text string) string {
 	if text != "" && strings.ContainsRune("=+-@", rune(text[0])) {
 		if _, err := strconv.ParseFloat(text, 64); err != nil {
 			return "'" + text

@@ -1,171 +1,199 @@
 package explain
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sort"
-	"sync"
+	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
 // Query selects open jobs. The zero Query selects all holds.
 type Query struct {
-	States         []store.State // defaults to held
-	Target, Reason string
-	Auto           *bool       // whether the hold may resolve automatically; nil selects both
-	Job            string      // a part of the job ID
-	Before         time.Time   // if set, only requests recorded up to then
-	After          store.Entry // the last entry of the previous page
+	State string // one of [OpenStates]; defaults to held
+	// Target is a target's name or its first parts: bank selects bank and bank/tenant-17, but not
+	// banking. With a * at its end, it selects every name that begins with the rest.
+	Target string
+	Reason string
+	Auto   *bool       // whether the hold may resolve automatically; nil selects both
+	Job    string      // a part of the job ID
+	Before time.Time   // if set, only requests recorded up to then
+	After  store.Entry // the last entry of the previous page
 }
 
-func (q Query) filter() store.Filter {
-	f := store.Filter{States: q.States, Target: q.Target, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
-	f.Manual = q.Auto != nil && !*q.Auto && automatic(q.Reason, false)
-	if f.States == nil {
-		f.States = []store.State{store.Held}
+// OpenStates returns the names of the states of open jobs, in the order of their numbers.
+func OpenStates() (names []string) {
+	for state := range store.Ended {
+		names = append(names, state.String())
 	}
-	return f
+	return names
 }
 
-// automatic reports whether a worker may resolve a hold without an operator.
-func automatic(reason string, manual bool) bool {
-	return wordsOf(receipt.Reason(reason), manual).who == Worker
-}
-
-// Entries returns at most limit entries that match the query, the oldest request first.
-func (q Query) Entries(ctx context.Context, log store.Store, limit int) (all []store.Entry, err error) {
-	f := q.filter()
-	for f.Limit = limit; ; f.Limit = 1000 {
-		page, err := log.List(ctx, f)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range page {
-			if q.Auto == nil || *q.Auto == automatic(e.Reason, e.Due.IsZero()) {
-				all = append(all, e)
-			}
-		}
-		if len(all) >= limit || len(page) < f.Limit {
-			return all[:min(limit, len(all))], nil
-		}
-		f.After = page[len(page)-1]
-	}
-}
-
-// Page is like [Query.Entries] for holds. A store can't filter by Auto, so Page lists each
-// reason in o separately. Otherwise a few matches among many holds would take long to find.
-func (q Query) Page(ctx context.Context, log store.Store, o *Overview, limit int) (all []store.Entry, err error) {
-	if q.Auto == nil {
-		return q.Entries(ctx, log, limit)
-	}
-	reasons := map[string]bool{}
-	for _, g := range q.Groups(o) {
-		reasons[string(g.Reason)] = true
-	}
-	for q.Reason = range reasons {
-		some, err := q.Entries(ctx, log, limit)
-		if err != nil || q.Reason == "" { // the empty reason selects all
-			return some, err
-		}
-		all = append(all, some...)
-	}
-	slices.SortFunc(all, func(a, b store.Entry) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Job, b.Job)) })
-	return all[:min(limit, len(all))], nil
-}
-
-// Count returns how many jobs match the query, on all pages.
-func (q Query) Count(ctx context.Context, log store.Store) (n int, err error) {
-	q.After = store.Entry{}
-	groups, err := log.Count(ctx, q.filter())
-	for _, g := range groups {
-		if q.Auto == nil || *q.Auto == automatic(g.Reason, g.Manual) {
-			n += g.Jobs
-		}
-	}
-	return n, err
-}
-
-// Groups returns the groups whose holds may match the query.
-func (q Query) Groups(o *Overview) []*Group {
-	return slices.DeleteFunc(slices.Concat(o.Need, o.Auto), func(g *Group) bool {
-		return q.Target != "" && q.Target != g.Target || q.Reason != "" && q.Reason != string(g.Reason) || q.Auto != nil && *q.Auto != (g.Who == Worker)
-	})
-}
-
-// Each calls fn for every job that matches the query, the oldest request first.
-func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
-	return q.each(ctx, log, func(*store.History) bool { return true }, fn)
-}
-
-// each is like Each, but skips the histories that are not wanted. It reads ahead while fn runs.
-func (q Query) each(ctx context.Context, log store.Store, wanted func(*store.History) bool, fn func(*Timeline) error) error {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	var ahead []chan []viewed
-	for more := true; more || len(ahead) > 0; ahead = ahead[1:] {
-		for more && len(ahead) < 2 {
-			entries, err := q.Entries(ctx, log, batch)
-			if err != nil {
-				return err
-			}
-			if more = len(entries) == batch; more {
-				q.After = entries[batch-1]
-			}
-			read := make(chan []viewed, 1)
-			wg.Go(func() { read <- viewAll(ctx, log, JobsOf(entries)) })
-			ahead = append(ahead, read)
-		}
-		for _, v := range <-ahead[0] {
-			if v.err == nil && (v.Events == 0 || !wanted(&v.History)) { // without events, it was deleted since
-				continue
-			}
-			s := v.tell()
-			if s.unread {
-				return s.Err
-			}
-			if err := fn(s); err != nil {
-				return err
-			}
-		}
+// Check returns an error if the query has an unknown state or reason. It would seem to match nothing.
+func (q Query) Check() error {
+	switch {
+	case q.State != "" && !slices.Contains(OpenStates(), q.State):
+		return fmt.Errorf("unknown state %.40q of an open job: use one of %s", q.State, strings.Join(OpenStates(), ", "))
+	case q.Reason != "" && !slices.Contains(HoldReasons(), q.Reason):
+		return fmt.Errorf("unknown reason %.40q of a hold: use one of %s", q.Reason, strings.Join(HoldReasons(), ", "))
 	}
 	return nil
 }
 
-// Largest returns the n matching requests with the largest amounts. The index has no amounts,
-// so it reads every match. It calls progress with the number of jobs that it has read.
+// SelectsHolds reports whether the query's state is held.
+func (q Query) SelectsHolds() bool { return q.state() == store.Held }
+
+func (q Query) state() store.State {
+	if i := slices.Index(OpenStates(), q.State); i >= 0 {
+		return store.State(i)
+	}
+	return store.Held
+}
+
+// filter returns what a store can select. It can't match a part of a target, which may be sealed.
+func (q Query) filter() store.Filter {
+	return store.Filter{States: []store.State{q.state()}, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
+}
+
+// matches reports whether the query selects jobs with these properties.
+func (q Query) matches(g store.Group) bool {
+	if q.Auto != nil && *q.Auto != decide.AutoResolves(receipt.Reason(g.Reason), g.Manual) {
+		return false
+	}
+	hasReason := q.Reason == "" || q.Reason == g.Reason
+	return g.State == q.state() && hasReason && q.matchesTarget(g.Target)
+}
+
+// matchesTarget compares whole parts of the name, so that a decision about bank/tenant-1 is none
+// about bank/tenant-10.
+func (q Query) matchesTarget(target string) bool {
+	prefix, anyRest := strings.CutSuffix(q.Target, "*")
+	rest, hasPrefix := strings.CutPrefix(target, prefix)
+	if !hasPrefix {
+		return false
+	}
+	if anyRest || prefix == "" || rest == "" {
+		return true
+	}
+	return strings.ContainsAny(prefix[len(prefix)-1:]+rest[:1], separators)
+}
+
+// eachBatch calls fn with the entries that match the query, the oldest request first. fn may
+// return errEnough.
+func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.Entry) error) error {
+	f := q.filter()
+	for f.Limit = 1000; ; {
+		page, err := log.List(ctx, f)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		isLast := len(page) < f.Limit
+		f.After = page[len(page)-1]
+		page = slices.DeleteFunc(page, func(e store.Entry) bool {
+			return !q.matches(store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()})
+		})
+		for batch := range slices.Chunk(page, batchSize) {
+			if err := fn(batch); errors.Is(err, errEnough) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
+		if isLast {
+			return nil
+		}
+	}
+}
+
+// Entries returns at most limit entries that match the query, the oldest request first.
+func (q Query) Entries(ctx context.Context, log store.Store, limit int) (entries []store.Entry, err error) {
+	err = q.eachBatch(ctx, log, func(batch []store.Entry) error {
+		if entries = append(entries, batch...); len(entries) >= limit {
+			return errEnough
+		}
+		return nil
+	})
+	return entries[:min(limit, len(entries))], err
+}
+
+// ReadEntries is like [ReadAll] for entries of the index.
+func ReadEntries(ctx context.Context, log store.Store, entries []store.Entry) []*Timeline {
+	jobs := make([]string, len(entries))
+	for i, e := range entries {
+		jobs[i] = e.Job
+	}
+	timelines := ReadAll(ctx, log, jobs...)
+	for i, t := range timelines {
+		t.due = entries[i].Due
+	}
+	return timelines
+}
+
+// Count returns how many jobs match the query, on all pages.
+func (q Query) Count(ctx context.Context, log store.Store) (int, error) {
+	q.After = store.Entry{}
+	counts, err := log.Count(ctx, q.filter())
+	return (&Overview{counts}).Jobs(q), err
+}
+
+// Each calls fn for every job that matches the query, on all pages, the oldest request first.
+func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+	q.After = store.Entry{}
+	return q.eachBatch(ctx, log, func(entries []store.Entry) error {
+		for _, t := range ReadEntries(ctx, log, entries) {
+			if errors.Is(t.Err, ErrNoJob) { // it was deleted since
+				continue
+			}
+			if t.unread {
+				return t.Err
+			}
+			if err := fn(t); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// progressEvery is how many jobs are read between two reports of progress.
+const progressEvery = 2000
+
+// Largest returns the n matching requests with the largest absolute amounts. The index has no
+// amounts, so it reads every match. It calls progress with the number of jobs that it has read.
 func (q Query) Largest(ctx context.Context, log store.Store, n int, progress func(int)) (top []*Timeline, err error) {
 	var amounts []float64
 	read := 0
-	q.After = store.Entry{}
-	err = q.each(ctx, log, func(h *store.History) bool {
+	err = q.Each(ctx, log, func(t *Timeline) error {
 		if read++; read%progressEvery == 0 {
 			progress(read)
 		}
-		return len(top) < n || slices.ContainsFunc(h.Records, func(r store.Record) bool {
-			return r.Type == store.ActionRequested && amountOf(r.ActionID, r.Detail) > amounts[n-1]
-		})
-	}, func(s *Timeline) error {
-		amount := 0.0
-		if a := s.Last(); a != nil {
-			amount = amountOf(a.ID, a.Detail)
+		var amount float64
+		if a := t.Subject(); a != nil {
+			amount, _, _ = amountOf(Fields(RequestOf(a).Intent))
+			amount = math.Abs(amount)
 		}
 		at, keep := sort.Search(len(top), func(i int) bool { return amounts[i] < amount }), min(len(top)+1, n)
-		top, amounts = slices.Insert(top, at, s)[:keep], slices.Insert(amounts, at, amount)[:keep]
+		top, amounts = slices.Insert(top, at, t)[:keep], slices.Insert(amounts, at, amount)[:keep]
 		return nil
 	})
 	return top, err
 }
 
-// amountOf returns the absolute amount of a recorded request, so that refunds sort
-// by size too.
-func amountOf(action, request string) float64 {
-	req, _ := detail.ParseRequest(action, request) // a damaged request has no amount
-	amount, _, _ := Amount(Fields(req.Intent))
-	return math.Abs(amount)
+// Select returns the matching holds for a decision, or for [CheckNow]. It leaves out holds that
+// began after until, in Unix milliseconds by the log's clock.
+func (q Query) Select(ctx context.Context, log store.Store, decision string, until int64) (*Selection, error) {
+	s := &Selection{Decision: decision}
+	return s, q.Each(ctx, log, func(t *Timeline) error {
+		if c := CaseOf(t); c != nil && c.Since.UnixMilli() <= until {
+			s.Add(t, c)
+		}
+		return nil
+	})
 }

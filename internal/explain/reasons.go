@@ -1,90 +1,88 @@
 package explain
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Who identifies the party that can resolve a hold.
-type Who uint8
+// wording says what is wrong with a held request, and what to do. A # stands for the service.
+type wording struct{ title, next string }
 
-// The parties.
-const (
-	Operator  Who = iota // finds out what happened, and decides
-	Settings             // must be repaired; then the worker continues
-	Developer            // must investigate before a decision can help
-	Worker               // checks again automatically
-)
+const checkRecords = "Check its records, then decide."
 
-// words describe a reason. A # stands for the service.
-type words struct {
-	who         Who
-	title, next string
-}
-
-const look = "Check its records, then decide."
-
-var byReason = map[receipt.Reason]words{
-	receipt.ReasonUnsafeRetry: {
-		Operator, "# has no record, and a retry is not safe.",
-		"It does not detect duplicates, and the request may still arrive. " + look,
+var holdWording = map[receipt.Reason]wording{
+	receipt.ReasonTransport:   {"# gave no clear response.", "The worker checks again automatically."},
+	receipt.ReasonThrottled:   {"# is throttling requests.", "The worker retries automatically."},
+	receipt.ReasonUnreachable: {"# could not be reached.", "The worker retries automatically."},
+	receipt.ReasonInFlight:    {"# may still be working on it.", "The worker checks again automatically."},
+	receipt.ReasonAuth: {
+		"The credentials for # do not work.",
+		"Renew them. After status 401, all requests then go out within a minute, or within 15 if they have failed for hours. After status 403, have them checked.",
 	},
-	receipt.ReasonNoLookup:   {Operator, "# cannot be asked what it did.", "It may have received the request. " + look},
-	receipt.ReasonKeyExpired: {Operator, "Too old for a safe retry.", "# may have forgotten the request. " + look},
-	receipt.ReasonUnclearRefusal: {
-		Operator, "# refused, but perhaps not permanently.", "Read its response, then decide.",
+
+	receipt.ReasonUnknownTarget: {"A target of # is not configured in the program.", "Add it. The worker then continues automatically."},
+	receipt.ReasonMissingCredentials: {
+		"The request to # had a secret that the log does not keep.", "Have Target.Auth set it. The worker then continues automatically.",
 	},
-	receipt.ReasonMaxAttempts: {Operator, "# gave no clear response after several attempts.", look},
-	receipt.ReasonConflict: {
-		Developer, "# has a different request with this ID.", "A retry cannot help. A developer must find out which request is right.",
-	},
+
+	receipt.ReasonUnsafeRetry:    {"# has no record, and a retry is not safe.", "The request may still arrive. " + checkRecords},
+	receipt.ReasonNoLookup:       {"# cannot be asked what it did.", "It may have received the request. " + checkRecords},
+	receipt.ReasonKeyExpired:     {"Too old for a safe retry.", "# may have forgotten the idempotency key. " + checkRecords},
+	receipt.ReasonUnclearRefusal: {"# refused, but its contract does not call that final.", "Read its response, then decide."},
+	receipt.ReasonForbidden:      {"# denied access, but may have processed the request.", "Correct the permissions. " + checkRecords},
+	receipt.ReasonRetryRejected:  {"# refused one attempt, but the first request may have arrived.", checkRecords},
+	receipt.ReasonOverdue:        {"# accepted the request, but its result is overdue.", "It is never sent again. Ask # for the result, then decide."},
+	receipt.ReasonExpired:        {"The request has expired, but may have arrived at # before.", "It is never sent again. " + checkRecords},
+	receipt.ReasonRestored:       {"The log was restored from an older copy.", "# may have received the request since. " + checkRecords},
+
+	receipt.ReasonConflict: {"# has a different request with this ID.", "A retry cannot help. A developer must find out which request is right."},
 	receipt.ReasonUnexpectedResponse: {
-		Developer, "# sent a response that its contract does not describe.", "A developer must investigate. If you know what happened, you can decide.",
+		"# sent a response that its contract does not describe.", "A developer must investigate. If you know what happened, you can decide.",
 	},
 	receipt.ReasonDuplicateEffect: {
-		Developer, "This may have happened twice.", "The receipts contradict each other. Check the records of #, and undo one effect if there are two.",
+		"The evidence about this request contradicts itself.", "It may have happened twice, or despite a rejection. Check the records of #, and undo what is not wanted.",
 	},
-	receipt.ReasonCorruptHistory: {
-		Developer, "This job's history is damaged.", "Nothing more is sent, and no decision is possible here. A developer must investigate.",
-	},
-	receipt.ReasonAuth: {
-		Settings, "# rejects the credentials.", "Renew them in the program's configuration. The worker then continues automatically.",
-	},
-	receipt.ReasonUnknownTarget: {
-		Settings, "# is not configured in the program.", "Add the target. The worker then continues automatically.",
-	},
-	receipt.ReasonTransport:   {Worker, "# gave no clear response.", "The worker checks again automatically."},
-	receipt.ReasonThrottled:   {Worker, "# is throttling requests.", "The worker retries automatically."},
-	receipt.ReasonUnreachable: {Worker, "# could not be reached.", "The worker retries automatically."},
-	receipt.ReasonInFlight:    {Worker, "# may still be working on it.", "The worker checks again automatically."},
+	receipt.ReasonCorruptHistory: {"This job's history is damaged.", "Nothing more is sent, and no decision is possible. A developer must investigate."},
 	"untrusted": { // see store/sealed
-		Developer, "The log has an entry that is not genuine.", "It was written without the keys, or its key is missing. A developer must investigate.",
+		"The log has an entry that is not genuine.", "It was written without the keys, or its key is missing. A developer must investigate.",
 	},
 }
 
-// Reasons returns all reasons, in order.
-func Reasons() (all []string) {
-	for r := range byReason {
-		all = append(all, string(r))
-	}
-	slices.Sort(all)
-	return all
+// rejections has the state and the description of a rejected action. A # stands for the service.
+var rejections = map[receipt.Reason]struct {
+	state State
+	text  string
+}{
+	receipt.ReasonRejected: {Refused, "# refused the request. It had no effect."},
+	receipt.ReasonCanceled: {Canceled, "The request was canceled before # processed it. It is never sent."},
+	receipt.ReasonExpired:  {Expired, "The request expired without an effect at #. It is never sent."},
 }
 
-// wordsOf returns the description of a reason. manual means that no worker can
-// resolve the hold.
-func wordsOf(reason receipt.Reason, manual bool) words {
-	w, known := byReason[reason]
+// HoldReasons returns the reasons of holds, sorted.
+func HoldReasons() (names []string) {
+	for _, reason := range slices.Sorted(maps.Keys(holdWording)) {
+		names = append(names, string(reason))
+	}
+	return names
+}
+
+// describeHold says what is wrong with a hold, and what to do about it.
+func describeHold(reason receipt.Reason, target string, autoResolves bool) (title, next string) {
+	w, known := holdWording[reason]
 	switch {
 	case !known:
-		return words{Developer, "The log has a reason that this program does not know: " + Line(string(reason), 40) + ".", "A later version may know it."}
-	case w.who == Worker && manual:
-		w.who, w.next = Operator, "It cannot be asked what it did. "+look
+		return "The log has a reason that this program does not know: " + Line(string(reason), 40) + ".", "A later version may know it."
+	case decide.AutoResolves(reason, false) && !autoResolves: // the usual advice is to wait
+		w.next = "It cannot be asked what it did. " + checkRecords
 	}
-	return w
+	return withService(w.title, target), withService(w.next, target)
 }
 
-// named replaces each # with the service's name.
-func named(text, target string) string { return strings.ReplaceAll(text, "#", Service(target)) }
+// withService replaces each # with the name of the target's service.
+func withService(text, target string) string {
+	return strings.ReplaceAll(text, "#", ServiceName(target))
+}

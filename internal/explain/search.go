@@ -3,28 +3,234 @@ package explain
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"html"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
-// progressEvery is how many jobs are read between two reports of progress.
-const progressEvery = 2000
-
-// Search looks for jobs in the whole log. The zero Search matches all open jobs.
+// Search looks for jobs in the whole log. The zero Search matches all jobs.
 type Search struct {
-	Text    string    // in a job ID, an action ID, a request, a response or a decision, in any case
-	Hide    bool      // whether to ignore requests and responses
-	Ended   bool      // whether to include jobs that have ended
-	Decided time.Time // if set, the results are the decisions of operators since then
+	Text     string         // in a job ID, an action ID, a request, a response or a decision, in any case
+	Hide     bool           // whether to ignore requests and responses
+	OpenOnly bool           // whether to leave out jobs that have ended
+	Rejected receipt.Reason // if set, the results are the actions that were rejected for this reason
+	Decided  time.Time      // if set, the results are the operators' decisions about holds since then
+}
 
-	// The remaining fields apply only to [Search.Run].
-	Limit    int                                   // maximum number of results
-	Time     time.Duration                         // maximum duration; the result may be incomplete
-	Progress func(searched int, first []*Timeline) // if not nil, gets each of the first few results once
+// hit is a result whose history is not interpreted yet.
+type hit struct {
+	job, action string // action is empty for the whole job
+	exact       bool   // whether the hit is one event of that action
+	decision    *Decision
+	ms          int64 // time of that event, or of the job's last request
+	held        bool
+}
+
+// focus makes the hit the subject of its job's timeline.
+func (h *hit) focus(t *Timeline) *Timeline {
+	// The text of a search may be in any action, but an operator must see the open one.
+	isSettled := t.Job.Open() == nil && t.Job.Conflicted() == nil
+	if t.decision = h.decision; h.exact || isSettled {
+		t.subject = t.Job.Action(h.action)
+	}
+	return t
+}
+
+// Each calls fn for every result, without keeping them in memory.
+func (s Search) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+	return s.scan(ctx, log, func(h store.History) error {
+		for _, hit := range s.hits(&h) {
+			if err := fn(hit.focus(NewTimeline(h))); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// maxSearchTime limits [Search.Run]. A log may have millions of jobs.
+const maxSearchTime = time.Minute
+
+// Run returns the latest results, at most limit. It calls progress with the number of jobs that it
+// has searched, and with each of the first few results once. Even after an error, it returns what
+// it has found.
+func (s Search) Run(ctx context.Context, log store.Store, limit int, progress func(searched int, first []*Timeline)) (*Found, error) {
+	const maxEarly = 20
+	f, begun := &Found{search: s, limit: limit, bulk: map[[3]string]*Bulk{}}, time.Now()
+	var early []*Timeline
+	add := func(hits ...hit) error {
+		if time.Since(begun) > maxSearchTime {
+			return errEnough
+		}
+		if f.add(hits); f.Searched%progressEvery == 0 {
+			progress(f.Searched, early)
+			early = nil
+		}
+		return nil
+	}
+	var err error
+	if browser, ok := s.decisionIndex(log); ok && s.Text == "" { // no history need be read
+		err = s.scanDecisions(ctx, browser, func(job string, d *Decision) error {
+			return add(hit{job: job, action: d.action, exact: true, decision: d, ms: d.At.UnixMilli()})
+		})
+	} else {
+		err = s.scan(ctx, log, func(h store.History) error {
+			hits := s.hits(&h)
+			if len(hits) > 0 && f.Matches < maxEarly {
+				early = append(early, hits[0].focus(NewTimeline(h)))
+			}
+			return add(hits...)
+		})
+	}
+	if f.Complete = err == nil; errors.Is(err, errEnough) {
+		err = nil
+	}
+	f.finish(ctx, log)
+	return f, err
+}
+
+// decisionIndex returns the log's index of decisions, if it has one and the search can use it.
+func (s Search) decisionIndex(log store.Store) (store.Browser, bool) {
+	browser, ok := log.(store.Browser)
+	return browser, ok && !s.OpenOnly && !s.Decided.IsZero()
+}
+
+func (s Search) scanDecisions(ctx context.Context, log store.Browser, fn func(job string, d *Decision) error) error {
+	return log.ScanResolved(ctx, s.Decided, func(r store.Record) error {
+		if isSealed(&r) {
+			return ErrSealed
+		}
+		if d := decisionOf(&r); d != nil {
+			return fn(strings.Clone(r.JobID), d) // it may share memory with its event
+		}
+		return nil
+	})
+}
+
+// scan calls fn for each job that may match.
+func (s Search) scan(ctx context.Context, log store.Store, fn func(store.History) error) error {
+	browser, ok := s.decisionIndex(log)
+	if !ok {
+		return log.Scan(ctx, !s.OpenOnly, func(h store.History) error {
+			if len(h.Records) > 0 && isSealed(&h.Records[0]) {
+				return ErrSealed
+			}
+			return fn(h)
+		})
+	}
+	var jobs []string
+	readErr := s.scanDecisions(ctx, browser, func(job string, _ *Decision) error {
+		jobs = append(jobs, job)
+		return nil
+	})
+	slices.Sort(jobs)
+	for batch := range slices.Chunk(slices.Compact(jobs), batchSize) {
+		for _, t := range ReadAll(ctx, log, batch...) {
+			if len(t.Records) == 0 && !errors.Is(t.Err, ErrNoJob) {
+				readErr = t.Err
+			} else if err := fn(store.History{Job: t.ID, Records: t.Records, Now: t.Now}); err != nil {
+				return err
+			}
+		}
+	}
+	return readErr
+}
+
+// hits returns the results in one job.
+func (s Search) hits(h *store.History) (hits []hit) {
+	inJobID := s.isIn(h.Job)
+	var actions []string // that have the text
+	summary := hit{job: h.Job}
+	for i := range h.Records {
+		r := &h.Records[i]
+		if !inJobID && (s.isIn(r.ActionID) || s.isInEvent(&r.Event)) {
+			actions = append(actions, r.ActionID)
+		}
+		if r.Type == store.ActionRequested {
+			summary.ms = r.EmittedAtMS
+		} else if r.ActionID != "" {
+			summary.held = r.Type == store.HoldUnknown
+		}
+	}
+	switch {
+	case len(h.Records) == 0, !inJobID && len(actions) == 0:
+		return nil
+	case s.Decided.IsZero() && s.Rejected == "":
+		summary.action = cmp.Or(actions...)
+		return []hit{summary}
+	}
+	for i := range h.Records {
+		r := &h.Records[i]
+		if !inJobID && !slices.Contains(actions, r.ActionID) {
+			continue
+		}
+		if d := decisionOf(r); d != nil && !s.Decided.IsZero() && !d.At.Before(s.Decided) {
+			hits = append(hits, hit{job: h.Job, action: r.ActionID, exact: true, decision: d, ms: r.CommitMS})
+		} else if s.isRejection(r) {
+			hits = append(hits, hit{job: h.Job, action: r.ActionID, exact: true, ms: r.CommitMS})
+		}
+	}
+	return hits
+}
+
+func (s Search) isRejection(r *store.Record) bool {
+	if s.Rejected == "" || r.Type != store.ActionRejected {
+		return false
+	}
+	var rejection history.Hold
+	return history.Decode(r.Detail, &rejection) == nil && rejection.Reason == s.Rejected
+}
+
+// isInEvent leaves out the log's own IDs and digests, in which "ada" or "1799" occur by chance.
+func (s Search) isInEvent(e *store.Event) bool {
+	switch {
+	case e.Type == store.HoldResolved:
+		var r history.Resolution
+		return history.Decode(e.Detail, &r) == nil && s.isIn(r.By+"\n"+r.Reason+"\n"+r.Reference)
+	case s.Hide || e.Type == store.Started:
+		return false
+	case e.Type == store.ActionRequested:
+		route, _, _ := strings.Cut(e.Detail, "\n")
+		req, _ := history.ParseRequest(e.ActionID, e.Detail) // a damaged request has no body
+		return s.isIn(route) || s.isIn(headers.Redact(string(req.Payload)))
+	}
+	return s.isIn(headers.Redact(strings.Replace(e.Detail, e.PayloadDigest, "", 1)))
+}
+
+// escapes matches the ways in which JSON, forms and XML write a character.
+var escapes = regexp.MustCompile(`(\\u[[:xdigit:]]{4}|\\["/\\])+|%[[:xdigit:]]{2}|&#?\w+;`)
+
+// isIn reports whether text has the search's text, literally or with escapes.
+func (s Search) isIn(text string) bool {
+	want := strings.ToLower(s.Text)
+	if strings.Contains(strings.ToLower(text), want) {
+		return true
+	}
+	if !strings.ContainsAny(text, `\%&+`) {
+		return false
+	}
+	text = escapes.ReplaceAllStringFunc(text, func(escape string) (plain string) {
+		switch escape[0] { // the pattern matches only valid escapes
+		case '%':
+			plain, _ = url.PathUnescape(escape)
+		case '&':
+			plain = html.UnescapeString(escape)
+		default:
+			_ = json.Unmarshal([]byte(`"`+escape+`"`), &plain)
+		}
+		return plain
+	})
+	return strings.Contains(strings.ReplaceAll(strings.ToLower(text), "+", " "), strings.ReplaceAll(want, "+", " "))
 }
 
 // Found is the result of a search.
@@ -33,7 +239,12 @@ type Found struct {
 	Bulk     []*Bulk     // decisions of which Jobs has only a few
 	Matches  int         // including those beyond the limit
 	Searched int         // number of jobs
-	Whole    bool        // whether the search is complete
+	Complete bool
+
+	search Search
+	limit  int
+	hits   []hit
+	bulk   map[[3]string]*Bulk
 }
 
 // Bulk is the same decision about many requests.
@@ -42,184 +253,35 @@ type Bulk struct {
 	N int
 }
 
-// hit is a result whose history is not interpreted yet.
-type hit struct {
-	history  store.History // only Job is set if the history has not been read
-	action   string        // empty for the whole job
-	decision *Decision
-	ms       int64 // time of the decision, or of the last request
-	held     bool
-}
-
-func (h *hit) focus(s *Timeline) *Timeline {
-	if s.decided = h.decision; h.decision != nil || s.Open() == nil {
-		s.about = s.Facts.Action(h.action)
-	}
-	return s
-}
-
-// Each calls fn for every result, without keeping them in memory.
-func (s Search) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
-	return s.scan(ctx, log, func(h store.History) error {
-		for _, one := range s.hits(h) {
-			if err := fn(one.focus(NewTimeline(h))); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// Run returns the latest results. Even after an error, it returns what it has found.
-func (s Search) Run(ctx context.Context, log store.Store) (*Found, error) {
-	c := &collector{search: &s, begun: time.Now(), bulk: map[[3]string]*Bulk{}}
-	var err error
-	if b, ok := s.index(log); ok && s.Text == "" {
-		err = s.scanDecisions(ctx, b, func(job string, d *Decision) error {
-			return c.add(hit{store.History{Job: job}, d.action, d, d.At.UnixMilli(), false})
-		})
-	} else {
-		err = s.scan(ctx, log, func(h store.History) error { return c.add(s.hits(h)...) })
-	}
-	if c.Whole = err == nil; errors.Is(err, errEnough) {
-		err = nil
-	}
-	c.trim()
-	var jobs []string
-	for _, h := range c.hits {
-		jobs = append(jobs, h.history.Job)
-	}
-	for i, timeline := range ReadAll(ctx, log, jobs...) {
-		c.Jobs = append(c.Jobs, c.hits[i].focus(timeline))
-	}
-	slices.SortFunc(c.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
-	return &c.Found, err
-}
-
-// index returns the log's index of decisions, if it has one and the search can use it.
-func (s *Search) index(log store.Store) (store.Browser, bool) {
-	b, ok := log.(store.Browser)
-	return b, ok && s.Ended && !s.Decided.IsZero()
-}
-
-func (s *Search) scanDecisions(ctx context.Context, b store.Browser, fn func(job string, d *Decision) error) error {
-	return b.ScanResolved(ctx, s.Decided, func(r store.Record) error {
-		if isSealed(&r) {
-			return ErrSealed
-		}
-		if d := decisionOf(&r); d != nil {
-			return fn(r.JobID, d)
-		}
-		return nil
-	})
-}
-
-// scan calls fn for each job that may match.
-func (s *Search) scan(ctx context.Context, log store.Store, fn func(store.History) error) error {
-	s.Text = strings.ToLower(strings.TrimSpace(s.Text))
-	b, ok := s.index(log)
-	if !ok {
-		return log.Scan(ctx, s.Ended, func(h store.History) error {
-			if len(h.Records) > 0 && isSealed(&h.Records[0]) {
-				return ErrSealed
-			}
-			return fn(h)
-		})
-	}
-	var jobs []string
-	unread := s.scanDecisions(ctx, b, func(job string, _ *Decision) error {
-		jobs = append(jobs, strings.Clone(job)) // it may share memory with its event
-		return nil
-	})
-	slices.Sort(jobs)
-	for some := range slices.Chunk(slices.Compact(jobs), batch) {
-		for _, v := range viewAll(ctx, log, some) {
-			if v.err != nil {
-				unread = v.err
-			} else if err := fn(v.History); err != nil {
-				return err
-			}
-		}
-	}
-	return unread
-}
-
-// hits returns the results in one job.
-func (s *Search) hits(h store.History) (all []hit) {
-	whole, actions := s.match(&h)
-	switch {
-	case len(h.Records) == 0 || !whole && len(actions) == 0:
-		return nil
-	case s.Decided.IsZero():
-		one := hit{history: h, action: cmp.Or(actions...)}
-		for i := range h.Records {
-			switch r := &h.Records[i]; {
-			case r.Type == store.ActionRequested:
-				one.ms = r.EmittedAtMS
-			case r.ActionID != "":
-				one.held = r.Type == store.HoldUnknown
-			}
-		}
-		return []hit{one}
-	}
-	for i := range h.Records {
-		if d := decisionOf(&h.Records[i]); d != nil && !d.At.Before(s.Decided) && (whole || slices.Contains(actions, d.action)) {
-			all = append(all, hit{h, d.action, d, d.At.UnixMilli(), false})
-		}
-	}
-	return all
-}
-
-// collector keeps the latest results of a search.
-type collector struct {
-	Found
-	search *Search
-	begun  time.Time
-	hits   []hit
-	first  []*Timeline // not reported yet
-	bulk   map[[3]string]*Bulk
-}
-
 // add takes the results in one job.
-func (c *collector) add(hits ...hit) error {
-	const first = 20
-	if c.Searched%64 == 0 && time.Since(c.begun) > c.search.Time {
-		return errEnough
-	}
+func (f *Found) add(hits []hit) {
+	f.Searched, f.Matches = f.Searched+1, f.Matches+len(hits)
 	for _, h := range hits {
-		if c.Matches++; c.Matches <= first && h.history.Events > 0 {
-			c.first = append(c.first, h.focus(NewTimeline(h.history)))
-		}
-		if h.history.Records = nil; !c.fold(h.decision) {
-			c.hits = append(c.hits, h)
+		if !f.fold(h.decision) {
+			f.hits = append(f.hits, h)
 		}
 	}
-	if len(c.hits)/4 > c.search.Limit {
-		c.trim()
+	if len(f.hits) > 4*f.limit {
+		f.trim()
 	}
-	if c.Searched++; c.Searched%progressEvery == 0 && c.search.Progress != nil {
-		c.search.Progress(c.Searched, c.first)
-		c.first = nil
-	}
-	return nil
 }
 
 // fold reports whether d should be counted instead of listed, so that a bulk
 // decision doesn't crowd out all others. A search for the decision's text still
 // lists its requests.
-func (c *collector) fold(d *Decision) bool {
+func (f *Found) fold(d *Decision) bool {
 	const shown = 3
-	if d == nil || c.search.Text != "" {
+	if d == nil || f.search.Text != "" {
 		return false
 	}
 	key := [3]string{d.By, d.Decision, d.Reason}
-	b := c.bulk[key]
+	b := f.bulk[key]
 	if b == nil {
 		b = &Bulk{Decision: d}
-		c.bulk[key] = b
+		f.bulk[key] = b
 	}
 	if b.N++; b.N == shown+1 {
-		c.Bulk = append(c.Bulk, b)
+		f.Bulk = append(f.Bulk, b)
 	}
 	if d.At.After(b.At) {
 		b.Decision = d
@@ -227,34 +289,47 @@ func (c *collector) fold(d *Decision) bool {
 	return b.N > shown
 }
 
-func (c *collector) trim() {
-	slices.SortFunc(c.hits, func(a, b hit) int {
+func (f *Found) trim() {
+	slices.SortFunc(f.hits, func(a, b hit) int {
 		switch {
 		case a.held == b.held:
-			return cmp.Or(cmp.Compare(b.ms, a.ms), cmp.Compare(a.history.Job, b.history.Job))
+			return cmp.Or(cmp.Compare(b.ms, a.ms), cmp.Compare(a.job, b.job))
 		case a.held:
 			return -1
 		}
 		return 1
 	})
-	c.hits = c.hits[:min(len(c.hits), c.search.Limit)]
+	f.hits = f.hits[:min(len(f.hits), f.limit)]
 }
 
-// Summary says what a search has found, and how far it got.
-func (s Search) Summary(f *Found) string {
-	text := Count(f.Matches, "job", "jobs") + " found"
-	if !s.Decided.IsZero() {
-		text = Count(f.Matches, "decision", "decisions") + " found"
+// finish reads the jobs of the hits that remain.
+func (f *Found) finish(ctx context.Context, log store.Store) {
+	f.trim()
+	var jobs []string
+	for _, h := range f.hits {
+		jobs = append(jobs, h.job)
 	}
-	if len(f.Jobs) < f.Matches {
+	for i, t := range ReadAll(ctx, log, jobs...) {
+		f.Jobs = append(f.Jobs, f.hits[i].focus(t))
+	}
+	slices.SortFunc(f.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
+}
+
+// Summary says what the search has found, and how far it got.
+func (f *Found) Summary() string {
+	s, text := f.search, Count(f.Matches, "job", "jobs")
+	if !s.Decided.IsZero() {
+		text = Count(f.Matches, "decision", "decisions")
+	} else if s.Rejected != "" {
+		text = Count(f.Matches, string(s.Rejected)+" request", string(s.Rejected)+" requests")
+	}
+	if text += " found"; len(f.Jobs) < f.Matches {
 		text += ", " + Number(len(f.Jobs)) + " shown"
 	}
 	switch {
-	case !f.Whole && s.Ended && s.Decided.IsZero():
-		return text + ". The search stopped after " + Count(f.Searched, "job", "jobs") + ", so there may be more. Searching only open jobs is faster."
-	case !f.Whole:
+	case !f.Complete:
 		return text + ". The search stopped after " + Count(f.Searched, "job", "jobs") + ", so there may be more."
-	case !s.Ended:
+	case s.OpenOnly:
 		return text + ". The search covered only open jobs."
 	case s.Hide && s.Text != "":
 		return text + ". The search covered all jobs, but no bodies."

@@ -1,12 +1,11 @@
 package explain
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -20,181 +19,186 @@ type Step struct {
 	IfWrong   string // how to repair an operator's decision
 	Gap       bool   // what happened here is not known
 	State     State
-	Reference string            // the service's ID for the effect
-	Response  *receipt.Response // of the service
-	Request   *store.Event      // the request that was saved
+	Reference string           // the service's ID for the effect
+	Response  receipt.Response // of the service; zero if there was none
+	Saved     *history.Action  // the action whose request was saved
 }
 
-// Steps returns the steps of the job, in order.
-func (s *Timeline) Steps() (all []Step) {
-	t := stepBuilder{Job: history.Job{ID: s.Job}}
-	for i := range s.Records {
-		r := &s.Records[i]
-		for _, step := range t.tell(r) {
-			step.At = time.UnixMilli(r.EmittedAtMS).UTC()
-			all = append(all, step)
-		}
-		if t.broken {
+// StepsOf returns the steps of a job, in order.
+func StepsOf(t *Timeline) []Step {
+	n := narrator{job: history.Job{ID: t.ID}, now: t.Now}
+	for i := range t.Records {
+		n.record = &t.Records[i]
+		if err := n.apply(); err != nil {
+			n.add(Step{Text: "The log is damaged from here on: " + Line(err.Error(), 300) + ".", State: Damaged})
 			break
 		}
 	}
-	return all
+	return n.steps
 }
 
-// stepBuilder converts events to steps.
-type stepBuilder struct {
-	history.Job
-	worker string // the worker of the latest steps
-	broken bool
-	found  string // the action whose receipt a lookup has just found
+// narrator applies the events of a job one by one, and describes what each has changed.
+type narrator struct {
+	job    history.Job
+	now    time.Time
+	record *store.Record // the current event
+	worker string        // the process of the latest steps
+	found  string        // the action whose receipt a lookup has just found
+	steps  []Step
 }
 
-func (t *stepBuilder) tell(r *store.Record) (steps []Step) {
-	e := &r.Event
-	open, sent := t.Open(), false
-	if open != nil {
-		sent = open.Sent
-	}
-	if err := t.Apply(r); err != nil {
-		t.broken = true
-		return []Step{{Text: "The log is damaged from here on: " + Line(err.Error(), 300) + ".", State: Damaged}}
-	}
-	if e.Type == store.Started {
-		if open != nil && open.Sent && !sent {
-			steps = append(steps, Step{Gap: true, Text: "The process ended. The request may have been sent."})
-		}
-		process := t.Claim.Worker
-		if t.Claim.Incarnation != "" {
-			process += " · " + Line(t.Claim.Incarnation, 8)
-		}
-		if process != "" && process != t.worker {
-			text := "Another process continued the job."
-			if t.worker == "" {
-				text = "A worker started the job."
-			}
-			steps = append(steps, Step{Worker: Plain(process), Text: text})
-			t.worker = process
-		}
-		return steps
-	}
-	if step := t.step(e); step.Text != "" {
-		steps = append(steps, step)
-	}
-	return steps
+func (n *narrator) add(s Step) {
+	s.At = time.UnixMilli(n.record.EmittedAtMS).UTC()
+	n.steps = append(n.steps, s)
 }
 
-// step describes an event.
-func (t *stepBuilder) step(e *store.Event) Step {
-	a, service := t.Action(e.ActionID), "The service"
-	if a != nil {
-		service = Service(a.Target())
+func (n *narrator) apply() error {
+	var before history.Action
+	if open := n.job.Open(); open != nil {
+		before = *open
 	}
-	switch e.Type {
+	callBefore := n.job.Call
+	if err := n.job.Apply(n.record); err != nil {
+		return err
+	}
+	mayHaveSent := before.ID != "" && n.job.Action(before.ID).Sent > before.Sent
+
+	switch a := n.job.Action(n.record.ActionID); n.record.Type {
+	case store.Started:
+		if mayHaveSent && n.job.Call == callBefore {
+			n.add(Step{Text: "Sent it, without a clear response."})
+		} else if mayHaveSent {
+			n.add(Step{Text: "The log has no response. The request may have arrived.", Gap: true})
+		}
+		n.claimed()
 	case store.ComputeStarted:
-		return Step{Text: "Computation " + Line(t.Computing, 100) + " began."}
+		n.add(Step{Text: "Computation " + Line(n.job.Computing, 100) + " began."})
 	case store.ComputeFinished:
-		return Step{Text: "Computation " + Line(t.Results[len(t.Results)-1].Name, 100) + " ended."}
+		n.add(Step{Text: "Computation " + Line(n.job.Results[len(n.job.Results)-1].Name, 100) + " ended."})
 	case store.ActionRequested:
-		req, err := a.Request()
-		if err != nil {
-			return Step{Text: "Saved a request that cannot be read."}
-		}
-		return Step{Text: "Saved the request " + Route(req.Intent) + " to " + service + ".", Request: e}
+		n.requested(a)
+	case store.ActionPending:
+		n.received(a, "# accepted it. The result comes later.", Pending)
 	case store.Reconciled:
-		t.found = e.ActionID
-		return received(e, service+" has a record of it.")
+		n.received(a, "# has a record of it.", Done)
+		n.found = a.ID
 	case store.ActionConfirmed:
-		if t.found == e.ActionID {
-			t.found = ""
-			return Step{} // a repeated receipt
+		if n.found != a.ID { // otherwise it repeats the receipt
+			n.received(a, "# did it.", Done)
 		}
-		return received(e, service+" did it.")
+		n.found = ""
 	case store.ActionRejected:
-		return Step{Text: service + " refused it" + seen(&a.Reason) + ".", State: Refused, Response: responseOf(&a.Reason)}
+		n.rejected(a)
 	case store.HoldUnknown:
-		return Step{Text: held(a, service), State: OnHold, Response: responseOf(&a.Reason)}
+		text, _ := describeHold(a.Hold.Reason, a.Target(), false)
+		if mayHaveSent && a.Hold.Reason != receipt.ReasonRestored {
+			text = "Sent it. " + text
+		}
+		response, _ := a.Hold.Response() // it was checked with the event
+		n.add(Step{Text: strings.TrimSpace(text + " " + evidenceOf(a)), State: OnHold, Response: response})
 	case store.HoldResolved:
-		return resolved(e, service)
+		n.resolved(a)
+	case store.Completed:
+		if last := n.job.Action(n.job.End.Action); last != nil {
+			n.add(Step{Text: "The job ended early.", State: StateOf(last)})
+		} else {
+			n.add(Step{Text: "The job is done.", State: Done})
+		}
 	}
-	if last := t.Action(t.End.Action); last != nil {
-		return Step{Text: "The job ended early.", State: stateOf(last)}
-	}
-	return Step{Text: "The job is done.", State: Done}
+	return nil
 }
 
-func received(e *store.Event, text string) Step {
-	r, err := detail.ParseReceipt(e.Detail, "")
-	if err != nil {
-		return Step{Text: "A receipt that cannot be read."}
-	}
-	s := Step{Text: text, State: Done, Reference: Line(r.Reference, 100)}
-	if r.Code != 0 || len(r.Body) > 0 {
-		s.Response = &r.Response
-	}
-	return s
-}
-
-func responseOf(h *detail.Hold) *receipt.Response {
-	r, err := h.Response()
-	if err != nil || r.Code == 0 && len(r.Body) == 0 {
-		return nil
-	}
-	return &r
-}
-
-// seen formats a hold's message or status as the end of a sentence.
-func seen(h *detail.Hold) string {
-	switch {
-	case h.Message != "":
-		return ": " + Line(h.Message, 200)
-	case h.Code != 0:
-		return fmt.Sprintf(": status %d", h.Code)
-	}
-	return ""
-}
-
-// held describes the cause of a hold.
-func held(a *history.Action, service string) string {
-	h, text := &a.Reason, ""
-	asked := h.From == "lookup"
-	switch {
-	case !h.Unsent && asked:
-		text = "Sent it, without a clear response. "
-	case !h.Unsent:
-		text = "Sent it, without a clear response" + seen(h) + ". "
-	case !a.Sent && !asked:
-		text = service + " did not process it" + seen(h) + ". "
+func (n *narrator) claimed() {
+	process := n.job.Claim.Worker
+	if n.job.Claim.Incarnation != "" {
+		process += " · " + Line(n.job.Claim.Incarnation, 8)
 	}
 	switch {
-	case asked && seen(h) != "":
-		text += "Asked " + service + seen(h) + "."
-	case asked, h.Reason == string(receipt.ReasonUnsafeRetry):
-		text += "Asked " + service + ": no record."
-	case text == "":
-		text = strings.TrimSuffix(named(wordsOf(receipt.Reason(h.Reason), h.Manual).title, a.Target()), ".") + seen(h) + "."
+	case process == "" || process == n.worker:
+		return
+	case n.worker == "":
+		n.add(Step{Text: "A worker started the job.", Worker: process})
+	default:
+		n.add(Step{Text: "Another process continued the job.", Worker: process})
 	}
-	return strings.TrimSpace(text)
+	n.worker = process
 }
 
-// resolved says who ended a hold, and how.
-func resolved(e *store.Event, service string) Step {
-	var r detail.Resolution
-	if json.Unmarshal([]byte(e.Detail), &r) != nil {
-		return Step{Text: "A decision that cannot be read."}
+func (n *narrator) requested(a *history.Action) {
+	req, saved := RequestOf(a), *a // later events move the job's actions
+	what := "a request"
+	if req.Method != "" || req.Path != "" {
+		what = "the request " + Route(req.Intent)
 	}
-	who, why := Line(r.By, 100), ": “"+Line(r.Reason, 500)+"”"
-	repair := IfWrong(r.Decision, service)
+	text := "Saved " + what + " to " + ServiceName(req.Target) + "."
+	if !req.Expires.IsZero() {
+		text += " Expires: " + Clock(req.Expires, n.now) + "."
+	}
+	n.add(Step{Text: text, Saved: &saved})
+}
+
+func (n *narrator) received(a *history.Action, text string, state State) {
+	r, _ := history.ParseReceipt(n.record.Detail, "") // it was checked with the event
+	if text = withService(text, a.Target()); r.By != "" {
+		text = Line(r.By, 100) + " reported: " + text
+	}
+	n.add(Step{Text: text, State: state, Reference: Line(r.Reference, 100), Response: r.Response})
+}
+
+func (n *narrator) rejected(a *history.Action) {
+	h := a.Hold
+	text := withService(cmp.Or(rejections[h.Reason].text, rejections[receipt.ReasonRejected].text), a.Target())
 	switch {
-	case r.By == detail.ByLookup:
-		return Step{Text: "A retry is safe: " + Line(r.Reason, 200) + "."}
-	case r.By == detail.BySetting && r.Decision == detail.GiveUp:
-		return Step{Text: "Abandoned, as the settings for " + service + " say. It may have happened.", State: Abandoned}
-	case r.By == detail.BySetting:
-		return Step{Text: "One more request is allowed, as the settings for " + service + " say."}
-	case r.Decision == detail.Confirm:
-		return Step{Text: who + " decided that it happened" + why, State: Done, Reference: Line(r.Reference, 256), IfWrong: repair}
-	case r.Decision == detail.Reject:
-		return Step{Text: who + " decided that it did not happen, and canceled it" + why, State: Canceled, IfWrong: repair}
+	case h.Reason == receipt.ReasonCanceled:
+		if text = cmp.Or(Line(h.By, 100), "The program") + " canceled it"; h.Message == "" {
+			text += "."
+		} else {
+			text += ": “" + Line(h.Message, 256) + "”"
+		}
+	case h.By != "":
+		text = Line(h.By, 100) + " reported: " + text + " " + evidenceOf(a)
+	case h.Reason != receipt.ReasonExpired:
+		text += " " + evidenceOf(a)
 	}
-	return Step{Text: who + " decided that it did not happen, and allowed one more request" + why, IfWrong: repair}
+	response, _ := h.Response() // it was checked with the event
+	n.add(Step{Text: strings.TrimSpace(text), State: StateOf(a), Reference: Line(h.Reference, 100), Response: response})
+}
+
+func (n *narrator) resolved(a *history.Action) {
+	var r history.Resolution
+	_ = history.Decode(n.record.Detail, &r) // it was checked with the event
+	service := ServiceName(a.Target())
+	who, why, repair := Line(r.By, 100), ": “"+Line(r.Reason, 500)+"”", IfWrong(r.Decision, service)
+	switch {
+	case r.By == history.ByLookup:
+		n.add(Step{Text: "A retry is safe: " + Line(r.Reason, 200) + "."})
+	case r.Decision == history.GiveUp:
+		n.add(Step{Text: "Abandoned, as the settings for " + service + " say. It may have happened.", State: Abandoned})
+	case r.By == history.BySetting:
+		n.add(Step{Text: "One more request is allowed, as the settings for " + service + " say."})
+	case r.Decision == history.Confirm:
+		n.add(Step{Text: who + " decided that it happened" + why, State: Done, Reference: Line(r.Reference, 256), IfWrong: repair})
+	case r.Decision == history.Reject:
+		n.add(Step{Text: who + " decided that it did not happen" + why, State: Rejected, IfWrong: repair})
+	default:
+		n.add(Step{Text: who + " decided that it did not happen, and allowed one more request" + why, IfWrong: repair})
+	}
+}
+
+// evidenceOf returns the message of an action's last hold or rejection, and where it came from.
+// It is empty if there is none.
+func evidenceOf(a *history.Action) string {
+	message := Line(a.Hold.Message, 256)
+	if message == "" && a.Hold.Code != 0 {
+		message = fmt.Sprint("status ", a.Hold.Code)
+	}
+	switch {
+	case message == "":
+		return ""
+	case a.Hold.From == history.FromLookup:
+		return "Asked " + ServiceName(a.Target()) + ": " + message + "."
+	case a.Hold.From == history.FromReport:
+		return "The report says: " + message + "."
+	}
+	return "Detail: " + message + "."
 }

@@ -11,20 +11,40 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 )
 
-// Service returns a target's display name, such as Bank for bank.
-func Service(target string) string {
-	if target == "" {
-		return "The other service"
+// separators end the parts of a target's name.
+const separators = "/:"
+
+// serviceOf returns the part of a target's name before its first separator. Programs with many
+// tenants name their targets like bank/tenant-17, and an outage concerns all of them.
+func serviceOf(target string) string {
+	if i := strings.IndexAny(target, separators); i > 0 {
+		return target[:i]
 	}
-	r, n := utf8.DecodeRuneInString(target)
-	return string(unicode.ToUpper(r)) + target[n:]
+	return target
+}
+
+// ServiceName returns the display name of a target's service, such as Bank for bank/tenant-17.
+func ServiceName(target string) string {
+	if target == "" {
+		return "Service" // a name, so that it fits anywhere in a sentence
+	}
+	first, size := utf8.DecodeRuneInString(target)
+	return Plain(string(unicode.ToUpper(first)) + serviceOf(target)[size:])
+}
+
+// targetName is like [ServiceName], but keeps a target that has more parts as it is.
+func targetName(target string) string {
+	if serviceOf(target) != target {
+		return Plain(target)
+	}
+	return ServiceName(target)
 }
 
 // Plain makes untrusted text safe to display. It hides credentials in URLs, and escapes
 // characters that are invisible or change the direction of the text.
 func Plain(s string) string {
 	s = headers.Redact(s)
-	if !strings.ContainsFunc(s, hidden) && utf8.ValidString(s) {
+	if !strings.ContainsFunc(s, isHidden) && utf8.ValidString(s) {
 		return s
 	}
 	var b strings.Builder
@@ -33,7 +53,7 @@ func Plain(s string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[i])
-		case hidden(r):
+		case isHidden(r):
 			quoted := strconv.QuoteRuneToASCII(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		default:
@@ -44,9 +64,7 @@ func Plain(s string) string {
 	return b.String()
 }
 
-func hidden(r rune) bool {
-	return !unicode.IsGraphic(r) || unicode.Is(unicode.Zl, r) || unicode.Is(unicode.Zp, r)
-}
+func isHidden(r rune) bool { return !unicode.IsGraphic(r) }
 
 // Line is like Plain, but truncates the text to about n characters.
 func Line(s string, n int) string {
@@ -84,8 +102,6 @@ func Age(d time.Duration) string {
 func Clock(t, now time.Time) string {
 	t, now = t.UTC(), now.UTC()
 	switch {
-	case t.Sub(now) > 100*365*24*time.Hour:
-		return "the end of time"
 	case t.Format(time.DateOnly) == now.Format(time.DateOnly):
 		return t.Format("15:04 UTC")
 	case t.Year() == now.Year():
@@ -102,6 +118,9 @@ func Count(n int, one, many string) string {
 	return Number(n) + " " + many
 }
 
+// Requests formats a number of requests.
+func Requests(n int) string { return Count(n, "request", "requests") }
+
 // Number formats a number with thousands separators.
 func Number(n int) string {
 	s := strconv.Itoa(n)
@@ -109,38 +128,4 @@ func Number(n int) string {
 		s = s[:i] + "," + s[i:]
 	}
 	return s
-}
-
-// Nearest suggests a similar name. It returns an empty string if there is none.
-func Nearest(name string, names []string) string {
-	best, least := "", 1+len(name)/3
-	for _, other := range names {
-		if d := distance(strings.ToLower(name), strings.ToLower(other)); d <= least {
-			best, least = other, d-1
-		}
-	}
-	if best == "" {
-		return ""
-	}
-	return fmt.Sprintf(" (did you mean %q?)", best)
-}
-
-// distance returns the edit distance between two strings.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		before := row[0]
-		row[0]++
-		for j := range len(b) {
-			d := before
-			if a[i] != b[j] {
-				d = 1 + min(before, row[j], row[j+1])
-			}
-			before, row[j+1] = row[j+1], d
-		}
-	}
-	return row[len(b)]
 }

@@ -1,206 +1,341 @@
+// Package fluss is a client for Apache Fluss 0.9.1 and 1.0, with what package flussstore needs
+// and no more: ARROW log tables, and tables with a primary key of one STRING column.
+//
+// A [Client] has the connections, and opens a [Table]. Every call retries until Options.Timeout
+// has passed, and follows a bucket to its new leader. After an error, or if its context ends, a
+// write may still have happened.
+//
+// Package wire has the frames and messages, and package record the formats of rows.
 package fluss
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
+	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// Path names a table.
-type Path struct {
-	Database, Table string
+// Options configures a [Client]. Only Bootstrap is required.
+type Options struct {
+	// Bootstrap has the host:port addresses of some of the cluster's servers.
+	Bootstrap []string
+	// Dial opens connections. Defaults to a net.Dialer.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// TLS enables TLS, for a proxy in front of Fluss. Its ServerName defaults to the host of
+	// each address.
+	TLS *tls.Config
+	// AllowAddr checks each address that the cluster announces, before it is dialed.
+	AllowAddr func(addr string) error
+
+	// User enables SASL/PLAIN. A server could announce any address, so the password is sent
+	// only to hosts of Bootstrap, to addresses that AllowAddr accepts, and to hosts with a
+	// verified certificate. Without TLS it is sent only to loopback addresses, unless
+	// AllowPlaintextCredentials is set.
+	User                      string
+	Password                  Password
+	AllowPlaintextCredentials bool
+
+	// Timeout limits a call with all its retries. One request may take half of it. Defaults to
+	// 30 seconds.
+	Timeout time.Duration
+	// FetchBytes limits what one fetch asks for. Defaults to 512 KiB.
+	FetchBytes int
+	// ReadRemote reads a segment that the cluster has moved to remote storage, like an
+	// io.ReaderAt. If it is nil, a read of such a segment returns [ErrRemote].
+	ReadRemote func(ctx context.Context, path string, p []byte, offset int64) (int, error)
+	// Logger receives retries at the debug level, and refused addresses. Nil discards them.
+	Logger *slog.Logger
 }
 
-func (p Path) String() string { return p.Database + "." + p.Table }
+func (o *Options) requestTimeout() time.Duration { return o.Timeout / 2 }
 
-func (p Path) wire() msg.TablePath { return msg.TablePath{Database: p.Database, Table: p.Table} }
-
-// Client talks to one cluster. It connects when it is first needed and is safe for
-// concurrent use.
+// Client talks to one cluster. It is safe for concurrent use.
 type Client struct {
-	o     *Options
-	ctx   context.Context // of background work; ends with Close
-	close context.CancelFunc
-	tasks sync.WaitGroup // connections, and batches in the background
-	turn  atomic.Uint32  // how many responses named no leader: see servers
+	opts   Options
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup // one for each connection
 
 	mu          sync.Mutex
-	conns       map[string]*slot // by address: the numbers of coordinators and tablet servers overlap
-	coordinator string           // "" while unknown
-	tablets     map[int32]string
-	closed      bool
+	conns       map[string]*conn // by address
+	coordinator string           // empty while it is unknown
+	tablets     map[int32]string // addresses by server ID
+	preferred   string           // the server that callAny asks first
 }
 
-// slot is the one connection to an address, or the attempt to make it.
-type slot struct {
-	ready chan struct{} // closed when conn or err is set
-	conn  *conn
-	err   error
-}
-
-// rank returns 1 if the slot has an open connection, or else 0.
-func (s *slot) rank() int {
-	if s == nil {
-		return 0
-	}
-	select {
-	case <-s.ready:
-		if s.conn != nil && s.conn.alive() {
-			return 1
-		}
-	default:
-	}
-	return 0
-}
-
-// New returns a client. It does not connect, so it cannot fail.
+// New returns a client. It connects when it is first used.
 func New(o Options) *Client {
-	ctx, cancel := context.WithCancel(context.Background())
-	return &Client{o: o.withDefaults(), ctx: ctx, close: cancel, conns: map[string]*slot{}}
+	if o.Dial == nil {
+		o.Dial = new(net.Dialer).DialContext
+	}
+	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
+	o.FetchBytes = cmp.Or(o.FetchBytes, 512<<10)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	c := &Client{opts: o, conns: map[string]*conn{}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c
 }
 
-// Close closes all connections and waits for the client's goroutines. Calls in
-// flight fail; the outcome of appends in flight is unknown.
+// Close closes all connections. Calls in flight return [ErrClosed].
 func (c *Client) Close() error {
-	c.mu.Lock()
-	c.closed = true
-	slots := c.conns
-	c.conns = map[string]*slot{}
+	c.mu.Lock() // no connection starts after this
+	c.cancel()
 	c.mu.Unlock()
-	c.close()
-	for _, s := range slots {
-		<-s.ready
-		if s.conn != nil {
-			s.conn.kill(ErrClosed)
-		}
-	}
 	c.tasks.Wait()
 	return nil
 }
 
-// run starts f under the client's own context; Close waits for it. It reports false
-// when the client is closed.
-func (c *Client) run(f func(ctx context.Context)) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return false
+// CreateTable creates a table and its database, unless they exist. The buckets may not have
+// leaders yet when it returns.
+func (c *Client) CreateTable(ctx context.Context, path Path, d Descriptor) error {
+	err := c.callCoordinator(ctx, wire.API_CREATE_DATABASE, &wire.CreateDatabaseRequest{Name: &path.Database, IgnoreIfExists: new(true)})
+	if err == nil || CodeOf(err) == wire.Code_DATABASE_ALREADY_EXIST { // as after a race with another client
+		err = c.callCoordinator(ctx, wire.API_CREATE_TABLE, &wire.CreateTableRequest{Path: path.message(), Json: d.json(), IgnoreIfExists: new(true)})
 	}
-	c.tasks.Go(func() { f(c.ctx) })
-	return true
+	if err != nil && CodeOf(err) != wire.Code_TABLE_ALREADY_EXIST {
+		return fmt.Errorf("create table %s: %w", path, err)
+	}
+	return nil
 }
 
-// conn returns the connection to addr, and dials if there is none. Concurrent calls share the
-// attempt.
-func (c *Client) conn(ctx context.Context, api msg.Key, addr string) (*conn, error) {
-	c.mu.Lock()
-	s := c.conns[addr]
-	if s != nil {
-		select {
-		case <-s.ready:
-			if s.conn != nil && s.conn.alive() {
-				c.mu.Unlock()
-				return s.conn, nil
-			}
-			s = nil
-		default:
-		}
+// DropTable drops a table, if it exists.
+func (c *Client) DropTable(ctx context.Context, path Path) error {
+	err := c.callCoordinator(ctx, wire.API_DROP_TABLE, &wire.DropTableRequest{Path: path.message(), IgnoreIfMissing: new(true)})
+	if err != nil {
+		return fmt.Errorf("drop table %s: %w", path, err)
 	}
-	if s == nil && !c.closed {
-		s = &slot{ready: make(chan struct{})}
-		c.conns[addr] = s
-		c.tasks.Go(func() {
-			s.conn, s.err = c.dial(c.ctx, addr)
-			close(s.ready)
-		})
-	}
-	c.mu.Unlock()
-	if s == nil {
-		return nil, &TransportError{API: api, Addr: addr, Err: ErrClosed}
-	}
-	select {
-	case <-s.ready:
-	case <-ctx.Done():
-		return nil, &TransportError{API: api, Addr: addr, Err: ctx.Err()}
-	}
-	if s.err != nil {
-		return nil, &TransportError{API: api, Addr: addr, Err: s.err}
-	}
-	return s.conn, nil
+	return nil
 }
 
-func (c *Client) dial(ctx context.Context, addr string) (*conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	nc, err := c.o.Dial(ctx, "tcp", addr)
+// OpenTable opens a table. It returns [ErrNotFound] if there is none, and [ErrUnsupported] for
+// one that this package can't use.
+func (c *Client) OpenTable(ctx context.Context, path Path) (*Table, error) {
+	info, err := c.describe(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	if c.o.TLS != nil {
-		cfg := c.o.TLS.Clone()
-		if cfg.ServerName == "" {
-			cfg.ServerName, _, _ = net.SplitHostPort(addr)
-		}
-		secure := tls.Client(nc, cfg)
-		if err := secure.HandshakeContext(ctx); err != nil {
-			_ = nc.Close()
-			return nil, err
-		}
-		nc = secure
-	}
-	cn := newConn(addr, nc, c.o)
-	c.tasks.Go(cn.readLoop)
-	if err := cn.handshake(ctx, c.o); err != nil {
-		cn.kill(err)
-		return nil, err
-	}
-	c.o.Logger.DebugContext(ctx, "fluss: connected", "addr", addr)
-	return cn, nil
+	return newTable(c, info), nil
 }
 
-// metadata requests the metadata of the cluster and of tables, and updates the list of servers.
-func (c *Client) metadata(ctx context.Context, tables ...msg.TablePath) (*msg.MetadataResponse, error) {
-	var m msg.MetadataResponse
-	if err := c.requestAny(ctx, &msg.MetadataRequest{Tables: tables}, &m); err != nil {
+func (c *Client) describe(ctx context.Context, path Path) (info *TableInfo, err error) {
+	var m wire.TableInfoResponse
+	err = c.query(ctx, wire.API_GET_TABLE_INFO, &wire.TableInfoRequest{Path: path.message()}, &m)
+	switch CodeOf(err) {
+	case wire.Code_TABLE_NOT_EXIST, wire.Code_DATABASE_NOT_EXIST:
+		return nil, fmt.Errorf("%w: %s", ErrNotFound, path)
+	}
+	if err == nil {
+		info, err = parseTable(path, &m)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("describe table %s: %w", path, err)
+	}
+	return info, nil
+}
+
+// SecurityToken returns temporary credentials for the cluster's remote storage, and the settings
+// of that storage. The token is JSON, or empty if the storage needs none.
+func (c *Client) SecurityToken(ctx context.Context) (token []byte, settings map[string]string, err error) {
+	var m wire.SecurityTokenResponse
+	if err := c.query(ctx, wire.API_GET_SECURITY_TOKEN, &wire.Empty{}, &m); err != nil {
+		return nil, nil, fmt.Errorf("get credentials for remote storage: %w", err)
+	}
+	return m.Token, settingsOf(m.Settings), nil
+}
+
+func settingsOf(list []*wire.Setting) map[string]string {
+	settings := map[string]string{}
+	for _, s := range list {
+		settings[s.GetKey()] = s.GetValue()
+	}
+	return settings
+}
+
+// query sends a request that any server can handle. It soon gives up on a cluster that is
+// unreachable, so that a wrong address shows quickly.
+func (c *Client) query(ctx context.Context, api wire.API, req, resp proto.Message) error {
+	attempts := 0
+	return c.retry(ctx, func(ctx context.Context) error {
+		err := c.callAny(ctx, api, req, resp)
+		// A coordinator that doesn't lead yet may be the only server that is known.
+		if attempts++; attempts > 3 && err != nil && CodeOf(err) != wire.Code_NOT_COORDINATOR_LEADER {
+			return finalError{err}
+		}
+		return err
+	})
+}
+
+// callCoordinator sends an idempotent request to the leading coordinator.
+func (c *Client) callCoordinator(ctx context.Context, api wire.API, req proto.Message) error {
+	return c.retry(ctx, func(ctx context.Context) error {
+		if _, err := c.metadata(ctx); err != nil {
+			return err
+		}
+		addr := c.coordinatorAddr()
+		if addr == "" {
+			return fmt.Errorf("%w: no coordinator is known", errNoResponse)
+		}
+		return c.call(ctx, addr, api, req, &wire.Empty{})
+	})
+}
+
+func (c *Client) coordinatorAddr() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.coordinator
+}
+
+// metadata asks for the servers and for the leaders of tables, and updates the list of servers.
+func (c *Client) metadata(ctx context.Context, tables ...*wire.TablePath) (*wire.MetadataResponse, error) {
+	var m wire.MetadataResponse
+	if err := c.callAny(ctx, wire.API_GET_METADATA, &wire.MetadataRequest{Tables: tables}, &m); err != nil {
 		return nil, err
 	}
-	tablets := make(map[int32]string, len(m.Tablets))
-	for _, n := range m.Tablets {
-		if addr, err := c.address(n); err == nil {
-			tablets[n.ID] = addr
-		} else {
-			c.o.Logger.WarnContext(ctx, "fluss: address refused", "addr", addr, "error", err)
-		}
-	}
-	coordinator := ""
-	if m.Coordinator != nil {
-		if addr, err := c.address(*m.Coordinator); err == nil {
-			coordinator = addr
-		}
+	coordinator, tablets := c.address(ctx, m.Coordinator), map[int32]string{}
+	for _, server := range m.Tablets {
+		tablets[server.GetId()] = c.address(ctx, server)
 	}
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.coordinator, c.tablets = coordinator, tablets
-	c.mu.Unlock()
 	return &m, nil
 }
 
-// address returns a node's address, and an error if Options.AllowAddr refuses it.
-func (c *Client) address(n msg.ServerNode) (string, error) {
-	addr := net.JoinHostPort(n.Host, strconv.Itoa(int(n.Port)))
-	if c.o.AllowAddr == nil {
-		return addr, nil
+// address returns the address of a server, or "" if there is none or it is not allowed.
+func (c *Client) address(ctx context.Context, server *wire.MetadataResponse_Server) string {
+	if server == nil {
+		return ""
 	}
-	return addr, c.o.AllowAddr(addr)
+	addr := net.JoinHostPort(server.GetHost(), strconv.Itoa(int(server.GetPort())))
+	if c.opts.AllowAddr != nil {
+		if err := c.opts.AllowAddr(addr); err != nil {
+			c.opts.Logger.WarnContext(ctx, "address of a Fluss server refused", "addr", addr, "error", err)
+			return ""
+		}
+	}
+	return addr
 }
 
-// tabletAddr returns the address of a tablet server, or "" if it is unknown.
-func (c *Client) tabletAddr(id int32) string {
+// callAny asks one server after the other until one responds. The first round is impatient, so
+// that a frozen server doesn't delay the others.
+func (c *Client) callAny(ctx context.Context, api wire.API, req, resp proto.Message) error {
+	var errs []error
+	for _, patience := range []time.Duration{c.opts.requestTimeout() / 10, c.opts.Timeout} {
+		errs = nil
+		for _, addr := range c.servers() {
+			limited, cancel := context.WithTimeout(ctx, patience)
+			err := c.call(limited, addr, api, req, resp)
+			cancel()
+			if code := CodeOf(err); err == nil || code != wire.Code_NONE && code != wire.Code_NOT_COORDINATOR_LEADER {
+				return err
+			}
+			c.preferNext()
+			if errs = append(errs, err); ctx.Err() != nil {
+				return errors.Join(errs...)
+			}
+		}
+		if !errors.Is(errors.Join(errs...), context.DeadlineExceeded) {
+			break
+		}
+	}
+	return cmp.Or(errors.Join(errs...), errors.New("no address of a server was given"))
+}
+
+// servers returns the addresses of all known servers, starting with the preferred one.
+func (c *Client) servers() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tablets[id]
+	var list []string
+	for _, addr := range slices.Concat(c.opts.Bootstrap, slices.Sorted(maps.Values(c.tablets)), []string{c.coordinator}) {
+		if addr != "" && !slices.Contains(list, addr) {
+			list = append(list, addr)
+		}
+	}
+	first := max(slices.Index(list, c.preferred), 0)
+	return slices.Concat(list[first:], list[:first])
+}
+
+// preferNext makes callAny start with another server, because the preferred one has failed or
+// may have stale metadata.
+func (c *Client) preferNext() {
+	if list := c.servers(); len(list) > 1 {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.preferred = list[1]
+	}
+}
+
+// call sends a request to one server.
+func (c *Client) call(ctx context.Context, addr string, api wire.API, req, resp proto.Message) error {
+	cn, err := c.connect(ctx, addr)
+	if err != nil {
+		return err
+	}
+	return cn.call(ctx, api, req, resp)
+}
+
+// connect returns the connection to an address, and dials if there is none.
+func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
+	c.mu.Lock()
+	if c.ctx.Err() != nil {
+		c.mu.Unlock()
+		return nil, ErrClosed
+	}
+	cn := c.conns[addr]
+	if cn == nil || cn.ctx.Err() != nil {
+		cn = newConn(c.ctx, addr, &c.opts)
+		c.conns[addr] = cn
+		c.tasks.Go(cn.run)
+	}
+	c.mu.Unlock()
+	return cn, cn.awaitReady(ctx)
+}
+
+// retry calls attempt until it succeeds, fails for good, or Options.Timeout has passed.
+func (c *Client) retry(ctx context.Context, attempt func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout)
+	defer cancel()
+	var failure error // of the last attempt that ctx didn't interrupt
+	for n := 0; ; n++ {
+		err := attempt(ctx)
+		switch {
+		case err == nil:
+			return nil
+		case c.ctx.Err() != nil:
+			return ErrClosed
+		case ctx.Err() != nil:
+		case !isTransient(err, n):
+			return err
+		default:
+			failure = err
+			c.opts.Logger.DebugContext(ctx, "retrying a request to Fluss", "attempt", n+1, "error", err)
+		}
+		if pause(ctx, n) != nil {
+			return fmt.Errorf("%w: %w", ctx.Err(), cmp.Or(failure, err))
+		}
+	}
+}
+
+// pause waits after a failed attempt, for 10 ms at first and a second at most. Jitter keeps clients
+// from retrying at the same time.
+func pause(ctx context.Context, attempt int) error {
+	d := min(10*time.Millisecond<<min(attempt, 10), time.Second)
+	select {
+	case <-time.After(d/2 + rand.N(d/2)):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }

@@ -3,272 +3,292 @@ package fluss
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
+	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// conn is a connection. Callers write their own requests. One goroutine reads the responses,
-// passes each to its call, and discards those of abandoned calls. A partial write or an
-// unreadable response closes the connection.
+// conn is a connection to one server. Callers write their own requests, and one goroutine reads
+// all responses.
 type conn struct {
-	addr     string
-	nc       net.Conn
-	limit    int
-	timeout  time.Duration
-	versions map[msg.Key]int16 // what the handshake agreed on; written before the conn is shared
+	addr  string
+	opts  *Options
+	ctx   context.Context // ends when the connection is closed, with the reason as its cause
+	close context.CancelCauseFunc
 
-	// writing has a token that guards out and writes to nc. It is not a mutex, because its
-	// holder may block on the network: other calls must be able to time out.
-	writing chan struct{}
-	out     []byte
+	ready    chan struct{} // closed after the handshake; netConn and versions don't change then
+	netConn  net.Conn
+	versions map[wire.API]int16
 
-	frames atomic.Int64  // frames received, to tell a slow response from a dead peer
-	done   chan struct{} // closed when the reader has ended
-
-	mu      sync.Mutex
-	pending map[int32]*call
-	nextID  int32
-	free    []*call // finished calls; kept per connection, so that channels never cross a synctest bubble
-	err     error   // why the connection was closed; nil while it is open
+	writing   chan struct{} // a lock that a caller can stop waiting for
+	lastID    atomic.Int32
+	responses atomic.Int64
+	waiting   sync.Map // a chan wire.Response for the ID of each request in flight
 }
 
-func newConn(addr string, nc net.Conn, o *Options) *conn {
+func newConn(ctx context.Context, addr string, opts *Options) *conn {
 	c := &conn{
-		addr: addr, nc: nc, limit: o.MaxFrame, timeout: o.RequestTimeout,
-		writing: make(chan struct{}, 1), done: make(chan struct{}), pending: map[int32]*call{},
+		addr: addr, opts: opts, ready: make(chan struct{}), writing: make(chan struct{}, 1),
+		versions: map[wire.API]int16{wire.API_API_VERSIONS: 0},
 	}
-	c.writing <- struct{}{}
+	c.ctx, c.close = context.WithCancelCause(ctx)
 	return c
 }
 
-// readLoop runs until the connection ends.
-func (c *conn) readLoop() {
-	defer close(c.done)
-	r := bufio.NewReaderSize(c.nc, 64<<10)
-	var scratch [9]byte
-	for {
-		h, err := wire.ReadHeader(r, &scratch, c.limit)
-		if err != nil {
-			c.kill(err)
-			return
-		}
-		if h.Kind == wire.KindFailure {
-			c.kill(c.failure(r, h))
-			return
-		}
-		cl := c.take(h.ID)
-		if cl == nil {
-			if _, err := r.Discard(h.Body); err != nil {
-				c.kill(err)
-				return
-			}
-			c.frames.Add(1)
-			continue
-		}
-		cl.kind = h.Kind
-		cl.body, cl.err = wire.ReadBody(r, h.Body, cl.body)
-		c.frames.Add(1)
-		err = cl.err // the caller owns cl once ready has the token
-		cl.ready <- struct{}{}
-		if err != nil {
-			c.kill(err)
-			return
-		}
-	}
-}
+// connectTimeout limits dialing and the handshake.
+const connectTimeout = 10 * time.Second
 
-// failure reads the body of a frame that says why the server ends the connection.
-func (c *conn) failure(r *bufio.Reader, h wire.Header) error {
-	body, err := wire.ReadBody(r, h.Body, nil)
+// run opens the connection, and returns when it is closed.
+func (c *conn) run() {
+	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
+	defer cancel()
+	netConn, err := c.opts.Dial(ctx, "tcp", c.addr)
 	if err != nil {
-		return err
-	}
-	var e msg.ErrorResponse
-	if err := e.Decode(body); err != nil {
-		return err
-	}
-	// This is not a ServerError: it belongs to no request, so its code proves nothing
-	// about those in flight.
-	return fmt.Errorf("the server ended the connection: %s (%d): %.256q", e.Code, int32(e.Code), e.Message)
-}
-
-// kill ends the connection and every call in flight. Only the first reason counts.
-func (c *conn) kill(why error) {
-	c.mu.Lock()
-	if c.err != nil {
-		c.mu.Unlock()
+		c.close(err)
 		return
 	}
-	c.err = why
-	orphans := c.pending
-	c.pending = nil
-	c.mu.Unlock()
-	_ = c.nc.Close()
-	for _, cl := range orphans {
-		cl.err = why
-		cl.ready <- struct{}{}
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer netConn.Close()
+	if c.netConn, err = c.secure(ctx, netConn); err == nil {
+		reader.Go(func() { c.close(c.readResponses()) })
+		err = c.handshake(ctx)
 	}
-}
-
-// alive reports whether the connection can still be used, as far as is known.
-func (c *conn) alive() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.err == nil
-}
-
-func (c *conn) take(id int32) *call {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	cl := c.pending[id]
-	delete(c.pending, id)
-	return cl
-}
-
-func (c *conn) register(api msg.Key, buf []byte) (*call, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.err != nil {
-		return nil, c.err
-	}
-	var cl *call
-	if n := len(c.free); n > 0 {
-		cl, c.free = c.free[n-1], c.free[:n-1]
-	} else {
-		cl = &call{ready: make(chan struct{}, 1)}
-	}
-	c.nextID++
-	cl.api, cl.id, cl.frames, cl.body = api, c.nextID, c.frames.Load(), buf
-	c.pending[cl.id] = cl
-	return cl, nil
-}
-
-// maxFree bounds the finished calls that are kept for reuse.
-const maxFree = 64
-
-func (c *conn) release(cl *call) {
-	cl.body, cl.err = nil, nil
-	c.mu.Lock()
-	if len(c.free) < maxFree {
-		c.free = append(c.free, cl)
-	}
-	c.mu.Unlock()
-}
-
-// version returns the version of an API that both sides speak.
-func (c *conn) version(api msg.Key) (int16, error) {
-	if v, ok := c.versions[api]; ok {
-		return v, nil
-	}
-	return 0, fmt.Errorf("%w: %s at %s", ErrUnsupported, api, c.addr)
-}
-
-// start writes a request and returns the call that waits for its response. The body of
-// the response is read into buf when it is large enough; buf belongs to the call until
-// wait has returned without errWait.
-func (c *conn) start(ctx context.Context, req msg.Request, buf []byte) (*call, error) {
-	v, err := c.version(req.Key())
 	if err != nil {
-		return nil, err
+		c.close(err)
+		return
 	}
-	if err := c.lock(ctx, req.Key()); err != nil {
-		return nil, err
-	}
-	c.out = req.Append(wire.AppendRequest(c.out[:0], int16(req.Key()), v, 0, 0))
-	cl, err := c.prepare(req.Key(), c.out, buf)
-	if err == nil {
-		err = c.write(req.Key(), c.out)
-	}
-	if cap(c.out) > 1<<20 {
-		c.out = nil
-	}
-	c.writing <- struct{}{}
-	if err != nil {
-		return nil, err
-	}
-	return cl, nil
+	close(c.ready)
+	<-c.ctx.Done()
 }
 
-// startFrame is like start for an encoded frame. It sets the header in place, and
-// sends the body unchanged. If next is not nil, it follows in the same write, with buf
-// for its response.
-func (c *conn) startFrame(ctx context.Context, api msg.Key, frame []byte, next msg.Request, buf []byte) (cl, second *call, err error) {
-	v, err := c.version(api)
-	if err != nil {
-		return nil, nil, err
+func (c *conn) secure(ctx context.Context, netConn net.Conn) (net.Conn, error) {
+	if c.opts.TLS == nil {
+		return netConn, nil
 	}
-	binary.BigEndian.PutUint16(frame[6:], uint16(v))
-	if err := c.lock(ctx, api); err != nil {
-		return nil, nil, err
+	config := c.opts.TLS.Clone()
+	if config.ServerName == "" {
+		config.ServerName, _, _ = net.SplitHostPort(c.addr)
 	}
-	defer func() { c.writing <- struct{}{} }()
-	if cl, err = c.prepare(api, frame, nil); err != nil {
-		return nil, nil, err
+	secure := tls.Client(netConn, config)
+	return secure, secure.HandshakeContext(ctx)
+}
+
+func (c *conn) awaitReady(ctx context.Context) error {
+	select {
+	case <-c.ready:
+		return nil
+	case <-c.ctx.Done():
+		return c.noResponse(context.Cause(c.ctx))
+	case <-ctx.Done():
+		return c.noResponse(ctx.Err())
 	}
-	if next != nil {
-		end := len(frame)
-		frame = next.Append(wire.AppendRequest(frame, int16(next.Key()), c.versions[next.Key()], 0, 0))
-		if second, err = c.prepare(next.Key(), frame[end:], buf); err != nil {
-			return nil, nil, err
+}
+
+func (c *conn) noResponse(cause error) error {
+	return fmt.Errorf("%w from %s: %w", errNoResponse, c.addr, cause)
+}
+
+// readResponses passes each response to its caller, and discards those whose caller has left.
+func (c *conn) readResponses() error {
+	r := bufio.NewReaderSize(c.netConn, 64<<10)
+	for {
+		response, err := wire.ReadResponse(r)
+		if err != nil {
+			return err
+		}
+		if response.Kind == wire.KindFailure {
+			// The code belongs to no request, so callers must not take it for a refusal.
+			return fmt.Errorf("server closed the connection: %v", c.decodeRefusal(response.Body))
+		}
+		c.responses.Add(1)
+		if caller, ok := c.waiting.LoadAndDelete(response.ID); ok {
+			caller.(chan wire.Response) <- response
 		}
 	}
-	if err := c.write(api, frame); err != nil {
-		return nil, nil, err
-	}
-	return cl, second, nil
 }
 
-// lock takes the writer's token.
-func (c *conn) lock(ctx context.Context, api msg.Key) error {
-	if err := ctx.Err(); err != nil {
-		return &TransportError{API: api, Addr: c.addr, Err: err}
+// call sends a request, and decodes its response into resp.
+func (c *conn) call(ctx context.Context, api wire.API, req, resp proto.Message) error {
+	version, ok := c.versions[api]
+	if !ok {
+		return fmt.Errorf("%s at %s: %w", api, c.addr, ErrUnsupported)
 	}
-	select {
-	case <-c.writing:
-		return nil
-	default:
-	}
-	t := time.NewTimer(c.timeout)
-	defer t.Stop()
-	select {
-	case <-c.writing:
-		return nil
-	case <-ctx.Done():
-		return &TransportError{API: api, Addr: c.addr, Err: ctx.Err()}
-	case <-t.C:
-		return &TransportError{API: api, Addr: c.addr, Err: os.ErrDeadlineExceeded}
-	}
-}
-
-// prepare registers the call for a frame, and completes the frame's header.
-func (c *conn) prepare(api msg.Key, frame, buf []byte) (*call, error) {
-	if len(frame) > c.limit {
-		return nil, &TransportError{API: api, Addr: c.addr, Err: fmt.Errorf("%w: request of %d bytes", wire.ErrFrameSize, len(frame))}
-	}
-	cl, err := c.register(api, buf)
+	id := c.lastID.Add(1)
+	frame, err := wire.EncodeRequest(api, version, id, req)
 	if err != nil {
-		return nil, &TransportError{API: api, Addr: c.addr, Err: err}
+		return err
 	}
-	wire.SetRequest(frame, cl.id)
-	return cl, nil
+	received := make(chan wire.Response, 1)
+	c.waiting.Store(id, received)
+	defer c.waiting.Delete(id)
+	responsesBefore := c.responses.Load()
+	if err := c.write(ctx, frame); err != nil {
+		return c.noResponse(err)
+	}
+
+	timeout := time.NewTimer(c.opts.requestTimeout())
+	defer timeout.Stop()
+	select {
+	case response := <-received:
+		return c.decode(response, resp)
+	case <-ctx.Done():
+		return c.noResponse(ctx.Err())
+	case <-c.ctx.Done():
+		if len(received) > 0 { // a server closes the connection right after some refusals
+			return c.decode(<-received, resp)
+		}
+		return c.noResponse(context.Cause(c.ctx))
+	case <-timeout.C:
+		if c.responses.Load() == responsesBefore { // later requests need not wait for a dead peer too
+			c.close(os.ErrDeadlineExceeded)
+		}
+		return c.noResponse(os.ErrDeadlineExceeded)
+	}
 }
 
-// write sends frames. The caller holds the token. Only the request timeout interrupts it,
-// because a partial frame breaks the connection for all calls.
-func (c *conn) write(api msg.Key, frames []byte) error {
-	_ = c.nc.SetWriteDeadline(time.Now().Add(c.timeout))
-	if _, err := c.nc.Write(frames); err != nil {
-		// A part of the frame may have been sent.
-		c.kill(fmt.Errorf("write: %w", err))
-		return &TransportError{API: api, Addr: c.addr, Sent: true, Err: err}
+// write sends a frame. Once it has begun, ctx doesn't interrupt it, because a partial frame
+// breaks the connection for all callers.
+func (c *conn) write(ctx context.Context, frame []byte) error {
+	select {
+	case c.writing <- struct{}{}:
+		defer func() { <-c.writing }()
+	case <-ctx.Done():
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := context.Cause(c.ctx); err != nil {
+		return err
+	}
+	_ = c.netConn.SetWriteDeadline(time.Now().Add(c.opts.requestTimeout())) // if it fails, so does Write
+	_, err := c.netConn.Write(frame)
+	if err != nil {
+		c.close(err)
+	}
+	return err
+}
+
+func (c *conn) decode(response wire.Response, resp proto.Message) error {
+	if response.Kind == wire.KindError {
+		return c.decodeRefusal(response.Body)
+	}
+	if err := proto.Unmarshal(response.Body, resp); err != nil {
+		return c.noResponse(fmt.Errorf("%w: %w", errProtocol, err))
 	}
 	return nil
 }
+
+func (c *conn) decodeRefusal(body []byte) error {
+	var m wire.ErrorResponse
+	if err := proto.Unmarshal(body, &m); err != nil {
+		return c.noResponse(fmt.Errorf("%w: %w", errProtocol, err))
+	}
+	return &serverError{c.addr, m.GetCode(), m.GetMessage()}
+}
+
+// bucketResult is the part of a response that is about one bucket.
+type bucketResult interface {
+	GetBucket() int32
+	GetCode() wire.Code
+	GetMessage() string
+}
+
+// resultFor returns the result for a bucket, and the error in it.
+func resultFor[R bucketResult](c *conn, bucket int32, results []R) (result R, err error) {
+	if len(results) != 1 || results[0].GetBucket() != bucket {
+		return result, fmt.Errorf("%w: %s didn't respond for bucket %d alone", errProtocol, c.addr, bucket)
+	}
+	if result = results[0]; result.GetCode() != wire.Code_NONE {
+		return result, &serverError{c.addr, result.GetCode(), result.GetMessage()}
+	}
+	return result, nil
+}
+
+// handshake agrees on the version of each API, and authenticates.
+func (c *conn) handshake(ctx context.Context) error {
+	var m wire.APIVersionsResponse
+	if err := c.call(ctx, wire.API_API_VERSIONS, &wire.APIVersionsRequest{Software: new("intentlog"), Version: new("1")}, &m); err != nil {
+		return err
+	}
+	for _, r := range m.Ranges {
+		newest := int32(0)
+		if r.GetApi() == wire.API_PUT_KV || r.GetApi() == wire.API_LOOKUP {
+			newest = 1
+		}
+		if version := min(newest, r.GetMax()); version >= r.GetMin() {
+			c.versions[r.GetApi()] = int16(version)
+		}
+	}
+	if c.opts.User == "" {
+		return nil
+	}
+	return c.authenticate(ctx)
+}
+
+func (c *conn) authenticate(ctx context.Context) error {
+	o := c.opts
+	isBootstrapHost := slices.ContainsFunc(o.Bootstrap, func(addr string) bool { return hostOf(addr) == hostOf(c.addr) })
+	if !isBootstrapHost && o.AllowAddr == nil && !verifiesHost(o.TLS) {
+		return fmt.Errorf("%w to a host that is not in the bootstrap list", ErrUnsafePassword)
+	}
+	if o.TLS == nil && !o.AllowPlaintextCredentials && !c.isLoopback() {
+		return fmt.Errorf("%w without TLS to an address that is not loopback", ErrUnsafePassword)
+	}
+	c.versions[wire.API_AUTHENTICATE] = 0
+	token := []byte("\x00" + o.User + "\x00" + string(o.Password))
+	var m wire.AuthenticateResponse
+	if err := c.call(ctx, wire.API_AUTHENTICATE, &wire.AuthenticateRequest{Mechanism: new("PLAIN"), Token: token}, &m); err != nil {
+		return fmt.Errorf("authenticate as %q: %w", o.User, err)
+	}
+	if len(m.Challenge) > 0 {
+		return fmt.Errorf("%w: PLAIN has no challenge", errProtocol)
+	}
+	return nil
+}
+
+// verifiesHost reports whether a certificate proves that a server has the name that was dialed.
+func verifiesHost(config *tls.Config) bool {
+	if config == nil {
+		return false
+	}
+	return !config.InsecureSkipVerify || config.VerifyConnection != nil || config.VerifyPeerCertificate != nil
+}
+
+// hostOf returns the host of an address. All names of this machine's loopback are one host.
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	if net.ParseIP(host).IsLoopback() {
+		return "localhost"
+	}
+	return strings.ToLower(strings.TrimSuffix(host, "."))
+}
+
+// isLoopback reports whether the peer is this machine, both by the name that was dialed and by
+// the address that was reached.
+func (c *conn) isLoopback() bool {
+	peer, isTCP := c.netConn.RemoteAddr().(*net.TCPAddr)
+	return hostOf(c.addr) == "localhost" && (!isTCP || peer.IP.IsLoopback())
+}
+
+// Password is a secret. Packages fmt, slog and encoding/json print a placeholder instead.
+type Password string
+
+const redacted = "[redacted]"
+
+// Format hides the password from every verb.
+func (Password) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, redacted) }
+
+// MarshalText hides the password from text and JSON encoders.
+func (Password) MarshalText() ([]byte, error) { return []byte(redacted), nil }

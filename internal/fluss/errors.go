@@ -4,106 +4,79 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
+)
+
+// The errors of this package, for use with errors.Is.
+var (
+	ErrClosed   = errors.New("client is closed")
+	ErrNotFound = errors.New("table doesn't exist")
+	ErrDropped  = errors.New("table was dropped")
+	ErrTooLarge = errors.New("rows are too large for one batch")
+	ErrCorrupt  = record.ErrCorrupt
+	// ErrUnsupported reports a table, a batch or a server that this client can't use.
+	ErrUnsupported = record.ErrUnsupported
+	// ErrNoLeader reports that the coordinator missed the creation of a table. Fluss 0.9 creates
+	// an empty entry in ZooKeeper and then fills it, and a slow coordinator ignores an entry
+	// that is already full.
+	ErrNoLeader = errors.New("table has no leader: restart the coordinator")
+	// ErrExpired reports that the table's TTL has removed an offset.
+	ErrExpired = errors.New("offset has expired")
+	// ErrRegressed reports that a bucket has lost its last records.
+	ErrRegressed = errors.New("bucket has lost records")
+	// ErrRemote reports that an offset is in remote storage only, and can't be read there.
+	ErrRemote = errors.New("remote storage is not readable")
+	// ErrUnsafePassword reports that the password was not sent: see Options.User.
+	ErrUnsafePassword = errors.New("refusing to send the password")
 )
 
 var (
-	// ErrClosed means that the client was closed.
-	ErrClosed = errors.New("fluss: client is closed")
-	// ErrPlaintextCredentials means that a password would have been sent unencrypted
-	// over a network.
-	ErrPlaintextCredentials = errors.New("fluss: refusing to send a password without TLS to an address that is not loopback")
-	// ErrUntrustedAddr means that the password was not sent to an address that the cluster
-	// announced. See Options.Credentials.
-	ErrUntrustedAddr = errors.New("fluss: refusing to send the password to a host that is not in the bootstrap list")
-	// ErrUnsupported means that the server has no version of an API that this client
-	// speaks.
-	ErrUnsupported = errors.New("fluss: API not supported by the server")
-	// ErrProtocol means that a server's response contradicts the protocol.
-	ErrProtocol = errors.New("fluss: protocol violation")
-	// ErrNoServer means that no server of the cluster could be reached; the errors
-	// of each are joined to it.
-	ErrNoServer = errors.New("fluss: no server responded")
+	errNoResponse = errors.New("no response")
+	errProtocol   = errors.New("response violates the protocol")
 )
 
-// ServerError is an error response of a server.
-type ServerError struct {
-	API     msg.Key
-	Addr    string
-	Code    msg.Code
-	Message string // truncated
+// serverError is a server's refusal of a request.
+type serverError struct {
+	addr    string
+	code    wire.Code
+	message string
 }
 
-func (e *ServerError) Error() string {
-	return fmt.Sprintf("fluss: %s at %s: %s (%d): %q", e.API, e.Addr, e.Code, int32(e.Code), e.Message)
+func (e *serverError) Error() string {
+	// The message may be a long Java stack trace.
+	return fmt.Sprintf("%s responded with error %s: %.256q", e.addr, e.code, e.message)
 }
 
-// Is makes errors.Is(err, &ServerError{Code: c}) match any refusal with that code.
-func (e *ServerError) Is(target error) bool {
-	t, ok := target.(*ServerError)
-	return ok && t.Code == e.Code && (t.API == 0 || t.API == e.API)
-}
-
-// maxServerText bounds how much of a server's text (often a Java stack trace) is
-// kept.
-const maxServerText = 256
-
-func serverError(api msg.Key, addr string, code msg.Code, text string) *ServerError {
-	if len(text) > maxServerText {
-		text = text[:maxServerText]
+// CodeOf returns the code with which a server refused a request, or NONE for other errors.
+func CodeOf(err error) wire.Code {
+	if e, ok := errors.AsType[*serverError](err); ok {
+		return e.code
 	}
-	return &ServerError{API: api, Addr: addr, Code: code, Message: text}
+	return wire.Code_NONE
 }
 
-// CodeOf returns the code of the ServerError in err, [msg.None] when there is none.
-func CodeOf(err error) msg.Code {
-	var s *ServerError
-	if errors.As(err, &s) {
-		return s.Code
+// finalError is an error that is not retried, whatever it wraps.
+type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
+
+// isTransient reports whether a request may succeed after attempt n, from 0, has failed with err.
+func isTransient(err error, n int) bool {
+	if _, final := errors.AsType[finalError](err); final || errors.Is(err, ErrUnsafePassword) {
+		return false
 	}
-	return msg.None
-}
-
-// TransportError is a request without a response.
-type TransportError struct {
-	API  msg.Key
-	Addr string
-	// Sent reports whether any part of the request may have been sent. If it is false,
-	// the request had no effect.
-	Sent bool
-	Err  error
-}
-
-func (e *TransportError) Error() string {
-	sent := "nothing sent"
-	if e.Sent {
-		sent = "sent, no response"
+	switch CodeOf(err) {
+	case wire.Code_NONE:
+		return errors.Is(err, errNoResponse)
+	case wire.Code_UNKNOWN_SERVER_ERROR: // a race in the server, or a bug that would repeat
+		return n < 4
+	case wire.Code_NETWORK_EXCEPTION, wire.Code_REQUEST_TIME_OUT, wire.Code_SCHEMA_NOT_EXIST,
+		wire.Code_NOT_LEADER_OR_FOLLOWER, wire.Code_LEADER_NOT_AVAILABLE, wire.Code_FENCED_LEADER_EPOCH,
+		wire.Code_UNKNOWN_TABLE_OR_BUCKET, wire.Code_NOT_COORDINATOR_LEADER, wire.Code_RETRIABLE_AUTHENTICATION,
+		wire.Code_NOT_ENOUGH_REPLICAS, wire.Code_NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+		wire.Code_STORAGE, wire.Code_LOG_STORAGE, wire.Code_KV_STORAGE, wire.Code_STORAGE_BACKPRESSURE:
+		return true
 	}
-	what := "connect"
-	if e.API != 0 {
-		what = e.API.String()
-	}
-	return fmt.Sprintf("fluss: %s to %s (%s): %v", what, e.Addr, sent, e.Err)
-}
-
-func (e *TransportError) Unwrap() error { return e.Err }
-
-// SafeToRetry reports whether err proves that no part of the request was sent.
-func SafeToRetry(err error) bool {
-	var t *TransportError
-	return errors.As(err, &t) && !t.Sent
-}
-
-// TableChangedError means that a table is not the one that was opened: it was
-// dropped, or dropped and created again.
-type TableChangedError struct {
-	Path     Path
-	Was, Now int64 // table ids; Now is -1 when the table is gone
-}
-
-func (e *TableChangedError) Error() string {
-	if e.Now < 0 {
-		return fmt.Sprintf("fluss: table %s (id %d) no longer exists", e.Path, e.Was)
-	}
-	return fmt.Sprintf("fluss: table %s was recreated: id %d, opened as %d", e.Path, e.Now, e.Was)
+	return false
 }

@@ -1,11 +1,9 @@
 package fluss_test
 
 import (
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"math"
-	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -13,24 +11,28 @@ import (
 
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
-	"github.com/intentlog/intentlog/internal/fluss/row"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
 var (
 	path   = fluss.Path{Database: "fluss", Table: "events"}
-	schema = row.Schema{{Name: "id", Kind: row.STRING}, {Name: "n", Kind: row.BIGINT, Nullable: true}}
+	schema = record.Schema{{Name: "id", Kind: record.STRING, NotNull: true}, {Name: "n", Kind: record.BIGINT}}
 )
 
-func wirePath() msg.TablePath { return msg.TablePath{Database: path.Database, Table: path.Table} }
+// rowsOf returns a row for each ID.
+func rowsOf(ids ...string) (rows []record.Row) {
+	for _, id := range ids {
+		rows = append(rows, record.Row{record.String(id), record.Bigint(int64(len(id)))})
+	}
+	return rows
+}
 
-func one(id string, n int64) []row.Value { return []row.Value{row.String(id), row.Bigint(n)} }
-
-// onFake runs f in a synctest bubble, where waiting takes no time, against a fake
-// cluster of two tablet servers.
+// onFake runs f in a synctest bubble, where waiting takes no time, against a fake cluster of two
+// tablet servers. Its fetches are small, so that most responses end in a cut batch.
 func onFake(t *testing.T, f func(t *testing.T, fake *flusstest.Fake, c *fluss.Client)) {
 	t.Helper()
-	onFakeWith(t, flusstest.FakeOptions{Tablets: 2}, fluss.Options{}, f)
+	onFakeWith(t, flusstest.FakeOptions{Tablets: 2}, fluss.Options{FetchBytes: 1000}, f)
 }
 
 func onFakeWith(t *testing.T, fo flusstest.FakeOptions, o fluss.Options, f func(t *testing.T, fake *flusstest.Fake, c *fluss.Client)) {
@@ -39,81 +41,91 @@ func onFakeWith(t *testing.T, fo flusstest.FakeOptions, o fluss.Options, f func(
 		fake, err := flusstest.NewFake(fo)
 		require.NoError(t, err)
 		defer fake.Close()
-		o.Bootstrap = []string{fake.Bootstrap()}
-		if o.Dial == nil {
-			o.Dial = fake.Dial
-		}
+		o.Bootstrap, o.Dial = []string{fake.Bootstrap()}, fake.Dial
 		c := fluss.New(o)
 		defer c.Close()
 		f(t, fake, c)
 	})
 }
 
-// logTable creates and opens the log table of most tests.
-func logTable(t *testing.T, c *fluss.Client, format string) *fluss.Table {
+// logTable opens the log table of most tests, and creates it if necessary.
+func logTable(t *testing.T, c *fluss.Client) *fluss.Table {
 	t.Helper()
-	require.NoError(t, c.CreateTable(t.Context(), path, fluss.TableDescriptor{
-		Schema: schema, BucketKey: []string{"id"}, Buckets: 2, Properties: map[string]string{"table.log.format": format},
-	}))
-	table, err := c.Table(t.Context(), path)
+	require.NoError(t, c.CreateTable(t.Context(), path, fluss.Descriptor{Schema: schema, BucketKey: []string{"id"}, Buckets: 2}))
+	table, err := c.OpenTable(t.Context(), path)
 	require.NoError(t, err)
 	return table
 }
 
-// readAll reads a range and shows it as offset:id, one record after the other.
-func readAll(t *testing.T, table *fluss.Table, bucket int, from, to int64) ([]string, error) {
+// mustAppend appends a batch to bucket 0, and returns its offset.
+func mustAppend(t *testing.T, table *fluss.Table, ids ...string) int {
 	t.Helper()
-	var got []string
-	err := table.Read(t.Context(), bucket, from, to, func(r *fluss.Records) error {
-		for r.Next() {
-			got = append(got, fmt.Sprintf("%d:%s", r.Offset(), r.Row()[0].Text()))
+	base, err := table.Append(t.Context(), 0, rowsOf(ids...))
+	require.NoError(t, err)
+	return int(base)
+}
+
+// filled returns a table whose bucket 0 has n records in batches of one to three, and what readAll
+// returns for them.
+func filled(t *testing.T, c *fluss.Client, n int) (table *fluss.Table, want []string) {
+	t.Helper()
+	table = logTable(t, c)
+	for size := 1; len(want) < n; size = size%3 + 1 {
+		var ids []string
+		for range min(size, n-len(want)) {
+			ids = append(ids, fmt.Sprint("r", len(want)))
+			want = append(want, fmt.Sprintf("%d:r%[1]d", len(want)))
+		}
+		mustAppend(t, table, ids...)
+	}
+	return table, want
+}
+
+// readAll returns OFFSET:ID for the records in a range of bucket 0.
+func readAll(t *testing.T, table *fluss.Table, from, to int) (got []string, err error) {
+	err = table.Read(t.Context(), 0, int64(from), int64(to), func(records []fluss.Record) error {
+		for _, r := range records {
+			if r.Offset < int64(to) {
+				got = append(got, fmt.Sprintf("%d:%s", r.Offset, r.Row[0].Text))
+			}
 		}
 		return nil
 	})
 	return got, err
 }
 
-// nth makes a hook that acts on the n-th request of an API, counted from when the
-// hook is made, and on those after it for as long as times says.
-func nth(key msg.Key, n, times int, act flusstest.Action) func(flusstest.Request) flusstest.Action {
-	seen := make(chan int, 1)
-	seen <- 0
+func requireRecords(t *testing.T, table *fluss.Table, end int, want ...string) {
+	t.Helper()
+	got, err := readAll(t, table, 0, end)
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+}
+
+const always = math.MaxInt32
+
+// nth returns a hook that acts on some requests of an API, starting with the n-th.
+func nth(api wire.API, n, times int64, act flusstest.Action) func(flusstest.Request) flusstest.Action {
+	var seen atomic.Int64
 	return func(r flusstest.Request) flusstest.Action {
-		if r.Key != key {
+		if r.API != api {
 			return flusstest.Action{}
 		}
-		i := <-seen + 1
-		seen <- i
-		if i >= n && i < n+times {
-			return act
+		if i := seen.Add(1); i < n || i >= n+times {
+			return flusstest.Action{}
 		}
-		return flusstest.Action{}
+		return act
 	}
 }
 
-const always = 1 << 30
-
-// pipeServer is a server that a test writes by hand: it gets the server's end of
-// each connection.
-func pipeServer(serve func(net.Conn)) func(addr string) net.Conn {
-	return func(string) net.Conn {
-		client, server := net.Pipe()
-		go serve(server)
-		return client
+// eachCode calls f with each error code of Fluss and an unknown one, and whether it is retried.
+func eachCode(t *testing.T, f func(t *testing.T, code wire.Code, transient bool)) {
+	transient := map[wire.Code]bool{}
+	for _, code := range []wire.Code{-1, 1, 9, 10, 11, 12, 21, 24, 25, 26, 28, 29, 44, 51, 65, 72} {
+		transient[code] = true
 	}
-}
-
-// emptyBatch is a batch without records, as the changelog of a table with a primary
-// key has them. It takes one offset.
-func emptyBatch(base int64) []byte {
-	b := make([]byte, 48)
-	le := binary.LittleEndian
-	le.PutUint64(b, uint64(base))
-	le.PutUint32(b[8:], 36)
-	le.PutUint16(b[25:], 1)
-	b[27] = 1
-	le.PutUint64(b[32:], math.MaxUint64)
-	le.PutUint32(b[40:], math.MaxUint32)
-	le.PutUint32(b[21:], crc32.Checksum(b[25:], crc32.MakeTable(crc32.Castagnoli)))
-	return b
+	for code := wire.Code(-1); code <= 75; code++ {
+		if code != wire.Code_NONE {
+			t.Run(code.String(), func(t *testing.T) { f(t, code, transient[code]) })
+		}
+	}
 }

@@ -1,264 +1,397 @@
 package fluss
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
+	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// Read calls f, in order, for each batch of a bucket that has records in [from, to). It
-// returns nil only if it delivered the whole range. Otherwise it returns the error of f, or
-// usually a *ReadError. f must not retain the Records. If the leader changes, the read
-// continues at the new one.
-func (t *Table) Read(ctx context.Context, bucket int, from, to int64, f func(*Records) error) error {
-	if from < 0 || to < from {
-		return fmt.Errorf("read table %s bucket %d: no range [%d, %d)", t.info.Path, bucket, from, to)
-	}
-	if err := t.check(bucket); err != nil {
-		return err
-	}
-	if from == to {
-		return nil
-	}
-	r := t.newReader(bucket, from, to)
-	if to == from+1 {
-		r.size = 1 // the server always sends the first batch whole
-	}
-	return r.run(ctx, f)
+// Record is a row of a log table.
+type Record struct {
+	Offset   int64
+	CommitMS int64 // by the leader's clock, in Unix milliseconds; see [Table.Term]
+	Row      record.Row
 }
 
-// ReadPast is like Read, but also delivers the records after the range that arrive
-// in the same response. It uses smaller fetches for a short range. Use it to follow
-// a log or to read single records.
-func (t *Table) ReadPast(ctx context.Context, bucket int, from, to int64, f func(*Records) error) error {
-	if err := t.check(bucket); err != nil || from >= to {
-		return err
-	}
-	r := t.newReader(bucket, from, to)
-	r.limit = math.MaxInt64
-	if few := to - from; few < int64(r.size/shortFetch) {
-		r.size = int(few) * shortFetch
-	}
-	return r.run(ctx, f)
-}
+const (
+	// bytesPerRecord is what a fetch asks for, for each record of a short range.
+	bytesPerRecord = 64 << 10
+	// fetchWaitMS is how long a server delays an empty response. With one replica it waits that
+	// long even if records arrive.
+	fetchWaitMS = 100
+)
 
-// shortFetch is how many bytes ReadPast asks for, for each record of a short range.
-const shortFetch = 64 << 10
-
-// reader is one read. It holds two fetch buffers: the response that is decoded, and
-// the one that is in flight.
-type reader struct {
-	t        *Table
-	bucket   int
-	next, to int64
-	limit    int64 // exclusive end of the offsets to deliver
-	high     int64
-
-	progress time.Time     // when next last moved
-	failures int           // failed attempts since then
-	ranges   int           // out-of-range errors among those failures
-	empty    int           // responses since then without anything new
-	size     int           // how many bytes a fetch asks for
-	hold     time.Duration // how long the server may hold an empty response back
-	want     batchID       // the batch to verify; zero means the last seen one
-	bulk     bool          // responses are large, so allocate full-size buffers
-
-	spare    []byte // buffer for the next fetch
-	batches  []record.Batch
-	rec      Records // the argument of f
-	decoders map[int16]*record.Decoder
-}
-
-func (t *Table) newReader(bucket int, from, to int64) *reader {
-	return &reader{
-		t: t, bucket: bucket, next: from, to: to, limit: to, high: -1, progress: time.Now(), size: t.c.o.FetchBytes, hold: fetchWait,
-		decoders: map[int16]*record.Decoder{},
-	}
-}
-
-// run reads until the range is delivered.
-func (r *reader) run(ctx context.Context, f func(*Records) error) error {
-	var fl *fetch
-	defer func() {
-		if fl != nil {
-			fl.drop()
-		}
-	}()
-	for r.next < r.to {
-		if fl == nil {
-			var err error
-			if fl, err = r.begin(ctx, r.next, nil); err != nil {
-				if err := r.retry(ctx, nil, err); err != nil {
-					return err
-				}
-				continue
+// Read calls fn, in order, with the records of each batch in the range [from, to) of a bucket,
+// and with any later ones that arrive in the same response. It returns nil only after it has
+// delivered the whole range. It returns an error of fn unchanged. The texts of a batch share
+// their memory.
+func (t *Table) Read(ctx context.Context, bucket int, from, to int64, fn func([]Record) error) error {
+	for next := from; next < to; {
+		size := min(min(to-next, math.MaxInt32)*bytesPerRecord, int64(t.client.opts.FetchBytes))
+		var batches []record.Batch
+		err := t.onLeader(ctx, "read", bucket, func(ctx context.Context, l leader) (err error) {
+			if err = t.verify(ctx, l); err == nil {
+				batches, _, err = t.fetch(ctx, l, next, int32(size))
 			}
-		}
-		asked := time.Now()
-		body, err := fl.wait(ctx)
-		used := fl.used
-		fl = nil
-		if err == nil {
-			err = r.scan(ctx, body)
-		}
+			return err
+		})
 		if err != nil {
-			if err := r.retry(ctx, used, err); err != nil {
-				return err
-			}
-			continue
-		}
-		if len(r.batches) == 0 {
-			// An empty response doesn't prove that the log ends here.
-			r.spare = body
-			if time.Since(r.progress) > progressTimeout {
-				return r.fail(NoProgress, nil)
-			}
-			if time.Since(asked) < fetchWait/2 {
-				// The server responded early: avoid a busy loop.
-				if err := sleep(ctx, backoff(r.empty)); err != nil {
-					return err
-				}
-			}
-			r.empty++
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			continue
-		}
-		end := r.batches[len(r.batches)-1].NextOffset()
-		if end < r.to {
-			// After an error, the next iteration retries.
-			fl, _ = r.begin(ctx, end, nil)
-		}
-		if err := r.deliver(ctx, f); err != nil {
 			return err
 		}
-		r.t.seen[r.bucket].add(idOf(&r.batches[len(r.batches)-1]))
-		r.spare = body
-		r.progress, r.failures, r.ranges, r.empty = time.Now(), 0, 0, 0
-		r.bulk = r.bulk || len(body) > r.t.c.o.FetchBytes/4
-	}
-	return nil
-}
-
-// scan splits a response into verified, contiguous batches, starting at r.next.
-func (r *reader) scan(ctx context.Context, body []byte) error {
-	res, err := r.result(body)
-	if err != nil {
-		return err
-	}
-	if res.HighWatermark >= 0 {
-		r.high = res.HighWatermark
-	}
-	r.batches = r.batches[:0]
-	switch {
-	case res.Code != msg.None:
-		return serverError(msg.KeyFetchLog, "", res.Code, res.Message)
-	case res.Remote != nil:
-		if res.Records, err = r.remote(ctx, res.Remote); err != nil {
-			return r.fail(Remote, err)
-		}
-	}
-	known := &r.t.seen[r.bucket]
-	last, lost := known.get()
-	if lost != nil {
-		return r.fail(Regressed, lost)
-	}
-	if r.want.next > 0 {
-		last = r.want
-	}
-	s, next := record.NewScanner(res.Records), r.next
-	for seen := 0; next < r.limit; seen++ {
-		b, err := s.Next()
-		if err == io.EOF || (err == record.ErrCut && seen > 0) {
-			break
-		}
-		if err != nil {
-			return r.fail(Corrupt, err)
-		}
-		if err := known.compare(last, &b); err != nil {
-			r.batches = r.batches[:0]
-			return r.fail(Regressed, err)
-		}
-		if b.NextOffset() <= next {
-			continue // ends before the requested offset
-		}
-		if b.BaseOffset > next || (b.Count > 0 && !b.Dense()) || (b.Count == 0 && b.LastOffsetDelta != 0) {
-			r.next = next
-			return r.fail(Gap, fmt.Errorf("batch [%d, %d) with %d records where %d was due", b.BaseOffset, b.NextOffset(), b.Count, next))
-		}
-		next = b.NextOffset()
-		r.batches = append(r.batches, b)
-	}
-	return nil
-}
-
-// result finds the one bucket that was asked for.
-func (r *reader) result(body []byte) (*msg.FetchLogResult, error) {
-	var m msg.FetchLogResponse
-	if err := m.Decode(body); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrProtocol, err)
-	}
-	for i := range m.Tables {
-		if m.Tables[i].TableID != r.t.info.ID {
-			return nil, &TableChangedError{Path: r.t.info.Path, Was: r.t.info.ID, Now: m.Tables[i].TableID}
-		}
-		for j := range m.Tables[i].Buckets {
-			if m.Tables[i].Buckets[j].Bucket == int32(r.bucket) {
-				return &m.Tables[i].Buckets[j], nil
-			}
-		}
-	}
-	return nil, fmt.Errorf("%w: %s named no bucket %d of table %d", ErrProtocol, msg.KeyFetchLog, r.bucket, r.t.info.ID)
-}
-
-// deliver passes the scanned batches to f and advances the reader.
-func (r *reader) deliver(ctx context.Context, f func(*Records) error) error {
-	for _, b := range r.batches {
-		if b.Count > 0 {
-			dec, err := r.decoder(ctx, b.SchemaID)
+		for i := range batches {
+			b := &batches[i]
+			records, err := t.decode(b, next)
 			if err != nil {
+				return fmt.Errorf("read table %s, bucket %d: offset %d: %w", t.info.Path, bucket, b.Base, err)
+			}
+			t.seen[bucket].advance(idOf(b))
+			if next = b.End; len(records) == 0 {
+				continue
+			}
+			if err := fn(records); err != nil {
 				return err
-			}
-			if err := dec.Reset(b, r.next); err != nil {
-				return r.fail(Corrupt, err)
-			}
-			r.rec = Records{Batch: b, dec: dec, to: r.limit}
-			if err := f(&r.rec); err != nil {
-				return err
-			}
-			if err := dec.Err(); err != nil {
-				return r.fail(Corrupt, err)
 			}
 		}
-		r.next = min(b.NextOffset(), r.limit)
 	}
 	return nil
 }
 
-// decoder returns the decoder for a schema ID. A batch keeps the schema that it was written
-// with.
-func (r *reader) decoder(ctx context.Context, id int16) (*record.Decoder, error) {
-	if d := r.decoders[id]; d != nil {
-		return d, nil
+// decode returns the records of a batch, starting at an offset.
+func (t *Table) decode(b *record.Batch, from int64) ([]Record, error) {
+	if b.Count > 0 && b.SchemaID != t.info.SchemaID {
+		return nil, fmt.Errorf("%w: schema %d, but the table was opened with schema %d", ErrUnsupported, b.SchemaID, t.info.SchemaID)
 	}
-	schema, err := r.t.schema(ctx, id)
-	if err != nil {
-		return nil, r.fail(UnknownSchema, err)
+	rows, err := b.Rows(t.info.Schema)
+	records := make([]Record, 0, len(rows))
+	for i, row := range rows {
+		if offset := b.Base + int64(i); offset >= from {
+			records = append(records, Record{offset, b.CommitMS, row})
+		}
 	}
-	d, err := record.NewDecoder(schema, r.t.format, &record.DecoderOptions{DecompressLimit: r.t.c.o.MaxFrame})
-	if err != nil {
-		return nil, r.fail(UnknownSchema, err)
-	}
-	r.decoders[id] = d
-	return d, nil
+	return records, err
 }
 
-func (r *reader) fail(why Reason, err error) error {
-	return &ReadError{Table: r.t.info.Path, Bucket: r.bucket, Reason: why, Offset: r.next, HighWatermark: r.high, Err: err}
+// fetch returns the batch that has an offset, the batches after it that fit in size bytes, and
+// the high watermark.
+func (t *Table) fetch(ctx context.Context, l leader, offset int64, size int32) (batches []record.Batch, highWatermark int64, err error) {
+	for attempt := 0; ; attempt++ {
+		result, err := t.sendFetch(ctx, l, offset, size)
+		outOfRange := CodeOf(err) == wire.Code_LOG_OFFSET_OUT_OF_RANGE
+		if err != nil && !outOfRange {
+			return nil, 0, err
+		}
+		if result.GetRemote() != nil {
+			batches, err = t.readRemote(ctx, result.Remote, offset, size)
+		} else {
+			batches, err = batchesFrom(result.GetRecords(), offset)
+		}
+		if err != nil || len(batches) > 0 {
+			return batches, result.GetHighWatermark(), err
+		}
+		// For an expired offset, a table with a lakehouse may respond with no error and no records.
+		start, err := t.listOffset(ctx, l, wire.ListOffsetsRequest_EARLIEST, nil)
+		switch {
+		case err != nil:
+			return nil, 0, err
+		case offset < start:
+			return nil, 0, fmt.Errorf("%w: %d; the first is %d", ErrExpired, offset, start)
+		case !outOfRange: // which doesn't prove that the log ends here
+			return nil, 0, fmt.Errorf("%w: %s has no records at offset %d", errNoResponse, l.addr, offset)
+		case attempt == 3: // for a moment, a server may say so while it moves segments
+			return nil, 0, fmt.Errorf("%w: offset %d is beyond its end", ErrRegressed, offset)
+		}
+		if err := pause(ctx, attempt+1); err != nil {
+			return nil, 0, err
+		}
+	}
+}
+
+func (t *Table) sendFetch(ctx context.Context, l leader, offset int64, size int32) (*wire.FetchLogResponse_Result, error) {
+	var m wire.FetchLogResponse
+	err := l.call(ctx, wire.API_FETCH_LOG, &wire.FetchLogRequest{
+		FollowerId: proto.Int32(-1), MaxBytes: &size, MinBytes: proto.Int32(1), MaxWaitMs: proto.Int32(fetchWaitMS),
+		Tables: []*wire.FetchLogRequest_Table{{
+			TableId: &t.info.ID, Projection: new(false),
+			Buckets: []*wire.FetchLogRequest_Bucket{{Bucket: &l.bucket, Offset: &offset, MaxBytes: &size}},
+		}},
+	}, &m)
+	if err != nil {
+		return nil, err
+	}
+	if len(m.Tables) != 1 || m.Tables[0].GetTableId() != t.info.ID {
+		return nil, fmt.Errorf("%w: %s responded for other tables", errProtocol, l.addr)
+	}
+	return resultFor(l.conn, l.bucket, m.Tables[0].Results)
+}
+
+// batchesFrom returns the complete batches in a slice of a log, starting with the one that has an
+// offset. They must follow each other without a gap.
+func batchesFrom(log []byte, offset int64) (batches []record.Batch, err error) {
+	for first := true; len(log) > 0; first = false {
+		var b record.Batch
+		switch b, log, err = record.Next(log); {
+		case err == record.ErrCut && first:
+			return nil, fmt.Errorf("offset %d: %w: the first %w", offset, ErrCorrupt, err)
+		case err == record.ErrCut:
+			return batches, nil
+		case err != nil:
+			return nil, fmt.Errorf("offset %d: %w", offset, err)
+		case b.Base > offset:
+			return nil, fmt.Errorf("offset %d: %w: the next one begins at %d", offset, ErrCorrupt, b.Base)
+		case b.End > offset:
+			batches, offset = append(batches, b), b.End
+		}
+	}
+	return batches, nil
+}
+
+// readRemote is like fetch, for an offset that is in remote storage only.
+func (t *Table) readRemote(ctx context.Context, remote *wire.RemoteLog, offset int64, size int32) ([]record.Batch, error) {
+	read := t.client.opts.ReadRemote
+	if read == nil || len(remote.Segments) == 0 {
+		return nil, fmt.Errorf("%w: offset %d is in %.200q", ErrRemote, offset, remote.GetDir())
+	}
+	segment, position := remote.Segments[0], int64(remote.GetFirstPosition())
+	path := fmt.Sprintf("%s/%s/%020d.log", remote.GetDir(), segment.GetId(), segment.GetStartOffset())
+	available := min(int64(segment.GetSize())-position, wire.MaxFrame)
+	// The position is only near the batch, and its size is unknown: read more until it is complete.
+	for want, got := int64(max(size, bytesPerRecord)), 0; int64(got) < available; want *= 4 {
+		log := make([]byte, min(want, available))
+		var err error
+		if got, err = read(ctx, path, log, position); got < len(log) {
+			return nil, fmt.Errorf("%w: %.300q: %w", ErrRemote, path, cmp.Or(err, io.ErrUnexpectedEOF))
+		}
+		batches, err := batchesFrom(log, offset)
+		if len(batches) > 0 || err != nil && !errors.Is(err, record.ErrCut) {
+			return batches, err
+		}
+	}
+	return nil, fmt.Errorf("%w: %.300q has no offset %d", ErrRemote, path, offset)
+}
+
+// Start returns the first offset of a bucket that has not expired.
+func (t *Table) Start(ctx context.Context, bucket int) (start int64, err error) {
+	err = t.onLeader(ctx, "find the start of", bucket, func(ctx context.Context, l leader) (err error) {
+		start, err = t.listOffset(ctx, l, wire.ListOffsetsRequest_EARLIEST, nil)
+		return err
+	})
+	return start, err
+}
+
+// End returns the offset after the last record of a bucket. It may be too low if the server has
+// just gained or lost its leadership: only the offset of an append is a reliable bound.
+func (t *Table) End(ctx context.Context, bucket int) (end int64, err error) {
+	err = t.onLeader(ctx, "find the end of", bucket, func(ctx context.Context, l leader) (err error) {
+		if end, err = t.fetchLastSeen(ctx, l); end < 0 && err == nil {
+			end, err = t.listOffset(ctx, l, wire.ListOffsetsRequest_LATEST, nil)
+		}
+		return err
+	})
+	return end, err
+}
+
+// Time returns a time that the clock of a bucket's leader has reached, in Unix milliseconds, or 0
+// if it finds none. It doesn't write. No request returns the time, but a server refuses to look
+// for records in its future. So Time tries the local time, and then earlier ones.
+func (t *Table) Time(ctx context.Context, bucket int) (ms int64, err error) {
+	err = t.onLeader(ctx, "read the clock of", bucket, func(ctx context.Context, l leader) error {
+		const future = -1000 * time.Hour // a server that accepts it would accept any time
+		for _, ago := range []time.Duration{future, 0, time.Second, time.Minute, time.Hour} {
+			guess := time.Now().Add(-ago).UnixMilli()
+			_, err := t.listOffset(ctx, l, wire.ListOffsetsRequest_TIMESTAMP, &guess)
+			if err == nil && ago != future {
+				ms = guess
+			}
+			if CodeOf(err) != wire.Code_INVALID_TIMESTAMP {
+				return err
+			}
+		}
+		return nil
+	})
+	return ms, err
+}
+
+func (t *Table) listOffset(ctx context.Context, l leader, kind wire.ListOffsetsRequest_Kind, timestampMS *int64) (int64, error) {
+	var m wire.ListOffsetsResponse
+	err := l.call(ctx, wire.API_LIST_OFFSETS, &wire.ListOffsetsRequest{
+		FollowerId: proto.Int32(-1), Kind: &kind, TableId: &t.info.ID, Buckets: []int32{l.bucket}, TimestampMs: timestampMS,
+	}, &m)
+	if err != nil {
+		return 0, err
+	}
+	result, err := resultFor(l.conn, l.bucket, m.Results)
+	if err == nil && result.GetOffset() < 0 {
+		err = fmt.Errorf("%w: offset %d", errProtocol, result.GetOffset())
+	}
+	return result.GetOffset(), err
+}
+
+// Lookup returns the rows that a table with a primary key has for the keys, in any order.
+func (t *Table) Lookup(ctx context.Context, keys []string) (rows []record.Row, err error) {
+	byBucket := map[int][][]byte{}
+	for _, key := range keys {
+		bucket := record.BucketOf(key, t.info.Buckets)
+		byBucket[bucket] = append(byBucket[bucket], record.EncodeKey(key))
+	}
+	for bucket, keys := range byBucket {
+		var result *wire.LookupResponse_Result
+		err := t.onLeader(ctx, "look up keys in", bucket, func(ctx context.Context, l leader) (err error) {
+			var m wire.LookupResponse
+			req := &wire.LookupRequest{TableId: &t.info.ID, Buckets: []*wire.LookupRequest_Bucket{{Bucket: &l.bucket, Keys: keys}}}
+			if err = l.call(ctx, wire.API_LOOKUP, req, &m); err == nil {
+				result, err = resultFor(l.conn, l.bucket, m.Results)
+			}
+			if err == nil && len(result.Values) != len(keys) {
+				return fmt.Errorf("%w: %d values for %d keys", errProtocol, len(result.Values), len(keys))
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, value := range result.Values {
+			if len(value.Row) == 0 {
+				continue
+			}
+			row, err := record.DecodeValue(value.Row, t.info.SchemaID, t.info.Schema)
+			if err != nil {
+				return nil, fmt.Errorf("look up keys in table %s: %w", t.info.Path, err)
+			}
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
+}
+
+// Scan returns all rows in a bucket of a table with a primary key. They must fit in one frame.
+func (t *Table) Scan(ctx context.Context, bucket int) (rows []record.Row, err error) {
+	err = t.onLeader(ctx, "scan", bucket, func(ctx context.Context, l leader) (err error) {
+		var m wire.LimitScanResponse
+		req := &wire.LimitScanRequest{TableId: &t.info.ID, Bucket: &l.bucket, Limit: proto.Int32(math.MaxInt32)}
+		if err := l.call(ctx, wire.API_LIMIT_SCAN, req, &m); err != nil {
+			return err
+		}
+		if m.GetCode() != wire.Code_NONE {
+			return &serverError{l.addr, m.GetCode(), m.GetMessage()}
+		}
+		rows, err = record.DecodeValues(m.Records, t.info.SchemaID, t.info.Schema)
+		return err
+	})
+	return rows, err
+}
+
+// lastSeen is the last batch of a bucket that a Table has appended or read. Servers can lose the
+// end of a log, and other writers then fill the same offsets again. While this batch is in its
+// place, that hasn't happened.
+type lastSeen struct {
+	mu    sync.Mutex
+	batch batchID // zero if there is none
+	lost  error   // set for good once the batch is gone
+
+	verifiedOn leader
+	verifiedAt time.Time
+	term       int // how often verifiedOn has changed
+}
+
+// Term returns a number that changes when a bucket is appended to or read on another connection or
+// under another leader. Within a term, commit times never decrease. It makes no request.
+func (t *Table) Term(bucket int) int {
+	s := &t.seen[bucket]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.term
+}
+
+// batchID tells a batch from any other at the same offsets.
+type batchID struct {
+	base, end int64
+	header    record.Header
+	checksum  uint32
+}
+
+func idOf(b *record.Batch) batchID { return batchID{b.Base, b.End, b.Header, b.Checksum} }
+
+func (s *lastSeen) get() (batchID, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.batch, s.lost
+}
+
+func (s *lastSeen) advance(b batchID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if b.end > s.batch.end {
+		s.batch = b
+	}
+}
+
+func (s *lastSeen) lose(err error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lost = cmp.Or(s.lost, err)
+	return s.lost
+}
+
+// maxIdle is how long a verification lasts without requests. The leadership can move away and
+// back while a connection is idle.
+const maxIdle = time.Second
+
+// verify returns [ErrRegressed] if a leader lacks the last seen batch. A log loses records only
+// if its leader changes or restarts, so verify sends a request only for a new connection or
+// epoch, and after a pause.
+func (t *Table) verify(ctx context.Context, l leader) error {
+	s := &t.seen[l.bucket]
+	s.mu.Lock()
+	verified := s.lost == nil && s.verifiedOn == l && time.Since(s.verifiedAt) < maxIdle
+	if verified {
+		s.verifiedAt = time.Now()
+	}
+	s.mu.Unlock()
+	if verified {
+		return nil
+	}
+	_, err := t.fetchLastSeen(ctx, l)
+	return err
+}
+
+// fetchLastSeen verifies the last seen batch, and returns the end of the bucket. It returns -1 if
+// there is no batch to verify.
+func (t *Table) fetchLastSeen(ctx context.Context, l leader) (end int64, err error) {
+	s, began := &t.seen[l.bucket], time.Now()
+	last, err := s.get()
+	if err != nil {
+		return 0, err
+	}
+	end = -1
+	if last != (batchID{}) {
+		batches, highWatermark, err := t.fetch(ctx, l, last.base, 1) // the first batch always comes whole
+		switch {
+		case errors.Is(err, ErrExpired): // nothing is left to compare
+		case errors.Is(err, ErrRegressed):
+			return 0, s.lose(err)
+		case err != nil:
+			return 0, err
+		case idOf(&batches[0]) != last:
+			return 0, s.lose(fmt.Errorf("%w: offset %d has other records than before", ErrRegressed, last.base))
+		default:
+			end = max(highWatermark, last.end)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.verifiedOn != l {
+		s.term++
+	}
+	s.verifiedOn, s.verifiedAt = l, began
+	return end, nil
 }

@@ -3,407 +3,268 @@ package fluss_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
-	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
 	"github.com/intentlog/intentlog/internal/fluss/record"
-	"github.com/intentlog/intentlog/internal/fluss/row"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// filled makes a table whose bucket 0 holds n records in batches of one, two, three,
-// one, ... rows.
-func filled(t *testing.T, c *fluss.Client, n int) (*fluss.Table, []string) {
-	t.Helper()
-	table := logTable(t, c, "ARROW")
-	var want []string
-	for size := 1; len(want) < n; size = size%3 + 1 {
-		var rows []row.Value
-		for range min(size, n-len(want)) {
-			id := fmt.Sprint("r", len(want))
-			rows = append(rows, one(id, 0)...)
-			want = append(want, fmt.Sprintf("%d:%s", len(want), id))
-		}
-		_, err := table.Append(t.Context(), 0, rows)
-		require.NoError(t, err)
-	}
-	return table, want
-}
+type fetchResult = wire.FetchLogResponse_Result
 
 func TestReadRange(t *testing.T) {
-	// A small fetch makes every response end in a cut batch, and every range begin and
-	// end inside of one.
-	onFakeWith(t, flusstest.FakeOptions{}, fluss.Options{FetchBytes: 1000}, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, want := filled(t, c, 20)
-		for from := range 20 {
-			for to := from; to <= 20; to++ {
-				got, err := readAll(t, table, 0, int64(from), int64(to))
-				require.NoError(t, err)
-				require.Equal(t, append([]string(nil), want[from:to]...), got, "[%d, %d)", from, to)
-			}
-		}
-	})
-}
-
-func TestReadPast(t *testing.T) {
-	onFakeWith(t, flusstest.FakeOptions{}, fluss.Options{FetchBytes: 1000}, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, want := filled(t, c, 20)
-		for from := range 20 {
-			var got []string
-			fetches := fake.Count(msg.KeyFetchLog)
-			require.NoError(t, table.ReadPast(t.Context(), 0, int64(from), int64(from)+1, func(r *fluss.Records) error {
-				for r.Next() {
-					got = append(got, fmt.Sprintf("%d:%s", r.Offset(), r.Row()[0].Text()))
-				}
-				return nil
-			}))
-			require.NotEmpty(t, got)
-			require.Equal(t, want[from:from+len(got)], got)
-			require.Equal(t, fetches+1, fake.Count(msg.KeyFetchLog))
-			if from == 0 {
-				require.Greater(t, len(got), 1)
-			}
-		}
-	})
-}
-
-func TestReadWarm(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, want := filled(t, c, 9)
-		before, began := fake.Count(msg.KeyFetchLog), time.Now()
-		got, err := readAll(t, table, 0, 0, 9)
-		require.NoError(t, err)
-		require.Equal(t, want, got)
-		require.Equal(t, 1, fake.Count(msg.KeyFetchLog)-before)
-		require.Zero(t, time.Since(began), "nothing slept")
+		table, want := filled(t, c, 20)
+		for from := range 20 {
+			for to := from + 1; to <= 20; to++ {
+				got, err := readAll(t, table, from, to)
+				require.NoError(t, err)
+				require.Equal(t, want[from:to], got, "[%d, %d)", from, to)
+			}
+		}
+		stop := errors.New("enough")
+		require.Equal(t, stop, table.Read(t.Context(), 0, 0, 9, func([]fluss.Record) error { return stop }))
 	})
 }
 
-// Every code that a server may return for a fetch, once and always, with nothing else
-// wrong.
 func TestReadErrorCodes(t *testing.T) {
-	cured := map[msg.Code]bool{
-		-1: true, 1: true, 9: true, 10: true, 11: true, 12: true, 19: true, 21: true, 24: true, 25: true, 26: true, 28: true, 29: true,
-		44: true, 51: true, 65: true, 70: true, 72: true, 73: true,
-	}
-	codes := []msg.Code{-1, 4711}
-	for c := msg.Code(1); c <= 74; c++ {
-		codes = append(codes, c)
-	}
-	for _, code := range codes {
-		t.Run(code.String(), func(t *testing.T) {
-			onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-				table, want := filled(t, c, 3)
-				for _, act := range []flusstest.Action{flusstest.Refuse(code), {Code: code}} {
-					fake.SetHook(nth(msg.KeyFetchLog, 1, 1, act))
-					got, err := readAll(t, table, 0, 0, 3)
-					if cured[code] {
-						require.NoError(t, err)
-						require.Equal(t, want, got)
-					} else {
-						require.Error(t, err)
-						require.Empty(t, got)
-					}
-					fake.SetHook(nth(msg.KeyFetchLog, 1, always, act))
-					began := time.Now()
-					_, err = readAll(t, table, 0, 0, 3)
-					var failed *fluss.ReadError
-					require.ErrorAs(t, err, &failed)
-					require.Equal(t, code, fluss.CodeOf(err))
-					switch {
-					case code == msg.LogOffsetOutOfRange:
-						require.Equal(t, fluss.OutOfRange, failed.Reason)
-					case cured[code] && code != msg.UnknownServerError:
-						require.Equal(t, fluss.NoProgress, failed.Reason)
-					default:
-						require.Equal(t, fluss.Refused, failed.Reason)
-					}
-					require.Less(t, time.Since(began), time.Minute, "every call ends")
-				}
-			})
+	eachCode(t, func(t *testing.T, code wire.Code, transient bool) {
+		onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+			table, _ := filled(t, c, 3)
+			for _, act := range []flusstest.Action{flusstest.Refuse(code), {Code: code}} {
+				fake.SetHook(nth(wire.API_FETCH_LOG, 1, 1, act))
+				got, err := readAll(t, table, 0, 3)
+				require.Equal(t, transient || code == wire.Code_LOG_OFFSET_OUT_OF_RANGE, err == nil, err)
+				require.Equal(t, err == nil, len(got) == 3)
+
+				fake.SetHook(nth(wire.API_FETCH_LOG, 1, always, act))
+				began := time.Now()
+				_, err = readAll(t, logTable(t, c), 0, 3)
+				require.Error(t, err)
+				require.LessOrEqual(t, time.Since(began), 30*time.Second)
+			}
 		})
-	}
+	})
 }
 
 func TestReadIncompleteLog(t *testing.T) {
-	for _, tt := range []struct {
-		why    string
-		reason fluss.Reason
-		harm   func(fake *flusstest.Fake)
+	edit := func(edit func(r *fetchResult, batches [][]byte)) func(*flusstest.Fake) {
+		return func(f *flusstest.Fake) {
+			batches := f.Batches(path, 0)
+			f.SetHook(nth(wire.API_FETCH_LOG, 1, always, flusstest.EditFetch(func(r *fetchResult) { edit(r, batches) })))
+		}
+	}
+	for why, tt := range map[string]struct {
+		want error
+		harm func(*flusstest.Fake)
 	}{
-		{"the prefix was deleted", fluss.OutOfRange, func(f *flusstest.Fake) { f.Trim(wirePath(), 0, 2) }},
-		{"the log became shorter", fluss.NoProgress, func(f *flusstest.Fake) { f.Truncate(wirePath(), 0, 3) }},
-		{"the prefix is in remote storage", fluss.Remote, func(f *flusstest.Fake) {
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) {
-				r.Records, r.Remote = nil, &msg.RemoteLog{Dir: "s3://bucket/dir"}
-			})))
+		"the prefix has expired": {fluss.ErrExpired, func(f *flusstest.Fake) { f.Trim(path, 0, 2) }},
+		"the prefix is in the lakehouse": {fluss.ErrExpired, func(f *flusstest.Fake) {
+			f.Trim(path, 0, 2)
+			edit(func(r *fetchResult, _ [][]byte) { r.Code = nil })(f)
 		}},
-		{"the response is empty although there is more (data lake)", fluss.NoProgress, func(f *flusstest.Fake) {
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = nil })))
-		}},
-		{"a batch is missing", fluss.Gap, func(f *flusstest.Fake) {
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) {
-				s := record.NewScanner(r.Records)
-				first, _ := s.Next()
-				second, _ := s.Next()
-				r.Records = append(r.Records[:first.Size():first.Size()], r.Records[first.Size()+second.Size():]...)
-			})))
-		}},
-		{"the first batch is missing", fluss.Gap, func(f *flusstest.Fake) {
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) {
-				first, _ := record.NewScanner(r.Records).Next()
-				r.Records = r.Records[first.Size():]
-			})))
-		}},
-		{"a bit flipped", fluss.Corrupt, func(f *flusstest.Fake) {
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) {
-				r.Records = slices.Clone(r.Records)
-				r.Records[len(r.Records)-1] ^= 4
-			})))
-		}},
-		{"the first batch is cut", fluss.Corrupt, func(f *flusstest.Fake) {
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = r.Records[:50] })))
-		}},
-		{"only old batches come", fluss.NoProgress, func(f *flusstest.Fake) {
-			first := f.Batches(wirePath(), 0)[0]
-			f.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = first })))
-		}},
+		"the prefix is remote":  {fluss.ErrRemote, edit(func(r *fetchResult, _ [][]byte) { r.Remote = &wire.RemoteLog{Dir: new("s3://dir")} })},
+		"the log is shorter":    {context.DeadlineExceeded, func(f *flusstest.Fake) { f.Truncate(path, 0, 3) }},
+		"responses are empty":   {context.DeadlineExceeded, edit(func(r *fetchResult, _ [][]byte) { r.Records = nil })},
+		"only old batches come": {context.DeadlineExceeded, edit(func(r *fetchResult, b [][]byte) { r.Records = b[0] })},
+		"a batch is missing":    {fluss.ErrCorrupt, edit(func(r *fetchResult, b [][]byte) { r.Records = slices.Concat(b[0], b[2]) })},
+		"the first is missing":  {fluss.ErrCorrupt, edit(func(r *fetchResult, b [][]byte) { r.Records = b[1] })},
+		"the first is cut":      {fluss.ErrCorrupt, edit(func(r *fetchResult, b [][]byte) { r.Records = b[0][:50] })},
+		"a bit has flipped":     {fluss.ErrCorrupt, edit(func(r *fetchResult, _ [][]byte) { r.Records[60] ^= 4 })},
+		"another schema": {fluss.ErrUnsupported, edit(func(r *fetchResult, _ [][]byte) {
+			r.Records = record.Encode(record.Header{SchemaID: 2}, schema, rowsOf("a"))
+		})},
 	} {
-		t.Run(tt.why, func(t *testing.T) {
-			onFakeWith(t, flusstest.FakeOptions{}, fluss.Options{FetchBytes: 1500}, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-				table, _ := filled(t, c, 6)
+		t.Run(why, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+				filled(t, c, 6)
 				tt.harm(fake)
-				began := time.Now()
-				_, err := readAll(t, table, 0, 0, 6)
-				var failed *fluss.ReadError
-				require.ErrorAs(t, err, &failed)
-				require.Equal(t, tt.reason, failed.Reason, "%v", err)
-				require.Less(t, time.Since(began), time.Minute, "every call ends")
-				require.Less(t, fake.Count(msg.KeyFetchLog), 400, "no spinning")
+				_, err := readAll(t, logTable(t, c), 0, 6)
+				require.ErrorIs(t, err, tt.want)
+				require.Less(t, fake.Count(wire.API_FETCH_LOG), 100, "no spinning")
 			})
 		})
 	}
 }
 
+func TestReadOtherTable(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		table, _ := filled(t, c, 3)
+		fake.SetHook(nth(wire.API_FETCH_LOG, 1, always, flusstest.Action{Edit: func(m proto.Message) {
+			m.(*wire.FetchLogResponse).Tables[0].TableId = proto.Int64(99)
+		}}))
+		_, err := readAll(t, table, 0, 3)
+		require.ErrorContains(t, err, "other tables")
+	})
+}
+
 func TestReadTransientErrors(t *testing.T) {
-	for _, tt := range []struct {
-		why string
-		act flusstest.Action
-	}{
-		{"a response is lost", flusstest.Action{DropResponse: true}},
-		{"the connection ends", flusstest.Action{Close: true}},
-		{"the connection ends in mid-response", flusstest.Action{Half: true}},
-		{"a response is empty", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = nil })},
-		{"out of range for a moment", flusstest.Refuse(msg.LogOffsetOutOfRange)},
-		{"the last batch is cut", flusstest.EditFetch(func(r *msg.FetchLogResult) { r.Records = r.Records[:len(r.Records)-1] })},
+	for why, act := range map[string]flusstest.Action{
+		"a response is lost":                  {DropResponse: true},
+		"the connection ends":                 {Close: true},
+		"the connection ends in mid-response": {Half: true},
+		"a response is empty":                 flusstest.EditFetch(func(r *fetchResult) { r.Records = nil }),
+		"out of range for a moment":           flusstest.Refuse(wire.Code_LOG_OFFSET_OUT_OF_RANGE),
 	} {
-		t.Run(tt.why, func(t *testing.T) {
-			o := fluss.Options{FetchBytes: 1500, RequestTimeout: time.Second}
-			onFakeWith(t, flusstest.FakeOptions{}, o, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		t.Run(why, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 				table, want := filled(t, c, 30)
-				fake.SetHook(nth(msg.KeyFetchLog, 3, 2, tt.act))
-				got, err := readAll(t, table, 0, 0, 30)
-				require.NoError(t, err)
-				require.Equal(t, want, got)
+				fake.SetHook(nth(wire.API_FETCH_LOG, 3, 1, act))
+				requireRecords(t, table, 30, want...)
 			})
 		})
 	}
 }
 
 func TestReadLeaderChange(t *testing.T) {
-	onFakeWith(t, flusstest.FakeOptions{Tablets: 2}, fluss.Options{FetchBytes: 1000}, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, want := filled(t, c, 30)
-		var got []string
-		require.NoError(t, table.Read(t.Context(), 0, 0, 30, func(r *fluss.Records) error {
-			for r.Next() {
-				got = append(got, fmt.Sprintf("%d:%s", r.Offset(), r.Row()[0].Text()))
-			}
-			switch len(got) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		table, _ := filled(t, c, 30)
+		next := int64(0)
+		require.NoError(t, table.Read(t.Context(), 0, 0, 30, func(records []fluss.Record) error {
+			require.Equal(t, next, records[0].Offset)
+			switch next += int64(len(records)); next {
 			case 6:
-				fake.Move(wirePath(), 0, 1)
+				fake.Move(path, 0, 1)
 			case 15:
-				fake.Move(wirePath(), 0, 0)
+				fake.Move(path, 0, 0)
 				fake.Stop(1)
 			}
 			return nil
 		}))
-		require.Equal(t, want, got)
+		require.EqualValues(t, 30, next)
 	})
 }
 
-func TestReadRecreatedTable(t *testing.T) {
-	onFakeWith(t, flusstest.FakeOptions{}, fluss.Options{FetchBytes: 1000}, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, _ := filled(t, c, 30)
-		var changed *fluss.TableChangedError
-		err := table.Read(t.Context(), 0, 0, 30, func(r *fluss.Records) error {
-			if r.Batch.BaseOffset == 0 {
-				require.NoError(t, c.DropTable(t.Context(), path))
-				filled(t, c, 30)
-			}
-			return nil
+// Calls that are too short for a request to time out still find the successor of a frozen leader.
+func TestEndFrozenLeader(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		table, _ := filled(t, c, 3)
+		fake.SetHook(func(r flusstest.Request) flusstest.Action {
+			return flusstest.Action{DropRequest: r.Addr == fake.Tablet(0)}
 		})
-		require.ErrorAs(t, err, &changed)
-		// A server that answers for another table is not believed either.
-		table, err = c.Table(t.Context(), path)
+		fake.Move(path, 0, 1)
+		var err error
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err = table.End(ctx, 0)
+			cancel()
+		}
 		require.NoError(t, err)
-		fake.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.Action{Edit: func(m msg.Message) { m.(*msg.FetchLogResponse).Tables[0].TableID = 99 }}))
-		_, err = readAll(t, table, 0, 0, 30)
-		require.ErrorAs(t, err, &changed)
-		require.EqualValues(t, 99, changed.Now)
 	})
 }
 
 func TestReadRemote(t *testing.T) {
-	files := map[string][]byte{}
-	var big atomic.Int64
+	var segment []byte
 	o := fluss.Options{FetchBytes: 500, ReadRemote: func(_ context.Context, path string, p []byte, offset int64) (int, error) {
-		big.Store(max(big.Load(), int64(len(p))))
-		return bytes.NewReader(files[path]).ReadAt(p, offset)
+		require.Equal(t, "file:/remote/id/00000000000000000000.log", path)
+		return bytes.NewReader(segment).ReadAt(p, offset)
 	}}
 	onFakeWith(t, flusstest.FakeOptions{}, o, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 		table, want := filled(t, c, 40)
-		_, err := table.Append(t.Context(), 0, one(strings.Repeat("x", 100_000), 1)) // more than one read gets
-		require.NoError(t, err)
-		var file []byte
-		var at []int // by offset, where its batch begins
-		for _, b := range fake.Batches(wirePath(), 0) {
-			batch, err := record.NewScanner(b).Next()
+		large := strings.Repeat("x", 100_000) // more than the first read gets
+		mustAppend(t, table, large)
+		var positions []int32 // by offset, where its batch begins
+		for _, b := range fake.Batches(path, 0) {
+			batch, _, err := record.Next(b)
 			require.NoError(t, err)
-			at = append(at, slices.Repeat([]int{len(file)}, int(batch.NextOffset()-batch.BaseOffset))...)
-			file = append(file, b...)
+			positions = append(positions, slices.Repeat([]int32{int32(len(segment))}, batch.Count)...)
+			segment = append(segment, b...)
 		}
-		files["file:/remote/0/id/00000000000000000000.log"] = file
+		segments := []*wire.RemoteLog_Segment{{Id: new("id"), StartOffset: proto.Int64(0), Size: new(int32(len(segment)))}}
 		fake.SetHook(func(r flusstest.Request) flusstest.Action {
-			m, ok := r.Message.(*msg.FetchLogRequest)
-			if !ok {
-				return flusstest.Action{}
-			}
-			offset := m.Tables[0].Buckets[0].Offset
-			return flusstest.EditFetch(func(b *msg.FetchLogResult) {
-				pos := at[max(0, offset-4)] // the index is sparse
-				b.Records, b.Remote = nil, &msg.RemoteLog{
-					Dir: "file:/remote/0", FirstPos: int32(pos),
-					Segments: []msg.RemoteSegment{{ID: "id", Start: 0, End: int64(len(at)), Size: int32(len(file))}},
-				}
+			return flusstest.EditFetch(func(result *fetchResult) {
+				offset := r.Message.(*wire.FetchLogRequest).Tables[0].Buckets[0].GetOffset()
+				position := positions[max(0, offset-4)] // a server's index is sparse
+				result.Records, result.Remote = nil, &wire.RemoteLog{Dir: new("file:/remote"), FirstPosition: &position, Segments: segments}
 			})
 		})
-		got, err := readAll(t, table, 0, 0, int64(len(at)))
-		require.NoError(t, err)
-		require.Equal(t, want, got[:len(want)])
-		require.Len(t, got, len(at))
-		require.Greater(t, big.Load(), int64(100_000))
-		delete(files, "file:/remote/0/id/00000000000000000000.log")
-		_, err = readAll(t, table, 0, 0, 1)
-		var failed *fluss.ReadError
-		require.ErrorAs(t, err, &failed)
-		require.Equal(t, fluss.Remote, failed.Reason)
+		requireRecords(t, table, 41, append(want, "40:"+large)...)
+		segment = nil
+		_, err := readAll(t, table, 0, 1)
+		require.ErrorIs(t, err, fluss.ErrRemote)
 	})
 }
 
+// A batch without rows takes an offset.
 func TestReadEmptyBatch(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 		table, _ := filled(t, c, 1)
-		fake.AppendRaw(wirePath(), 0, 1, 1, emptyBatch(1))
-		_, err := table.Append(t.Context(), 0, one("after", 1))
-		require.NoError(t, err)
-		fake.AppendRaw(wirePath(), 0, 3, 1, emptyBatch(3))
-		got, err := readAll(t, table, 0, 0, 4)
-		require.NoError(t, err)
-		require.Equal(t, []string{"0:r0", "2:after"}, got)
-	})
-}
-
-func TestReadOlderSchema(t *testing.T) {
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		old := logTable(t, c, "INDEXED")
-		_, err := old.Append(t.Context(), 0, one("old", 1))
-		require.NoError(t, err)
-		fake.SetSchema(wirePath(), 2, `{"version":1,"columns":[{"name":"id","data_type":{"type":"STRING","nullable":false}},`+
-			`{"name":"n","data_type":{"type":"BIGINT"}},{"name":"more","data_type":{"type":"INTEGER"}}]}`)
-		table, err := c.Table(t.Context(), path)
-		require.NoError(t, err)
-		require.Equal(t, 2, table.Info().SchemaID)
-		_, err = table.Append(t.Context(), 0, append(one("new", 2), row.Int(7)))
-		require.NoError(t, err)
-		for _, reader := range []*fluss.Table{old, table} {
-			var widths []int
-			require.NoError(t, reader.Read(t.Context(), 0, 0, 2, func(r *fluss.Records) error {
-				for r.Next() {
-					widths = append(widths, len(r.Row()))
-				}
-				return nil
-			}))
-			require.Equal(t, []int{2, 3}, widths)
+		for _, offset := range []int64{1, 3} {
+			empty := make([]byte, 48)
+			empty[8] = 36
+			binary.LittleEndian.PutUint32(empty[21:], crc32.Checksum(empty[25:], crc32.MakeTable(crc32.Castagnoli)))
+			record.Stamp(empty, offset, 0)
+			fake.AppendRaw(path, 0, offset, 1, empty)
+			mustAppend(t, table, "after")
 		}
-		// An unknown schema, and an unsupported one.
-		fake.SetSchema(wirePath(), 3, `{"version":1,"columns":[{"name":"id","data_type":{"type":"MAP"}}]}`)
-		for _, id := range []int16{3, 99} {
-			enc, err := record.NewEncoder(schema, record.Indexed)
+		requireRecords(t, table, 4, "0:r0", "2:after")
+	})
+}
+
+// A log that has lost its end and was filled again looks sound: its offsets grow.
+func TestRegressedLog(t *testing.T) {
+	for refill := range 9 { // to less, as much, and more than it had
+		onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+			writer, want := filled(t, c, 6)
+			reader := logTable(t, c)
+			requireRecords(t, reader, 6, want...)
+			fake.Truncate(path, 0, 1)
+			fake.ForgetWriters(path, 0)
+			for range refill {
+				mustAppend(t, logTable(t, c), "other")
+			}
+			fake.Stop(0)
+			fake.Start(0)
+			for range 2 {
+				_, err := writer.Append(t.Context(), 0, rowsOf("a"))
+				require.ErrorIs(t, err, fluss.ErrRegressed)
+			}
+			mustAppend(t, logTable(t, c), "other", "other")
+			got, err := readAll(t, reader, 6, 7)
+			require.ErrorIs(t, err, fluss.ErrRegressed)
+			require.Empty(t, got)
+		})
+	}
+}
+
+// That the last seen batch has expired is no loss.
+func TestExpiredLastBatch(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		table, _ := filled(t, c, 3)
+		mustAppend(t, logTable(t, c), "r3", "r4")
+		fake.Trim(path, 0, 4)
+		time.Sleep(time.Minute)
+		start, err := table.Start(t.Context(), 0)
+		require.NoError(t, err)
+		end, err := table.End(t.Context(), 0)
+		require.NoError(t, err)
+		require.Equal(t, [2]int64{4, 5}, [2]int64{start, end})
+		time.Sleep(time.Minute)
+		require.Equal(t, 5, mustAppend(t, table, "r5"))
+	})
+}
+
+func TestTime(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		table, now := logTable(t, c), time.Now()
+		for skew, want := range map[time.Duration]int64{
+			0: now.UnixMilli(), time.Hour: now.UnixMilli(), -2 * time.Second: now.Add(-time.Minute).UnixMilli(),
+			-2 * time.Hour: 0, 9999 * time.Hour: 0,
+		} {
+			fake.SetSkew(skew)
+			got, err := table.Time(t.Context(), 0)
 			require.NoError(t, err)
-			batch, err := enc.Append(nil, record.Meta{SchemaID: id, WriterID: -1, Sequence: -1}, one("x", 1))
-			require.NoError(t, err)
-			fake.Truncate(wirePath(), 0, 2)
-			record.Stamp(batch, 2, 0)
-			fake.AppendRaw(wirePath(), 0, 2, 1, batch)
-			_, err = readAll(t, old, 0, 0, 3)
-			var failed *fluss.ReadError
-			require.ErrorAs(t, err, &failed)
-			require.Equal(t, fluss.UnknownSchema, failed.Reason)
-			require.EqualValues(t, 2, failed.Offset)
+			require.Equal(t, want, got, skew)
 		}
-	})
-}
-
-func TestReadCallbackError(t *testing.T) {
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, _ := filled(t, c, 9)
-		stop := errors.New("enough")
-		require.Equal(t, stop, table.Read(t.Context(), 0, 0, 9, func(*fluss.Records) error { return stop }))
-		require.NoError(t, table.Read(t.Context(), 0, 5, 5, nil), "nothing to read")
-		require.Error(t, table.Read(t.Context(), 0, 5, 4, nil))
-		require.Error(t, table.Read(t.Context(), 7, 0, 4, nil))
-		ctx, cancel := context.WithCancel(t.Context())
-		fake.SetHook(nth(msg.KeyFetchLog, 1, always, flusstest.Action{DropResponse: true}))
-		var err error
-		var wg sync.WaitGroup
-		wg.Go(func() { err = table.Read(ctx, 0, 0, 9, nil) })
-		synctest.Wait()
-		cancel()
-		wg.Wait()
-		require.ErrorIs(t, err, context.Canceled)
-	})
-}
-
-func TestOffsets(t *testing.T) {
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
-		table, _ := filled(t, c, 9)
-		fake.Trim(wirePath(), 0, 2)
-		first, err := table.Offset(t.Context(), 0, fluss.Earliest)
-		require.NoError(t, err)
-		require.EqualValues(t, 2, first)
-		last, err := table.Offset(t.Context(), 0, fluss.Latest)
-		require.NoError(t, err)
-		require.EqualValues(t, 9, last)
-		fake.SetHook(nth(msg.KeyListOffsets, 1, 1, flusstest.Action{Edit: func(m msg.Message) { m.(*msg.ListOffsetsResponse).Buckets[0].Offset = 4 }}))
-		last, err = table.Offset(t.Context(), 0, fluss.Latest)
-		require.NoError(t, err)
-		require.EqualValues(t, 4, last, "a stale response looks like any other")
-		fake.SetHook(nth(msg.KeyListOffsets, 1, 1, flusstest.Refuse(msg.NotLeaderOrFollower)))
-		_, err = table.Offset(t.Context(), 0, fluss.Latest)
-		require.NoError(t, err)
-		fake.SetHook(nth(msg.KeyListOffsets, 1, 1, flusstest.Refuse(msg.Authorization)))
-		_, err = table.Offset(t.Context(), 0, fluss.Latest)
-		require.Equal(t, msg.Authorization, fluss.CodeOf(err))
 	})
 }

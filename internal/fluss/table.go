@@ -9,286 +9,221 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/msg"
-	"github.com/intentlog/intentlog/internal/fluss/record"
-	"github.com/intentlog/intentlog/internal/fluss/row"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
-// Table is an open table, identified by its ID. After the table is dropped, calls
-// return a *TableChangedError, even if a new table has the same name. A Table is
-// safe for concurrent use and need not be closed.
+// Table is an open table. It is bound to the table's ID: after the table is dropped, calls return
+// [ErrDropped], even if a new table has the same name. A Table is safe for concurrent use, and
+// need not be closed. A bucket must be less than Info().Buckets.
 type Table struct {
-	c      *Client
-	info   *TableInfo
-	format record.Format
-	enc    *record.Encoder
-	keys   keyColumns
+	client  *Client
+	info    *TableInfo
+	writers []writer   // by bucket
+	seen    []lastSeen // by bucket
 
-	appenders []*appender                                // by bucket
-	seen      []seen                                     // by bucket
-	readBack  func(context.Context, int, *Records) error // may be nil
-
-	routes     atomic.Pointer[routes]
-	refreshing chan struct{} // has a token that guards replacing routes
-
-	mu      sync.Mutex
-	schemas map[int16]row.Schema // cached by schema ID
+	routes     atomic.Pointer[routes] // nil before the first lookup
+	refreshing chan struct{}          // a lock that a caller can stop waiting for
 }
 
-// routes has the leaders of a table's buckets. It is immutable.
+// routes has the servers of a table.
 type routes struct {
-	leaders []string // by bucket; "" while there is no leader
-	epochs  []int32  // by bucket, of the leaders
-	servers []string // running servers with a replica
+	leaders  []string // by bucket; empty while there is none
+	epochs   []int32  // of the leaders
+	replicas []string // the running servers that have a replica
+	stale    atomic.Bool
 }
 
-// via returns the current connection and leader epoch of a bucket.
-func (r *routes) via(cn *conn, bucket int32) verified {
-	return verified{cn, r.epochs[bucket], time.Now()}
+// leader is the connection to the leader of a bucket.
+type leader struct {
+	*conn
+	bucket int32
+	epoch  int32
 }
 
-// Table opens a table. It asks for the description of the table only; leaders are
-// looked up when they are needed.
-func (c *Client) Table(ctx context.Context, path Path) (*Table, error) {
-	info, err := c.TableInfo(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	if len(info.Partitions) > 0 {
-		return nil, fmt.Errorf("table %s: partitioned tables are not supported", path)
-	}
-	format, err := info.Format()
-	if err != nil {
-		return nil, err
-	}
-	enc, err := record.NewEncoder(info.Schema, format)
-	if err != nil {
-		return nil, fmt.Errorf("table %s: %w", path, err)
-	}
+func newTable(c *Client, info *TableInfo) *Table {
 	t := &Table{
-		c: c, info: info, format: format, enc: enc, refreshing: make(chan struct{}, 1),
-		schemas: map[int16]row.Schema{int16(info.SchemaID): info.Schema}, seen: make([]seen, info.Buckets),
+		client: c, info: info, writers: make([]writer, info.Buckets), seen: make([]lastSeen, info.Buckets),
+		refreshing: make(chan struct{}, 1),
 	}
-	if t.keys, err = newKeyColumns(info); err != nil {
-		return nil, fmt.Errorf("table %s: %w", path, err)
+	for b := range t.writers {
+		t.writers[b] = writer{lock: make(chan struct{}, 1), id: noWriter}
 	}
-	t.refreshing <- struct{}{}
-	api := msg.KeyProduceLog
-	if len(info.PrimaryKey) > 0 {
-		api = msg.KeyPutKv
-	}
-	for b := range info.Buckets {
-		t.appenders = append(t.appenders, newAppender(t, int32(b), api))
-	}
-	return t, nil
+	return t
 }
 
-// Info describes the table as it was when it was opened.
+// Info describes the table as it was when it was opened. The caller must not change the result.
 func (t *Table) Info() *TableInfo { return t.info }
 
-// Changed returns a *TableChangedError if the table was dropped or replaced after it
-// was opened.
-func (t *Table) Changed(ctx context.Context) error {
-	_, err := t.refresh(ctx, t.routes.Load())
-	return err
-}
-
-// OffsetKind selects what Offset returns.
-type OffsetKind int32
-
-const (
-	// Earliest is the first offset that can still be read.
-	Earliest OffsetKind = msg.OffsetEarliest
-	// Latest is the high watermark of the responding replica. It may be too low after a
-	// restart, and too high after a failover. Only the offset of an append is a
-	// reliable bound.
-	Latest OffsetKind = msg.OffsetLatest
-)
-
-// Offset returns an offset of a bucket.
-func (t *Table) Offset(ctx context.Context, bucket int, kind OffsetKind) (int64, error) {
-	req := &msg.ListOffsetsRequest{FollowerID: -1, Type: int32(kind), TableID: t.info.ID, Buckets: []int32{int32(bucket)}}
-	offset := int64(-1)
-	err := t.onLeader(ctx, bucket, func(ctx context.Context, cn *conn) error {
-		var m msg.ListOffsetsResponse
-		if err := cn.roundTrip(ctx, req, &m); err != nil {
+// onLeader calls attempt with the leader of a bucket, and retries it.
+func (t *Table) onLeader(ctx context.Context, what string, bucket int, attempt func(context.Context, leader) error) error {
+	err := t.client.retry(ctx, func(ctx context.Context) error {
+		r, err := t.currentRoutes(ctx)
+		if err != nil {
 			return err
 		}
-		for _, b := range m.Buckets {
-			if b.Bucket != int32(bucket) {
-				continue
-			}
-			if b.Code != msg.None {
-				return serverError(msg.KeyListOffsets, cn.addr, b.Code, b.Message)
-			}
-			offset = b.Offset
-			if offset < 0 {
-				return fmt.Errorf("%w: offset %d", ErrProtocol, offset)
-			}
-			return nil
+		l := leader{bucket: int32(bucket), epoch: r.epochs[bucket]}
+		if l.conn, err = t.connect(ctx, r.leaders[bucket]); err == nil {
+			err = attempt(ctx, l)
 		}
-		return fmt.Errorf("%w: %s named no bucket %d", ErrProtocol, msg.KeyListOffsets, bucket)
+		if isTransient(err, 0) && !errors.Is(err, context.Canceled) {
+			r.stale.Store(true)
+		}
+		return err
 	})
-	return offset, wrap(err, "offset of table %s bucket %d", t.info.Path, bucket)
-}
-
-// Schema returns a schema of the table by the id that a batch carries.
-func (t *Table) schema(ctx context.Context, id int16) (row.Schema, error) {
-	t.mu.Lock()
-	s, ok := t.schemas[id]
-	t.mu.Unlock()
-	if ok {
-		return s, nil
-	}
-	s, err := t.c.TableSchema(ctx, t.info.Path, int(id))
 	if err != nil {
-		return nil, err
-	}
-	t.mu.Lock()
-	t.schemas[id] = s
-	t.mu.Unlock()
-	return s, nil
-}
-
-// check refuses a bucket that the table does not have.
-func (t *Table) check(bucket int) error {
-	if bucket < 0 || bucket >= t.info.Buckets {
-		return fmt.Errorf("table %s has no bucket %d, only 0 to %d", t.info.Path, bucket, t.info.Buckets-1)
+		return fmt.Errorf("%s table %s, bucket %d: %w", what, t.info.Path, bucket, err)
 	}
 	return nil
 }
 
-// leader returns a connection to the leader of a bucket, and the routes that it
-// used. If bad is not nil, it has the routes of a failed attempt, and leader
-// refreshes them first.
-func (t *Table) leader(ctx context.Context, api msg.Key, bucket int, bad *routes) (*conn, *routes, error) {
-	r := t.routes.Load()
-	if r == nil || r == bad {
-		var err error
-		if r, err = t.refresh(ctx, r); err != nil {
-			return nil, nil, err
-		}
-	}
-	addr := ""
-	if bucket < len(r.leaders) {
-		addr = r.leaders[bucket]
-	}
+// connect connects to a leader, whose address is empty if there is none.
+func (t *Table) connect(ctx context.Context, addr string) (*conn, error) {
 	if addr == "" {
-		t.c.turn.Add(1)
-		return nil, r, serverError(msg.KeyGetMetadata, "", msg.LeaderNotAvailable, "no leader is known")
+		t.client.preferNext()
+		return nil, fmt.Errorf("%w: no leader is known", errNoResponse)
 	}
-	cn, err := t.c.conn(ctx, api, addr)
-	return cn, r, err
+	return t.client.connect(ctx, addr)
 }
 
-// refresh replaces the routes, unless another call has already replaced seen.
-func (t *Table) refresh(ctx context.Context, seen *routes) (*routes, error) {
-	select {
-	case <-t.refreshing:
-	case <-ctx.Done():
-		return nil, &TransportError{API: msg.KeyGetMetadata, Err: ctx.Err()}
+// currentRoutes returns the routes, and looks them up if a request has failed with them.
+func (t *Table) currentRoutes(ctx context.Context) (*routes, error) {
+	known := t.routes.Load()
+	if known != nil && !known.stale.Load() {
+		return known, nil
 	}
-	defer func() { t.refreshing <- struct{}{} }()
-	if r := t.routes.Load(); r != seen {
+	select {
+	case t.refreshing <- struct{}{}:
+		defer func() { <-t.refreshing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if r := t.routes.Load(); r != known { // another call has looked them up
 		return r, nil
 	}
-	m, err := t.c.metadata(ctx, t.info.Path.wire())
-	if CodeOf(err) != msg.None {
-		return nil, t.missing(ctx, err)
-	}
-	if err != nil {
+	m, err := t.client.metadata(ctx, t.info.Path.message())
+	if err != nil && CodeOf(err) == wire.Code_NONE {
 		return nil, err
 	}
-	var found *msg.TableMetadata
-	for i := range m.Tables {
-		if m.Tables[i].Path == t.info.Path.wire() {
-			found = &m.Tables[i]
-		}
-	}
-	if found == nil || found.TableID != t.info.ID {
-		// A different ID means that the table was replaced, or that the server's metadata
-		// is stale.
-		return nil, t.missing(ctx, nil)
+	if len(m.GetTables()) != 1 || m.Tables[0].GetTableId() != t.info.ID {
+		return nil, t.whyMissing(ctx, err)
 	}
 	r := &routes{leaders: make([]string, t.info.Buckets), epochs: make([]int32, t.info.Buckets)}
-	for _, b := range found.Buckets {
+	t.client.mu.Lock()
+	tablets := t.client.tablets
+	t.client.mu.Unlock()
+	for _, b := range m.Tables[0].Buckets {
 		for _, id := range b.Replicas {
-			if addr := t.c.tabletAddr(id); addr != "" && !slices.Contains(r.servers, addr) {
-				r.servers = append(r.servers, addr)
+			if addr := tablets[id]; addr != "" && !slices.Contains(r.replicas, addr) {
+				r.replicas = append(r.replicas, addr)
 			}
 		}
-		if b.Leader != nil && b.Bucket >= 0 && int(b.Bucket) < len(r.leaders) {
-			r.leaders[b.Bucket] = t.c.tabletAddr(*b.Leader)
-			if b.Epoch != nil {
-				r.epochs[b.Bucket] = *b.Epoch
-			}
+		if i := int(b.GetBucket()); b.Leader != nil && i >= 0 && i < t.info.Buckets {
+			r.leaders[i], r.epochs[i] = tablets[b.GetLeader()], b.GetLeaderEpoch()
 		}
 	}
 	t.routes.Store(r)
 	return r, nil
 }
 
-// missing determines why the metadata lacks the table. A dropped table fails the
-// whole request with UnknownServerError. A table that the user may not see is
-// omitted. The server's metadata may also be stale.
-func (t *Table) missing(ctx context.Context, cause error) error {
-	info, err := t.c.TableInfo(ctx, t.info.Path)
+// whyMissing finds out why a server's metadata lacks the table: it was dropped, the user may not
+// see it, or the metadata is stale. refusal is the error of that request, or nil.
+func (t *Table) whyMissing(ctx context.Context, refusal error) error {
+	info, err := t.client.describe(ctx, t.info.Path)
 	switch {
-	case CodeOf(err) == msg.TableNotExist || CodeOf(err) == msg.DatabaseNotExist:
-		return &TableChangedError{Path: t.info.Path, Was: t.info.ID, Now: -1}
+	case errors.Is(err, ErrNotFound), err == nil && info.ID > t.info.ID:
+		return ErrDropped
 	case err != nil:
 		return err
-	case info.ID != t.info.ID:
-		return &TableChangedError{Path: t.info.Path, Was: t.info.ID, Now: info.ID}
-	case cause != nil:
-		return cause
 	}
-	// The table exists, so the server's metadata is stale.
-	return serverError(msg.KeyGetMetadata, "", msg.LeaderNotAvailable, "the table is not in the response")
+	t.client.preferNext()
+	return fmt.Errorf("%w: a server doesn't know the table yet (%v)", errNoResponse, refusal)
 }
 
-// onLeader calls f with a connection to the leader of a bucket until it succeeds. f
-// must be harmless to repeat.
-func (t *Table) onLeader(ctx context.Context, bucket int, f func(context.Context, *conn) error) error {
-	if err := t.check(bucket); err != nil {
+// AwaitLeader waits until the leader of at least one bucket is connected. It returns
+// [ErrNoLeader] if that will never happen.
+func (t *Table) AwaitLeader(ctx context.Context) error {
+	began := time.Now()
+	err := t.client.retry(ctx, func(ctx context.Context) error {
+		r, err := t.currentRoutes(ctx)
+		if err != nil {
+			return err
+		}
+		if err = t.connectAny(ctx, r.leaders); err == nil {
+			return nil
+		}
+		r.stale.Store(true)
+		if time.Since(began) > t.client.opts.requestTimeout() && t.missedByCoordinator(ctx) {
+			return ErrNoLeader
+		}
 		return err
+	})
+	if err != nil {
+		return fmt.Errorf("table %s: %w", t.info.Path, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.c.o.RetryTimeout)
-	defer cancel()
-	var bad *routes
-	for attempt := 0; ; attempt++ {
-		cn, r, err := t.leader(ctx, 0, bucket, bad)
-		if err == nil {
-			err = f(ctx, cn)
-		}
-		if err == nil || !retryable(err, attempt) {
-			return err
-		}
-		if r != nil {
-			bad = r
-		}
-		if sleep(ctx, backoff(attempt)) != nil {
-			return err
-		}
-	}
+	return nil
 }
 
-// maxUnknownServerErrors limits the retries after an UnknownServerError.
-const maxUnknownServerErrors = 3
+// connectAny connects to all leaders at once, and returns as soon as one is connected.
+func (t *Table) connectAny(ctx context.Context, leaders []string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	addrs := slices.Compact(slices.Sorted(slices.Values(leaders)))
+	results := make(chan error, len(addrs))
+	for _, addr := range addrs {
+		go func() {
+			_, err := t.connect(ctx, addr)
+			results <- err
+		}()
+	}
+	var errs []error
+	for range addrs {
+		err := <-results
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
 
-// retryable reports whether an idempotent request should be retried after err.
-func retryable(err error, attempt int) bool {
-	var transport *TransportError
-	code := CodeOf(err)
-	switch {
-	case errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled):
-		return false
-	case code == msg.UnknownServerError:
-		return attempt < maxUnknownServerErrors
-	case code != msg.None:
-		return code.Retriable() && code != msg.CorruptMessage && code != msg.CorruptRecord
-	case errors.Is(err, ErrPlaintextCredentials) || errors.Is(err, ErrUntrustedAddr):
+// missedByCoordinator reports whether the coordinator doesn't know the table. For a table that it
+// knows, it returns an epoch for every bucket, even before the first leader.
+func (t *Table) missedByCoordinator(ctx context.Context) bool {
+	var m wire.MetadataResponse
+	req := &wire.MetadataRequest{Tables: []*wire.TablePath{t.info.Path.message()}}
+	if err := t.client.call(ctx, t.client.coordinatorAddr(), wire.API_GET_METADATA, req, &m); err != nil || len(m.Tables) != 1 {
 		return false
 	}
-	return errors.As(err, &transport) || errors.Is(err, ErrNoServer)
+	buckets := m.Tables[0].Buckets
+	hasEpoch := slices.ContainsFunc(buckets, func(b *wire.MetadataResponse_Bucket) bool { return b.LeaderEpoch != nil })
+	return m.Tables[0].GetTableId() == t.info.ID && len(buckets) > 0 && !hasEpoch
+}
+
+// ServerSettings returns the explicit settings of each server that has a replica of the table and
+// responds within five seconds. It fails if none responds, or one refuses: it needs the right to
+// describe the cluster.
+func (t *Table) ServerSettings(ctx context.Context) (all []map[string]string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	r, err := t.currentRoutes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	responses, errs := make([]wire.ClusterConfigsResponse, len(r.replicas)), make([]error, len(r.replicas))
+	var wg sync.WaitGroup
+	for i, addr := range r.replicas {
+		wg.Go(func() {
+			errs[i] = t.client.call(ctx, addr, wire.API_DESCRIBE_CLUSTER_CONFIGS, &wire.Empty{}, &responses[i])
+		})
+	}
+	wg.Wait()
+	for i := range responses {
+		if errs[i] == nil {
+			all = append(all, settingsOf(responses[i].Settings))
+		}
+	}
+	if err := errors.Join(errs...); err != nil && (len(all) == 0 || CodeOf(err) != wire.Code_NONE) {
+		return nil, fmt.Errorf("read the settings of the servers: %w", err)
+	}
+	return all, nil
 }

@@ -45,26 +45,34 @@ func Check(method, path string, header http.Header) error {
 func checkPath(path string) error {
 	path, query, _ := strings.Cut(path, "?")
 	// A path that begins with "//" would name another host when it is resolved.
-	if path != "" && path[0] != '/' || strings.HasPrefix(path, "//") || !pathByte.Hold(path) {
+	hasOneSlash := strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//")
+	if path != "" && !hasOneSlash || !pathByte.Hold(path) {
 		return fmt.Errorf("path %q: want one slash first, and escapes as in a URL", path)
 	}
-	if !pathByte.Hold(query) {
+	if !queryByte.Hold(query) {
 		return fmt.Errorf("path %q: want escapes in its query, as in a URL", path)
 	}
-	if strings.Contains(path, "%") {
-		if _, err := url.PathUnescape(path); err != nil {
-			return fmt.Errorf("path %q: %w", path, err)
-		}
+	if _, err := url.PathUnescape(path); err != nil {
+		return fmt.Errorf("path %q: %w", path, err)
 	}
-	if strings.Contains(path, "/.") || strings.Contains(path, "/%2") { // fast path: this runs for every request that is read
-		for segment := range strings.SplitSeq(path, "/") {
-			switch strings.ReplaceAll(strings.ToLower(segment), "%2e", ".") {
-			case ".", "..":
-				return fmt.Errorf("path %q has a dot segment", path)
-			}
-		}
+	if HasDotSegment(path) {
+		return fmt.Errorf("path %q has a dot segment", path)
 	}
 	return nil
+}
+
+// HasDotSegment reports whether a service may resolve an escaped path to another one. Some services
+// unescape a path first, and some end a segment at a backslash or a semicolon.
+func HasDotSegment(path string) bool {
+	if plain, err := url.PathUnescape(path); err == nil {
+		path = plain
+	}
+	for segment := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '/' || c == '\\' || c == ';' }) {
+		if segment == "." || segment == ".." {
+			return true
+		}
+	}
+	return false
 }
 
 // reservedPrefix is the prefix of the log's own lines among the recorded headers.
@@ -110,6 +118,10 @@ var (
 	methodByte = ids.BytesOf(ids.Upper)
 	nameByte   = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "-_.")      // in the name of a saved header
 	valueByte  = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "-._:/+;=") // in most of their values
-	// A recorded path has no bytes that need escaping, and no fragment.
-	pathByte = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + `-._~:/?[]@!$&'()*+,;="<>\^` + "`" + `{|}%`)
+	// net/http sends a path of these bytes as it is. With any other byte it would escape the whole
+	// path anew, and turn %2F into a slash. It never changes a query.
+	pathByte  = ids.BytesOf(inPath)
+	queryByte = ids.BytesOf(inPath + `?"<>\^{|}` + "`")
 )
+
+const inPath = ids.Upper + ids.Lower + ids.Digits + `-._~:/[]@!$&'()*+,;=%`

@@ -110,3 +110,13 @@ func Connection(name string) bool {
 	}
 	return false
 }
+
+// Contains reports whether names has the given header name, in any case.
+func Contains(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
+}
+
+// RefusesCredentials reports whether a status is about a request's credentials.
+func RefusesCredentials(status int) bool {
+	return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusProxyAuthRequired
+}

@@ -1,11 +1,15 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -18,42 +22,23 @@ type Job struct {
 	// The current claim: the last STARTED event. Later events belong to it.
 	Attempt int32  // number of the claim; 0 if there is none
 	Call    string // ID of the call that made it, as in event IDs
-	Claim   detail.Claim
+	Claim   Claim
 
 	Actions   []Action
-	Omitted   []string             // see [detail.Claim]
-	Results   []detail.Computation // finished computations, in order
-	Computing string               // name of the computation in progress under this claim; may be empty
+	Results   []Computation // finished computations, in order
+	Computing string        // name of the computation in progress under this claim; may be empty
 
-	Program  bool       // the job belongs to Worker.Job, and is open until Finished
-	Finished bool       // COMPLETED is recorded
-	End      detail.End // detail of COMPLETED
+	Program  bool // the job belongs to Worker.Job, and is open until Finished
+	Finished bool // COMPLETED is recorded
+	End      End  // detail of COMPLETED
 
 	FirstMS, LastMS int64 // commit times of the first and the last event
 	Size            int   // approximate memory size of the events, in bytes
 
-	settled  int            // number of leading actions that have an outcome
-	conflict string         // the ID of an action with a Conflict
-	byID     map[string]int // index in Actions, of all but the last
-}
-
-// NotYet is the commit time of an event that is applied before it is stored. See [Job.Took].
-const NotYet = -1
-
-// Took sets the commit time of the events that were applied with [NotYet].
-func (j *Job) Took(ms int64) {
-	times := append(make([]*int64, 0, 32), &j.FirstMS, &j.LastMS)
-	for _, i := range [...]int{j.settled - 1, j.settled, len(j.Actions) - 1} {
-		if i >= 0 && i < len(j.Actions) {
-			a := &j.Actions[i]
-			times = append(times, &a.RequestedMS, &a.SendableMS, &a.QuietMS, &a.HeldMS, &a.SettledMS)
-		}
-	}
-	for _, at := range times {
-		if *at == NotYet {
-			*at = ms
-		}
-	}
+	settled   int            // number of leading actions that have an outcome
+	conflict  string         // the ID of an action with a Conflict
+	byID      map[string]int // index in Actions
+	unstamped []string       // the actions that events with the time Unstamped have changed
 }
 
 // Read returns the state of a job after its complete history.
@@ -80,37 +65,48 @@ func (j *Job) Open() *Action {
 
 // Action returns the action with the given ID, or nil.
 func (j *Job) Action(id string) *Action {
-	if n := len(j.Actions); n > 0 && j.Actions[n-1].ID == id {
-		return &j.Actions[n-1]
-	}
 	if i, ok := j.byID[id]; ok {
 		return &j.Actions[i]
 	}
 	return nil
 }
 
-// Idle reports whether the history shows that no call is processing the job.
-func (j *Job) Idle() bool {
-	if a := j.Open(); a != nil {
-		return j.Claim.Worker == "" || a.Status == Held || a.Unclaimed()
+// Unsent returns the open actions that a worker may send without asking the service: no request
+// was processed, or a decision allows another one.
+func (j *Job) Unsent() (all []*Action) {
+	for i := range j.Actions {
+		if a := &j.Actions[i]; a.Status.Open() && (!a.MayHaveArrived() || a.Allowed) {
+			all = append(all, a)
+		}
 	}
-	return j.Claim.Worker == "" || !j.Claim.Program || j.Finished
-}
-
-// SetBack reports whether now, by the store's clock, is more than a second before the last event.
-func (j *Job) SetBack(now time.Time) bool { return now.UnixMilli() < j.LastMS-1000 }
-
-// Over reports whether the job has ended.
-func (j *Job) Over() bool {
-	return j.Open() == nil && (j.Finished || !j.Program && j.Events > 0 && len(j.Actions) > 0)
+	return all
 }
 
 // Conflicted returns an action with contradictory evidence, or nil. See Action.Conflict.
 func (j *Job) Conflicted() *Action { return j.Action(j.conflict) }
 
+// Idle reports whether the history shows that no call is processing the job.
+func (j *Job) Idle() bool {
+	if a := j.Open(); a != nil {
+		return a.Grant == 0
+	}
+	return j.Claim.Worker == "" || !j.Claim.Program || j.Finished
+}
+
+// Over reports whether the job has ended.
+func (j *Job) Over() bool {
+	if j.Open() != nil {
+		return false
+	}
+	return j.Finished || !j.Program && len(j.Actions) > 0
+}
+
+// SetBack reports whether now, by the store's clock, is more than a second before the last event.
+func (j *Job) SetBack(now time.Time) bool { return now.UnixMilli() < j.LastMS-1000 }
+
 // Result returns the recorded result of a computation, and whether there is one.
 func (j *Job) Result(name string) (result []byte, known bool, err error) {
-	i := slices.IndexFunc(j.Results, func(c detail.Computation) bool { return c.Name == name })
+	i := slices.IndexFunc(j.Results, func(c Computation) bool { return c.Name == name })
 	if i < 0 {
 		return nil, false, nil
 	}
@@ -125,3 +121,255 @@ func (j Job) String() string {
 
 // GoString omits payloads from %#v.
 func (j Job) GoString() string { return "history.Job{" + j.String() + "}" }
+
+// Unstamped is the commit time of an event that is applied before it is stored. A writer does so
+// to check the event, and to derive the index entry that the store needs with it.
+const Unstamped = -1
+
+// Stamp sets the commit time of the events that were applied with [Unstamped].
+func (j *Job) Stamp(ms int64) {
+	times := []*int64{&j.FirstMS, &j.LastMS}
+	for _, id := range j.unstamped {
+		if a := j.Action(id); a != nil {
+			times = append(times, &a.RequestedMS, &a.FirstSendMS, &a.LastSendMS, &a.HeldMS, &a.AcceptedMS, &a.SettledMS)
+		}
+	}
+	for _, at := range times {
+		if *at == Unstamped {
+			*at = ms
+		}
+	}
+	j.unstamped = j.unstamped[:0]
+}
+
+// Apply updates the job with its next event. After an error the Job must not be used.
+func (j *Job) Apply(r *store.Record) error {
+	if r.CommitMS == Unstamped {
+		if j.unstamped = append(j.unstamped, r.ActionID); j.Open() != nil {
+			j.unstamped = append(j.unstamped, j.Open().ID)
+		}
+	}
+	if err := j.apply(r); err != nil {
+		return fmt.Errorf("job %q, event %q: %w", r.JobID, r.EventID, err)
+	}
+	j.Events, j.Last, j.LastMS = r.Step, r.EventID, r.CommitMS
+	j.Size += 64 + len(r.Detail)
+	j.FirstMS = cmp.Or(j.FirstMS, r.CommitMS)
+	return nil
+}
+
+func (j *Job) apply(r *store.Record) error {
+	call, err := j.checkPosition(&r.Event)
+	if err != nil {
+		return err
+	}
+	switch r.Type {
+	case store.Started:
+		return j.claim(r, call)
+	case store.ActionRequested:
+		return j.request(r, call)
+	case store.ComputeStarted, store.ComputeFinished:
+		return j.compute(&r.Event)
+	case store.Completed:
+		return j.complete(&r.Event)
+	}
+	a := j.Action(r.ActionID)
+	if a == nil {
+		return fmt.Errorf("%w: %s of action %q without ACTION_REQUESTED", ErrMalformed, r.Type, r.ActionID)
+	}
+	if err := a.apply(r); err != nil {
+		return err
+	}
+	if a.Conflict != "" {
+		j.conflict = a.ID
+	}
+	if r.Type == store.HoldResolved {
+		j.grant(a, r)
+	}
+	return nil
+}
+
+var eventTypes = []string{
+	store.Started, store.ComputeStarted, store.ComputeFinished, store.ActionRequested, store.ActionPending, store.ActionConfirmed,
+	store.Reconciled, store.ActionRejected, store.HoldUnknown, store.HoldResolved, store.Completed,
+}
+
+// checkPosition checks that an event can follow the events before it, and returns the call in its ID.
+func (j *Job) checkPosition(e *store.Event) (call string, err error) {
+	j.ID = cmp.Or(j.ID, e.JobID)
+	call, ok := ids.Owner(e.EventID, e.JobID, e.Attempt, e.Step)
+	// Enqueue adds requests without a claim.
+	underClaim := e.Attempt == j.Attempt && (call == j.Call || e.Type == store.ActionRequested)
+	switch {
+	case !slices.Contains(eventTypes, e.Type):
+		return "", fmt.Errorf("%w: type %q", ErrUnsupported, e.Type)
+	case e.JobID != j.ID || !ok || ids.Check("job ID", e.JobID, ids.Max) != nil:
+		return "", fmt.Errorf("%w: the event ID does not match job %q, attempt %d, step %d", ErrMalformed, j.ID, e.Attempt, e.Step)
+	case e.Step != j.Events+1:
+		return "", fmt.Errorf("%w: step %d, want %d", ErrMalformed, e.Step, j.Events+1)
+	case e.Type == store.Started && e.Attempt != j.Attempt+1:
+		return "", fmt.Errorf("%w: attempt %d, want %d", ErrMalformed, e.Attempt, j.Attempt+1)
+	case e.Type != store.Started && !underClaim:
+		return "", fmt.Errorf("%w: %s by a call without a claim", ErrMalformed, e.Type)
+	case !utf8.ValidString(e.Detail):
+		return "", fmt.Errorf("%w: the detail is not UTF-8", ErrMalformed)
+	}
+	return call, nil
+}
+
+// grant lets the current claim send a request of a, if the claim is a worker's and it is a's turn.
+func (j *Job) grant(a *Action, r *store.Record) {
+	if j.Claim.Worker != "" && a == j.Open() && a.Status == Requested {
+		a.grant(r)
+	}
+}
+
+// claim applies STARTED.
+func (j *Job) claim(r *store.Record, call string) error {
+	c, err := ParseClaim(r.Detail)
+	if err != nil {
+		return err
+	}
+	j.Attempt, j.Call, j.Claim, j.Computing = r.Attempt, call, c, ""
+	j.Program = j.Program || c.Program
+	if a := j.Open(); a != nil {
+		if a.NeedsTerms && c.Terms != nil {
+			a.NeedsTerms, a.Terms = false, *c.Terms
+		}
+		a.endGrant(r, c.Unsent)
+		j.grant(a, r)
+	}
+	return nil
+}
+
+// request applies ACTION_REQUESTED. The event belongs to the call with the claim, or to an
+// Enqueue, which claims nothing.
+func (j *Job) request(r *store.Record, call string) error {
+	enqueued := call != j.Call || j.Claim.Worker == ""
+	name, ok := ids.Name(j.ID, r.ActionID)
+	switch {
+	case !ok || ids.CheckName(name) != nil:
+		return fmt.Errorf("%w: action ID %q, want JOB/NAME", ErrMalformed, r.ActionID)
+	case j.Finished && !enqueued:
+		return fmt.Errorf("%w: action %q requested after COMPLETED", ErrMalformed, r.ActionID)
+	case j.Action(r.ActionID) != nil:
+		return fmt.Errorf("%w: action %q is already recorded", ErrMalformed, r.ActionID)
+	}
+	req, err := ParseRequest(r.ActionID, r.Detail)
+	if err != nil {
+		return err
+	}
+	if intent.Digest(req.Payload) != r.PayloadDigest {
+		return fmt.Errorf("%w: the payload does not match its digest", ErrMalformed)
+	}
+	if j.byID == nil {
+		j.byID = map[string]int{}
+	}
+	j.byID[r.ActionID] = len(j.Actions)
+	j.Actions = append(j.Actions, Action{
+		ID: r.ActionID, Status: Requested, Digest: r.PayloadDigest, Detail: r.Detail, RequestedMS: r.CommitMS, EmittedMS: r.EmittedAtMS,
+		NeedsTerms: enqueued, Terms: req.Terms,
+	})
+	if !enqueued {
+		j.grant(j.Action(r.ActionID), r)
+	}
+	return nil
+}
+
+// compute applies COMPUTE_STARTED and COMPUTE_FINISHED.
+func (j *Job) compute(e *store.Event) error {
+	var c Computation
+	if err := Decode(e.Detail, &c); err != nil {
+		return err
+	}
+	if e.Type == store.ComputeStarted {
+		j.Computing = c.Name
+		return nil
+	}
+	result, err := c.Bytes()
+	_, known, _ := j.Result(c.Name)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: result of %q: %w", ErrMalformed, c.Name, err)
+	case intent.Digest(result) != e.PayloadDigest:
+		return fmt.Errorf("%w: the result of %q does not match its digest", ErrMalformed, c.Name)
+	case known || c.Name == "":
+		return fmt.Errorf("%w: computation %q has no name, or already has a result", ErrMalformed, c.Name)
+	}
+	j.Computing = ""
+	j.Results = append(j.Results, c)
+	return nil
+}
+
+// complete applies COMPLETED.
+func (j *Job) complete(e *store.Event) error {
+	if a := j.Open(); a != nil {
+		return fmt.Errorf("%w: COMPLETED while action %q is %s", ErrMalformed, a.ID, a.Status)
+	}
+	j.Finished = true
+	if e.Detail == "" {
+		return nil
+	}
+	return Decode(e.Detail, &j.End)
+}
+
+// IndexOf derives the job's index entry from its history. Stores use it if they derive the
+// index from the events, or to rebuild it.
+func IndexOf(h *store.History) (store.Index, error) {
+	j, err := Read(h)
+	return j.Index(), err
+}
+
+// Index returns the job's index entry as of its last event.
+func (j *Job) Index() store.Index { return j.IndexAt(j.LastMS) }
+
+// IndexAt returns the job's index entry, with a Wait that counts from nowMS.
+func (j *Job) IndexAt(nowMS int64) store.Index {
+	// left returns what remains of a wait that began with an event.
+	left := func(waitMS, fromMS int64) time.Duration {
+		if fromMS == Unstamped {
+			return millis(waitMS)
+		}
+		return max(millis(waitMS)-millis(nowMS-fromMS), 0)
+	}
+	x := store.Index{Worker: j.Claim.Worker, Wait: store.Never}
+	a := j.Open()
+	if a != nil {
+		x.Target, x.Since = a.Target(), since(a.RequestedMS)
+	}
+	switch {
+	case j.Over():
+		x.State = store.Ended
+	case a == nil:
+		x.State, x.Since = store.Waiting, since(j.FirstMS)
+		if !j.Claim.Program {
+			x.Worker = "" // the worker that resolved the action is done
+		}
+	case a.Status == Held:
+		x.State, x.Reason = store.Held, string(a.Hold.Reason)
+		if !a.Hold.Manual {
+			x.Wait = left(a.Hold.WaitMS, a.HeldMS)
+		}
+	case a.Status == Pending:
+		x.State, x.Worker, x.Wait = store.Pending, "", left(a.pendingTerms.WaitMS, a.AcceptedMS)
+	case a.Grant == 0:
+		x.Worker, x.Wait = "", 0 // any worker may continue now
+	default:
+		x.Wait = j.Claim.Lease() // in case the worker dies
+	}
+	// An operator must hear of contradictory evidence, even if the job has ended. Its open
+	// action stays due.
+	if a := j.Conflicted(); a != nil {
+		x.State, x.Worker, x.Reason = store.Held, j.Claim.Worker, string(receipt.ReasonDuplicateEffect)
+		x.Target, x.Since = a.Target(), since(a.RequestedMS)
+	}
+	return x
+}
+
+// since converts a commit time. It returns the zero time for [Unstamped].
+func since(ms int64) time.Time {
+	if ms == Unstamped {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
+}

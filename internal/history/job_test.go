@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
@@ -32,7 +31,7 @@ type eventBuilder struct {
 func (t *eventBuilder) add(typ, action, body string, record any) *eventBuilder {
 	text, ok := record.(string)
 	if !ok {
-		text, _ = detail.Encode(record)
+		text, _ = history.Encode(record)
 	}
 	step := int32(len(t.events)) + 1
 	e := store.Event{JobID: job, EventID: ids.Event(job, t.attempt, t.call, step), Attempt: t.attempt, Step: step, Type: typ, Detail: text}
@@ -49,7 +48,7 @@ func (t *eventBuilder) add(typ, action, body string, record any) *eventBuilder {
 // claim starts the next attempt. An empty worker releases the job.
 func (t *eventBuilder) claim(call, worker string) *eventBuilder {
 	t.attempt, t.call = t.attempt+1, call
-	return t.add(store.Started, "", "", detail.Claim{Worker: worker})
+	return t.add(store.Started, "", "", history.Claim{Worker: worker})
 }
 
 func (t *eventBuilder) request(action string) *eventBuilder {
@@ -64,7 +63,7 @@ func (t *eventBuilder) added(action string) *eventBuilder {
 	return t.request(action)
 }
 
-func (t *eventBuilder) held(action string, h detail.Hold) *eventBuilder {
+func (t *eventBuilder) held(action string, h history.Hold) *eventBuilder {
 	if h.Reason == "" {
 		h.Reason = "transport"
 	}
@@ -74,12 +73,18 @@ func (t *eventBuilder) held(action string, h detail.Hold) *eventBuilder {
 }
 
 func (t *eventBuilder) resolve(action, decision, by string) *eventBuilder {
-	return t.add(store.HoldResolved, action, action, detail.Resolution{Decision: decision, By: by, Reason: "because", Hold: t.hold})
+	return t.add(store.HoldResolved, action, action, history.Resolution{Decision: decision, By: by, Reason: "because", Hold: t.hold})
 }
 
 func (t *eventBuilder) confirm(action, reference string) *eventBuilder {
 	id := ids.Action(job, action)
-	return t.add(store.ActionConfirmed, action, action, detail.EncodeReceipt(id, intent.Digest([]byte(action)), &receipt.Receipt{Reference: reference}))
+	return t.add(store.ActionConfirmed, action, action, history.EncodeReceipt(id, intent.Digest([]byte(action)), &receipt.Receipt{Reference: reference}))
+}
+
+func (t *eventBuilder) pend(action, reference string) *eventBuilder {
+	terms := history.PendingTerms{LimitMS: 60_000, WaitMS: 5000}
+	text := history.EncodePending(ids.Action(job, action), intent.Digest([]byte(action)), &receipt.Receipt{Reference: reference}, terms)
+	return t.add(store.ActionPending, action, action, text)
 }
 
 func (t *eventBuilder) read() (*history.Job, error) {
@@ -87,46 +92,54 @@ func (t *eventBuilder) read() (*history.Job, error) {
 	return history.Read(&h)
 }
 
-// Whether a request may be sent depends on earlier requests and decisions.
-func TestReadPermissionToSend(t *testing.T) {
+// Which requests may have arrived, and who may send the next one.
+func TestReadGrants(t *testing.T) {
+	begun := func() *eventBuilder { return new(eventBuilder).claim(callA, "w").request("pay") }
+	enqueued := func() *eventBuilder { return new(eventBuilder).claim(callA, "").request("pay") }
+	second := func() *eventBuilder {
+		return new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w")
+	}
+	allowed := func() *eventBuilder {
+		return begun().held("pay", history.Hold{}).claim(callB, "").resolve("pay", history.Retry, "ada")
+	}
+	unsent := history.Hold{Unsent: true}
+	type want struct {
+		grant     bool
+		sent      int
+		allowed   bool
+		firstSend int64
+	}
 	for name, c := range map[string]struct {
-		log      *eventBuilder
-		status   history.Status
-		free     bool // for the current claim
-		next     bool // for the next claim
-		sent     bool // an earlier request may have taken effect
-		sendable int64
+		log *eventBuilder
+		want
 	}{
-		"a new intent":                          {log: new(eventBuilder).claim(callA, "w").request("pay"), status: history.Requested, free: true, sendable: 2000},
-		"an intent after a lost worker":         {log: new(eventBuilder).claim(callA, "w").request("pay").claim(callB, "w"), status: history.Requested, sent: true, sendable: 2000},
-		"an unclaimed intent":                   {log: new(eventBuilder).claim(callA, "").request("pay"), status: history.Requested, next: true},
-		"the first claim after it":              {log: new(eventBuilder).claim(callA, "").request("pay").claim(callB, "w"), status: history.Requested, free: true, sendable: 3000},
-		"held and unsent":                       {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}), status: history.Held, free: true, next: true},
-		"held in doubt":                         {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}), status: history.Held, sent: true, sendable: 2000},
-		"taken over while held and unsent":      {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}).claim(callB, "w"), status: history.Held, free: true, next: true},
-		"a hold that new evidence ended":        {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Unsent: true}).claim(callB, "w").resolve("pay", detail.Retry, detail.ByLookup), status: history.Requested, free: true, sendable: 5000},
-		"an operator's retry":                   {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada"), status: history.Requested, next: true, sent: true, sendable: 2000},
-		"the claim after an operator's retry":   {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w"), status: history.Requested, free: true, sent: true, sendable: 2000},
-		"the second claim after it":             {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w").claim(callB, "w"), status: history.Requested, sent: true, sendable: 2000},
-		"an operator's retry that was not used": {log: new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}).claim(callB, "").resolve("pay", detail.Retry, "ada").claim(callA, "w").held("pay", detail.Hold{Unsent: true}), status: history.Held, free: true, next: true, sent: true, sendable: 2000},
-		"the same call under another ID":        {log: (&eventBuilder{}).claim(callA, "w").request("pay").again(callB), status: history.Requested, free: true, sendable: 2000},
-		"the second of two intents":             {log: new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w"), status: history.Requested, next: true},
-		"the second, once the first is settled": {log: new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w").confirm("book", "1"), status: history.Requested, next: true},
-		"the second, claimed by itself":         {log: new(eventBuilder).claim(callA, "").request("book").request("pay").claim(callB, "w").confirm("book", "1").claim(callB, "w"), status: history.Requested, free: true, sendable: 6000},
-		"added while a worker has the job":      {log: new(eventBuilder).claim(callA, "w").request("book").added("pay"), status: history.Requested, next: true},
-		"added after the end":                   {log: new(eventBuilder).claim(callA, "w").request("book").confirm("book", "1").added("pay"), status: history.Requested, next: true},
-		"the claim after that":                  {log: new(eventBuilder).claim(callA, "w").request("book").confirm("book", "1").added("pay").claim(callB, "w"), status: history.Requested, free: true, sendable: 5000},
-		"confirmed":                             {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1"), status: history.Confirmed, free: true, sendable: 2000},
+		"a new intent":                          {begun(), want{grant: true, firstSend: 2000}},
+		"taken over":                            {begun().claim(callB, "w"), want{grant: true, sent: 1, firstSend: 2000}},
+		"released":                              {begun().claim(callB, ""), want{sent: 1, firstSend: 2000}},
+		"the same call under another ID":        {begun().again(callB), want{grant: true, firstSend: 3000}},
+		"held and unsent":                       {begun().held("pay", unsent), want{}},
+		"held in doubt":                         {begun().held("pay", history.Hold{}), want{sent: 1, firstSend: 2000}},
+		"held by the worker that took over":     {begun().claim(callB, "w").held("pay", unsent), want{sent: 1, firstSend: 2000}},
+		"claimed while held":                    {begun().held("pay", unsent).claim(callB, "w"), want{}},
+		"a hold that new evidence ended":        {begun().held("pay", unsent).claim(callB, "w").resolve("pay", history.Retry, history.ByLookup), want{grant: true, firstSend: 5000}},
+		"an operator's retry":                   {allowed(), want{sent: 1, allowed: true, firstSend: 2000}},
+		"the claim after it":                    {allowed().claim(callA, "w"), want{grant: true, sent: 1, allowed: true, firstSend: 2000}},
+		"the second claim after it":             {allowed().claim(callA, "w").claim(callB, "w"), want{grant: true, sent: 2, firstSend: 2000}},
+		"an operator's retry that was not used": {allowed().claim(callA, "w").held("pay", unsent), want{sent: 1, allowed: true, firstSend: 2000}},
+		"enqueued":                              {enqueued(), want{}},
+		"the first claim after that":            {enqueued().claim(callB, "w"), want{grant: true, firstSend: 3000}},
+		"the second of two intents":             {second(), want{}},
+		"the second, once the first is settled": {second().confirm("book", "1"), want{}},
+		"the second, claimed by itself":         {second().confirm("book", "1").claim(callB, "w"), want{grant: true, firstSend: 6000}},
+		"added while a worker has the job":      {new(eventBuilder).claim(callA, "w").request("book").confirm("book", "1").added("pay"), want{}},
+		"confirmed":                             {begun().confirm("pay", "1"), want{sent: 1, firstSend: 2000}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j, err := c.log.read()
 			require.NoError(t, err)
 			a := j.Action("order-1/pay")
-			require.Equal(t, c.status, a.Status)
-			require.Equal(t, c.free, a.Free, "free")
-			require.Equal(t, c.next, a.FreeNext(), "next")
-			require.Equal(t, c.sent, a.Sent, "sent")
-			require.Equal(t, c.sendable, a.SendableMS)
+			require.Equal(t, c.want, want{a.Grant != 0, a.Sent, a.Allowed, a.FirstSendMS})
+			require.Equal(t, c.grant || c.sent > 0, a.MayHaveArrived())
 		})
 	}
 }
@@ -134,7 +147,7 @@ func TestReadPermissionToSend(t *testing.T) {
 // again adds a claim of the same call under another ID.
 func (t *eventBuilder) again(call string) *eventBuilder {
 	t.attempt, t.call = t.attempt+1, call
-	return t.add(store.Started, "", "", detail.Claim{Worker: "w", Unsent: true})
+	return t.add(store.Started, "", "", history.Claim{Worker: "w", Unsent: true})
 }
 
 func TestReadConflictingEvidence(t *testing.T) {
@@ -144,8 +157,10 @@ func TestReadConflictingEvidence(t *testing.T) {
 	}{
 		"the same receipt twice":    {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1").confirm("pay", "1")},
 		"a receipt that says more":  {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "").confirm("pay", "1")},
+		"the pending object":        {log: new(eventBuilder).claim(callA, "w").request("pay").pend("pay", "1").confirm("pay", "1")},
+		"another than the pending":  {log: new(eventBuilder).claim(callA, "w").request("pay").pend("pay", "1").confirm("pay", "2"), conflict: "two effects"},
 		"receipts of two effects":   {log: new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1").confirm("pay", "2"), conflict: "two effects"},
-		"a receipt after a refusal": {log: new(eventBuilder).claim(callA, "w").request("pay").add(store.ActionRejected, "pay", "pay", detail.Hold{Reason: "x"}).confirm("pay", "1"), conflict: "rejected"},
+		"a receipt after a refusal": {log: new(eventBuilder).claim(callA, "w").request("pay").add(store.ActionRejected, "pay", "pay", history.Hold{Reason: "x"}).confirm("pay", "1"), conflict: "rejected"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j, err := c.log.read()
@@ -172,25 +187,27 @@ func TestReadMalformed(t *testing.T) {
 		"never requested":               begun().confirm("book", "1"),
 		"a receipt for another payload": begun().add(store.ActionConfirmed, "pay", "pay", `{"action_id":"order-1/pay","payload_digest":"x"}`),
 		"a payload of another digest":   new(eventBuilder).claim(callA, "w").add(store.ActionRequested, "pay", "pay", "other"),
-		"held after its receipt":        begun().confirm("pay", "1").held("pay", detail.Hold{}),
-		"the end of another hold":       begun().held("pay", detail.Hold{}).add(store.HoldResolved, "pay", "pay", detail.Resolution{Decision: detail.Retry, By: "ada", Reason: "r", Hold: "x"}),
-		"a decision without a name":     begun().held("pay", detail.Hold{}).resolve("pay", detail.Retry, ""),
+		"held after its receipt":        begun().confirm("pay", "1").held("pay", history.Hold{}),
+		"the end of another hold":       begun().held("pay", history.Hold{}).add(store.HoldResolved, "pay", "pay", history.Resolution{Decision: history.Retry, By: "ada", Reason: "r", Hold: "x"}),
+		"a decision without a name":     begun().held("pay", history.Hold{}).resolve("pay", history.Retry, ""),
+		"a retry after pending":         begun().pend("pay", "1").held("pay", history.Hold{}).resolve("pay", history.Retry, "ada"),
+		"completed while pending":       begun().pend("pay", "1").add(store.Completed, "", "", ""),
 		"completed while open":          begun().add(store.Completed, "", "", ""),
 		"requested after the end":       new(eventBuilder).claim(callA, "w").add(store.Completed, "", "", "").request("pay"),
 		"invalid JSON":                  begun().add(store.HoldUnknown, "pay", "pay", "x"),
-		"a result of another digest":    new(eventBuilder).claim(callA, "w").add(store.ComputeFinished, "", "x", detail.NewComputation("sum", []byte("y"))),
+		"a result of another digest":    new(eventBuilder).claim(callA, "w").add(store.ComputeFinished, "", "x", history.NewComputation("sum", []byte("y"))),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := c.read()
-			require.ErrorIs(t, err, detail.ErrMalformed)
+			require.ErrorIs(t, err, history.ErrMalformed)
 		})
 	}
 	_, err := begun().add("SOMETHING_NEW", "", "", "").read()
-	require.ErrorIs(t, err, detail.ErrUnsupported)
+	require.ErrorIs(t, err, history.ErrUnsupported)
 	gap := begun().confirm("pay", "1")
 	gap.events = append(gap.events[:1], gap.events[2:]...)
 	_, err = gap.read()
-	require.ErrorIs(t, err, detail.ErrMalformed, "a step is missing")
+	require.ErrorIs(t, err, history.ErrMalformed, "a step is missing")
 }
 
 // A request that was recorded without terms gets those of the first claim that has them.
@@ -198,22 +215,22 @@ func TestReadTermsOfFirstClaim(t *testing.T) {
 	tp := new(eventBuilder).claim(callA, "").request("pay").claim(callB, "w")
 	j, err := tp.read()
 	require.NoError(t, err)
-	require.True(t, j.Open().Bare())
-	want := detail.Terms{KeyTTL: time.Hour, Replays: true, Key: "k", Missing: []string{"X-A", "X-B"}}
-	for _, terms := range []detail.Terms{want, {KeyTTL: 24 * time.Hour}} {
+	require.True(t, j.Open().NeedsTerms)
+	want := history.Terms{KeyTTL: time.Hour, Replays: true, Key: "k"}
+	for _, terms := range []history.Terms{want, {KeyTTL: 24 * time.Hour}} {
 		tp.attempt++
-		tp.add(store.Started, "", "", detail.Claim{Worker: "w", Terms: &terms})
+		tp.add(store.Started, "", "", history.Claim{Worker: "w", Terms: &terms})
 	}
 	j, err = tp.read()
 	require.NoError(t, err)
-	require.False(t, j.Open().Bare())
+	require.False(t, j.Open().NeedsTerms)
 	r, err := j.Open().Request()
 	require.NoError(t, err)
 	require.Equal(t, want, r.Terms)
 
 	tp = new(eventBuilder).claim(callA, "w").request("pay")
 	tp.attempt++
-	j, err = tp.add(store.Started, "", "", detail.Claim{Worker: "w", Terms: &want}).read()
+	j, err = tp.add(store.Started, "", "", history.Claim{Worker: "w", Terms: &want}).read()
 	require.NoError(t, err)
 	r, err = j.Open().Request()
 	require.NoError(t, err)
@@ -223,19 +240,20 @@ func TestReadTermsOfFirstClaim(t *testing.T) {
 func TestIndex(t *testing.T) {
 	program := func() *eventBuilder {
 		t := &eventBuilder{attempt: 1, call: callA}
-		return t.add(store.Started, "", "", detail.Claim{Worker: "w", Program: true})
+		return t.add(store.Started, "", "", history.Claim{Worker: "w", Program: true})
 	}
 	for name, c := range map[string]struct {
 		log  *eventBuilder
 		want store.Index
 	}{
-		"in progress":              {new(eventBuilder).claim(callA, "w").request("pay"), store.Index{State: store.Active, Worker: "w", Wait: history.Look}},
+		"in progress":              {new(eventBuilder).claim(callA, "w").request("pay"), store.Index{State: store.Active, Worker: "w", Wait: history.DefaultLease}},
 		"for any worker":           {new(eventBuilder).claim(callA, "").request("pay"), store.Index{State: store.Active}},
 		"added after the end":      {new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1").added("mail"), store.Index{State: store.Active}},
 		"added after COMPLETED":    {program().add(store.Completed, "", "", "").added("mail"), store.Index{State: store.Active}},
-		"added in progress":        {new(eventBuilder).claim(callA, "w").request("pay").added("mail"), store.Index{State: store.Active, Worker: "w", Wait: history.Look}},
-		"held":                     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: history.Look}},
-		"held for an operator":     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", detail.Hold{Manual: true}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: store.Never}},
+		"added in progress":        {new(eventBuilder).claim(callA, "w").request("pay").added("mail"), store.Index{State: store.Active, Worker: "w", Wait: history.DefaultLease}},
+		"held":                     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", history.Hold{WaitMS: 9000}).added("mail"), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: 8 * time.Second}},
+		"pending":                  {new(eventBuilder).claim(callA, "w").request("pay").pend("pay", "1"), store.Index{State: store.Pending, Wait: 5 * time.Second}},
+		"held for an operator":     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", history.Hold{Manual: true}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: store.Never}},
 		"over":                     {new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1"), store.Index{State: store.Ended}},
 		"Worker.Job must continue": {program().request("pay").confirm("pay", "1"), store.Index{State: store.Waiting, Worker: "w", Wait: store.Never}},
 		"Worker.Job has finished":  {program().request("pay").confirm("pay", "1").add(store.Completed, "", "", ""), store.Index{State: store.Ended}},
@@ -274,7 +292,7 @@ func FuzzRead(f *testing.F) {
 				tp.add(store.HoldUnknown, "pay", body, text)
 				tp.hold = tp.events[len(tp.events)-1].EventID
 			case 's':
-				tp.resolve("pay", detail.Retry, "ada")
+				tp.resolve("pay", history.Retry, "ada")
 			case 'c':
 				tp.confirm("pay", "1")
 			case 'C':
@@ -285,7 +303,7 @@ func FuzzRead(f *testing.F) {
 		}
 		j, err := tp.read()
 		if err != nil {
-			require.True(t, errors.Is(err, detail.ErrMalformed) || errors.Is(err, detail.ErrUnsupported), "%v", err)
+			require.True(t, errors.Is(err, history.ErrMalformed) || errors.Is(err, history.ErrUnsupported), "%v", err)
 			return
 		}
 		for i := range j.Actions {

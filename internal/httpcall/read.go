@@ -2,195 +2,234 @@ package httpcall
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"maps"
 	"net/http"
+	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall/wire"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// read reads a response, passes it to the waiting client, and classifies it. The client
-// gets a stream, or a body that is too long to record, as it arrives.
-func (s *Service) read(r receipt.Request, resp *http.Response, live *Live, sending *wire.Sending, idle *idleTimeout) decide.Response {
-	inner := *resp // the client may get resp, which also receives the trailers
-	media := resp.Header.Get("Content-Type")
-	good, rpc := resp.StatusCode >= 200 && resp.StatusCode < 300, isRPC(media)
-	b := &responseBuffer{
-		streaming: good && streams(media), judged: s.HTTP.ParseResponse != nil || rpc,
-		limit: s.MaxResponse, idle: idle, left: func() { time.AfterFunc(drainTime, sending.End) },
-	}
-	if b.judged || !good {
-		b.limit = maxRead
-	}
-	if b.streaming && s.HTTP.StreamEnd != "" && s.HTTP.StreamEnd != headersSuffice {
-		b.end = &lastEvent{word: s.HTTP.StreamEnd}
-	}
-	if live != nil && good && (b.streaming || !b.judged) {
-		b.open = func() *io.PipeWriter { return live.open(resp, sending.End) }
-	}
-	if b.streaming && !rpc { // a refused RPC has no body, so wait for the first byte
-		b.handOver()
-	}
-	return s.conclude(r, resp, &inner, live, b, wire.Copy(b, &inner))
+const (
+	// maxKept limits a body that is kept in memory to be judged. Of a longer one, only the last
+	// maxTail bytes are kept, to see how a stream ends.
+	maxKept = 16 << 20
+	maxTail = 256 << 10
+	// maxUnread limits a stream that no client is reading. A few bytes of gzip can unpack to
+	// gigabytes.
+	maxUnread = 256 << 20
+	// drainTime is how long a stream may stay open after its last event. If it ends by itself,
+	// its connection can be used again.
+	drainTime = 250 * time.Millisecond
+)
+
+// errEnough stops the reading of a body whose rest nobody needs.
+var errEnough = errors.New("the rest of the body is not needed")
+
+// reading reads one response to its end, at the service's pace. A waiting client gets a stream,
+// or a body that is too long to keep, as it arrives. It gets any other response once that is
+// recorded.
+type reading struct {
+	resp     *http.Response // also receives the trailers
+	own      http.Response  // a copy, since the client may change resp
+	isStream bool
+	timer    *idleTimer
+
+	client    *Client // may be nil
+	lastEvent string  // HTTP.StreamEnd
+	needsBody bool    // the outcome may depend on the body
+
+	body     []byte // or its tail, if size exceeds maxKept
+	size     int64
+	pipe     *pipe // to the client, once it has the response
+	events   httpbody.EventScanner
+	finished bool // lastEvent has arrived
 }
 
-// conclude classifies a response after its body was read. err is the read error.
-func (s *Service) conclude(r receipt.Request, resp, inner *http.Response, live *Live, b *responseBuffer, err error) decide.Response {
-	err = b.idle.cause(err)
-	switch {
-	case b.end != nil && b.end.found:
-		err = nil
-	case b.end != nil && (err == nil || errors.Is(err, wire.ErrNoEnd)):
-		err = errors.New("the stream ended without its last event")
-	case errors.Is(err, wire.ErrNoEnd) && (!b.judged || json.Valid(b.buf.Bytes())):
-		err = nil // the headers suffice, or the body is complete JSON
+func newReading(resp *http.Response, timer *idleTimer, needsBody bool) *reading {
+	timer.reset()
+	if resp.Header == nil { // fake transports omit these, and http.Client allows it
+		resp.Header = http.Header{}
 	}
-	switch {
-	case b.streaming && s.HTTP.StreamEnd == headersSuffice:
-		err = nil
-	case err == nil && b.judged && b.n > maxRead:
-		err = fmt.Errorf("body of %d bytes is too long to parse", b.n)
+	if resp.Body == nil {
+		resp.Body = http.NoBody
 	}
-	b.close(err)
-	if err != nil {
-		return lost(receipt.ReasonTransport, fmt.Errorf("status %d: %w", inner.StatusCode, err))
-	}
-	if b.to == nil && b.n <= b.limit {
-		live.keep(resp, b.buf.Bytes())
-	}
-	return s.judge(r, responseOf(inner, resp.Trailer, b))
+	isStream := resp.StatusCode/100 == 2 && httpbody.IsStream(resp.Header.Get("Content-Type"))
+	return &reading{resp: resp, own: *resp, isStream: isStream, timer: timer, needsBody: needsBody}
 }
 
-// headersSuffice is the StreamEnd of a service whose effect exists when a stream begins.
-const headersSuffice = "-"
-
-// responseBuffer receives a response body. It keeps a short body or the digest of a
-// long one, and forwards a stream to the client.
-type responseBuffer struct {
-	streaming bool // the response is a stream
-	judged    bool // the outcome depends on the body
-	limit     int64
-	idle      *idleTimeout
-	open      func() *io.PipeWriter // starts streaming to the client; nil if it waits for the whole body
-	to        *io.PipeWriter        // the client's stream
-	end       *lastEvent
-	left      func() // called once, when the client needs no more data
-
-	buf bytes.Buffer // the body, unless it is too long
-	n   int64
-	sum hash.Hash // of a response that is too long to keep
+// readAll returns the response with its trailers and its decoded body. With an error, the
+// response is incomplete.
+func (r *reading) readAll() (receipt.Response, error) {
+	err := r.copyBody()
+	if r.pipe != nil && err != nil {
+		r.pipe.fail(err)
+	}
+	got := receipt.Response{Code: r.own.StatusCode, Header: r.own.Header.Clone(), Body: r.body}
+	if err != nil || r.size > maxKept {
+		if got.BodyOmitted = true; !r.isStream {
+			got.Body = nil
+		}
+	} else if got = decoded(got); r.client != nil && r.pipe == nil {
+		r.resp.Body = io.NopCloser(bytes.NewReader(r.body))
+		r.client.keep(r.resp)
+	}
+	if err == nil {
+		maps.Copy(got.Header, r.resp.Trailer)
+	}
+	return got, err
 }
 
-// maxUnread limits a response that no client is reading. A few bytes of gzip can unpack
-// to gigabytes.
-const maxUnread = 256 << 20
-
-// Write ignores errors on the client's side, because they don't change the outcome.
-func (b *responseBuffer) Write(p []byte) (int, error) {
-	b.idle.reset()
-	if b.streaming || b.n+int64(len(p)) > b.limit {
-		b.handOver()
+// copyBody reads the body, and returns an error unless it is complete or its rest doesn't matter.
+func (r *reading) copyBody() error {
+	if r.isStream {
+		if err := r.openStream(); err != nil {
+			_ = r.own.Body.Close()
+			return r.timer.cause(err)
+		}
 	}
-	b.n += int64(len(p))
+	err := r.timer.cause(wire.Copy(r, &r.own))
+	endedWithConnection := errors.Is(err, wire.ErrNoEnd)
 	switch {
-	case b.n <= b.limit:
-		b.buf.Write(p)
-	case b.sum == nil:
-		b.sum = sha256.New()
-		b.sum.Write(b.buf.Bytes())
-		b.buf = bytes.Buffer{}
-		fallthrough
-	default:
-		b.sum.Write(p)
+	case r.finished, errors.Is(err, errEnough):
+		return nil
+	case r.awaitsLastEvent() && (err == nil || endedWithConnection):
+		return errors.New("the stream ended without its last event")
+	case endedWithConnection && !r.mayBeTruncated():
+		return nil
 	}
-	if b.to == nil && b.n > maxUnread {
-		return 0, fmt.Errorf("the response has more than %d bytes", maxUnread)
+	return err
+}
+
+// mayBeTruncated reports whether a body that ended with its connection is in doubt. A server
+// that has crashed looks the same, so only complete JSON can be judged.
+func (r *reading) mayBeTruncated() bool {
+	isJudged := r.needsBody || httpbody.IsFramed(r.own.Header.Get("Content-Type"))
+	return isJudged && !json.Valid(r.body)
+}
+
+func (r *reading) awaitsLastEvent() bool {
+	return r.isStream && r.lastEvent != "" && !httpbody.IsFramed(r.own.Header.Get("Content-Type"))
+}
+
+// openStream decodes a stream as it arrives, and hands it to the client.
+func (r *reading) openStream() error {
+	if codings := r.own.Header.Values("Content-Encoding"); len(codings) > 0 {
+		plain, err := httpbody.Decode(r.own.Body, codings)
+		if err != nil {
+			return err
+		}
+		r.own.Body = struct {
+			io.Reader
+			io.Closer
+		}{plain, r.own.Body}
+		r.own.Header.Del("Content-Encoding")
+		r.own.Header.Del("Content-Length")
+		r.resp.ContentLength, r.resp.Uncompressed = -1, true
 	}
-	b.pass(p)
-	if b.end != nil && b.end.scan(p) {
-		b.close(nil)
-		b.leave() // the service may keep the connection open
+	// A refused RPC has no body. Its client is better served by the response, once it is recorded.
+	if !httpbody.IsFramed(r.own.Header.Get("Content-Type")) {
+		r.handOver()
+	}
+	return nil
+}
+
+// handOver gives the response to the client, with the bytes so far.
+func (r *reading) handOver() {
+	if r.client != nil && r.pipe == nil {
+		r.pipe = r.client.stream(r.resp)
+		r.pipe.write(r.body)
+	}
+}
+
+// Write receives the next bytes of the body.
+func (r *reading) Write(p []byte) (int, error) {
+	if r.finished {
+		return len(p), nil
+	}
+	r.size += int64(len(p))
+	tooLong := r.size > maxKept
+	if r.isStream || tooLong && r.own.StatusCode/100 == 2 {
+		r.handOver()
+	}
+	if r.body = append(r.body, p...); tooLong && len(r.body) > 2*maxTail {
+		r.body = bytes.Clone(r.body[len(r.body)-maxTail:])
+	}
+	r.timer.pause() // a slow client is not the service's fault
+	isRead := r.pipe != nil && r.pipe.write(p)
+	r.timer.reset()
+	switch {
+	case r.awaitsLastEvent() && r.events.Find(p, r.lastEvent):
+		r.finished = true
+		r.timer.resetTo(drainTime)
+	case isRead:
+	case tooLong && !r.isStream:
+		return 0, errEnough
+	case r.size > maxUnread:
+		return 0, fmt.Errorf("the stream has more than %d bytes", maxUnread)
 	}
 	return len(p), nil
 }
 
-// handOver starts streaming to the client, beginning with the buffered bytes.
-func (b *responseBuffer) handOver() {
-	if b.open == nil {
-		return
+// decoded undoes the content codings of a response. If it can't, it omits the body. The client
+// still gets the original, which it asked for.
+func decoded(resp receipt.Response) receipt.Response {
+	codings := resp.Header.Values("Content-Encoding")
+	if len(codings) == 0 || len(resp.Body) == 0 {
+		return resp
 	}
-	b.to, b.open = b.open(), nil
-	b.pass(b.buf.Bytes())
+	plain, err := httpbody.Decode(bytes.NewReader(resp.Body), codings)
+	if err == nil {
+		resp.Body, err = io.ReadAll(io.LimitReader(plain, maxKept+1))
+	}
+	if err != nil || len(resp.Body) > maxKept {
+		resp.Body, resp.BodyOmitted = nil, true
+	}
+	resp.Header.Del("Content-Encoding")
+	return resp
 }
 
-// maxClientIdle is how long a client may go without reading. A client that never closes the
-// body would otherwise block its job forever.
-const maxClientIdle = 10 * time.Minute
-
-var errClientIdle = fmt.Errorf("the client has read nothing for %s", maxClientIdle)
-
-func (b *responseBuffer) pass(p []byte) {
-	if b.to == nil || b.left == nil || len(p) == 0 { // even an empty write blocks on a pipe
-		return
-	}
-	b.idle.pause() // a slow client is not the service's fault
-	gone := time.AfterFunc(maxClientIdle, func() { b.close(errClientIdle) })
-	switch _, err := b.to.Write(p); {
-	case err == errClosed:
-		b.leave()
-	case err != nil:
-		b.to = nil // the caller has left: read the rest for the log
-	}
-	gone.Stop()
-	b.idle.reset()
+// idleTimer cancels a request if the service sends no data for too long, or if the whole request
+// takes too long.
+type idleTimer struct {
+	limit       time.Duration
+	idle, total *time.Timer
+	expired     atomic.Pointer[error] // why the request was canceled
 }
 
-// leave signals that the client needs no more data.
-func (b *responseBuffer) leave() {
-	if b.left != nil {
-		b.left()
-		b.left = nil
+func newIdleTimer(limit, total time.Duration, cancel func()) *idleTimer {
+	t := &idleTimer{limit: limit}
+	after := func(d time.Duration, why string) *time.Timer {
+		return time.AfterFunc(d, func() {
+			t.expired.CompareAndSwap(nil, new(errors.New(why+d.String())))
+			cancel()
+		})
 	}
+	t.idle, t.total = after(limit, "no data from the service for "), after(total, "the response took longer than ")
+	return t
 }
 
-// close ends the client's side; a nil error is io.EOF.
-func (b *responseBuffer) close(err error) {
-	if b.to != nil {
-		_ = b.to.CloseWithError(err)
+// cause replaces context.Canceled, which the transport reports after a timeout, with an error
+// that names the timeout.
+func (t *idleTimer) cause(err error) error {
+	if why := t.expired.Load(); why != nil && errors.Is(err, context.Canceled) {
+		return *why
 	}
+	return err
 }
 
-// digest returns the SHA-256 of a body that was too long to keep, or "".
-func (b *responseBuffer) digest() string {
-	if b.sum == nil {
-		return ""
-	}
-	return hex.EncodeToString(b.sum.Sum(nil))
-}
+func (t *idleTimer) reset()                  { t.idle.Reset(t.limit) }
+func (t *idleTimer) resetTo(d time.Duration) { t.idle.Reset(d) }
+func (t *idleTimer) pause()                  { t.idle.Stop() }
 
-// responseOf returns the response with all its headers and trailers. It copies the
-// headers before changing them, because the client shares them.
-func responseOf(resp *http.Response, trailer http.Header, b *responseBuffer) receipt.Response {
-	a := receipt.Response{Code: resp.StatusCode, Header: resp.Header, Body: b.buf.Bytes()}
-	sum := b.digest()
-	if len(trailer) > 0 || sum != "" {
-		a.Header = a.Header.Clone()
-		maps.Copy(a.Header, trailer)
-	}
-	if sum != "" {
-		a.Header.Set("Content-Length", fmt.Sprint(b.n))
-		a.Header.Set("Repr-Digest", detail.ReprDigest(sum))
-		return a
-	}
-	return decoded(a)
+func (t *idleTimer) stop() {
+	t.idle.Stop()
+	t.total.Stop()
 }

@@ -1,114 +1,108 @@
 package httpcall
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/headers"
-	"github.com/intentlog/intentlog/internal/httpcall/wire"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Save converts a client's request to the form that the log records. target is the
-// service's name, and path the result of [Service.Below]. Save replaces req.Body, so
-// the caller must own req.
+// The prefixes of the names in history.Request.Missing. Headers have none.
+const (
+	queryPrefix = "?"
+	bodyPrefix  = "body:"
+)
+
+// BufferBody reads and closes the body of a request, and replaces it with one that can be read
+// again. The caller must own req. An error wraps intent.ErrInvalid.
+func BufferBody(req *http.Request) ([]byte, error) {
+	if req.Body == nil || req.Body == http.NoBody {
+		return nil, nil
+	}
+	defer req.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(req.Body, intent.MaxPayload+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: read the body: %w", intent.ErrInvalid, err)
+	case len(body) > intent.MaxPayload:
+		return nil, fmt.Errorf("%w: body exceeds %d bytes", intent.ErrInvalid, intent.MaxPayload)
+	case req.ContentLength > 0 && int64(len(body)) != req.ContentLength:
+		return nil, fmt.Errorf("%w: body has %d bytes, but ContentLength is %d", intent.ErrInvalid, len(body), req.ContentLength)
+	}
+	setBody(req, body)
+	return body, nil
+}
+
+// Save converts an SDK's request to the form that the log records, without its target. path is
+// the result of [Service.Below].
 //
-// Method, target, path, body, Content-Type and HTTP.SignificantHeaders identify the
-// request. Other headers are recorded too, but credentials are not. Terms.Missing lists
-// their names if the service has no Auth, and always lists those in the query: see
-// [checkQuery]. The error for an invalid request wraps intent.ErrInvalid.
-func (s *Service) Save(req *http.Request, target, path string) (detail.Request, error) {
-	var saved detail.Request
-	if err := wire.Check(req); err != nil {
-		if ended := req.Context().Err(); ended != nil {
-			return saved, ended
+// Method, path, body, Content-Type and the significant headers identify the request. Those are
+// the contract's and the given ones. Other headers are recorded too. Whatever may be a secret is
+// left out, and its name is in Missing.
+func (s *Service) Save(req *http.Request, body []byte, path string, significant []string) history.Request {
+	var saved history.Request
+	saved.Method, saved.Path = cmp.Or(req.Method, http.MethodGet), path
+	saved.Header, saved.Also = http.Header{}, http.Header{}
+	if path, query, ok := strings.Cut(path, "?"); ok {
+		rest, secrets := cutQuery(query)
+		if saved.Path = path; rest != "" {
+			saved.Path += "?" + rest
 		}
-		return saved, invalid("%w", err)
+		for _, pair := range secrets {
+			name, _ := parsePair(pair)
+			saved.Missing = append(saved.Missing, queryPrefix+url.QueryEscape(name))
+		}
 	}
-	if req.URL.Opaque != "" || req.URL.User != nil {
-		return saved, invalid("URL contains credentials: use Target.Auth instead")
+	var fields []httpbody.RawField
+	saved.Payload, fields = httpbody.Cut(req.Header.Get("Content-Type"), body, s.Contract.HTTP.SecretFields)
+	for _, f := range fields {
+		saved.Missing = append(saved.Missing, bodyPrefix+url.QueryEscape(f.Name))
 	}
-	body, err := readBody(req)
-	if err != nil {
-		return saved, err
-	}
-	if body != nil {
-		setBody(req, body)
-	}
-	payload, secrets, err := s.withoutSecrets(req.Header.Get("Content-Type"), body)
-	if err != nil {
-		return saved, err
-	}
-	var missing []string
-	saved.Method, saved.Target, saved.Payload = req.Method, target, payload
-	saved.Path, missing = withoutCredentials(path)
-	inQuery := len(missing)
-	for _, f := range secrets {
-		missing = append(missing, "body:"+url.QueryEscape(f.name))
-	}
+	significant = slices.Concat(significant, s.Contract.HTTP.SignificantHeaders, []string{"Content-Type"})
 	for name, values := range req.Header {
-		name = http.CanonicalHeaderKey(name)
-		switch {
-		case name == s.keyHeader() || headers.Connection(name) || transient(name):
-		case s.significant(name):
-			saved.Header = with(saved.Header, name, values)
-		case headers.Secret(name) || slices.ContainsFunc(values, unreadable):
-			missing = append(missing, name)
-		default:
-			saved.Also = with(saved.Also, name, values)
+		to := saved.Also
+		switch name = http.CanonicalHeaderKey(name); {
+		case name == s.KeyHeader() || headers.Connection(name) || len(values) == 0:
+			continue
+		case headers.Secret(name):
+			saved.Missing = append(saved.Missing, name)
+			continue
+		case headers.Contains(significant, name):
+			to = saved.Header
+		case isPerRequest(name):
+			continue
+		}
+		for _, value := range values {
+			to[name] = append(to[name], strings.Trim(value, " \t")) // as net/http writes it
 		}
 	}
 	if len(req.Trailer) > 0 {
-		missing = append(missing, "Trailer")
+		saved.Missing = append(saved.Missing, "Trailer")
 	}
-	if s.Auth != nil {
-		missing = missing[:inQuery]
-	}
-	if len(missing) > 0 {
-		slices.Sort(missing)
-		saved.Terms.Missing = missing
-	}
-	return saved, nil
+	slices.Sort(saved.Missing)
+	saved.Missing = slices.Compact(saved.Missing)
+	return saved
 }
 
-// significant reports whether a header changes what a request means.
-func (s *Service) significant(name string) bool {
-	return name == "Content-Type" || slices.ContainsFunc(s.HTTP.SignificantHeaders, func(h string) bool {
-		return http.CanonicalHeaderKey(h) == name
-	})
-}
-
-func with(h http.Header, name string, values []string) http.Header {
-	if h == nil {
-		h = http.Header{}
-	}
-	for _, value := range values {
-		h[name] = append(h[name], strings.TrimSpace(value)) // as net/http writes it
-	}
-	return h
-}
-
-// unreadable reports whether a value can't be stored as text.
-func unreadable(value string) bool { return !utf8.ValidString(value) }
-
-// transient reports whether a header may differ between retries, such as a trace ID,
-// the time of a signature, or the accepted encodings.
-func transient(name string) bool {
+// isPerRequest reports whether a header is, by its specification, about one transmission and
+// not about the action: a trace ID, the time of a signature, the accepted encodings.
+func isPerRequest(name string) bool {
 	switch name {
-	case "Accept-Encoding", "Traceparent", "Tracestate", "Baggage", "B3", "Sentry-Trace", "Uber-Trace-Id",
-		"Date", "X-Amz-Date", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request":
+	case "Accept-Encoding", "Date", "Traceparent", "Tracestate", "Baggage", "B3", "Sentry-Trace", "Uber-Trace-Id",
+		"X-Amzn-Trace-Id", "X-Cloud-Trace-Context", "X-Amz-Date", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request", "X-Stainless-Retry-Count":
 		return true
 	}
-	return strings.HasPrefix(name, "X-B3-") || strings.HasPrefix(name, "X-Datadog-") ||
-		strings.HasPrefix(name, "Intentlog-") || strings.Contains(name, "Trace-") ||
-		strings.HasSuffix(name, "-Retry-Count")
+	return strings.HasPrefix(name, "X-B3-") || strings.HasPrefix(name, "X-Datadog-")
 }
 
 // signatureParams lists the query parameters that change with each signature of a URL. The first
@@ -117,58 +111,58 @@ var signatureParams = []string{
 	"st", "se", "skt", "ske", "expires", "timestamp", "nonce", "x-amz-date", "x-amz-expires", "x-goog-date", "x-goog-expires",
 }
 
-// withoutCredentials removes credentials from a path's query, and returns their names,
-// each prefixed with "?". It removes the timestamps of a signature too.
-func withoutCredentials(path string) (rest string, taken []string) {
-	path, query, ok := strings.Cut(path, "?")
-	if !ok {
-		return path, nil
-	}
-	var kept []string
+// cutQuery takes the pairs that may be credentials out of a query, and the timestamps of a
+// signature with them.
+func cutQuery(query string) (rest string, secrets []string) {
 	lower := strings.ToLower("&" + query)
 	signed := strings.Contains(lower, "&sig=") || strings.Contains(lower, "signature=")
+	var kept []string
 	for pair := range strings.SplitSeq(query, "&") {
-		name, value, _ := strings.Cut(pair, "=")
-		if plain, err := url.QueryUnescape(name); err == nil {
-			name = plain
-		}
+		name, value := parsePair(pair)
 		if headers.SecretParameter(name, value) || signed && slices.Contains(signatureParams, strings.ToLower(name)) {
-			taken = append(taken, "?"+url.QueryEscape(name))
+			secrets = append(secrets, pair)
 		} else {
 			kept = append(kept, pair)
 		}
 	}
-	if len(kept) == 0 && len(taken) > 0 {
-		return path, taken
-	}
-	return path + "?" + strings.Join(kept, "&"), taken
+	return strings.Join(kept, "&"), secrets
 }
 
-// checkQuery returns an error if a signed request lacks a parameter that was not recorded.
-// Only its name suggested a credential, and DELETE /cache is not DELETE /cache?key=a.
-func checkQuery(u *url.URL, missing []string) error {
-	for _, name := range missing {
-		name, inQuery := strings.CutPrefix(name, "?")
-		if plain, _ := url.QueryUnescape(name); inQuery && !u.Query().Has(plain) {
-			return reasonError{receipt.ReasonAuth, fmt.Errorf("missing query parameter %s: let Target.Auth add it, or call again", name)}
+func parsePair(pair string) (name, value string) {
+	name, value, _ = strings.Cut(pair, "=")
+	if plain, err := url.QueryUnescape(name); err == nil {
+		name = plain
+	}
+	return name, value
+}
+
+// checkSecrets returns an error unless a request has each of the secrets that were left out of
+// its record. Only their names made them secrets. Without X-Tenant-Key, or without the query of
+// DELETE /cache?key=a, it would be another request.
+func checkSecrets(req *http.Request, missing []string) error {
+	absent := slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return hasSecret(req, name) })
+	if len(absent) == 0 {
+		return nil
+	}
+	err := fmt.Errorf("the request had %s, which the log doesn't keep: let Target.Auth set it, or call again", strings.Join(absent, ", "))
+	return decide.Mark(err, receipt.ReasonMissingCredentials)
+}
+
+func hasSecret(req *http.Request, name string) bool {
+	if name, ok := strings.CutPrefix(name, queryPrefix); ok {
+		name, _ = parsePair(name)
+		return req.URL.Query().Has(name)
+	}
+	if name, ok := strings.CutPrefix(name, bodyPrefix); ok {
+		name, _ = parsePair(name)
+		body, _ := BufferBody(req) // without a body there is no field
+		_, fields := httpbody.Cut(req.Header.Get("Content-Type"), body, []string{name})
+		return len(fields) > 0
+	}
+	for key := range req.Header {
+		if strings.EqualFold(key, name) {
+			return true
 		}
 	}
-	return nil
-}
-
-// readBody buffers the body, even if its length is unknown.
-func readBody(req *http.Request) ([]byte, error) {
-	if req.Body == nil || req.Body == http.NoBody {
-		return nil, nil
-	}
-	body, err := io.ReadAll(io.LimitReader(req.Body, intent.MaxPayload+1))
-	switch {
-	case err != nil:
-		return nil, invalid("read the body: %w", err)
-	case len(body) > intent.MaxPayload:
-		return nil, invalid("body exceeds %d bytes", intent.MaxPayload)
-	case req.ContentLength > 0 && int64(len(body)) != req.ContentLength:
-		return nil, invalid("body has %d bytes, but ContentLength is %d", len(body), req.ContentLength)
-	}
-	return body, nil
+	return name == "Trailer" && len(req.Trailer) > 0
 }

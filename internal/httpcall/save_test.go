@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -32,6 +32,13 @@ func request(t *testing.T, body string, header ...string) *http.Request {
 		req.Header.Add(header[i], header[i+1])
 	}
 	return req
+}
+
+func save(t *testing.T, s *httpcall.Service, req *http.Request, path string) (history.Request, error) {
+	body, err := httpcall.BufferBody(req)
+	saved := s.Save(req, body, path, nil)
+	saved.Target = "pay"
+	return saved, err
 }
 
 func TestBelow(t *testing.T) {
@@ -74,38 +81,33 @@ func TestCheckInvalidBase(t *testing.T) {
 }
 
 func TestSaveHeaders(t *testing.T) {
-	s := service(t, httpcall.Service{HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}}})
-	saved, err := s.Save(request(t, "amount=1",
+	s := service(t, httpcall.Service{Contract: receipt.Contract{HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}}}})
+	saved, err := save(t, s, request(t, "amount=1",
 		"Content-Type", "application/x-www-form-urlencoded", "Stripe-Account", "acct_1", // significant
 		"Accept", "application/json", "User-Agent", "sdk/1", "Stripe-Version", "2026", // recorded
 		"Authorization", "Bearer secret", "Cookie", "secret", "X-Api-Key", "secret", // only the name is recorded
 		"Idempotency-Key", "random", "Traceparent", "00-1", "Accept-Encoding", "gzip", "Connection", "close", // not recorded
-	), "stripe", "/charges")
+	), "/charges")
 	require.NoError(t, err)
 	require.Equal(t, http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Stripe-Account": {"acct_1"}}, saved.Header)
 	require.Equal(t, http.Header{"Accept": {"application/json"}, "User-Agent": {"sdk/1"}, "Stripe-Version": {"2026"}}, saved.Also)
-	require.Equal(t, []string{"Authorization", "Cookie", "X-Api-Key"}, saved.Terms.Missing)
+	require.Equal(t, []string{"Authorization", "Cookie", "X-Api-Key"}, saved.Missing)
 	saved.Action = "order-1/charge"
 	text, err := saved.Encode()
 	require.NoError(t, err)
 	require.NotContains(t, text, "secret")
-	again, err := detail.ParseRequest(saved.Action, text)
+	again, err := history.ParseRequest(saved.Action, text)
 	require.NoError(t, err)
 	require.Equal(t, saved, again)
-
-	s.Auth = func(*http.Request) error { return nil }
-	saved, err = s.Save(request(t, "", "Authorization", "Bearer secret"), "stripe", "/charges")
-	require.NoError(t, err)
-	require.Empty(t, saved.Terms.Missing, "Auth adds them")
 }
 
 func TestSaveSecretInQuery(t *testing.T) {
 	s := service(t, httpcall.Service{})
-	saved, err := s.Save(request(t, ""), "hooks", "/x?a=1&token=secret&b=%20")
+	saved, err := save(t, s, request(t, ""), "/x?a=1&token=secret&b=%20")
 	require.NoError(t, err)
 	require.Equal(t, "/x?a=1&b=%20", saved.Path)
-	require.Equal(t, []string{"?token"}, saved.Terms.Missing)
-	saved, err = s.Save(request(t, ""), "hooks", "/x?sig=secret")
+	require.Equal(t, []string{"?token"}, saved.Missing)
+	saved, err = save(t, s, request(t, ""), "/x?sig=secret")
 	require.NoError(t, err)
 	require.Equal(t, "/x", saved.Path)
 }
@@ -119,7 +121,7 @@ func TestSaveSignedURL(t *testing.T) {
 		"/order?symbol=BTC&timestamp=1700000000000&signature=secret":                                  "/order?symbol=BTC",
 		"/posts?expires=2026-01-01&st=1":                                                              "/posts?expires=2026-01-01&st=1",
 	} {
-		saved, err := s.Save(request(t, ""), "files", path)
+		saved, err := save(t, s, request(t, ""), path)
 		require.NoError(t, err)
 		require.Equal(t, want, saved.Path)
 	}
@@ -143,7 +145,7 @@ func TestSaveBodyLengths(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			req := request(t, "")
 			req.Body, req.ContentLength = io.NopCloser(strings.NewReader(row.body)), row.length
-			saved, err := s.Save(req, "t", "/")
+			saved, err := save(t, s, req, "/")
 			if !row.ok {
 				require.ErrorIs(t, err, intent.ErrInvalid)
 				return
@@ -155,7 +157,7 @@ func TestSaveBodyLengths(t *testing.T) {
 }
 
 func TestSaveSecretInBody(t *testing.T) {
-	s := service(t, httpcall.Service{HTTP: receipt.HTTP{SecretFields: []string{"token"}}, Auth: func(*http.Request) error { return nil }})
+	s := service(t, httpcall.Service{Contract: receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"token"}}}})
 	for _, row := range []struct{ media, body, want string }{
 		{"application/x-www-form-urlencoded", "channel=C1&token=xoxb&text=a%20b", "channel=C1&text=a%20b"},
 		{"application/x-www-form-urlencoded", "tok%65n=xoxb", ""},
@@ -166,17 +168,14 @@ func TestSaveSecretInBody(t *testing.T) {
 		{"application/json", `{"a":1}`, `{"a":1}`},
 		{"text/plain", "token", "token"},
 	} {
-		saved, err := s.Save(request(t, row.body, "Content-Type", row.media), "slack", "/chat.postMessage")
+		saved, err := save(t, s, request(t, row.body, "Content-Type", row.media), "/chat.postMessage")
 		require.NoError(t, err, row.body)
 		require.Equal(t, row.want, string(saved.Payload))
 	}
-	_, err := s.Save(request(t, "--x\r\nContent-Disposition: form-data; name=\"token\"\r\n\r\nxoxb", "Content-Type", "multipart/form-data; boundary=x"), "slack", "/")
-	require.ErrorIs(t, err, intent.ErrInvalid, "it cannot be taken out here")
-	s.Auth = nil
-	saved, err := s.Save(request(t, "token=xoxb&a=b", "Content-Type", "application/x-www-form-urlencoded"), "slack", "/")
+	saved, err := save(t, s, request(t, "token=xoxb&a=b", "Content-Type", "application/x-www-form-urlencoded"), "/")
 	require.NoError(t, err)
 	require.Equal(t, "a=b", string(saved.Payload))
-	require.Equal(t, []string{"body:token"}, saved.Terms.Missing, "only the client has it")
+	require.Equal(t, []string{"body:token"}, saved.Missing)
 }
 
 func TestSetField(t *testing.T) {
@@ -197,14 +196,4 @@ func TestSetField(t *testing.T) {
 	get, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://api.example", nil)
 	require.NoError(t, err)
 	require.NoError(t, httpcall.SetField(get, "routing_key", "R1"))
-}
-
-func TestSafe(t *testing.T) {
-	s := service(t, httpcall.Service{HTTP: receipt.HTTP{SafePaths: []string{"/oauth/token", "/search/"}}})
-	for path, harmless := range map[string]bool{
-		"/oauth/token": true, "/oauth/token?x=1": true, "/oauth/tokens": false, "/search/a": true, "/search": false, "/charges": false,
-		"/search/../charges": false, "/search/%2e%2e/charges": false, "/search/..?x=1": false,
-	} {
-		require.Equal(t, harmless, s.SafePath(path), path)
-	}
 }

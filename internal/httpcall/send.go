@@ -9,274 +9,210 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"strconv"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall/wire"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Send sends the request once and classifies the result. r.Intent.Header has all
-// recorded headers, significant or not.
-//
-// A 307 or 308 means that the service did not process the request. Send follows such a
-// redirect, with the same key, if it stays below the base.
-func (s *Service) Send(ctx context.Context, r receipt.Request) decide.Response {
-	const maxRedirects = 5
-	live := liveOf(ctx, r.Intent.Action)
-	var to *url.URL
-	for hops := 0; ; hops++ {
-		a, next := s.send(ctx, r, live, to)
-		if next == nil || hops == maxRedirects {
-			return live.setResult(a)
-		}
-		to = next
-	}
+// Outgoing describes one request of an action.
+type Outgoing struct {
+	Request  receipt.Request // its Intent has all recorded headers, significant or not
+	Missing  []string        // the secrets that are not recorded: see history.Request
+	Client   *Client         // the SDK that waits for the response; may be nil
+	Location *url.URL        // of a redirect to follow; may be nil
+	BeginBy  time.Time       // when the request expires, by the local clock; zero if it doesn't
 }
 
-// send sends the request to its path, or to the URL of a redirect. It returns the next URL
-// if that is another redirect.
-func (s *Service) send(ctx context.Context, r receipt.Request, live *Live, to *url.URL) (a decide.Response, next *url.URL) {
-	body := bytes.NewReader(s.payload(r.Intent.Payload, live))
-	req, err := s.request(ctx, r, live, to, body)
+// Prepared is a request with its credentials, ready for one call of [Service.Send].
+type Prepared struct {
+	req     *http.Request
+	body    *bytes.Reader // what is left of the body: see [wire.Sending.Watch]
+	client  *Client
+	beginBy time.Time
+}
+
+// Prepare builds a request from its record, and calls Auth. That may take long, so it is a step
+// of its own: the caller checks the log again before it sends. Any error has a [receipt.Reason].
+func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) {
+	in := out.Request.Intent
+	if in.Method == "" { // net/http would send a GET, whose 200 would confirm the action
+		return nil, decide.Mark(errors.New("the target uses HTTP, but the intent has no method"), receipt.ReasonUnknownTarget)
+	}
+	payload, err := s.payload(in.Payload, out.Client)
 	if err != nil {
-		return unsent(err), nil
+		return nil, decide.Mark(err, receipt.ReasonMissingCredentials)
 	}
-	if live == nil && to == nil {
-		if err := checkQuery(req.URL, decide.Missing(ctx)); err != nil {
-			return unsent(err), nil
-		}
-	}
-	sending, err := wire.Begin(req)
+	body := bytes.NewReader(payload)
+	req, err := http.NewRequestWithContext(ctx, in.Method, s.URL(in.Path), body)
 	if err != nil {
-		return unsent(err), nil
+		return nil, decide.Mark(errors.New("base and path do not form a valid URL"), receipt.ReasonUnknownTarget)
 	}
-	defer sending.End()
-	if req.Body != io.NopCloser(body) { // Auth replaced the body
+	maps.Copy(req.Header, in.Header.Clone())
+	if out.Client != nil {
+		out.Client.complete(req)
+	}
+	if out.Location != nil {
+		req.URL, req.Host = new(*out.Location), out.Location.Host
+	}
+	limitCodings(req.Header)
+	if name := s.KeyHeader(); name != "" {
+		maps.DeleteFunc(req.Header, func(other string, _ []string) bool { return strings.EqualFold(other, name) })
+		req.Header.Set(name, out.Request.Key)
+	}
+	if err := s.sign(req); err != nil {
+		return nil, err
+	}
+	missing := out.Missing
+	if out.Location != nil { // the service has chosen the query
+		missing = slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return strings.HasPrefix(name, queryPrefix) })
+	}
+	if err := checkSecrets(req, missing); err != nil {
+		return nil, err
+	}
+	if req.Body != io.NopCloser(body) { // it was replaced, so the reader tells nothing
 		body = bytes.NewReader(nil)
 	}
-	sending.Watch(s.keyHeader(), body)
-	idle := newIdleTimeout(s.timeout(live), s.MaxDuration, sending.End)
-	defer idle.stop()
-	resp, err := s.Transport.RoundTrip(sending.Request())
-	if err != nil || resp == nil {
-		never, err := sending.Failed(idle.cause(err))
-		if err = withoutURL(err); never {
-			return unsent(err), nil
-		}
-		return lost(receipt.ReasonTransport, err), nil
-	}
-	idle.reset()
-	if resp.Header == nil { // fake transports omit these, and http.Client allows it
-		resp.Header = http.Header{}
-	}
-	if resp.Body == nil && resp.ContentLength <= 0 {
-		resp.Body = http.NoBody
-	}
-	next = s.redirected(resp, req.URL)
-	return s.read(r, resp, live, sending, idle), next
+	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy}, nil
 }
 
-// redirected returns the location of a 307 or 308 if it is below the base, or nil.
-func (s *Service) redirected(resp *http.Response, from *url.URL) *url.URL {
-	if resp.StatusCode != http.StatusTemporaryRedirect && resp.StatusCode != http.StatusPermanentRedirect {
+// payload returns the body to send: the recorded one, with the client's secrets put back.
+func (s *Service) payload(recorded []byte, client *Client) ([]byte, error) {
+	if client == nil {
+		return recorded, nil
+	}
+	rest, secrets := httpbody.Cut(client.req.Header.Get("Content-Type"), client.body, s.Contract.HTTP.SecretFields)
+	switch {
+	case bytes.Equal(rest, recorded):
+		return client.body, nil
+	case s.Auth == nil && isSigned(client.req.Header):
+		// The service would refuse it with a status that proves nothing.
+		return nil, errors.New("the SDK has signed other bytes than the recorded ones: set Target.Auth to sign the request")
+	}
+	return httpbody.Put(recorded, secrets), nil
+}
+
+// limitCodings keeps a request from asking for a content coding that can't be judged.
+func limitCodings(h http.Header) {
+	offered := strings.Split(strings.Join(h.Values("Accept-Encoding"), ","), ",")
+	known := slices.DeleteFunc(slices.Clone(offered), func(offer string) bool {
+		coding, _, _ := strings.Cut(offer, ";")
+		return !httpbody.CanDecode(coding)
+	})
+	if len(known) < len(offered) {
+		h.Set("Accept-Encoding", strings.TrimSpace(strings.Join(append(known, "identity"), ",")))
+	}
+}
+
+// Send sends a request once, and returns what its response proves. If that is a redirect to
+// follow, Send also returns its location; the request was then not processed.
+func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (_ *decide.Result, location *url.URL) {
+	sending, err := wire.Begin(p.req.WithContext(ctx))
+	if err != nil {
+		return decide.NotSent(receipt.ReasonUnreachable, err), nil
+	}
+	sending.Watch(s.KeyHeader(), p.body)
+	sending.BeginBy(p.beginBy)
+	timer := newIdleTimer(s.timeout(p.client != nil), s.MaxDuration, sending.End)
+	defer timer.stop()
+	resp, err := s.Transport.RoundTrip(sending.Request())
+	if err != nil || resp == nil {
+		defer sending.End()
+		unsent, err := sending.Failed(timer.cause(err))
+		if unsent {
+			return decide.NotSent(receipt.ReasonUnreachable, withoutURL(err)), nil
+		}
+		return lost(withoutURL(err)), nil
+	}
+	c := s.Contract
+	reading := newReading(resp, timer, c.HTTP.FromService != nil || c.HTTP.ParseResponse != nil || c.ParseObject != nil)
+	if reading.isStream && c.HTTP.StreamEnd == headersSuffice {
+		return s.openStream(r, resp, p.client, sending.End), nil
+	}
+	defer sending.End()
+	reading.client, reading.lastEvent = p.client, c.HTTP.StreamEnd
+	got, err := reading.readAll()
+	result := s.judge(r, got, err)
+	if location = s.redirect(result, resp, p.req.URL); location != nil {
+		result.Proof = decide.Unprocessed
+	}
+	return result, location
+}
+
+// headersSuffice is the StreamEnd of a service whose effect exists when a stream begins.
+const headersSuffice = "-"
+
+// openStream judges a stream by its headers. Its body belongs to the client, who calls end by
+// closing it.
+func (s *Service) openStream(r receipt.Request, resp *http.Response, client *Client, end func()) *decide.Result {
+	head := receipt.Response{Code: resp.StatusCode, Header: resp.Header.Clone()}
+	if head.Header.Get("Grpc-Status") == "" && httpbody.IsFramed(head.Header.Get("Content-Type")) {
+		head.Header.Del("Content-Type") // Judge would look for the last frame
+	}
+	result := s.judge(r, head, nil)
+	if result.Receipt != nil {
+		result.Receipt.BodyOmitted = true
+	}
+	if client == nil {
+		end()
+		_ = resp.Body.Close()
+		return result
+	}
+	stop := context.AfterFunc(client.req.Context(), end)
+	resp.Body = OnClose(resp.Body, func() { stop(); end() })
+	client.keep(resp)
+	return result
+}
+
+// judge returns what a response proves. readErr tells why it is incomplete, if it is.
+func (s *Service) judge(r receipt.Request, resp receipt.Response, readErr error) *decide.Result {
+	got, err := s.Contract.Judge(r, resp)
+	if readErr != nil && !errors.Is(err, receipt.ErrUnprocessed) { // the status alone can prove that
+		return lost(fmt.Errorf("status %d: %w", resp.Code, readErr))
+	}
+	judged := s.Contract
+	judged.ParseObject = nil // Judge has applied it
+	result := decide.OfSend(judged, r, got, err)
+	if kept := result.Receipt; kept != nil && (kept.BodyOmitted || int64(len(kept.Body)) > s.MaxResponse) {
+		kept.Body, kept.BodyOmitted = nil, true
+	}
+	return result
+}
+
+func lost(err error) *decide.Result {
+	return &decide.Result{Reason: receipt.ReasonTransport, Err: decide.Mark(errors.New(err.Error()), receipt.ReasonTransport)}
+}
+
+// redirect returns the location of a 307 or 308 if it is below the base, or nil.
+func (s *Service) redirect(result *decide.Result, resp *http.Response, from *url.URL) *url.URL {
+	if !errors.Is(result.Err, receipt.ErrRedirect) {
+		return nil // resp may be a stream, whose header belongs to the client by now
+	}
+	location := resp.Header.Get("Location")
+	to, err := from.Parse(location)
+	if err != nil || location == "" {
 		return nil
 	}
-	to, err := from.Parse(resp.Header.Get("Location"))
-	if err != nil || resp.Header.Get("Location") == "" {
-		return nil
-	}
-	path, _, ok := s.Below(to)
-	if !ok || headers.Check(http.MethodPost, path, nil) != nil {
+	if path, _, ok := s.Below(to); !ok || headers.Check(http.MethodPost, path, nil) != nil {
 		return nil
 	}
 	return to
 }
 
-// Pass authenticates and forwards a client's request that has no effect.
-func (s *Service) Pass(req *http.Request) (*http.Response, error) {
-	if s.Auth != nil && !signed(req.Header) && !s.ownLogin(req) {
-		clone := req.Clone(req.Context())
-		if err := s.sign(clone); err != nil {
-			if req.Body != nil {
-				_ = req.Body.Close()
-			}
-			return nil, err
-		}
-		req = clone
-	}
-	return s.Transport.RoundTrip(req)
+// OnClose returns a body that calls fn when it is closed.
+func OnClose(body io.ReadCloser, fn func()) io.ReadCloser { return &closeHook{body, fn} }
+
+type closeHook struct {
+	io.ReadCloser
+	fn func()
 }
 
-// IsQuery reports whether the contract says that a request has no effect.
-func (s *Service) IsQuery(in intent.Intent) (yes bool) {
-	defer func() {
-		if recover() != nil {
-			yes = false
-		}
-	}()
-	return s.HTTP.IsQuery != nil && s.HTTP.IsQuery(in)
-}
-
-// ownLogin reports whether a request that is listed as without effect looks like a login
-// with credentials of its own.
-func (s *Service) ownLogin(req *http.Request) bool {
-	return !Safe(req.Method) && req.Header.Get("Authorization") != "" &&
-		(namesLogin(req.URL.Path) || strings.Contains(strings.ToLower(req.URL.Path), "token"))
-}
-
-func unsent(err error) decide.Response {
-	a := decide.Response{Result: decide.Unsent, Reason: receipt.ReasonUnreachable, Err: err}
-	if errors.Is(err, receipt.ReasonAuth) {
-		a.Reason = receipt.ReasonAuth
-	}
-	return a
-}
-
-func lost(reason receipt.Reason, err error) decide.Response {
-	return decide.Response{Result: decide.Lost, Reason: reason, Err: err}
-}
-
-// request builds the HTTP request from the recorded one. It adds the waiting client's
-// unrecorded headers, then the key and the credentials.
-func (s *Service) request(ctx context.Context, r receipt.Request, live *Live, to *url.URL, body *bytes.Reader) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, r.Intent.Method, s.url(r.Intent.Path), body)
-	if err != nil {
-		return nil, errors.New("base and path do not form a valid URL")
-	}
-	maps.Copy(req.Header, r.Intent.Header)
-	live.copyHeaders(req)
-	if to != nil {
-		req.URL, req.Host = to, to.Host
-	}
-	if name := s.keyHeader(); name != "" {
-		maps.DeleteFunc(req.Header, func(k string, _ []string) bool { return strings.EqualFold(k, name) })
-		req.Header.Set(name, r.Key)
-	}
-	begun := time.Now()
-	if err := s.sign(req); err != nil || time.Since(begun) < time.Second {
-		return req, err
-	}
-	return req, decide.Check(ctx) // another worker may have taken the job while Auth fetched a token
-}
-
-func (s *Service) sign(req *http.Request) error {
-	if s.Auth == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(req.Context(), s.timeout(nil)) // it may fetch a token first
-	defer cancel()
-	signed := req.WithContext(context.WithValue(ctx, signingKey{}, true))
-	if err := s.auth(signed); err != nil {
-		return reasonError{receipt.ReasonAuth, withoutURL(err)}
-	}
-	*req = *signed.WithContext(req.Context())
-	return nil
-}
-
-func (s *Service) auth(req *http.Request) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("Target.Auth panicked (%T)", p)
-		}
-	}()
-	return s.Auth(req)
-}
-
-// withoutURL drops the URL that net/http puts into its errors: it may hold a secret.
-func withoutURL(err error) error {
-	var ue *url.Error
-	if errors.As(err, &ue) {
-		return ue.Err
-	}
-	return err
-}
-
-// idleTimeout cancels a request if the service sends no data for too long, or if the
-// whole request takes too long.
-type idleTimeout struct {
-	limit       time.Duration
-	timer, last *time.Timer
-	expired     atomic.Pointer[string] // why the request was canceled
-}
-
-// timeout returns the idle timeout. The default for SDKs is long, because some
-// responses take minutes and most SDKs have their own timeout. Without any limit, a
-// request could block its job forever.
-func (s *Service) timeout(live *Live) time.Duration {
-	switch {
-	case s.Timeout > 0:
-		return s.Timeout
-	case live == nil:
-		return 30 * time.Second
-	}
-	return 10 * time.Minute
-}
-
-func newIdleTimeout(limit, total time.Duration, end func()) *idleTimeout {
-	t := &idleTimeout{limit: limit}
-	expire := func(why string, d time.Duration) func() {
-		return func() {
-			t.expired.CompareAndSwap(nil, new(why+d.String()))
-			end()
-		}
-	}
-	if limit > 0 {
-		t.timer = time.AfterFunc(limit, expire("no data from the service for ", limit))
-	}
-	if total > 0 {
-		t.last = time.AfterFunc(total, expire("the response took longer than ", total))
-	}
-	return t
-}
-
-// cause replaces context.Canceled, which the transport reports after a timeout, with an
-// error that names the timeout.
-func (t *idleTimeout) cause(err error) error {
-	if why := t.expired.Load(); why != nil && errors.Is(err, context.Canceled) {
-		return errors.New(*why)
-	}
-	return err
-}
-
-func (t *idleTimeout) reset() {
-	if t.timer != nil {
-		t.timer.Reset(t.limit)
-	}
-}
-
-// pause suspends the idle timeout until the next reset.
-func (t *idleTimeout) pause() {
-	if t.timer != nil {
-		t.timer.Stop()
-	}
-}
-
-func (t *idleTimeout) stop() {
-	t.pause()
-	if t.last != nil {
-		t.last.Stop()
-	}
-}
-
-// retryAfter returns the delay from Retry-After, which holds seconds or a date, or
-// else the time until an exhausted rate limit resets.
-func retryAfter(h http.Header) time.Duration {
-	value := strings.TrimSpace(h.Get("Retry-After"))
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
-		return time.Duration(min(seconds, 1<<20) * float64(time.Second))
-	}
-	if at, err := http.ParseTime(value); err == nil {
-		return max(time.Until(at), 0)
-	}
-	const year2001 = 1e9 // a smaller number is not a Unix time, and its meaning varies by service
-	if reset, err := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64); err == nil && reset > year2001 && h.Get("X-Ratelimit-Remaining") == "0" {
-		return min(max(time.Until(time.Unix(reset, 0)), 0), 1<<20*time.Second)
-	}
-	return 0
+func (b *closeHook) Close() error {
+	defer b.fn()
+	return b.ReadCloser.Close()
 }

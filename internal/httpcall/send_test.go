@@ -2,8 +2,6 @@ package httpcall_test
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"io"
 	"net"
@@ -29,6 +27,20 @@ func savedRequest() receipt.Request {
 	in := intent.POST("pay", "/charges", []byte(`{"amount":1}`)).WithHeader("Content-Type", "application/json")
 	in.Action = action
 	return receipt.Request{Job: "order-1", Name: "charge", Key: action, Intent: in, Attempt: 3, Deadline: time.Unix(1e9, 0)}
+}
+
+// send prepares and sends a request, as the engine does.
+func send(ctx context.Context, s *httpcall.Service, r receipt.Request) *decide.Result {
+	return sendAs(ctx, s, httpcall.Outgoing{Request: r})
+}
+
+func sendAs(ctx context.Context, s *httpcall.Service, out httpcall.Outgoing) *decide.Result {
+	p, err := s.Prepare(ctx, out)
+	if reason, failed := errors.AsType[receipt.Reason](err); failed {
+		return decide.NotSent(reason, err)
+	}
+	result, _ := s.Send(ctx, p, out.Request)
+	return result
 }
 
 // serve returns a service that responds with h.
@@ -76,73 +88,6 @@ func (l pipes) Accept() (net.Conn, error) {
 func (pipes) Close() error   { return nil }
 func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-func TestSendStatuses(t *testing.T) {
-	final := receipt.HTTP{FinalStatuses: []int{402}}
-	exists := receipt.HTTP{ParseResponse: func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
-		if a.Code == 409 {
-			return &receipt.Receipt{Reference: "1"}, nil
-		}
-		return nil, nil
-	}}
-	for name, row := range map[string]struct {
-		status int
-		http   receipt.HTTP
-		header string // Retry-After
-		body   string
-		result decide.Result
-		reason receipt.Reason
-		after  time.Duration
-	}{
-		"200": {status: 200, result: decide.Accepted},
-		"201": {status: 201, result: decide.Accepted},
-		"202 is accepted, and perhaps not done yet": {status: 202, result: decide.Accepted},
-		"204":                                  {status: 204, result: decide.Accepted},
-		"a redirect is not followed":           {status: 307, result: decide.Lost, reason: receipt.ReasonUnexpectedResponse},
-		"400":                                  {status: 400, result: decide.Lost, reason: receipt.ReasonUnclearRefusal},
-		"401":                                  {status: 401, result: decide.Lost, reason: receipt.ReasonAuth},
-		"402":                                  {status: 402, result: decide.Lost, reason: receipt.ReasonUnclearRefusal},
-		"402 where it is final":                {status: 402, http: final, result: decide.Refused, reason: receipt.ReasonUnclearRefusal},
-		"403":                                  {status: 403, result: decide.Lost, reason: receipt.ReasonAuth},
-		"404":                                  {status: 404, http: final, result: decide.Lost, reason: receipt.ReasonUnclearRefusal},
-		"408":                                  {status: 408, result: decide.Lost, reason: receipt.ReasonTransport},
-		"409":                                  {status: 409, result: decide.InFlight, reason: receipt.ReasonInFlight},
-		"425":                                  {status: 425, result: decide.InFlight, reason: receipt.ReasonInFlight},
-		"409 where it is final":                {status: 409, http: receipt.HTTP{FinalStatuses: []int{409}}, result: decide.Refused, reason: receipt.ReasonUnclearRefusal},
-		"409 where it is the proof":            {status: 409, http: exists, result: decide.Accepted},
-		"429":                                  {status: 429, header: "3", result: decide.Unprocessed, reason: receipt.ReasonThrottled, after: 3 * time.Second},
-		"500":                                  {status: 500, result: decide.Lost, reason: receipt.ReasonTransport},
-		"503":                                  {status: 503, result: decide.Lost, reason: receipt.ReasonTransport},
-		"503 with Retry-After":                 {status: 503, header: "0", result: decide.Unprocessed, reason: receipt.ReasonThrottled},
-		"a receipt document":                   {status: 409, body: `{"contract":"intentlog-receipt/1","action_id":"order-1/charge","state":"conflict"}`, result: decide.Conflict, reason: receipt.ReasonConflict},
-		"a receipt document of another action": {status: 200, body: `{"contract":"intentlog-receipt/1","action_id":"order-2/charge","state":"committed"}`, result: decide.Lost, reason: receipt.ReasonUnexpectedResponse},
-	} {
-		t.Run(name, func(t *testing.T) {
-			sends := 0
-			s := serve(t, httpcall.Service{HTTP: row.http}, func(w http.ResponseWriter, _ *http.Request) {
-				sends++
-				w.Header().Set("Content-Type", "application/json")
-				if row.header != "" {
-					w.Header().Set("Retry-After", row.header)
-				}
-				w.WriteHeader(row.status)
-				if row.status != 204 {
-					_, _ = io.WriteString(w, row.body)
-				}
-			})
-			a := decide.Send(t.Context(), s.Send, savedRequest())
-			require.Equal(t, row.result, a.Result, a.Message())
-			require.Equal(t, row.reason, a.Reason)
-			require.Equal(t, row.after, a.After)
-			require.Equal(t, 1, sends)
-			if a.Result == decide.Accepted {
-				require.Equal(t, row.status, a.Receipt.Code)
-			} else {
-				require.Equal(t, row.status, a.Reply.Code)
-			}
-		})
-	}
-}
-
 func TestSendErrorMessages(t *testing.T) {
 	for body, words := range map[string]string{
 		`{"error":{"type":"card_error","message":"Your card was declined."}}`:                                               "Your card was declined.",
@@ -159,14 +104,14 @@ func TestSendErrorMessages(t *testing.T) {
 		`<html>`: "status 422",
 		`[1]`:    "status 422",
 	} {
-		s := serve(t, httpcall.Service{HTTP: receipt.HTTP{FinalStatuses: []int{422}}}, func(w http.ResponseWriter, _ *http.Request) {
+		s := serve(t, httpcall.Service{Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{422}}}}, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(422)
 			_, _ = io.WriteString(w, body)
 		})
-		a := s.Send(t.Context(), savedRequest())
-		require.Equal(t, decide.Refused, a.Result)
+		a := send(t.Context(), s, savedRequest())
+		require.Equal(t, decide.Rejected, a.Proof)
 		require.Contains(t, a.Message(), words)
-		require.Equal(t, body, string(a.Reply.Body))
+		require.Equal(t, body, string(a.Response.Body))
 	}
 }
 
@@ -179,7 +124,7 @@ func TestSendRequest(t *testing.T) {
 		got = r.Header
 		body, _ = io.ReadAll(r.Body)
 	})
-	require.Equal(t, decide.Accepted, s.Send(t.Context(), savedRequest()).Result)
+	require.Equal(t, decide.Confirmed, send(t.Context(), s, savedRequest()).Proof)
 	for name, value := range map[string]string{
 		"Idempotency-Key": action, "Authorization": "Bearer x", "Content-Type": "application/json",
 	} {
@@ -192,26 +137,26 @@ func TestSendUnsent(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
-	a := service(t, httpcall.Service{Base: "http://" + l.Addr().String()}).Send(t.Context(), savedRequest())
-	require.Equal(t, decide.Unsent, a.Result)
+	a := send(t.Context(), service(t, httpcall.Service{Base: "http://" + l.Addr().String()}), savedRequest())
+	require.Equal(t, decide.Unprocessed, a.Proof)
 	require.Equal(t, receipt.ReasonUnreachable, a.Reason)
 
 	s := service(t, httpcall.Service{Auth: func(*http.Request) error { return errors.New("no token") }})
-	a = s.Send(t.Context(), savedRequest())
-	require.Equal(t, decide.Unsent, a.Result)
+	a = send(t.Context(), s, savedRequest())
+	require.Equal(t, decide.Unprocessed, a.Proof)
 	require.Equal(t, receipt.ReasonAuth, a.Reason)
 
 	silent := func(r *http.Request) error { // a token service that hangs
 		<-r.Context().Done()
 		return r.Context().Err()
 	}
-	a = service(t, httpcall.Service{Timeout: 50 * time.Millisecond, Auth: silent}).Send(t.Context(), savedRequest())
-	require.Equal(t, decide.Unsent, a.Result)
+	a = send(t.Context(), service(t, httpcall.Service{Timeout: 50 * time.Millisecond, Auth: silent}), savedRequest())
+	require.Equal(t, decide.Unprocessed, a.Proof)
 	require.Equal(t, receipt.ReasonAuth, a.Reason)
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.Equal(t, decide.Unsent, service(t, httpcall.Service{}).Send(ended, savedRequest()).Result)
+	require.Equal(t, decide.Unprocessed, send(ended, service(t, httpcall.Service{}), savedRequest()).Proof)
 }
 
 func TestSendResponseLost(t *testing.T) {
@@ -235,8 +180,8 @@ func TestSendResponseLost(t *testing.T) {
 		for _, how := range []string{"closed", "cut", "silent", "stalls in the body"} {
 			r := savedRequest()
 			r.Intent = r.Intent.WithHeader("X-How", how)
-			a := s.Send(t.Context(), r)
-			require.Equal(t, decide.Lost, a.Result, how)
+			a := send(t.Context(), s, r)
+			require.Equal(t, decide.Unknown, a.Proof, how)
 			require.Equal(t, receipt.ReasonTransport, a.Reason, how)
 			if strings.HasPrefix(how, "silent") {
 				require.Contains(t, a.Message(), "no data from the service for 50ms")
@@ -268,9 +213,9 @@ func (s slow) Read([]byte) (int, error) {
 func TestSendIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := service(t, httpcall.Service{Timeout: 30 * time.Second, Transport: slow{}})
-		a := s.Send(t.Context(), savedRequest())
-		require.Equal(t, decide.Accepted, a.Result, a.Message())
-		_, err := s.Get(t.Context(), savedRequest(), "/charges")
+		a := send(t.Context(), s, savedRequest())
+		require.Equal(t, decide.Confirmed, a.Proof, a.Message())
+		_, err := s.Get(t.Context(), savedRequest(), nil, "/charges")
 		require.NoError(t, err)
 	})
 }
@@ -283,14 +228,11 @@ func TestSendLongResponse(t *testing.T) {
 		w.Header().Set("X-Other", "1")
 		_, _ = io.WriteString(w, long)
 	})
-	a := s.Send(t.Context(), savedRequest())
-	sum := sha256.Sum256([]byte(long))
-	require.Equal(t, decide.Accepted, a.Result)
+	a := send(t.Context(), s, savedRequest())
+	require.Equal(t, decide.Confirmed, a.Proof)
 	require.Empty(t, a.Receipt.Body)
-	require.Equal(t, http.Header{
-		"Content-Length": {"307200"}, "Content-Type": {"text/plain; charset=utf-8"}, "X-Message-Id": {"m1"},
-		"Repr-Digest": {"sha-256=:" + base64.StdEncoding.EncodeToString(sum[:]) + ":"},
-	}, a.Receipt.Header)
+	require.True(t, a.Receipt.BodyOmitted)
+	require.Equal(t, http.Header{"Content-Type": {"text/plain; charset=utf-8"}, "X-Message-Id": {"m1"}}, a.Receipt.Header)
 }
 
 // AWS and Azure report some errors only in a header. A failed Lambda function returns
@@ -303,9 +245,9 @@ func TestSendKeptHeaders(t *testing.T) {
 			w.Header().Set(name, "x")
 			w.WriteHeader(status)
 		})
-		a := s.Send(t.Context(), savedRequest())
-		kept := a.Reply
-		if a.Result == decide.Accepted {
+		a := send(t.Context(), s, savedRequest())
+		kept := a.Response
+		if a.Proof == decide.Confirmed {
 			kept = a.Receipt.Response
 		}
 		require.Equal(t, "x", kept.Header.Get(name))
@@ -321,23 +263,22 @@ func TestSendResponseWithoutLength(t *testing.T) {
 			_ = c.Close()
 		}
 	}
-	a := serve(t, httpcall.Service{}, respond("id=1")).Send(t.Context(), savedRequest())
-	require.Equal(t, decide.Accepted, a.Result, "headers suffice")
+	a := send(t.Context(), serve(t, httpcall.Service{}, respond("id=1")), savedRequest())
+	require.Equal(t, decide.Confirmed, a.Proof, "headers suffice")
 
 	judged := receipt.HTTP{ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
 		return &receipt.Receipt{Reference: "1"}, nil
 	}}
-	a = serve(t, httpcall.Service{HTTP: judged}, respond(`{"ok":`)).Send(t.Context(), savedRequest())
-	require.Equal(t, decide.Lost, a.Result, "a parsed body may be truncated")
-	a = serve(t, httpcall.Service{HTTP: judged}, respond(`{"ok":true}`)).Send(t.Context(), savedRequest())
-	require.Equal(t, decide.Accepted, a.Result, "complete JSON")
+	a = send(t.Context(), serve(t, httpcall.Service{Contract: receipt.Contract{HTTP: judged}}, respond(`{"ok":`)), savedRequest())
+	require.Equal(t, decide.Unknown, a.Proof, "a parsed body may be truncated")
+	a = send(t.Context(), serve(t, httpcall.Service{Contract: receipt.Contract{HTTP: judged}}, respond(`{"ok":true}`)), savedRequest())
+	require.Equal(t, decide.Confirmed, a.Proof, "complete JSON")
 	require.Equal(t, "1", a.Receipt.Reference)
 	require.Equal(t, `{"ok":true}`, string(a.Receipt.Body))
 }
 
 func TestGet(t *testing.T) {
 	s := serve(t, httpcall.Service{
-		HTTP: receipt.HTTP{SignificantHeaders: []string{"Stripe-Account"}},
 		Auth: func(r *http.Request) error { r.Header.Set("Authorization", "Bearer x"); return nil },
 	}, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer x" || r.Header.Get("Stripe-Account") != "acct_1" || r.Header.Get("Content-Type") != "" {
@@ -350,30 +291,14 @@ func TestGet(t *testing.T) {
 	})
 	r := savedRequest()
 	r.Intent = r.Intent.WithHeader("Stripe-Account", "acct_1")
-	ctx := s.LookupContext(t.Context(), r)
-	a, err := r.Get(ctx, "/charges?key=1")
+	a, err := s.Get(t.Context(), r, []string{"Authorization", "body:token"}, "/charges?key=1")
 	require.NoError(t, err)
 	require.Equal(t, "/charges?key=1", string(a.Body))
-	a, err = r.Get(ctx, "/none")
+	a, err = s.Get(t.Context(), r, []string{"Authorization", "body:token"}, "/none")
 	require.ErrorIs(t, err, receipt.ReasonUnexpectedResponse)
 	require.Equal(t, 404, a.Code)
-	_, err = r.Get(ctx, ".other.example/")
+	_, err = s.Get(t.Context(), r, []string{"Authorization", "body:token"}, ".other.example/")
 	require.Error(t, err)
-}
-
-func TestSendParseResponseFails(t *testing.T) {
-	for name, fail := range map[string]func(context.Context){
-		"never_returns": func(ctx context.Context) { <-ctx.Done() },
-		"panics":        func(context.Context) { panic("bug") },
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := bubble(t, httpcall.Service{HTTP: receipt.HTTP{ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
-				fail(t.Context())
-				return nil, nil
-			}}}, func(http.ResponseWriter, *http.Request) {})
-			a := decide.Send(t.Context(), s.Send, savedRequest())
-			require.Equal(t, decide.Lost, a.Result, name)
-			require.Equal(t, receipt.ReasonUnexpectedResponse, a.Reason, name)
-		})
-	}
+	_, err = s.Get(t.Context(), r, []string{"X-Tenant-Key"}, "/none")
+	require.ErrorIs(t, err, receipt.ReasonMissingCredentials, "another tenant's 404 is no absence")
 }

@@ -1,24 +1,28 @@
 package httpcall
 
 import (
+	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
 // Service holds the settings for calling one service. Call [Service.Check] first. The
 // other methods are then safe for concurrent use.
 type Service struct {
-	Base        string // may have a query; defaults to HTTP.Base
-	HTTP        receipt.HTTP
+	Contract    receipt.Contract
+	Base        string                    // may have a query; defaults to that of the contract
 	Auth        func(*http.Request) error // adds credentials; may be nil
 	Transport   http.RoundTripper         // defaults to http.DefaultTransport
 	Timeout     time.Duration             // idle timeout; defaults to 30 s, or 10 min for an SDK
@@ -29,15 +33,9 @@ type Service struct {
 	prefix string // escaped path of base, without a trailing slash
 }
 
-// maxRead limits a body that must be parsed to classify the response.
-const maxRead = 16 << 20
-
 // Check validates the settings and fills in the defaults.
 func (s *Service) Check() error {
-	if s.Base == "" {
-		s.Base = s.HTTP.Base
-	}
-	u, err := url.Parse(s.Base)
+	u, err := url.Parse(cmp.Or(s.Base, s.Contract.HTTP.Base))
 	switch {
 	case err != nil:
 		return errors.New("the base is not a URL") // its text may hold a secret
@@ -57,6 +55,20 @@ func (s *Service) Check() error {
 		s.MaxResponse = 256 << 10
 	}
 	s.MaxResponse = min(s.MaxResponse, receipt.MaxReceipt)
+	return s.checkPromises()
+}
+
+// checkPromises returns an error if the contract promises what HTTP requests can't keep.
+func (s *Service) checkPromises() error {
+	c := s.Contract
+	for _, e := range append(slices.Clone(c.Endpoints), receipt.Endpoint{KeyTTL: c.KeyTTL, Replays: c.Replays}) {
+		if e.KeyTTL > 0 && s.KeyHeader() == "" && c.HTTP.Check == nil {
+			return errors.New("contract has KeyTTL, but requests carry no key: set HTTP.KeyHeader or HTTP.Check")
+		}
+		if e.Replays && c.HTTP.FromService == nil {
+			return errors.New("contract has Replays, which requires HTTP.FromService: a gateway's rejection is no replay")
+		}
+	}
 	return nil
 }
 
@@ -85,14 +97,15 @@ func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 
 // hostPort returns the host without the scheme's default port.
 func hostPort(u *url.URL) string {
-	if port := u.Port(); port == "443" && u.Scheme == "https" || port == "80" && u.Scheme == "http" {
+	switch u.Scheme + ":" + u.Port() {
+	case "https:443", "http:80":
 		return u.Hostname()
 	}
 	return u.Host
 }
 
-// url joins the base and a path, without normalizing the path.
-func (s *Service) url(path string) string {
+// URL joins the base and a path, without normalizing the path.
+func (s *Service) URL(path string) string {
 	if own := s.base.RawQuery; own != "" {
 		var query string
 		if path, query, _ = strings.Cut(path, "?"); query != "" {
@@ -103,52 +116,146 @@ func (s *Service) url(path string) string {
 	return s.base.Scheme + "://" + s.base.Host + s.prefix + path
 }
 
-// ID returns the base in canonical form. A URL can't distinguish two services with the
-// same ID.
-func (s *Service) ID() string {
-	return s.base.Scheme + "://" + strings.ToLower(hostPort(s.base)) + s.prefix + "?" + s.base.RawQuery
-}
-
-// SafePath reports whether the requests to a path are listed as without effects.
-func (s *Service) SafePath(path string) bool {
-	path, _, _ = strings.Cut(path, "?")
-	if len(s.HTTP.SafePaths) == 0 || headers.Check(http.MethodPost, path, nil) != nil {
-		return false // with a dot segment it may name another path
-	}
-	return slices.ContainsFunc(s.HTTP.SafePaths, func(p string) bool {
-		return path == p || strings.HasSuffix(p, "/") && strings.HasPrefix(path, p)
-	})
-}
-
-// Safe reports whether requests of the method have no effects.
-func Safe(method string) bool {
-	switch method {
-	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		return true
-	}
-	return false
-}
-
-// keyHeader is the header that carries the key, or "".
-func (s *Service) keyHeader() string {
-	switch s.HTTP.KeyHeader {
-	case "":
-		return "Idempotency-Key"
-	case "-":
+// KeyHeader returns the header that carries the idempotency key, or "" if there is none.
+func (s *Service) KeyHeader() string {
+	if s.Contract.HTTP.KeyHeader == "-" {
 		return ""
 	}
-	return http.CanonicalHeaderKey(s.HTTP.KeyHeader)
+	return http.CanonicalHeaderKey(cmp.Or(s.Contract.HTTP.KeyHeader, "Idempotency-Key"))
 }
 
-// Key returns the idempotency key for an action ID.
-func (s *Service) Key(action string) string {
-	if s.HTTP.Key == nil {
-		return action
+// timeout returns the idle timeout. The default for SDKs is long, because some responses take
+// minutes and most SDKs have their own timeout. Without any limit, a request could block its job
+// forever.
+func (s *Service) timeout(forSDK bool) time.Duration {
+	switch {
+	case s.Timeout > 0:
+		return s.Timeout
+	case forSDK:
+		return 10 * time.Minute
 	}
-	return s.HTTP.Key(action)
+	return 30 * time.Second
 }
 
-// invalid returns an error for a request that can't be recorded.
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", intent.ErrInvalid, fmt.Errorf(format, args...))
+// Pass forwards an SDK's request that has no effect. It adds the target's credentials, unless
+// the request has an Authorization of its own.
+func (s *Service) Pass(req *http.Request) (*http.Response, error) {
+	if req.Header.Get("Authorization") == "" {
+		req = req.Clone(req.Context())
+		if err := s.sign(req); err != nil {
+			if req.Body != nil {
+				_ = req.Body.Close()
+			}
+			return nil, err
+		}
+	}
+	return s.Transport.RoundTrip(req)
+}
+
+type signingKey struct{}
+
+// Signing reports whether ctx comes from a Target.Auth. It may fetch a token with the same HTTP
+// client that it serves; that request must not wait for credentials in turn.
+func Signing(ctx context.Context) bool { return ctx.Value(signingKey{}) != nil }
+
+// sign calls Auth.
+func (s *Service) sign(req *http.Request) error {
+	if s.Auth == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(req.Context(), s.timeout(false)) // it may fetch a token first
+	defer cancel()
+	signed := req.WithContext(context.WithValue(ctx, signingKey{}, true))
+	if err := s.Auth(signed); err != nil {
+		return decide.Mark(withoutURL(err), receipt.ReasonAuth)
+	}
+	*req = *signed.WithContext(req.Context())
+	return nil
+}
+
+// SetField puts a credential into the body of a request, which must be a form or a JSON
+// object. Without a body it does nothing, as with the requests of lookups.
+func SetField(req *http.Request, name, value string) error {
+	body, err := BufferBody(req)
+	if err != nil || body == nil {
+		return err
+	}
+	if body, err = httpbody.Set(req.Header.Get("Content-Type"), body, name, value); err != nil {
+		return err
+	}
+	setBody(req, body)
+	return nil
+}
+
+// setBody gives a request a body that can be read again.
+func setBody(req *http.Request, body []byte) {
+	req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+	req.Body, _ = req.GetBody()
+	req.ContentLength = int64(len(body))
+}
+
+// Get implements [receipt.Request].Get. It sends the recorded headers of r, because they may select
+// an account or a version, except those that describe the body or set a condition for the write. For
+// the same reason it needs the secrets that the request had: missing has their names.
+func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, path string) (receipt.Response, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL(path), nil)
+	if err != nil || path != "" && !strings.ContainsAny(path[:1], "/?") {
+		return receipt.Response{}, decide.Mark(errors.New("invalid path for a lookup"), receipt.ReasonUnexpectedResponse)
+	}
+	for name, values := range r.Intent.Header {
+		if !strings.HasPrefix(name, "Content-") && !strings.HasPrefix(name, "If-") {
+			req.Header[name] = slices.Clone(values)
+		}
+	}
+	limitCodings(req.Header)
+	if err := s.sign(req); err != nil {
+		return receipt.Response{}, err
+	}
+	inBody := func(name string) bool { return strings.HasPrefix(name, bodyPrefix) }
+	if err := checkSecrets(req, slices.DeleteFunc(slices.Clone(missing), inBody)); err != nil {
+		return receipt.Response{}, err
+	}
+	timer := newIdleTimer(s.timeout(false), s.MaxDuration, cancel)
+	defer timer.stop()
+	resp, err := s.Transport.RoundTrip(req)
+	if err != nil {
+		return receipt.Response{}, decide.Mark(withoutURL(timer.cause(err)), receipt.ReasonTransport)
+	}
+	got, err := newReading(resp, timer, true).readAll()
+	if err != nil {
+		return receipt.Response{}, decide.Mark(fmt.Errorf("status %d: %w", resp.StatusCode, err), receipt.ReasonTransport)
+	}
+	return s.judgeLookup(got)
+}
+
+// judgeLookup returns the results of Get for a complete response.
+func (s *Service) judgeLookup(resp receipt.Response) (receipt.Response, error) {
+	// Only FromService applies. The rest of the contract is about the action's own request.
+	fromService := !resp.BodyOmitted
+	if is := s.Contract.HTTP.FromService; fromService && is != nil {
+		fromService = is(resp)
+	}
+	plain := receipt.Contract{HTTP: receipt.HTTP{FromService: func(receipt.Response) bool { return fromService }}}
+	_, err := plain.Judge(receipt.Request{}, resp)
+	if judged, ok := errors.AsType[*receipt.ResponseError](err); ok {
+		reason, _ := errors.AsType[receipt.Reason](err)
+		if reason == receipt.ReasonUnclearRefusal {
+			reason = receipt.ReasonUnexpectedResponse // the service refused the lookup, not the action
+		}
+		judged.Err = decide.Mark(errors.New(err.Error()), reason)
+	}
+	if !fromService {
+		return receipt.Response{}, err
+	}
+	return resp, err
+}
+
+// withoutURL drops the URL that net/http puts into its errors: it may hold a secret.
+func withoutURL(err error) error {
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		return withURL.Err
+	}
+	return err
 }

@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
 )
 
 // Maximum lengths, in bytes.
 const (
-	Max       = 200                                        // job ID, worker ID or target name
-	MaxName   = 100                                        // action name
-	MaxAction = Max + 1 + MaxName + len("~") + len("9999") // action ID, JOB/NAME; see [Part]
-	MaxKey    = MaxAction                                  // idempotency key
+	Max       = 200               // job ID, worker ID or target name
+	MaxName   = 100               // action name
+	MaxAction = Max + 1 + MaxName // action ID, JOB/NAME
+	MaxKey    = MaxAction         // idempotency key
 )
 
 // Check returns an error unless s has 1 to limit bytes, all from A-Z a-z 0-9 . _ : /
@@ -35,39 +33,28 @@ func Check(what, s string, limit int) error {
 	return nil
 }
 
-// CheckName returns an error unless s is a valid action name or [Part]. Slashes are not
-// allowed, so that JOB/NAME is unambiguous.
+// CheckName returns an error unless s is a valid action name. Slashes are not allowed, so
+// that JOB/NAME is unambiguous.
 func CheckName(s string) error {
 	if strings.Contains(s, "/") {
 		return fmt.Errorf("action name %q has a slash", s)
 	}
-	name, n := Whole(s)
-	if n == 0 {
-		return fmt.Errorf("action name %q has a ~ that is not followed by a number from 2 to 9999", s)
-	}
-	return Check("action name", name, MaxName)
+	return Check("action name", s, MaxName)
 }
 
-// Part returns the action name for the n-th request of an SDK call: mail, mail~2,
-// mail~3. Other names contain no tilde, and a tilde needs no escaping in a URL.
-func Part(name string, n int) string {
-	if n == 1 {
-		return name
+// CheckAction returns an error unless job is a valid job ID and name a valid action name.
+func CheckAction(job, name string) error {
+	if err := Check("job ID", job, Max); err != nil {
+		return err
 	}
-	return name + "~" + strconv.Itoa(n)
+	return CheckName(name)
 }
 
-// Whole is the inverse of [Part]. n is 0 if the suffix is invalid.
-func Whole(part string) (name string, n int) {
-	name, number, ok := strings.Cut(part, "~")
-	if !ok {
-		return part, 1
-	}
-	n, err := strconv.Atoi(number)
-	if err != nil || n < 2 || n > 9999 || strconv.Itoa(n) != number {
-		return part, 0
-	}
-	return name, n
+// Split returns the job and the name in an action ID. The job is empty if the ID has no
+// slash.
+func Split(action string) (job, name string) {
+	slash := strings.LastIndexByte(action, '/')
+	return action[:max(slash, 0)], action[slash+1:]
 }
 
 // Action returns the ID of the named action of a job.
@@ -75,23 +62,15 @@ func Action(job, name string) string { return job + "/" + name }
 
 // Name returns the name in an action ID. ok reports whether the action belongs to job.
 func Name(job, action string) (name string, ok bool) {
-	name, ok = strings.CutPrefix(action, job)
-	if !ok || len(name) < 2 || name[0] != '/' || strings.Contains(name[1:], "/") {
+	name, ok = strings.CutPrefix(action, job+"/")
+	if !ok || name == "" || strings.Contains(name, "/") {
 		return "", false
 	}
-	return name[1:], true
+	return name, true
 }
 
-// NewOwner returns a random UUID, which identifies a call or an incarnation.
-func NewOwner() (string, error) {
-	id, err := uuid.NewRandom()
-	if err != nil {
-		return "", fmt.Errorf("new owner: %w", err)
-	}
-	return id.String(), nil
-}
-
-// Event returns an event ID, JOB/ATTEMPT.OWNER/STEP. Attempts and steps start at 1.
+// Event returns an event ID, JOB/ATTEMPT.CALL/STEP. owner is the call's ID. Attempts and steps
+// start at 1.
 func Event(job string, attempt int32, owner string, step int32) string {
 	var number [12]byte
 	var b strings.Builder
@@ -153,6 +132,12 @@ func cutNumber(s string, n int32) (rest string, ok bool) {
 
 // isUUID reports whether s is a UUID in its lower-case form.
 func isUUID(s string) bool {
-	return len(s) == 36 && s[8] == '-' && s[13] == '-' && s[18] == '-' && s[23] == '-' &&
-		hexByte.Hold(s[:8]) && hexByte.Hold(s[9:13]) && hexByte.Hold(s[14:18]) && hexByte.Hold(s[19:23]) && hexByte.Hold(s[24:])
+	for _, digits := range []int{8, 4, 4, 4} {
+		group, rest, _ := strings.Cut(s, "-")
+		if len(group) != digits || !hexByte.Hold(group) {
+			return false
+		}
+		s = rest
+	}
+	return len(s) == 12 && hexByte.Hold(s)
 }

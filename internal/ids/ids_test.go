@@ -51,32 +51,7 @@ func TestName(t *testing.T) {
 	require.Error(t, ids.CheckName(strings.Repeat("x", ids.MaxName+1)))
 	require.Error(t, ids.CheckName("a/b"))
 	require.Error(t, ids.CheckName(""))
-	require.Len(t, ids.Action(strings.Repeat("j", ids.Max), ids.Part(strings.Repeat("n", ids.MaxName), 9999)), ids.MaxAction)
-}
-
-func TestPart(t *testing.T) {
-	for n, part := range map[int]string{1: "mail", 2: "mail~2", 10: "mail~10", 9999: "mail~9999"} {
-		require.Equal(t, part, ids.Part("mail", n))
-		require.NoError(t, ids.CheckName(part))
-		name, number := ids.Whole(part)
-		require.Equal(t, "mail", name)
-		require.Equal(t, n, number)
-	}
-	for _, bad := range []string{"mail~", "mail~1", "mail~02", "mail~+2", "mail~2~2", "mail~10000", "mail~x", "~2", "a/b~2"} {
-		require.Error(t, ids.CheckName(bad), bad)
-	}
-	require.Error(t, ids.Check("job ID", "mail~2", ids.Max))
-}
-
-func TestNewOwner(t *testing.T) {
-	a, err := ids.NewOwner()
-	require.NoError(t, err)
-	b, err := ids.NewOwner()
-	require.NoError(t, err)
-	require.NotEqual(t, a, b)
-	owner, ok := ids.Owner(ids.Event("j", 1, a, 2), "j", 1, 2)
-	require.True(t, ok)
-	require.Equal(t, a, owner)
+	require.Len(t, ids.Action(strings.Repeat("j", ids.Max), strings.Repeat("n", ids.MaxName)), ids.MaxAction)
 }
 
 func TestEvent(t *testing.T) {

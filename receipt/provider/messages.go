@@ -1,136 +1,153 @@
 package provider
 
 import (
-	"context"
+	"cmp"
 	"encoding/json"
-	"fmt"
-	"net/url"
+	"errors"
+	"net/http"
 	"time"
 
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Slack returns the contract of Slack's Web API, which has no idempotency keys. Slack
-// reports errors in the body, with status 200. A token in the request's body is not
-// recorded; Target.Auth must send it in a header.
+// Resend returns the contract of Resend's API. Resend keeps the key of POST /emails and POST
+// /emails/batch for 24 hours. Its other requests, such as those for broadcasts, have no keys.
 //
-// The lookup finds a message in its channel's history if the message contains the
-// action's ID, such as in its metadata.
+// A receipt means that Resend has accepted the mail, not that it was delivered. A batch that fails
+// in part is held for an operator.
 //
-// https://docs.slack.dev/apis/web-api/, https://docs.slack.dev/apis/web-api/rate-limits,
-// https://docs.slack.dev/reference/methods/chat.postMessage
-func Slack() receipt.Contract {
+// Sources: https://resend.com/docs/dashboard/emails/idempotency-keys,
+// https://resend.com/docs/api-reference/errors and https://github.com/resend/resend-openapi.
+func Resend() receipt.Contract {
 	return receipt.Contract{
-		Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			channel := text(r.Intent.Payload, "channel")
-			if form, err := url.ParseQuery(string(r.Intent.Payload)); err == nil && channel == "" {
-				channel = form.Get("channel")
-			}
-			if r.Intent.Path != "/chat.postMessage" || channel == "" {
-				return nil, receipt.ReasonNoLookup
-			}
-			found, err := findInList(ctx, decodedForm(r), "/conversations.history?include_all_metadata=true&limit=100&channel="+url.QueryEscape(channel), "messages", "ts")
-			if err == nil {
-				found.Response = object(fmt.Appendf(nil, `{"ok":true,"channel":%q,"ts":%q,"message":%s}`, channel, found.Reference, found.Body))
-			}
-			return found, err
-		},
+		// Resend replays a success. It doesn't say so of an error, so this has no Replays.
+		Endpoints: []receipt.Endpoint{{Patterns: []string{"POST /emails", "POST /emails/batch"}, KeyTTL: 24 * time.Hour}},
+		Reference: "id",
 		HTTP: receipt.HTTP{
-			Base: "https://slack.com/api", KeyHeader: "-", SecretFields: []string{"token"},
-			SafePaths: []string{"/auth.test", "/conversations.history", "/conversations.list", "/conversations.info", "/users.list", "/users.info"},
-			ParseResponse: referenceAt("ts", func(a receipt.Response) error {
-				if a.Code != 200 {
-					return nil
-				}
-				var doc struct {
-					OK    *bool  `json:"ok"`
-					Error string `json:"error"`
-				}
-				switch err := json.Unmarshal(a.Body, &doc); {
-				case err != nil || doc.OK == nil:
-					return fmt.Errorf("%w: not a Slack response", receipt.ReasonUnexpectedResponse)
-				case *doc.OK:
-					return nil
-				}
-				switch doc.Error {
-				case "fatal_error", "internal_error", "request_timeout", "service_unavailable", "team_added_to_org":
-					return fmt.Errorf("%w: %s", receipt.ReasonTransport, doc.Error) // part of it may have happened
-				case "invalid_auth", "not_authed", "account_inactive", "token_expired", "token_revoked", "missing_scope", "no_permission":
-					return fmt.Errorf("%w: %w: %s", receipt.ErrUnprocessed, receipt.ReasonAuth, doc.Error)
-				case "ratelimited", "rate_limited":
-					return throttled(doc.Error)
-				}
-				return fmt.Errorf("%w: %s", receipt.ErrRejected, doc.Error)
-			}),
+			Base:          "https://api.resend.com",
+			Check:         func(r receipt.Request) error { return checkKeyLength(r, 256) },
+			FromService:   isFromResend,
+			ParseResponse: parseResendResponse,
+			FinalStatuses: []int{400, 404, 405, 422},
 		},
 	}
 }
 
-// decodedForm returns the request with its form unescaped, so that a key can be found in it.
-func decodedForm(r receipt.Request) receipt.Request {
-	if plain, err := url.QueryUnescape(string(r.Intent.Payload)); err == nil {
-		r.Intent.Payload = []byte(plain)
-	}
-	return r
+// resendBody has the fields of a response of Resend that are not about one kind of object.
+type resendBody struct {
+	ID, Object    string
+	Data, Errors  []json.RawMessage // of a batch
+	Name, Message string            // of an error
+	StatusCode    int
 }
 
-// Twilio returns the contract of Twilio's REST API, which has no idempotency keys. The
-// lookup finds a message whose text contains the action's ID.
+// isFromResend goes by the body, because Resend documents no header of its own.
+func isFromResend(resp receipt.Response) bool {
+	var body resendBody
+	_ = json.Unmarshal(resp.Body, &body) // a field of another type stays empty
+	if isSuccess(resp) {
+		return cmp.Or(body.ID, body.Object) != "" || body.Data != nil
+	}
+	return body.Name != "" && body.StatusCode == resp.Code
+}
+
+func parseResendResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+	var body resendBody
+	_ = json.Unmarshal(resp.Body, &body)
+	switch {
+	case isSuccess(resp) && len(body.Errors) > 0:
+		return nil, unclear("%d of %d mails of the batch failed", len(body.Errors), len(body.Errors)+len(body.Data))
+	case isSuccess(resp):
+		return nil, nil
+	case body.Name == "invalid_idempotent_request":
+		return nil, outcomef(receipt.ErrConflict, "%s", body.Name)
+	case body.Name == "concurrent_idempotent_requests":
+		return nil, outcomef(receipt.ErrInFlight, "%s", body.Name)
+	case body.Name == "invalid_api_key":
+		return nil, unprocessed(receipt.ReasonAuth, body.Name)
+	case body.Name == "validation_error" && resp.Code == http.StatusForbidden: // as for a domain that is not verified
+		return nil, outcomef(receipt.ErrRejected, "%s", body.Message)
+	}
+	return nil, nil
+}
+
+// SendGrid returns the contract of SendGrid's POST /v3/mail/send, which has neither idempotency
+// keys nor a lookup. It refuses other requests. A receipt means that SendGrid has accepted the mail,
+// not that it was delivered. The Reference is the X-Message-Id.
 //
-// https://www.twilio.com/docs/usage/twilios-response
-func Twilio() receipt.Contract {
-	return receipt.Contract{
-		Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			form, _ := url.ParseQuery(string(r.Intent.Payload))
-			if form.Get("To") == "" || form.Get("Body") == "" {
-				return nil, receipt.ReasonNoLookup
-			}
-			return findInList(ctx, decodedForm(r), r.Intent.Path+"?PageSize=100&To="+url.QueryEscape(form.Get("To")), "messages", "sid")
-		},
-		HTTP: receipt.HTTP{
-			Base: "https://api.twilio.com", KeyHeader: "-", FinalStatuses: []int{400, 404},
-			ParseResponse: referenceAt("sid", nil), KeepHeaders: []string{"Twilio-Request-Id"},
-		},
-	}
-}
-
-// SendGrid returns the contract of SendGrid's v3 API, which has neither idempotency
-// keys nor a lookup. After a lost response the action is held, unless Target.InDoubt is
-// set. Status 202 means that the mail was accepted, not that it was delivered.
-//
-// https://www.twilio.com/docs/sendgrid/api-reference/mail-send/mail-send
+// Source: https://www.twilio.com/docs/sendgrid/api-reference/mail-send/mail-send.
 func SendGrid() receipt.Contract {
 	return receipt.Contract{HTTP: receipt.HTTP{
-		Base: "https://api.sendgrid.com", KeyHeader: "-", FinalStatuses: []int{400, 404, 413},
-		KeepHeaders: []string{"X-Message-Id"},
-		ParseResponse: func(_ receipt.Request, a receipt.Response) (*receipt.Receipt, error) {
-			if a.Code < 200 || a.Code > 299 {
+		Base:      "https://api.sendgrid.com",
+		KeyHeader: "-",
+		Check: func(r receipt.Request) error {
+			if !matches(r, "POST /v3/mail/send") {
+				return errors.New("the contract of SendGrid covers only POST /v3/mail/send")
+			}
+			return nil
+		},
+		FromService: func(resp receipt.Response) bool {
+			if isSuccess(resp) {
+				return hasHeader("X-Message-Id", "")(resp)
+			}
+			var body struct{ Errors []map[string]json.RawMessage }
+			_ = json.Unmarshal(resp.Body, &body)
+			return len(body.Errors) > 0 && body.Errors[0]["field"] != nil // it may be null
+		},
+		ParseResponse: func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+			if !isSuccess(resp) {
 				return nil, nil
 			}
-			return &receipt.Receipt{Reference: a.Header.Get("X-Message-Id")}, nil
+			return &receipt.Receipt{Reference: resp.Header.Get("X-Message-Id")}, nil
 		},
+		FinalStatuses: []int{400, 413},
 	}}
 }
 
-// Resend returns the contract of Resend's email API. Resend keeps keys of up to 256
-// characters for 24 hours, and replays the first response.
+// Twilio returns the contract of Twilio's REST API, which has no idempotency keys. There is no
+// lookup, because a message has no field for the action's ID. A receipt means that Twilio has queued
+// the message or the call, not that it was delivered. The Reference is the sid.
 //
-// https://resend.com/docs/dashboard/emails/idempotency-keys
-func Resend() receipt.Contract {
+// Source: https://www.twilio.com/docs/usage/twilios-response.
+func Twilio() receipt.Contract {
 	return receipt.Contract{
-		KeyTTL:  24 * time.Hour,
-		Replays: true,
+		Reference: "sid",
 		HTTP: receipt.HTTP{
-			Base: "https://api.resend.com", Check: atMost(256), FinalStatuses: []int{400, 404, 422},
-			ParseResponse: referenceAt("id", func(a receipt.Response) error {
-				switch text(a.Body, "name") {
-				case "invalid_idempotent_request":
-					return fmt.Errorf("%w: invalid_idempotent_request", receipt.ErrConflict)
-				case "concurrent_idempotent_requests":
-					return fmt.Errorf("%w: concurrent_idempotent_requests", receipt.ErrInFlight)
+			Base:          "https://api.twilio.com",
+			KeyHeader:     "-",
+			FromService:   hasHeader("Twilio-Request-Id", "RQ"),
+			FinalStatuses: []int{400, 404, 405},
+		},
+	}
+}
+
+// PagerDuty returns the contract of PagerDuty's Events API v2, which has neither idempotency keys nor
+// a lookup. The routing_key is a credential and is not recorded, so set Target.Auth to
+// intentlog.BodyField("routing_key", key). The Reference is the dedup_key.
+//
+// A repeated event joins the alert with its dedup_key only while that is open, so the contract makes
+// no promise. An alert too many is usually better than none: set Target.InDoubt to AtLeastOnce.
+//
+// Source: https://github.com/PagerDuty/api-schema.
+func PagerDuty() receipt.Contract {
+	return receipt.Contract{
+		Reference: "dedup_key",
+		HTTP: receipt.HTTP{
+			Base:      "https://events.pagerduty.com",
+			KeyHeader: "-",
+			FromService: func(resp receipt.Response) bool {
+				var body struct {
+					Status string
+					Errors []string
 				}
-				return nil
-			}),
+				_ = json.Unmarshal(resp.Body, &body)
+				if isSuccess(resp) {
+					return resp.Code == http.StatusAccepted && body.Status == "success"
+				}
+				return body.Status != "" && len(body.Errors) > 0
+			},
+			FinalStatuses: []int{400},
+			SecretFields:  []string{"routing_key"},
 		},
 	}
 }

@@ -1,226 +1,349 @@
 package provider_test
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
+	"net/url"
+	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 )
 
-const action = "order-1/charge"
+// service is a fake that counts its requests and its effects.
+type service struct {
+	header string                     // of its own responses, as in a table
+	keeps  func(*http.Request) bool   // whether it deduplicates a request by its key; may be nil
+	get    func(*http.Request) string // answers lookups
+	// answer returns the response to the n-th request as a step of a table, and whether the request
+	// has an effect if it is not a repetition.
+	answer func(n int) (step string, effect bool)
 
-// contracts are all contracts of this package.
-var contracts = map[string]receipt.Contract{
-	"stripe": provider.Stripe(), "paypal orders": provider.PayPalOrders(), "paypal payments": provider.PayPalPayments(),
-	"square": provider.Square(), "adyen": provider.Adyen(), "ietf": provider.IETF(time.Hour), "slack": provider.Slack(),
-	"twilio": provider.Twilio(), "sendgrid": provider.SendGrid(), "resend": provider.Resend(), "github": provider.GitHub(),
-	"graphql": provider.GraphQL("https://api.example/graphql"), "openai": provider.OpenAI(), "anthropic": provider.Anthropic(),
-	"sqs": provider.SQS(), "fifo": provider.FIFO(), "s3": provider.S3(),
-	"pagerduty": provider.PagerDuty(), "influxdb": provider.InfluxDB(), "kubernetes": provider.Kubernetes(),
+	requests, effects int
+	keys              map[string]bool
 }
 
-func TestContractsValid(t *testing.T) {
-	for name, c := range contracts {
-		require.NoError(t, c.Check(), name)
-		if c.HTTP.Base != "" {
-			require.NoError(t, (&httpcall.Service{HTTP: c.HTTP}).Check(), name)
+func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodGet {
+		return row{header: s.header}.response(s.get(r))
+	}
+	s.requests++
+	step, effect := s.answer(s.requests)
+	key := r.Header.Get("Idempotency-Key")
+	if isRepetition := s.keeps != nil && s.keeps(r) && s.keys[key]; effect && !isRepetition {
+		s.effects++
+		s.keys = map[string]bool{key: true}
+	}
+	return row{header: s.header}.response(step)
+}
+
+// do performs an action, lets the worker recover it a minute later, and returns the verdict.
+func (s *service) do(t *testing.T, c receipt.Contract, request string) (verdict string) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, c, s.RoundTrip)
+		_, first := w.Do(t.Context(), job, name, row{request: request}.intent())
+		recoverAfter(t, w, time.Minute)
+		got, err := w.Receipt(t.Context(), job, name)
+		require.Equal(t, err == nil, first == nil, "Do returned %v, and later the log says %v", first, err)
+		verdict = verdictOf(got, err)
+	})
+	return verdict
+}
+
+func isPOST(r *http.Request) bool { return r.Method == http.MethodPost }
+
+const charge = "POST /v1/payment_intents amount=1799&currency=eur&confirm=true&metadata[action]=" + action
+
+// A gateway answers in place of the service, after it has passed the request on. No contract takes
+// that for a receipt or a rejection, and only keys allow another request.
+func TestGateway(t *testing.T) {
+	for contract, newContract := range contracts {
+		first := readTable(t, contract)[0]
+		hasKeys := newContract().EndpointOf(first.intent()).KeyTTL > 0
+		for _, step := range []string{
+			"gateway 200 <html>Please log in</html>", "200 <html>Please log in</html>", "gateway 200", `gateway 200 {"message":"OK"}`,
+			"gateway 400 <html>Bad request</html>", "400 <html>Bad request</html>", `gateway 400 {"error":{"message":"No upstream"}}`,
+			`gateway 404 {"message":"No route"}`, "gateway 422", "gateway 502", "gateway 503 Retry-After:1",
+		} {
+			t.Run(contract+"/"+step, func(t *testing.T) {
+				s := &service{header: first.header, answer: func(int) (string, bool) { return step, true }}
+				s.keeps = func(*http.Request) bool { return hasKeys }
+				require.Regexp(t, "^held ", s.do(t, newContract(), first.request))
+				require.Equal(t, 1, s.effects)
+				require.Equal(t, hasKeys, s.requests > 1, "%d requests", s.requests)
+			})
 		}
 	}
 }
 
-func TestKeyTTL(t *testing.T) {
-	const day = 24 * time.Hour
-	for name, keeps := range map[string]time.Duration{
-		"stripe": day, "paypal orders": 6 * time.Hour, "paypal payments": 45 * day, "adyen": 7 * day, "resend": day,
-		"fifo": 5 * time.Minute, "ietf": time.Hour,
-		"square": 0, "slack": 0, "twilio": 0, "sendgrid": 0, "github": 0, "openai": 0, "anthropic": 0, "sqs": 0, "s3": 0, "graphql": 0,
-		"pagerduty": 0, "influxdb": 0, "kubernetes": 0,
+// The card is charged, so the action stays in doubt until Stripe itself answers.
+func TestStripePageAfterLostResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		step := "gateway 400 <html>Bad request</html>"
+		s := &service{header: "Request-Id:req_1", keeps: isPOST}
+		s.answer = func(n int) (string, bool) {
+			if n == 1 {
+				return "lost", true
+			}
+			return step, !strings.HasPrefix(step, "gateway")
+		}
+		w := open(t, provider.Stripe(), s.RoundTrip)
+		_, err := w.Do(t.Context(), job, name, row{request: charge}.intent())
+		require.Equal(t, "held unexpected_response", verdictOf(nil, err))
+
+		step = `200 Idempotent-Replayed:true {"object":"payment_intent","id":"pi_1","status":"succeeded"}`
+		recoverAfter(t, w, time.Hour)
+		require.Equal(t, "confirmed pi_1", verdictOf(w.Receipt(t.Context(), job, name)))
+		require.Equal(t, 1, s.effects)
+	})
+}
+
+// The service has keys, but not for this request.
+func TestEndpointWithoutKeys(t *testing.T) {
+	for request, c := range map[string]receipt.Contract{
+		"DELETE /v1/subscriptions/sub_1": provider.Stripe(),
+		"POST /broadcasts {}":            provider.Resend(),
 	} {
-		require.Equal(t, keeps, contracts[name].KeyTTL, name)
+		s := &service{header: "Request-Id:req_1"}
+		s.answer = func(n int) (string, bool) {
+			if n > 1 && strings.HasPrefix(request, "DELETE") {
+				return `404 {"error":{"code":"resource_missing"}}`, false
+			}
+			return "lost", true
+		}
+		require.Regexp(t, "^held ", s.do(t, c, request))
+		require.Equal(t, 1, s.requests, request)
+		require.Equal(t, 1, s.effects, request)
 	}
 }
 
-// judged returns how the contract classifies a response.
-func judged(t *testing.T, c receipt.Contract, status int, header, body string) decide.Response {
-	t.Helper()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		if name, value, ok := strings.Cut(header, ": "); ok {
-			w.Header().Set(name, value)
-		}
-		w.WriteHeader(status)
-		if status != 204 {
-			_, _ = io.WriteString(w, body)
-		}
-	}))
-	defer srv.Close()
-	s := &httpcall.Service{Base: srv.URL, HTTP: c.HTTP}
-	require.NoError(t, s.Check())
-	in := intent.POST("t", "/effects", []byte("x"))
-	in.Action = action
-	return decide.Send(t.Context(), s.Send, receipt.Request{Key: action, Intent: in})
+// The PaymentIntent exists, but its card was declined.
+func TestStripeSearchFindsFailedPayment(t *testing.T) {
+	for _, failure := range []string{`{"message":"Declined"}`, "null"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &service{header: "Request-Id:req_1", keeps: isPOST, answer: func(int) (string, bool) { return "lost", false }}
+			s.get = func(r *http.Request) string {
+				require.Equal(t, "metadata['action']:'order-1/send'", r.URL.Query().Get("query"))
+				return `200 {"data":[{"object":"payment_intent","id":"pi_1","status":"requires_payment_method","last_payment_error":` + failure +
+					`,"amount":1799,"currency":"eur","metadata":{"action":"order-1/send"}}]}`
+			}
+			w := open(t, provider.Stripe(), s.RoundTrip)
+			_, err := w.Do(t.Context(), job, name, row{request: charge}.intent())
+			require.Equal(t, "held transport", verdictOf(nil, err))
+			before := s.requests
+			recoverAfter(t, w, 25*time.Hour)
+			require.Equal(t, "rejected", verdictOf(w.Receipt(t.Context(), job, name)))
+			require.Equal(t, before, s.requests, "the key has expired")
+		})
+	}
 }
 
-func TestParseResponse(t *testing.T) {
-	for _, row := range []struct {
-		contract string
-		status   int
-		header   string
-		body     string
-		want     decide.Result
-		says     string // the reference, or the reason
+// A response with status 2xx reports a failure.
+func TestFailureInSuccess(t *testing.T) {
+	for _, c := range []struct {
+		contract              receipt.Contract
+		header, request, step string
+		verdict               string
 	}{
-		{"stripe", 200, "", `{"id":"pi_1"}`, decide.Accepted, "pi_1"},
-		{"stripe", 400, "", `{"error":{"type":"invalid_request_error","code":"parameter_missing"}}`, decide.Refused, "unclear_refusal"},
-		{"stripe", 400, "", `{"error":{"type":"idempotency_error"}}`, decide.Conflict, "conflict"},
-		{"stripe", 409, "", `{"error":{"type":"idempotency_error","code":"idempotency_key_in_use"}}`, decide.InFlight, "in_flight"},
-		{"stripe", 402, "", `{"error":{"type":"card_error","code":"card_declined"}}`, decide.Refused, "unclear_refusal"},
-		{"stripe", 401, "", ``, decide.Lost, "auth"},
-		{"stripe", 429, "", `{"error":{"type":"invalid_request_error","code":"rate_limit"}}`, decide.Unprocessed, "throttled"},
-		{"stripe", 200, "Idempotent-Replayed: true", `{"id":"pi_1"}`, decide.Conflict, "conflict"},
-		{"stripe", 500, "", `{"error":{"type":"api_error"}}`, decide.Lost, "transport"},
-
-		{"paypal orders", 201, "", `{"id":"5O1","status":"CREATED"}`, decide.Accepted, "5O1"},
-		{"paypal orders", 409, "", `{"details":[{"issue":"PREVIOUS_REQUEST_IN_PROGRESS"}]}`, decide.InFlight, "in_flight"},
-		{"paypal orders", 422, "", `{"name":"UNPROCESSABLE_ENTITY","details":[{"issue":"INSTRUMENT_DECLINED"}]}`, decide.Refused, "unclear_refusal"},
-		{"paypal orders", 422, "", `{"details":[{"issue":"PAYPAL_REQUEST_ID_PREVIOUSLY_USED"}]}`, decide.Conflict, "conflict"},
-		{"paypal payments", 201, "", `{"id":"2","status":"COMPLETED"}`, decide.Accepted, "2"},
-		{"paypal payments", 201, "", `{"status":"DECLINED"}`, decide.Refused, "unclear_refusal"},
-		{"paypal payments", 200, "", `{"status":"FAILED"}`, decide.Lost, "unclear_refusal"},
-
-		{"square", 200, "", `{"payment":{"id":"bP1"}}`, decide.Accepted, "bP1"},
-		{"square", 400, "", `{"errors":[{"code":"IDEMPOTENCY_KEY_REUSED"}]}`, decide.Conflict, "conflict"},
-		{"square", 402, "", `{"errors":[{"code":"CARD_DECLINED"}]}`, decide.Refused, "unclear_refusal"},
-
-		{"adyen", 200, "", `{"pspReference":"88","resultCode":"Authorised"}`, decide.Accepted, "88"},
-		{"adyen", 200, "", `{"resultCode":"Refused"}`, decide.Refused, "unclear_refusal"},
-		{"adyen", 200, "", `{"resultCode":"Error"}`, decide.Lost, "unclear_refusal"},
-		{"adyen", 422, "", `{"errorCode":"704"}`, decide.InFlight, "in_flight"},
-		{"adyen", 503, "transient-error: true", `{"errorCode":"703"}`, decide.Unprocessed, "throttled"},
-		{"adyen", 422, "transient-error: false", `{"errorCode":"702"}`, decide.Lost, "unclear_refusal"},
-
-		{"ietf", 201, "", `{}`, decide.Accepted, ""},
-		{"ietf", 409, "", ``, decide.InFlight, "in_flight"},
-		{"ietf", 422, "", ``, decide.Conflict, "conflict"},
-
-		{"slack", 200, "", `{"ok":true,"ts":"1503435956.000247"}`, decide.Accepted, "1503435956.000247"},
-		{"slack", 200, "", `{"ok":false,"error":"channel_not_found"}`, decide.Refused, "unclear_refusal"},
-		{"slack", 200, "", `{"ok":false,"error":"internal_error"}`, decide.Lost, "transport"},
-		{"slack", 200, "", `{"ok":false,"error":"invalid_auth"}`, decide.Unprocessed, "auth"},
-		{"slack", 200, "", `<html>`, decide.Lost, "unexpected_response"},
-		{"slack", 429, "Retry-After: 30", `{"ok":false,"error":"ratelimited"}`, decide.Unprocessed, "throttled"},
-		{"slack", 200, "", `{"ok":false,"error":"ratelimited"}`, decide.Unprocessed, "throttled"},
-
-		{"twilio", 201, "", `{"sid":"SM1"}`, decide.Accepted, "SM1"},
-		{"twilio", 429, "", `{"code":20429}`, decide.Unprocessed, "throttled"},
-		{"twilio", 400, "", `{"code":21211,"message":"invalid To"}`, decide.Refused, "unclear_refusal"},
-		{"sendgrid", 202, "X-Message-Id: m1", ``, decide.Accepted, "m1"},
-		{"resend", 200, "", `{"id":"49a3"}`, decide.Accepted, "49a3"},
-		{"resend", 409, "", `{"name":"invalid_idempotent_request"}`, decide.Conflict, "conflict"},
-		{"resend", 409, "", `{"name":"concurrent_idempotent_requests"}`, decide.InFlight, "in_flight"},
-
-		{"github", 201, "", `{"id":7,"number":1}`, decide.Accepted, "7"},
-		{"github", 403, "Retry-After: 60", `{"message":"secondary rate limit"}`, decide.Unprocessed, "throttled"},
-		{"github", 403, "", `{"message":"Resource not accessible"}`, decide.Lost, "auth"},
-		{"github", 422, "", `{"message":"Validation Failed"}`, decide.Refused, "unclear_refusal"},
-		{"graphql", 200, "", `{"data":{"refund":{"id":"1"}}}`, decide.Accepted, ""},
-		{"graphql", 200, "", `{"errors":[{"message":"no such field"}]}`, decide.Refused, "unclear_refusal"},
-		{"graphql", 200, "", `{"data":{"refund":null},"errors":[{"message":"timeout"}]}`, decide.Lost, "unclear_refusal"},
-
-		{"sqs", 200, "", `{"MessageId":"5fea"}`, decide.Accepted, "5fea"},
-		{"sqs", 400, "", `{"__type":"com.amazonaws.sqs#RequestThrottled"}`, decide.Unprocessed, "throttled"},
-		{"sqs", 400, "", `{"__type":"com.amazonaws.sqs#QueueDoesNotExist"}`, decide.Refused, "unclear_refusal"},
-		{"sqs", 200, "", `{"Successful":[{"Id":"1"}],"Failed":[]}`, decide.Accepted, ""},
-		{"sqs", 200, "", `{"Successful":[{"Id":"1"}],"Failed":[{"Id":"2","Code":"InternalError"}]}`, decide.Lost, "unclear_refusal"},
-		{"sqs", 200, "", `{"Failed":[{"Id":"1","Code":"InvalidMessageContents","SenderFault":true}]}`, decide.Refused, "unclear_refusal"},
-		{"sqs", 200, "", `{"Failed":[{"Id":"1","Code":"ServiceUnavailable"}]}`, decide.Unprocessed, "throttled"},
-		{"sqs", 200, "", `{"Failed":[{"Id":"1","Code":"InternalError"}]}`, decide.Lost, "unclear_refusal"},
-		{"sqs", 200, "", `{"Failed":[{"Code":"InvalidMessageContents","SenderFault":true},{"Code":"InternalError"}]}`, decide.Lost, "unclear_refusal"},
-		{"s3", 200, "", `<?xml version="1.0"?> <Error><Code>InternalError</Code></Error>`, decide.Lost, "unclear_refusal"},
-		{"s3", 200, "", `<DeleteResult><Deleted/><Error><Code>AccessDenied</Code></Error></DeleteResult>`, decide.Lost, "unclear_refusal"},
-		{"s3", 200, `Etag: "9a"`, ``, decide.Accepted, `"9a"`},
-		{"s3", 503, "", `<Error><Code>SlowDown</Code></Error>`, decide.Unprocessed, "throttled"},
-		{"pagerduty", 202, "", `{"status":"success","dedup_key":"d1"}`, decide.Accepted, "d1"},
-		{"influxdb", 204, "", ``, decide.Accepted, ""},
-		{"kubernetes", 201, "", `{"kind":"Pod","metadata":{"name":"a","uid":"u1"}}`, decide.Accepted, "u1"},
-		{"kubernetes", 409, "", `{"kind":"Status","reason":"AlreadyExists"}`, decide.Refused, "unclear_refusal"},
-		{"anthropic", 529, "", `{"error":{"type":"overloaded_error"}}`, decide.Lost, "transport"},
+		{
+			provider.PayPal(), "Paypal-Debug-Id:f1", "POST /v2/checkout/orders/O1/capture",
+			`201 {"id":"O1","status":"COMPLETED","purchase_units":[{"payments":{"captures":[{"status":"DECLINED"}]}}]}`, "rejected",
+		},
+		{
+			provider.OpenAI(), "X-Request-Id:req_1", "POST /responses {}",
+			`200 event: response.created + data: {} | event: error + data: {"message":"Internal"}`, "held transport",
+		},
 	} {
-		a := judged(t, contracts[row.contract], row.status, row.header, row.body)
-		require.Equal(t, row.want, a.Result, "%s %d %s", row.contract, row.status, row.body)
-		if a.Result == decide.Accepted {
-			require.Equal(t, row.says, a.Receipt.Reference, "%s %s", row.contract, row.body)
-		} else {
-			require.Equal(t, row.says, string(a.Reason), "%s %d %s", row.contract, row.status, row.body)
+		s := &service{header: c.header, answer: func(int) (string, bool) { return c.step, false }}
+		require.Equal(t, c.verdict, s.do(t, c.contract, c.request))
+		require.Equal(t, 1, s.requests)
+	}
+}
+
+// The service refuses the first request before any work, with a status that usually means more.
+func TestSentAgain(t *testing.T) {
+	for _, c := range []struct {
+		contract                          receipt.Contract
+		header, request, refusal, success string
+	}{
+		{provider.S3(), "X-Amz-Request-Id:r1", "PUT /b/k x", "400 <Error><Code>RequestTimeout</Code></Error>", "200 Etag:1"},
+		{provider.Anthropic(), "Request-Id:req_1", "POST /v1/messages {}", `529 {"type":"error","error":{"type":"overloaded_error"}}`, `200 {"id":"1"}`},
+	} {
+		s := &service{header: c.header}
+		s.answer = func(n int) (string, bool) {
+			if n == 1 {
+				return c.refusal, false
+			}
+			return c.success, true
+		}
+		require.Equal(t, "confirmed 1", s.do(t, c.contract, c.request))
+		require.Equal(t, 2, s.requests)
+		require.Equal(t, 1, s.effects)
+	}
+}
+
+// gitHub returns a service whose responses are lost, and which lists the given posts in pages. Its
+// requests add theirs to the end, if they arrive.
+func gitHub(posts []string, ours string, arrives bool) *service {
+	s := &service{header: "X-Github-Request-Id:r1"}
+	s.answer = func(int) (string, bool) {
+		if arrives {
+			posts = append(posts, ours)
+		}
+		return "lost", arrives
+	}
+	s.get = func(r *http.Request) string {
+		if r.URL.Path == "/user" {
+			return `200 {"login":"shop"}`
+		}
+		page, _ := strconv.Atoi(r.URL.Query().Get("page"))
+		size, _ := strconv.Atoi(r.URL.Query().Get("per_page"))
+		return "200 [" + strings.Join(posts[min((page-1)*size, len(posts)):min(page*size, len(posts))], ",") + "]"
+	}
+	return s
+}
+
+func post(id int, login, body string) string {
+	return fmt.Sprintf(`{"id":%d,"body":%q,"user":{"login":%q}}`, id, body, login)
+}
+
+func TestGitHubLookup(t *testing.T) {
+	const text = "Shipped. <!-- " + action + " -->"
+	body := fmt.Sprintf(`{"body":%q}`, text)
+
+	s := gitHub([]string{post(1, "eve", "What is "+action+"?"), post(2, "eve", text)}, "", false)
+	require.Equal(t, "held no_lookup", s.do(t, provider.GitHub(), "POST /repos/o/r/issues "+body), "another user's issues")
+	require.Equal(t, 1, s.requests)
+
+	var comments []string
+	for id := range 120 {
+		comments = append(comments, post(id+1, "eve", "+1"))
+	}
+	s = gitHub(comments, post(121, "shop", text), true)
+	require.Equal(t, "confirmed 121", s.do(t, provider.GitHub(), "POST /repos/o/r/issues/1/comments "+body))
+	require.Equal(t, 1, s.effects)
+}
+
+// An SDK's request passes outside a Call only if the contract declares that it has no effect.
+func TestNoEffect(t *testing.T) {
+	for contract, requests := range map[string]map[string]bool{
+		"sqs": {
+			"POST / X-Amz-Target:AmazonSQS.GetQueueUrl": true, "POST / X-Amz-Target:AmazonSQS.ListQueues": true,
+			"POST / X-Amz-Target:AmazonSQS.DeleteMessage": false, "POST / X-Amz-Target:AmazonSQS.ReceiveMessage": false,
+			"POST / X-Amz-Target:AmazonSQS.PurgeQueue": false, "POST / X-Amz-Target:AmazonSQS.SendMessage": false,
+		},
+		"s3":        {"POST /b/k?select&select-type=2": true, "POST /b?delete": false, "DELETE /b/k?uploadId=1": false},
+		"ses":       {"POST /v2/email/templates/t/render": true, "POST /v2/email/templates": false},
+		"stripe":    {"POST /v1/invoices/create_preview": true, "POST /v1/invoices": false},
+		"paypal":    {"POST /v1/oauth2/token": true, "POST /v1/notifications/verify-webhook-signature": true, "POST /v2/checkout/orders": false},
+		"adyen":     {"POST /paymentMethods": true, "POST /payments": false},
+		"github":    {"POST /app/installations/2/access_tokens": true, "DELETE /installation/token": false},
+		"slack":     {"POST /conversations.list": true, "POST /oauth.v2.access": true, "POST /conversations.open": false},
+		"openai":    {"POST /responses/input_tokens": true, "POST /responses": false},
+		"anthropic": {"POST /v1/messages/count_tokens": true, "POST /v1/messages": false},
+	} {
+		for request, passes := range requests {
+			s := &service{answer: func(int) (string, bool) { return "200", !passes }}
+			in := row{request: request}.intent()
+			req, err := http.NewRequestWithContext(t.Context(), in.Method, "https://service.test"+in.Path, nil)
+			require.NoError(t, err)
+			req.Header = in.Header
+			resp, err := open(t, contracts[contract](), s.RoundTrip).Client().Do(req)
+			if passes {
+				require.NoError(t, err, request)
+				require.NoError(t, resp.Body.Close())
+			} else {
+				require.ErrorIs(t, err, intentlog.ErrUnexpectedRequest, request)
+			}
+			require.Zero(t, s.effects, request)
 		}
 	}
 }
 
-func TestCheckInvalidKeys(t *testing.T) {
-	with := func(key, body string) receipt.Request {
-		return receipt.Request{Key: key, Intent: intent.POST("t", "/", []byte(body))}
+// An SDK gets a found object, or a payout that an earlier request has made, as a success.
+func TestCallGetsObject(t *testing.T) {
+	const metadata = `{"event_type":"order","event_payload":{"id":"` + action + `"}}`
+	slack := &service{answer: func(int) (string, bool) { return "lost", true }}
+	slack.get = func(*http.Request) string {
+		return `200 {"ok":true,"user_id":"U1","messages":[{"ts":"17.1","user":"U1","metadata":` + metadata + `}]}`
 	}
-	square, stripe := contracts["square"].HTTP.Check, contracts["stripe"].HTTP.Check
-	require.NoError(t, square(with(action, `{"idempotency_key":"order-1/charge"}`)))
-	for _, body := range []string{``, `[]`, `{}`, `{"idempotency_key":"other"}`, `{"a":{"idempotency_key":"order-1/charge"}}`} {
-		require.ErrorIs(t, square(with(action, body)), provider.ErrKey, body)
+	payPal := &service{header: "Paypal-Debug-Id:f1"}
+	payPal.answer = func(n int) (string, bool) {
+		if n == 1 {
+			return "lost", true
+		}
+		return `400 {"details":[{"field":"SENDER_BATCH_ID","issue":"It already exists","link":[{"href":"/v1/payments/payouts/B1"}]}]}`, false
 	}
-	require.NoError(t, stripe(with(strings.Repeat("x", 255), "")))
-	require.ErrorIs(t, stripe(with(strings.Repeat("x", 256), "")), provider.ErrKey)
-	require.Equal(t, `"order-1/charge"`, contracts["ietf"].HTTP.Key(action))
-}
-
-func TestIsQuery(t *testing.T) {
-	asks := contracts["graphql"].HTTP.IsQuery
-	require.True(t, asks(intent.POST("t", "", []byte(`{"query":"{ viewer { login } }"}`))))
-	require.False(t, asks(intent.POST("t", "", []byte(`{"query":"mutation { refund { id } }"}`))))
-	require.False(t, asks(intent.POST("t", "", []byte(`not JSON`))))
-	asks = contracts["sqs"].HTTP.IsQuery
-	require.True(t, asks(intent.POST("t", "/", nil).WithHeader("X-Amz-Target", "AmazonSQS.ReceiveMessage")))
-	require.False(t, asks(intent.POST("t", "/", nil).WithHeader("X-Amz-Target", "AmazonSQS.SendMessage")))
-	require.False(t, asks(intent.POST("t", "/", nil)))
-}
-
-// The key was used before: by a program with another log, or by a job that was deleted.
-func TestParseResponseStripeReplayed(t *testing.T) {
-	stored := receipt.Response{Code: 200, Header: http.Header{"Idempotent-Replayed": {"true"}}, Body: []byte(`{"id":"pi_1"}`)}
-	read := contracts["stripe"].HTTP.ParseResponse
-	_, err := read(receipt.Request{}, stored)
-	require.ErrorIs(t, err, receipt.ErrConflict)
-	r, err := read(receipt.Request{Repeated: true}, stored)
-	require.NoError(t, err)
-	require.Equal(t, "pi_1", r.Reference)
-}
-
-func TestRepeatable(t *testing.T) {
-	for _, row := range []struct {
-		contract, method, path, body string
-		may                          bool
+	for _, c := range []struct {
+		contract   receipt.Contract
+		service    *service
+		path, body string
+		want       string
+		outcome    error
 	}{
-		{"pagerduty", "POST", "/v2/enqueue", `{"event_action":"trigger","dedup_key":"d1"}`, true},
-		{"pagerduty", "POST", "/v2/enqueue", `{"event_action":"trigger"}`, false},
-		{"influxdb", "POST", "/api/v2/write?bucket=b", "m,host=a v=1 1700000000\n# note\nm v=2 1700000001\n", true},
-		{"influxdb", "POST", "/api/v2/write", "m v=1 1700000000\nm,host=a v=2", false},
-		{"influxdb", "POST", "/api/v2/write", `m text="ends with 1700000000"`, false},
-		{"influxdb", "POST", "/api/v2/write", "", false},
-		{"influxdb", "POST", "/api/v2/buckets", "{} 1", false},
-		{"kubernetes", "POST", "/api/v1/namespaces/n/pods", `{"metadata":{"name":"a"}}`, true},
-		{"kubernetes", "POST", "/api/v1/namespaces/n/pods", `{"metadata":{"generateName":"a-"}}`, false},
-		{"kubernetes", "PUT", "/api/v1/namespaces/n/pods/a", `{"metadata":{"name":"a","resourceVersion":"7"}}`, true},
-		{"kubernetes", "PUT", "/api/v1/namespaces/n/pods/a", `{"metadata":{"name":"a"}}`, false},
-		{"kubernetes", "DELETE", "/api/v1/namespaces/n/pods/a", ``, false},
+		{provider.Slack(), slack, "/chat.postMessage", `{"channel":"C1","metadata":` + metadata + `}`, `"ts":"17.1"`, nil},
+		{
+			provider.PayPal(), payPal, "/v1/payments/payouts",
+			`{"items":[{}],"sender_batch_header":{"sender_batch_id":"` + provider.PayPal().Key(action) + `"}}`, `"payout_batch_id":"B1"`, receipt.ErrPending,
+		},
 	} {
-		in := intent.Intent{Method: row.method, Path: row.path, Payload: []byte(row.body)}
-		require.Equal(t, row.may, contracts[row.contract].Repeatable(in), "%s %s", row.contract, row.body)
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, c.contract, c.service.RoundTrip)
+			err := w.Call(t.Context(), job, name, intent.POST("service", c.path, nil), func(ctx context.Context) error {
+				resp, err := w.ClientFor(ctx).Post("https://service.test"+c.path, "application/json", strings.NewReader(c.body))
+				require.NoError(t, err)
+				defer resp.Body.Close()
+				body, err := io.ReadAll(resp.Body)
+				require.Equal(t, http.StatusOK, resp.StatusCode)
+				require.True(t, json.Valid(body))
+				require.Contains(t, string(body), c.want)
+				return err
+			})
+			require.ErrorIs(t, err, c.outcome)
+			require.Equal(t, 1, c.service.effects)
+		})
 	}
+}
+
+// The conditions of a write are not those of its lookup, which they would make fail.
+func TestS3LookupOfConditionalPut(t *testing.T) {
+	s := &service{header: "X-Amz-Request-Id:r1", answer: func(int) (string, bool) { return "lost", true }}
+	s.get = func(r *http.Request) string {
+		if r.Header.Get("If-None-Match") == "*" {
+			return "304"
+		}
+		return "200 Etag:e1 X-Amz-Meta-Action:" + action + " x"
+	}
+	require.Equal(t, "confirmed e1", s.do(t, provider.S3(), "PUT /b/lock If-None-Match:* X-Amz-Meta-Action:"+action+" x"))
+}
+
+func TestKeyLength(t *testing.T) {
+	longest := strings.Repeat("j", 200) + "/" + strings.Repeat("n", 100)
+	require.Len(t, provider.Adyen().Key(longest), 36)
+	require.Len(t, provider.PayPal().Key(longest), 36)
+	for _, contract := range []string{"stripe", "resend"} {
+		r := receipt.Request{Key: longest, Intent: readTable(t, contract)[0].intent()}
+		require.ErrorContains(t, contracts[contract]().HTTP.Check(r), "UUIDKey", contract)
+	}
+}
+
+func TestWhere(t *testing.T) {
+	where := func(c receipt.Contract, body any) string {
+		return c.Where(receipt.Request{Intent: intent.POST("service", "/payments", body).WithAction(job, name)})
+	}
+	require.Contains(t, where(provider.Stripe(), url.Values{"metadata[order]": {action}}), action)
+	require.Empty(t, where(provider.Stripe(), url.Values{"amount": {"1299"}}), "nothing that its dashboard could find")
+	require.Contains(t, where(provider.Adyen(), map[string]any{"reference": "order-1"}), "merchant reference order-1")
+	require.Empty(t, where(provider.Adyen(), map[string]any{"amount": 1299}))
 }

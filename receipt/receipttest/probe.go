@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -39,14 +41,9 @@ func Probe(ctx context.Context, svc Service, opts *Options) (Report, error) {
 		svc.Request = aRequest
 	}
 	report := Report{Name: cmp.Or(svc.Name, svc.Base, svc.Contract.HTTP.Base)}
-	c, err := svc.client(svc.Auth)
+	p, err := newProbe(ctx, svc, opts)
 	if err != nil {
 		return report, fmt.Errorf("receipttest: %w", err)
-	}
-	p := &probe{client: c, ctx: ctx, svc: svc, opts: opts.withDefaults(), prefix: "receipttest-" + strings.ToLower(rand.Text())}
-	if svc.Auth != nil {
-		stranger, _ := svc.client(nil)
-		p.anonymous = stranger.lookup
 	}
 	for _, c := range cases {
 		verdict, seen := c.run(p)
@@ -58,7 +55,7 @@ func Probe(ctx context.Context, svc Service, opts *Options) (Report, error) {
 		}
 		report.Cases = append(report.Cases, Case{c.name, verdict, seen})
 	}
-	report.conclude(p.lookup != nil, svc.Contract.KeyTTL)
+	report.conclude(p.hasLookup(), p.keyTTL)
 	return report, nil
 }
 
@@ -86,15 +83,30 @@ func Run(t *testing.T, svc Service) Report {
 
 // probe is the state of one run. Only its method try is safe for concurrent use.
 type probe struct {
-	client
-	anonymous receipt.Lookup // the lookup without credentials
-	ctx       context.Context
-	svc       Service
-	opts      Options
-	prefix    string
-	n         int
-	err       error // the first failure of a hook
+	ctx    context.Context
+	svc    Service
+	web    *httpcall.Service // nil if requests are not sent by HTTP
+	opts   Options
+	keyTTL time.Duration // what the contract promises for the probe's requests
+	job    string
+	n      int
+	err    error // the first failure of a hook
 }
+
+func newProbe(ctx context.Context, svc Service, opts *Options) (*probe, error) {
+	p := &probe{ctx: ctx, svc: svc, opts: opts.withDefaults(), job: "receipttest-" + strings.ToLower(rand.Text())}
+	if err := svc.Contract.Check(); err != nil {
+		return nil, err
+	}
+	p.keyTTL = svc.Contract.EndpointOf(p.fresh().Intent).KeyTTL
+	if svc.Send != nil {
+		return p, nil
+	}
+	p.web = &httpcall.Service{Contract: svc.Contract, Base: svc.Base, Auth: svc.Auth, Transport: svc.Transport}
+	return p, p.web.Check()
+}
+
+func (p *probe) hasLookup() bool { return p.svc.Contract.Lookup != nil }
 
 // fail keeps the first error.
 func (p *probe) fail(err error) {
@@ -106,68 +118,74 @@ func (p *probe) fail(err error) {
 // fresh returns a request with a new key.
 func (p *probe) fresh() receipt.Request {
 	p.n++
-	in, name := p.svc.Request(p.n), strconv.Itoa(p.n)
-	in.Target, in.Action = "probed", p.prefix+"/"+name
-	return receipt.Request{Job: p.prefix, Name: name, Key: p.key(in.Action), Intent: in, Attempt: 1}
+	name := strconv.Itoa(p.n)
+	in := p.svc.Request(p.n).WithAction(p.job, name)
+	in.Target = "probed"
+	// Most requests of the probe are repetitions, and a contract may refuse a replay to a first one.
+	return receipt.Request{Job: p.job, Name: name, Key: p.svc.Contract.Key(in.Action), Intent: in, Attempt: 1, MayHaveArrived: true}
 }
 
 // withOtherPayload returns a request with the key of r and a different payload.
 func (p *probe) withOtherPayload(r receipt.Request) receipt.Request {
-	o := p.fresh()
-	o.Intent.Action, o.Name, o.Key = r.Intent.Action, r.Name, r.Key
-	return o
-}
-
-// key returns the idempotency key for an action ID.
-func (p *probe) key(action string) string {
-	if p.web == nil {
-		return action
-	}
-	return p.web.Key(action)
+	r.Intent.Payload = p.fresh().Intent.Payload
+	return r
 }
 
 // try sends a request once.
-func (p *probe) try(r receipt.Request) decide.Response {
+func (p *probe) try(r receipt.Request) *decide.Result {
 	ctx, cancel := context.WithTimeout(p.ctx, p.opts.Timeout)
 	defer cancel()
-	return decide.Send(ctx, p.send, r)
+	if p.web == nil {
+		got, err := p.svc.Send(ctx, r)
+		return decide.OfSend(p.svc.Contract, r, got, err)
+	}
+	prepared, err := p.web.Prepare(ctx, httpcall.Outgoing{Request: r})
+	if err != nil {
+		return decide.NotSent(receipt.ReasonAuth, err)
+	}
+	result, _ := p.web.Send(ctx, prepared, r)
+	return result
 }
 
 // accept retries a request until it has a definite outcome, at most five times.
-func (p *probe) accept(r receipt.Request) (a decide.Response) {
+func (p *probe) accept(r receipt.Request) *decide.Result {
 	const maxTries = 5
-	wait := p.opts.Backoff
 	for try := 1; ; try++ {
-		a = p.try(r)
-		unsettled := a.Result == decide.InFlight || a.Result == decide.Lost || a.Result == decide.Unsent
-		if !unsettled || try == maxTries || p.ctx.Err() != nil {
-			return a
+		result := p.try(r)
+		isDefinite := isReceipt(result) || result.Is(decide.Rejected) || result.Is(decide.Conflict)
+		if isDefinite || try == maxTries {
+			return result
 		}
-		t := time.NewTimer(wait)
 		select {
-		case <-t.C:
+		case <-time.After(p.opts.Backoff << (try - 1)):
 		case <-p.ctx.Done():
-			t.Stop()
+			return result
 		}
-		wait *= 2
 	}
 }
 
 // first sends a new request. If the service doesn't accept it, the probe fails.
-func (p *probe) first() (receipt.Request, decide.Response) {
+func (p *probe) first() (receipt.Request, *decide.Result) {
 	r := p.fresh()
-	a := p.accept(r)
-	if a.Result != decide.Accepted {
-		p.fail(fmt.Errorf("test request ended %s", describeResponse(a)))
+	result := p.accept(r)
+	if !isReceipt(result) {
+		p.fail(fmt.Errorf("test request ended %s", describe(result)))
 	}
-	return r, a
+	return r, result
 }
 
-// ask calls a lookup once.
-func (p *probe) ask(l receipt.Lookup, r receipt.Request) decide.LookupResult {
+// ask calls the lookup once. web sends its requests, and may be nil.
+func (p *probe) ask(web *httpcall.Service, r receipt.Request) *decide.Result {
 	ctx, cancel := context.WithTimeout(p.ctx, p.opts.Timeout)
 	defer cancel()
-	return decide.Ask(ctx, l, r)
+	r.Get = func(ctx context.Context, path string) (receipt.Response, error) {
+		if web == nil {
+			return receipt.Response{}, errors.New("Request.Get: the service has a Send")
+		}
+		return web.Get(ctx, r, nil, path)
+	}
+	got, err := p.svc.Contract.Lookup(ctx, r)
+	return decide.OfLookup(p.svc.Contract, r, got, err)
 }
 
 // count returns a function that returns the number of effects since the call of count.
@@ -199,31 +217,27 @@ func (p *probe) counted(seen string) (Verdict, string) {
 // wrong reports a number of effects other than want.
 func (p *probe) wrong(made, want int) bool { return p.svc.Effects != nil && made != want }
 
-// describeResponse describes a response.
-func describeResponse(a decide.Response) string {
-	text := a.Result.String()
-	if a.Reason != "" {
-		text += " (" + string(a.Reason) + ")"
+// describe returns the result of a request or a lookup in words.
+func describe(result *decide.Result) string {
+	text := result.Proof.String()
+	if result.Is(decide.Unknown) || result.Is(decide.Unprocessed) {
+		text += " (" + string(result.Reason) + ")"
+	} else if !result.Is(decide.Rejected) {
+		return text
 	}
-	if msg := a.Message(); msg != "" {
-		text += ": " + msg
-	}
-	return text
+	return strings.TrimSuffix(text+": "+result.Message(), ": ")
 }
 
-// found describes the result of a lookup.
-func found(f decide.LookupResult) string {
-	text := f.Kind.String()
-	if f.Reason != "" {
-		text += " (" + string(f.Reason) + ")"
-	}
-	if msg := f.Message(); msg != "" {
-		text += ": " + msg
-	}
-	return text
+// isReceipt reports whether the service has the request. For the probe, a pending effect is one.
+func isReceipt(result *decide.Result) bool {
+	return result.Is(decide.Confirmed) || result.Is(decide.Pending)
 }
 
-// differ reports whether two receipts name different effects.
-func differ(a, b *receipt.Receipt) bool {
-	return a != nil && b != nil && a.Reference != "" && b.Reference != "" && a.Reference != b.Reference
+// differ reports whether two results are receipts of different effects.
+func differ(a, b *decide.Result) bool {
+	if !isReceipt(a) || !isReceipt(b) {
+		return false
+	}
+	first, second := a.Receipt.Reference, b.Receipt.Reference
+	return first != "" && second != "" && first != second
 }

@@ -3,6 +3,8 @@ package receipttest_test
 import (
 	"context"
 	"net/http"
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,10 +34,46 @@ func TestProbeHonestService(t *testing.T) {
 	}
 }
 
-func TestProbeHandler(t *testing.T) {
-	s := newService(honest)
-	report := receipttest.Run(t, s.describe("http://service.test", s))
+// The probe tests the promise for its own requests.
+func TestProbeEndpoints(t *testing.T) {
+	for pattern, want := range map[string]time.Duration{"POST /": bound, "POST /other": none} {
+		svc := newService(honest).serve(t)
+		svc.Contract.KeyTTL, svc.Contract.Endpoints = 0, []receipt.Endpoint{{Patterns: []string{pattern}, KeyTTL: bound}}
+		report, err := receipttest.Probe(t.Context(), svc, quick)
+		require.NoError(t, err)
+		require.Equal(t, want, report.KeyTTL, pattern)
+	}
+}
+
+// A service that only accepts requests can keep its keys, or ignore them.
+func TestProbePendingBySend(t *testing.T) {
+	for keepsKeys, want := range map[bool]receipttest.Verdict{true: receipttest.Kept, false: receipttest.Broken} {
+		var mu sync.Mutex
+		var keys []string
+		report, err := receipttest.Probe(t.Context(), receipttest.Service{
+			Contract: receipt.Contract{KeyTTL: time.Hour},
+			Effects:  func(context.Context) (int, error) { return len(keys), nil },
+			Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				mu.Lock()
+				defer mu.Unlock()
+				if !keepsKeys || !slices.Contains(keys, r.Key) {
+					keys = append(keys, r.Key)
+				}
+				return &receipt.Receipt{Reference: r.Key}, receipt.ErrPending
+			},
+		}, quick)
+		require.NoError(t, err)
+		require.Equal(t, want, report.Case(receipttest.SameBytes).Verdict, report.String())
+	}
+}
+
+// A lookup may say that it can't tell. The probe then confirms nothing about it.
+func TestProbeLookupDeclines(t *testing.T) {
+	svc := newService(honest).serve(t)
+	svc.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ReasonNoLookup }
+	report := receipttest.Run(t, svc)
 	require.Equal(t, bound, report.KeyTTL)
+	require.False(t, report.Lookup)
 }
 
 func TestProbeBrokenServices(t *testing.T) {
@@ -64,7 +102,7 @@ func TestProbeBrokenServices(t *testing.T) {
 		t.Run(string(row.violation), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // makes concurrent requests meet, however slow the machine is
 				s := newService(row.violation)
-				report, err := receipttest.Probe(t.Context(), s.describe("http://service.test", s), quick)
+				report, err := receipttest.Probe(t.Context(), s.describe("http://service.test", inProcess{s}), quick)
 				require.NoError(t, err)
 				require.Equal(t, receipttest.Broken, report.Case(row.broken).Verdict, report.String())
 				require.Equal(t, row.contract, report.KeyTTL, report.String())
@@ -147,9 +185,9 @@ func TestProbeImpossible(t *testing.T) {
 	_, err = receipttest.Probe(t.Context(), receipttest.Service{}, quick)
 	require.Error(t, err)
 
-	refusing := receipttest.Service{Base: "http://service.test", Contract: receipt.Protocol("/receipts/", time.Hour), Handler: http.NotFoundHandler()}
+	refusing := receipttest.Service{Base: "http://service.test", Contract: receipt.Protocol("/receipts/", time.Hour), Transport: inProcess{http.NotFoundHandler()}}
 	report, err := receipttest.Probe(t.Context(), refusing, quick)
-	require.ErrorContains(t, err, "test request ended lost (unexpected_response)")
+	require.ErrorContains(t, err, "test request ended unknown (unexpected_response)")
 	require.Equal(t, none, report.KeyTTL)
 
 	for _, broken := range []func(*receipttest.Service){

@@ -21,17 +21,16 @@ type Service struct {
 	Base      string                    // defaults to the contract's HTTP.Base
 	Auth      func(*http.Request) error // adds credentials; lookups are also tested without them
 	Transport http.RoundTripper         // defaults to http.DefaultTransport
-	// Handler, if not nil, handles the requests in this process. Transport is then unused.
-	Handler http.Handler
 	// Send performs requests that are not sent by HTTP. If nil, HTTP is used.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
-	// Request returns the n-th request, starting with 1. Each must be valid and have a
-	// different payload. Defaults to a POST of the JSON object {"receipttest":n} to Base.
+	// Request returns the n-th request, starting with 1. Each must be valid, go to the same
+	// endpoint, and have a different payload. Defaults to a POST of the JSON object
+	// {"receipttest":n} to Base.
 	Request func(n int) intent.Intent
 
 	// Effects returns the number of all effects in the service. It must not rely on receipts:
 	// count the rows of a table, for example. It is called only while no request is in
-	// flight.
+	// flight. A pending effect counts.
 	Effects func(ctx context.Context) (int, error)
 	// Hold makes the service delay the next request between its arrival and its processing.
 	Hold func() Held

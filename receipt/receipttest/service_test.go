@@ -88,9 +88,9 @@ func wait(ctx context.Context, c chan struct{}) error {
 }
 
 // describe returns the service with all hooks.
-func (s *service) describe(base string, h http.Handler) receipttest.Service {
+func (s *service) describe(base string, transport http.RoundTripper) receipttest.Service {
 	svc := receipttest.Service{
-		Base: base, Contract: receipt.Protocol("/receipts/", retention), Handler: h,
+		Base: base, Contract: receipt.Protocol("/receipts/", retention), Transport: transport,
 		Auth: func(r *http.Request) error { r.Header.Set("Authorization", token); return nil },
 	}
 	svc.Effects = func(context.Context) (int, error) {
@@ -267,3 +267,19 @@ func (s *service) serve(t *testing.T) receipttest.Service {
 }
 
 var errHook = errors.New("hook is out of order")
+
+// inProcess sends requests to a handler without a network, as a synctest bubble requires.
+type inProcess struct{ http.Handler }
+
+func (h inProcess) RoundTrip(req *http.Request) (resp *http.Response, err error) {
+	defer func() {
+		if recover() != nil { // as a server does
+			resp, err = nil, io.ErrUnexpectedEOF
+		}
+	}()
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, req)
+	resp = w.Result()
+	resp.ContentLength = int64(w.Body.Len())
+	return resp, nil
+}

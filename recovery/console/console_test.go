@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/csv"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"html"
 	"io"
 	"net/http"
@@ -13,21 +11,20 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
-	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -35,38 +32,13 @@ import (
 
 // The browser's tests are in a module of their own: see the folder browser.
 
-// fakeWorker is a log without a worker. Its functions may be replaced.
-type fakeWorker struct {
-	log       store.Store
-	plan      func(jobs []string) ([]recovery.Decision, error)
-	resolve   func(holds []string) []error
-	recovered []string
-}
+// bareLog is a log without a worker, as intentctl has it.
+type bareLog struct{ log store.Store }
 
-func (d *fakeWorker) Log() store.Store { return d.log }
-
-func (d *fakeWorker) Plan(_ context.Context, jobs ...string) ([]recovery.Decision, error) {
-	return d.plan(jobs)
-}
-
-func (d *fakeWorker) Recover(_ context.Context, jobs ...string) ([]recovery.Decision, error) {
-	d.recovered = append(d.recovered, jobs...)
-	return nil, nil
-}
-
-func (d *fakeWorker) Confirm(context.Context, string, string, string, string) error {
-	return errors.ErrUnsupported
-}
-
-func (d *fakeWorker) ResolveAll(ctx context.Context, holds []string, r intentlog.Resolution, by, why string) []error {
-	if d.resolve != nil {
-		return d.resolve(holds)
-	}
-	return engine.New(d.log, engine.Options{}).ResolveAll(ctx, holds, string(r), by, why)
-}
+func (b *bareLog) Log() store.Store { return b.log }
 
 // ask returns what the page answers to ada. With a form it is a POST.
-func ask(t *testing.T, w console.Worker, path string, form url.Values) (int, string) {
+func ask(t *testing.T, w interface{ Log() store.Store }, path string, form url.Values) (int, string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
 	if form != nil {
@@ -78,10 +50,10 @@ func ask(t *testing.T, w console.Worker, path string, form url.Values) (int, str
 	return answer.Code, answer.Body.String()
 }
 
-func filled(t *testing.T, n int) *fakeWorker {
+func filled(t *testing.T, n int) *bareLog {
 	log := memstore.New()
 	require.NoError(t, holds.Fill(t.Context(), log, n))
-	return &fakeWorker{log: log}
+	return &bareLog{log: log}
 }
 
 // all is a form about all 20 holds of the bank.
@@ -96,8 +68,8 @@ func all(more url.Values) url.Values {
 func TestListWrongFilter(t *testing.T) {
 	d := filled(t, 5)
 	for path, want := range map[string]string{
-		"/list?target=bnak": `did you mean "bank"`, "/export?target=bnak": `did you mean "bank"`,
-		"/list?reason=unsafe_retri": `did you mean "unsafe_retry"`, "/list?older=old": "like 24h", "/find?decided=night": "like 12h",
+		"/list?target=bnak": `the services are [bank ledger`, "/export?target=bnak": `unknown target "bnak"`, "/list?state=expired": "unknown state",
+		"/list?reason=unsafe_retri": "unsafe_retry", "/list?older=old": "like 24h", "/find?decided=night": "like 12h",
 	} {
 		status, page := ask(t, d, path, nil)
 		require.GreaterOrEqual(t, status, http.StatusBadRequest, path)
@@ -111,7 +83,7 @@ func TestExport(t *testing.T) {
 	rows, err := csv.NewReader(strings.NewReader(body)).ReadAll()
 	require.NoError(t, err)
 	require.Len(t, rows, 3)
-	require.Equal(t, []string{"service", "state", "reason", "requested", "amount"}, rows[0][:5])
+	require.Equal(t, []string{"target", "state", "reason", "requested", "amount"}, rows[0][:5])
 	require.Equal(t, "40.00", rows[1][4])
 	_, body = ask(t, d, "/export?target=bank&as=json", nil)
 	var objects []map[string]string
@@ -150,7 +122,7 @@ func TestDamagedLog(t *testing.T) {
 		require.ErrorAs(t, err, &held)
 	}
 	for _, reference := range []string{"first", "second"} {
-		add("twice", store.ActionConfirmed, detail.EncodeReceipt("twice/pay", digest, &receipt.Receipt{Reference: reference}))
+		add("twice", store.ActionConfirmed, history.EncodeReceipt("twice/pay", digest, &receipt.Receipt{Reference: reference}))
 	}
 	add("damaged", store.HoldUnknown, "{")
 
@@ -167,10 +139,11 @@ func TestDamagedLog(t *testing.T) {
 		status, _ = ask(t, w, "/job?id="+job, nil)
 		require.Equal(t, http.StatusNotFound, status, "%q", job)
 	}
-	_, page = ask(t, w, "/decide", url.Values{"hold": {held.ID}, "decision": {"confirm"}, "why": {"on the statement"}})
+	_, page = ask(t, w, "/decide", url.Values{"id": {held.Job}, "hold": {held.ID}, "decision": {"confirm"}, "why": {"on the statement"}})
 	require.Contains(t, page, "Nothing was done")
 	require.Contains(t, page, "on the statement")
 	_, page = ask(t, w, "/list", nil)
+	require.NotContains(t, page, "Decide in bulk")
 	_, page = ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
 	require.Contains(t, page, "0 decisions saved, 2 not</h1>")
 }
@@ -187,26 +160,71 @@ func TestActionIDs(t *testing.T) {
 	require.Equal(t, http.StatusSeeOther, status)
 }
 
-// Each reason has its words, and none promises what cannot be done.
-func TestReasons(t *testing.T) {
-	for _, reason := range append(explain.Reasons(), "of_a_later_version") {
-		t.Run(reason, func(t *testing.T) {
-			w, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{Targets: intentlog.Targets{"bank": {
-				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-					return nil, fmt.Errorf("status 500: %w", receipt.Reason(reason))
-				},
-			}}})
-			require.NoError(t, err)
-			defer w.Close()
-			_, err = w.Do(t.Context(), "job", "pay", intent.POST("bank", "/pay", nil))
-			require.Error(t, err)
-			_, body := ask(t, w, "/", nil)
-			require.NotRegexp(t, `#[ .’]`, body, "a place for the name of the service")
-			status, body := ask(t, w, "/job?id=job", nil)
-			require.Equal(t, http.StatusOK, status)
-			require.Contains(t, body, "What happened?")
-			require.NotContains(t, body, "job/pay", "the bank has never seen this ID")
-		})
+func TestRejectedAfterDoubt(t *testing.T) {
+	statuses := []int{http.StatusServiceUnavailable, http.StatusUnprocessableEntity}
+	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(statuses[0])
+		statuses = statuses[1:]
+	}))
+	defer bank.Close()
+	w, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{Targets: intentlog.Targets{"bank": {
+		Base: bank.URL, Contract: receipt.Contract{KeyTTL: time.Hour, HTTP: receipt.HTTP{FinalStatuses: statuses[1:]}},
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+	_, err = w.Do(t.Context(), "j", "pay", intent.POST("bank", "/", nil))
+	require.Error(t, err)
+	for _, path := range []string{"/", "/list", "/job?id=j"} {
+		_, page := ask(t, w, path, nil)
+		require.Contains(t, page, "the first request may have arrived", path)
+		require.NotContains(t, page, `value="cancel/`, path)
+	}
+}
+
+// counting is a log that counts the jobs and the index entries that are read from it.
+type counting struct {
+	store.Store
+	read atomic.Int64
+}
+
+func (c *counting) View(ctx context.Context, job string) (store.History, error) {
+	c.read.Add(1)
+	return c.Store.View(ctx, job)
+}
+
+func (c *counting) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
+	entries, err := c.Store.List(ctx, f)
+	c.read.Add(int64(len(entries)))
+	return entries, err
+}
+
+func TestPending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &counting{Store: memstore.New()}
+		require.NoError(t, holds.Pending(t.Context(), log, 2000))
+		time.Sleep(2 * time.Hour) // no worker polls them
+		_, page := ask(t, &bareLog{log}, "/", nil)
+		require.Contains(t, page, "<h1>Nothing needs a decision</h1>")
+		require.Contains(t, page, "2,000 pending")
+		require.NotContains(t, page, "warning")
+		require.Zero(t, log.read.Load(), "the overview only counts them")
+		for _, path := range []string{"/list?state=pending&target=bank/tenant-0017", "/job?id=transfer-17"} {
+			_, page = ask(t, &bareLog{log}, path, nil)
+			require.Regexp(t, `Reference.*po_17<.*Pending since.*00:00 UTC.*Next check.*01:00 UTC.*Overdue.*8 January`, page)
+			require.NotContains(t, page, `name="decision"`)
+		}
+	})
+}
+
+func TestTenants(t *testing.T) {
+	d := filled(t, 0)
+	require.NoError(t, holds.Outage(t.Context(), d.log, 2000))
+	_, page := ask(t, d, "/", nil)
+	require.Equal(t, 1, strings.Count(page, `class="group"`))
+	require.Contains(t, page, "1,000 targets")
+	for target, want := range map[string]string{"bank": "2,000", "bank/tenant-0017": "2", "bank/tenant-00*": "200"} {
+		_, page = ask(t, d, "/list?target="+target, nil)
+		require.Contains(t, page, "<h1>Bank: "+want+" requests on hold")
 	}
 }
 
@@ -223,7 +241,9 @@ func TestOtherSites(t *testing.T) {
 		return answer.Code
 	}
 	require.Equal(t, http.StatusForbidden, post("cross-site", "ada"))
-	require.Equal(t, http.StatusForbidden, post("same-origin", ""))
+	for _, user := range []string{"", " ", "\u200b", "ada\x1b[2J", "lookup"} {
+		require.Equal(t, http.StatusForbidden, post("same-origin", user), "%q", user)
+	}
 	for _, path := range []string{"/job?id=invoice-0", "/", "/list?target=bank", "/find?text=invoice", "/export"} {
 		answer := httptest.NewRecorder()
 		page.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
@@ -235,7 +255,7 @@ func TestOtherSites(t *testing.T) {
 	page.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/find?text=nordwind", nil))
 	require.Contains(t, answer.Body.String(), "0 jobs found", "and do not answer a search")
 	require.Equal(t, http.StatusOK, post("same-origin", "ada"))
-	s, err := explain.Read(t.Context(), d.log, "invoice-0")
+	s, err := explain.Find(t.Context(), d.log, "invoice-0")
 	require.NoError(t, err)
 	require.Equal(t, explain.Done, s.State())
 }

@@ -2,7 +2,6 @@ package console_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,9 +17,8 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -94,7 +92,7 @@ func TestDecideRiskOnLaterPage(t *testing.T) {
 		_, page := ask(t, w, "/list", nil)
 		status, page := ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry"))
 		require.Equal(t, http.StatusUnprocessableEntity, status)
-		require.Contains(t, page, "Bank does not detect duplicates")
+		require.Contains(t, page, "Bank is not known to detect duplicates")
 		_, page = ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry"))
 		require.Contains(t, page, "101 decisions saved</h1>")
 	})
@@ -110,33 +108,27 @@ func TestDecideSecondPage(t *testing.T) {
 	require.Contains(t, page, "110 decisions saved</h1>")
 }
 
-// A request that was to be marked as done is not sent instead.
-func TestRecoverResultChanged(t *testing.T) {
-	d, kind := filled(t, 1), recovery.Reconcile
-	d.plan = func(jobs []string) ([]recovery.Decision, error) {
-		return []recovery.Decision{{Request: receipt.Request{Job: jobs[0]}, Kind: kind}}, nil
+// unreliable is a log that fails for two jobs.
+type unreliable struct{ store.Store }
+
+func (u unreliable) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
+	if job == "invoice-5" || job == "invoice-10" {
+		return time.Time{}, store.ErrReadOnly
 	}
-	_, page := ask(t, d, "/plan", all(nil))
-	kind = recovery.Retry
-	_, page = ask(t, d, "/recover", formOf(page))
-	require.Contains(t, page, "0 of 1 request resolved")
-	require.Empty(t, d.recovered)
+	return u.Store.Append(ctx, job, after, events, x)
+}
+
+func TestDecideManyFails(t *testing.T) {
+	d := filled(t, 100)
+	d.log = unreliable{d.log}
+	_, body := ask(t, d, "/decide", all(url.Values{"decision": {"confirm"}, "why": {"on the statement"}}))
+	require.Contains(t, body, "18 decisions saved, 2 failed", "the title tells of the part that failed")
+	require.Contains(t, body, "may be saved all the same")
 }
 
 func TestDecideMany(t *testing.T) {
 	decision := url.Values{"decision": {"confirm"}, "why": {"on the statement"}}
 	d := filled(t, 100)
-	d.resolve = func(holds []string) []error {
-		errs := make([]error, len(holds))
-		errs[3], errs[4], errs[5] = engine.ErrNotHeld, io.ErrUnexpectedEOF, io.ErrUnexpectedEOF
-		return errs
-	}
-	_, body := ask(t, d, "/decide", all(decision))
-	require.Contains(t, body, "17 decisions saved, 1 not, 2 failed", "the title tells of the part that failed")
-	require.Contains(t, body, "They may be on hold for another reason")
-	require.Contains(t, body, "Some may be saved all the same")
-
-	d.resolve = nil
 	for missing, want := range map[string]string{"decision": "Choose what happened.", "why": "Say what you saw", "count": "Type that number"} {
 		form := all(decision)
 		form.Del(missing)
@@ -144,10 +136,10 @@ func TestDecideMany(t *testing.T) {
 		require.Equal(t, http.StatusUnprocessableEntity, status)
 		require.Contains(t, body, want)
 	}
-	_, body = ask(t, d, "/decide", all(decision))
+	_, body := ask(t, d, "/decide", all(decision))
 	require.Contains(t, body, "20 decisions saved</h1>")
 	_, body = ask(t, d, "/", nil)
-	require.Contains(t, body, "60 requests need a decision")
+	require.Contains(t, body, "40 requests need a decision")
 	status, body := ask(t, d, "/decide", all(decision))
 	require.Equal(t, http.StatusUnprocessableEntity, status)
 	require.Contains(t, body, "You saw 20 requests, and 0 are unchanged.")
@@ -163,34 +155,90 @@ func TestListForm(t *testing.T) {
 	require.Contains(t, page, "41 decisions saved</h1>")
 	_, page = ask(t, d, "/list?target=bank", nil)
 	require.Contains(t, page, "Bank: 19 requests on hold")
-	status, page := ask(t, d, "/plan", url.Values{"scope": {"selected"}, "target": {"bank"}})
+	status, page := ask(t, d, "/check", url.Values{"scope": {"selected"}, "target": {"bank"}})
 	require.Equal(t, http.StatusUnprocessableEntity, status)
 	require.Contains(t, page, "Select at least one request")
 }
 
-// A check that takes too long says what it has not asked.
-func TestPlanInTime(t *testing.T) {
+// A check needs no count and no reason. It leaves out the holds that need a decision.
+func TestCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := filled(t, 1000)
-		d.plan = func(jobs []string) (all []recovery.Decision, err error) {
-			time.Sleep(15 * time.Second)
-			for i, job := range jobs {
-				one := recovery.Decision{Kind: recovery.Kind(i % 3)}
-				one.Job = job
-				all = append(all, one)
-			}
-			return all, nil
+		d := filled(t, 10)
+		due := func() int {
+			entries, err := d.log.Due(t.Context(), 100, time.Hour, nil)
+			require.NoError(t, err)
+			return len(entries)
 		}
-		_, body := ask(t, d, "/plan", all(nil))
-		require.Contains(t, body, "128 requests checked")
-		require.Contains(t, body, "<b>72</b><span>Not asked</span>")
-		require.Contains(t, body, "Do this for 84 requests")
-		require.Equal(t, 84, strings.Count(body, `name="found"`)+strings.Count(body, `name="safe"`), "the form names them")
+		_, page := ask(t, d, "/job?id=order-2", nil)
+		_, page = ask(t, d, "/check", formOf(page))
+		require.Contains(t, page, "A running worker checks it")
+		require.Equal(t, 1, due())
+		_, page = ask(t, d, "/list", nil)
+		_, page = ask(t, d, "/check", formOf(page, "scope", "all", "count", "", "why", ""))
+		require.Contains(t, page, "8 checks requested, 2 not</h1>")
+		require.Equal(t, 8, due())
 	})
-	d := filled(t, 100)
-	d.plan = func([]string) ([]recovery.Decision, error) { return nil, errors.ErrUnsupported }
-	_, body := ask(t, d, "/plan", all(nil))
-	require.Contains(t, body, "Have 20 requests checked")
+}
+
+func TestCancel(t *testing.T) {
+	w, hold := losing(t)
+	for job, host := range map[string]interface{ Log() store.Store }{"with-worker": w, "without": &bareLog{w.Log()}} {
+		hold("bank", job, "sent")
+		for _, name := range []string{"unwanted", "late"} {
+			require.NoError(t, w.Enqueue(t.Context(), job, name, intent.POST("bank", "/", nil)))
+		}
+		_, page := ask(t, host, "/job?id="+job, nil)
+		require.NotContains(t, page, `value="cancel/sent"`)
+		require.Contains(t, page, `value="cancel/unwanted"`)
+		for _, c := range []struct {
+			decision, why string
+			want          int
+		}{
+			{"cancel/sent", "forged", http.StatusConflict},
+			{"cancel/unwanted", " ", http.StatusUnprocessableEntity},
+			{"cancel/unwanted", strings.Repeat("x", 257), http.StatusUnprocessableEntity},
+			{"cancel/unwanted", "the customer\r\nhas left", http.StatusSeeOther},
+			{"confirm", "on the statement", http.StatusSeeOther},
+		} {
+			status, _ := ask(t, host, "/decide", formOf(page, "decision", c.decision, "why", c.why))
+			require.Equal(t, c.want, status, c)
+		}
+		_, err := w.Receipt(t.Context(), job, "unwanted")
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
+
+		_, page = ask(t, host, "/job?id="+job, nil)
+		require.Contains(t, page, "ada canceled it: “the customer has left”")
+		require.Contains(t, page, `value="cancel/late"`)
+		hold("bank", job, "late") // while the operator types
+		status, page := ask(t, host, "/decide", formOf(page, "decision", "cancel/late"))
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, page, "too late to cancel")
+	}
+	_, page := ask(t, w, "/find?where=canceled", nil)
+	require.Contains(t, page, "2 canceled requests found")
+}
+
+// A request expires while the page is open.
+func TestRetryAfterExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, hold := losing(t)
+		in := intent.POST("bank", "/", nil)
+		in.Expires = time.Now().Add(time.Minute)
+		_, err := w.Do(t.Context(), "j", "pay", in)
+		require.Error(t, err)
+		_, page := ask(t, w, "/job?id=j", nil)
+		require.Contains(t, page, `value="retry"`)
+		time.Sleep(time.Hour)
+		status, page := ask(t, w, "/decide", formOf(page, "decision", "retry"))
+		require.Equal(t, http.StatusConflict, status)
+		require.NotContains(t, page, `value="retry"`)
+		_, page = ask(t, w, "/list", nil)
+		require.NotContains(t, page, `value="retry"`)
+		hold("bank", "other", "pay")
+		_, page = ask(t, w, "/list", nil)
+		_, page = ask(t, w, "/decide", formOf(page, "scope", "all", "decision", "retry"))
+		require.Contains(t, page, "1 decision saved, 1 not</h1>")
+	})
 }
 
 func TestDecideKeyExpiredMeanwhile(t *testing.T) {
@@ -212,25 +260,16 @@ func TestDecideKeyExpiredMeanwhile(t *testing.T) {
 	}
 }
 
-// A service without a lookup is not asked, even if its request is selected.
-func TestPlanNoLookup(t *testing.T) {
-	w, hold := losing(t)
-	hold("bank", "j", "pay")
-	_, page := ask(t, w, "/list", nil)
-	_, page = ask(t, w, "/plan", formOf(page, "scope", "selected", "hold", firstHold(page)))
-	require.Contains(t, page, "0 requests checked")
-	require.Contains(t, page, "<b>1</b><span>Not asked</span>")
-}
-
 // A selected request is held again while the operator types.
 func TestDecideSelectionChanged(t *testing.T) {
 	w, hold := losing(t)
 	hold("bank", "j", "pay")
 	_, page := ask(t, w, "/list", nil)
-	require.NoError(t, w.Resolve(t.Context(), firstHold(page), intentlog.Retry, "bob", "not there"))
+	require.NoError(t, w.Resolve(t.Context(), firstHold(page), intentlog.Resolution{Verdict: intentlog.Retry, By: "bob", Reason: "not there"}))
+	hold("bank", "j", "pay")
 	status, page := ask(t, w, "/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "confirm"))
 	require.Equal(t, http.StatusUnprocessableEntity, status)
-	require.Contains(t, page, "1 selected request has changed")
+	require.Contains(t, page, "You saw 1 request, and 0 are unchanged.")
 	require.Contains(t, page, "asked the service</textarea>")
 }
 

@@ -25,7 +25,7 @@ func TestFindDecisions(t *testing.T) {
 	require.NoError(t, err)
 	defer file.Close()
 	for _, log := range []store.Store{memstore.New(), file} {
-		d := &fakeWorker{log: log}
+		d := &bareLog{log: log}
 		require.NoError(t, holds.Fill(t.Context(), log, 251))
 		_, page := ask(t, d, "/job?id=order-2", nil)
 		ask(t, d, "/decide", formOf(page, "decision", "reject", "why", "not in the book"))

@@ -5,25 +5,33 @@
 //	err = t.Observe(w)
 //
 // Spans are named after the step and the target, such as "send bank". The span of a
-// repeated call or a recovery links to the call that recorded the action, even across
-// restarts. Spans and metrics contain no payloads.
+// repeated call, a recovery, a report or a cancellation links to the call that recorded the
+// action, even across restarts. Spans and metrics contain no payloads.
 //
 // [Tracer.Observe] adds gauges. Each kind of step also has a histogram:
 //
 //	intentlog.do.duration        calls for an action
 //	intentlog.recover.duration   recoveries of an open action
+//	intentlog.report.duration    reports of services, as from webhooks
+//	intentlog.cancel.duration    cancellations
 //	intentlog.send.duration      requests to services
 //	intentlog.lookup.duration    lookups
 //	intentlog.append.duration    appends to the log
 //
-// Their attributes are intentlog.target, intentlog.outcome (such as "confirmed",
-// "absent", "rejected", "held" or "unknown") and, after an error, error.type. The file
-// rules.yml has alerts for Prometheus.
+// Their attributes are intentlog.target, intentlog.outcome and, after an error, error.type. The
+// outcome of an action is confirmed, pending, held, rejected, expired, canceled or abandoned. It is
+// waiting if an earlier action of the job is open, and absent if there is no such action. One
+// request or lookup can also be unprocessed or in_flight. An append is stored or not_stored. Any
+// step can be unknown.
+//
+// Pending and canceled actions are no errors. The file rules.yml has alerts for Prometheus. None is
+// about pending actions: one that exceeds its contract's PendingLimit becomes a hold.
 package otelintentlog
 
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -68,6 +76,8 @@ func New(opts *Options) (*Tracer, error) {
 	for kind, what := range map[string]string{
 		"do":      "Duration of calls for an action.",
 		"recover": "Duration of recoveries of an open action.",
+		"report":  "Duration of recording the reports of services.",
+		"cancel":  "Duration of cancellations.",
 		"send":    "Duration of requests to other services.",
 		"lookup":  "Duration of lookups.",
 		"append":  "Duration of appends to the log.",
@@ -87,45 +97,50 @@ type startKey struct{}
 
 // Start implements [intentlog.Tracer].
 func (t *Tracer) Start(ctx context.Context, s intentlog.Step) context.Context {
-	name, kind := s.Kind, trace.SpanKindInternal
-	attributes := []attribute.KeyValue{attribute.Int("intentlog.events", s.Events)}
-	if s.Kind != "append" {
-		name += " " + s.Target
-		attributes = []attribute.KeyValue{attribute.String("intentlog.action", s.Action), attribute.String("intentlog.target", s.Target)}
-	}
-	if s.Kind == "send" || s.Kind == "lookup" {
+	kind := trace.SpanKindInternal
+	if callsService(s) {
 		kind = trace.SpanKindClient
 	}
-	ctx, _ = t.tracer.Start(ctx, name, trace.WithSpanKind(kind), trace.WithAttributes(attributes...))
+	ctx, _ = t.tracer.Start(ctx, spanName(s), trace.WithSpanKind(kind), trace.WithAttributes(spanAttributes(s)...))
 	return context.WithValue(ctx, startKey{}, time.Now())
+}
+
+func callsService(s intentlog.Step) bool { return s.Kind == "send" || s.Kind == "lookup" }
+
+func spanName(s intentlog.Step) string { return strings.TrimSpace(s.Kind + " " + s.Target) }
+
+func spanAttributes(s intentlog.Step) []attribute.KeyValue {
+	if s.Kind == "append" {
+		return []attribute.KeyValue{attribute.Int("intentlog.events", s.Events)}
+	}
+	return []attribute.KeyValue{attribute.String("intentlog.action", s.Action), attribute.String("intentlog.target", s.Target)}
 }
 
 // End implements [intentlog.Tracer].
 func (t *Tracer) End(ctx context.Context, s intentlog.Step, err error) {
-	outcome, failure := outcomeOf(s, err)
+	outcome, errorType := outcomeOf(s, err)
 	attributes := []attribute.KeyValue{attribute.String("intentlog.outcome", outcome)}
 	if s.Kind != "append" {
 		attributes = append(attributes, attribute.String("intentlog.target", s.Target))
 	}
-	if failure != "" {
-		attributes = append(attributes, attribute.String("error.type", failure))
+	if errorType != "" {
+		attributes = append(attributes, attribute.String("error.type", errorType))
 	}
 	if at, ok := ctx.Value(startKey{}).(time.Time); ok && t.durations[s.Kind] != nil {
 		t.durations[s.Kind].Record(ctx, time.Since(at).Seconds(), metric.WithAttributes(attributes...))
 	}
 	span := trace.SpanFromContext(ctx)
-	span.SetAttributes(attributes...)
-	if s.Kind == "recover" { // its action is known only now
-		span.SetName("recover " + s.Target)
-		span.SetAttributes(attribute.String("intentlog.action", s.Action))
-	}
+	span.SetName(spanName(s)) // some steps know their action and target only now
+	span.SetAttributes(append(attributes, spanAttributes(s)...)...)
 	if s.Attempt > 0 {
 		span.SetAttributes(attribute.Int("intentlog.attempt", int(s.Attempt)))
 	}
-	if failure != "" {
+	if errorType != "" {
 		span.SetStatus(codes.Error, err.Error())
 	}
-	if first := spanOf(s.First); s.Kind != "send" && s.Kind != "lookup" && first.IsValid() && first.SpanID() != span.SpanContext().SpanID() {
+	first := spanOf(s.First)
+	isLaterCall := first.IsValid() && first.SpanID() != span.SpanContext().SpanID()
+	if isLaterCall && !callsService(s) {
 		span.AddLink(trace.Link{SpanContext: first, Attributes: []attribute.KeyValue{attribute.String("intentlog.link", "first attempt")}})
 	}
 	span.End()

@@ -2,6 +2,7 @@ package otelintentlog_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/sdk/metric"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
@@ -102,6 +104,50 @@ func TestTracerLinksRetry(t *testing.T) {
 		require.NoError(t, err)
 	})
 	require.Equal(t, first.SpanContext.SpanID(), named(t, again, "do bank").Links[0].SpanContext.SpanID())
+}
+
+// payouts is a bank that accepts each request, and tells the result later.
+var payouts = intentlog.Target{
+	Contract: receipt.Contract{ParseObject: receipt.ByField("state", map[string]error{"paid": nil, "failed": receipt.ErrRejected})},
+	Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+		return &receipt.Receipt{Reference: "po_1"}, receipt.ErrPending
+	},
+}
+
+func TestOutcomes(t *testing.T) {
+	late := charge
+	late.Expires = time.Now().Add(-time.Minute)
+	spans := runWorker(t, filepath.Join(t.TempDir(), "intents.db"), payouts, nil, func(w *intentlog.Worker) {
+		ctx := t.Context() // the spans show the errors
+		_, _ = w.Do(ctx, "1", "pay", charge)
+		_, _ = w.Do(ctx, "1", "next", charge)
+		_ = w.Cancel(ctx, "1", "pay", "", "")
+		_ = w.Report(ctx, "1", "pay", []byte(`{"state":"paid"}`))
+		_ = w.Report(ctx, "1", "pay", []byte(`{"state":"failed"}`))
+		_, _ = w.Do(ctx, "2", "pay", late)
+		_ = w.Enqueue(ctx, "3", "pay", charge)
+		_ = w.Cancel(ctx, "3", "pay", "", "")
+	})
+	var got []string
+	for _, s := range spans {
+		attributes := attribute.NewSet(s.Attributes...)
+		outcome, _ := attributes.Value("intentlog.outcome")
+		errorType, isError := attributes.Value("error.type")
+		require.Equal(t, isError, s.Status.Code == codes.Error)
+		if s.Name != "append" {
+			got = append(got, fmt.Sprintf("%s: %s, error %q, %d links", s.Name, outcome.AsString(), errorType.AsString(), len(s.Links)))
+		}
+	}
+	require.Equal(t, []string{
+		`send bank: pending, error "", 0 links`,
+		`do bank: pending, error "", 0 links`,
+		`do bank: waiting, error "", 0 links`,
+		`cancel: unknown, error "too_late", 0 links`,
+		`report bank: confirmed, error "", 1 links`,
+		`report: unknown, error "contradicted", 0 links`,
+		`do bank: expired, error "expired", 0 links`,
+		`cancel bank: canceled, error "", 0 links`,
+	}, got)
 }
 
 func TestTracerWithoutProvider(t *testing.T) {

@@ -1,6 +1,7 @@
 package otelintentlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -10,52 +11,69 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// outcomes maps errors to the attributes intentlog.outcome and error.type. Normal
-// results of a lookup have no error.type.
+// outcomes maps errors to the attributes intentlog.outcome and error.type. Normal results have no
+// error.type. If an error matches several, the first counts.
 var outcomes = []struct {
-	err              error
-	outcome, failure string
+	err                error
+	outcome, errorType string
 }{
-	{receipt.ErrAbsent, "absent", ""},
-	{receipt.ErrInFlight, "in_flight", ""},
-	{receipt.ErrUnprocessed, "unprocessed", "unprocessed"},
-	{receipt.ErrRejected, "rejected", "rejected"},
 	{receipt.ErrConflict, "unknown", "conflict"},
+	{receipt.ErrPending, "pending", ""},
+	{receipt.ErrInFlight, "in_flight", ""},
+	{receipt.ErrRejected, "rejected", "rejected"},
+	{receipt.ErrUnprocessed, "unprocessed", "unprocessed"},
+	{receipt.ErrAbsent, "absent", ""},
+	{intent.ErrInvalid, "unprocessed", "invalid"},
 	{intentlog.ErrAbandoned, "abandoned", "abandoned"},
-	{intent.ErrInvalid, "absent", "invalid"},
-	{intentlog.ErrNoEffect, "rejected", "rejected"},
 	{intentlog.ErrMismatch, "unknown", "mismatch"},
-	{intentlog.ErrActionReused, "confirmed", "action_reused"},
+	{intentlog.ErrTooLate, "unknown", "too_late"},
+	{intentlog.ErrContradicted, "unknown", "contradicted"},
 	{intentlog.ErrJobDone, "unknown", "job_done"},
 	{intentlog.ErrJobDeleted, "unknown", "job_deleted"},
-	{context.Canceled, "unknown", "canceled"},
+	{context.Canceled, "unknown", "context_canceled"},
 	{context.DeadlineExceeded, "unknown", "timeout"},
 }
 
 // outcomeOf returns the intentlog.outcome and the error.type of a step.
-func outcomeOf(s intentlog.Step, err error) (outcome, failure string) {
-	if s.Kind == "append" {
-		switch {
-		case err == nil:
-			return "stored", ""
-		case errors.Is(err, store.ErrConflict):
-			return "not_stored", "not_stored"
-		}
-		return "unknown", "unknown"
-	}
-	if err == nil {
+func outcomeOf(s intentlog.Step, err error) (outcome, errorType string) {
+	pending, isPending := errors.AsType[*intentlog.PendingError](err)
+	held, isHeld := errors.AsType[*intentlog.HeldError](err)
+	rejected, isRejected := errors.AsType[*intentlog.RejectedError](err)
+	switch {
+	case s.Kind == "append":
+		return outcomeOfAppend(err)
+	case err == nil && s.Kind == "recover" && s.Attempt == 0: // the job had no open action
+		return "absent", ""
+	case err == nil:
 		return "confirmed", ""
-	}
-	if held := (*intentlog.HeldError)(nil); errors.As(err, &held) {
+	case isPending && pending.Waiting != "":
+		return "waiting", ""
+	case isHeld && held.Waiting != "":
+		return "waiting", string(held.Reason)
+	case isHeld:
 		return "held", string(held.Reason)
+	case isRejected:
+		reason := string(cmp.Or(rejected.Reason, receipt.ReasonRejected))
+		if rejected.Reason == receipt.ReasonCanceled || s.Kind == "cancel" { // as somebody wanted
+			return reason, ""
+		}
+		return reason, reason
 	}
 	for _, o := range outcomes {
 		if errors.Is(err, o.err) {
-			return o.outcome, o.failure
+			return o.outcome, o.errorType
 		}
 	}
-	if reason := receipt.Reason(""); errors.As(err, &reason) {
-		return "unknown", string(reason)
+	reason, _ := errors.AsType[receipt.Reason](err)
+	return "unknown", cmp.Or(string(reason), "_OTHER")
+}
+
+func outcomeOfAppend(err error) (outcome, errorType string) {
+	switch {
+	case err == nil:
+		return "stored", ""
+	case errors.Is(err, store.ErrConflict):
+		return "not_stored", "not_stored"
 	}
-	return "unknown", "_OTHER"
+	return "unknown", "unknown"
 }

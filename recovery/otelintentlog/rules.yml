@@ -1,4 +1,5 @@
-# Alerts for a program that uses intentlog, for Prometheus.
+# Alerts for a program that uses intentlog, for Prometheus. Pending actions alert nobody: one that
+# exceeds its contract's PendingLimit is held, with the reason overdue.
 groups:
   - name: intentlog
     rules:
@@ -9,14 +10,14 @@ groups:
           severity: ticket
         annotations:
           summary: "{{ $value }} actions of {{ $labels.intentlog_target }} are on hold: {{ $labels.intentlog_reason }}"
-          description: Their outcome is unknown. Decide in the console or with intentctl.
+          description: Nothing is sent for them for now. The console and intentctl show why, and take decisions.
       - alert: IntentlogStuck
         expr: max(intentlog_oldest_age_seconds) > 3600
         for: 5m
         labels:
           severity: ticket
         annotations:
-          summary: An action has been open for an hour
+          summary: An action has been held or in progress for an hour
           description: Is a worker running, and does the service respond?
       # Conflicts between replicas have the outcome not_stored. They are normal.
       - alert: IntentlogCannotAppend

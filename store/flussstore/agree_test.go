@@ -21,12 +21,12 @@ import (
 func TestScanAfterContendedDeletions(t *testing.T) {
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
-			m, a := newMemoryTable(1, 8, seed), &memoryArchive{list: map[int][]saved{}, filters: map[int]blockRef{}}
+			m := newMemoryCluster(Options{Retention: time.Hour}, 8, seed)
 			open := func() *Store {
-				st := m.open()
-				st.archive, st.every, st.blocks, st.runSize = a, 12, a, 3
-				st.retention, st.followers[0].span = time.Hour, time.Hour.Milliseconds()
-				st.indexer = func(h *store.History) (store.Index, error) { return indexAfter(h.Records[h.Events-1].Type), nil }
+				st := m.open(t)
+				st.SetCheckpointEvery(12)
+				st.SetRunSize(3)
+				st.SetIndexer(func(h *store.History) (store.Index, error) { return indexAfter(h.Records[h.Events-1].Type), nil })
 				return st
 			}
 			stores := make([]*Store, 4)
@@ -43,9 +43,9 @@ func TestScanAfterContendedDeletions(t *testing.T) {
 			}
 			wg.Wait()
 			m.arrive()
-			whole := open()
-			whole.archive, whole.blocks = nil, nil
-			want := finalState(t, whole)
+			fromStart := open()
+			fromStart.checkpoints.name = "none"
+			want := finalState(t, fromStart)
 			for _, st := range append(stores, open()) {
 				require.Equal(t, want, finalState(t, st), "seed %d", seed)
 			}

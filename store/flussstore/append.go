@@ -1,20 +1,23 @@
 package flussstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/store"
 )
 
 // Append implements [store.Store]. The first event must be a STARTED, or belong to the call
 // that wrote the job's last one. After an in-doubt append, a call must continue under a new
-// ID.
+// ID. The first append of a job returns [ErrNoCheckpoint] while checkpoints keep failing.
 func (s *Store) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	now, err := s.append(ctx, job, after, events, index)
 	if err != nil {
@@ -23,37 +26,39 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 	return now, nil
 }
 
-func (s *Store) append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (now time.Time, err error) {
-	if err := errors.Join(s.check(ctx), store.CheckAppend(job, after, events)); err != nil {
+func (s *Store) append(ctx context.Context, name string, after store.Head, events []store.Event, index store.Index) (now time.Time, err error) {
+	if err := cmp.Or(s.usable(ctx), store.CheckAppend(name, after, events)); err != nil {
 		return now, err
 	}
-	if _, weak := s.durabilityCheck.now(); weak != nil && len(events) > 0 {
-		return now, weak
+	if _, tooWeak := s.durability.current(); tooWeak != nil && len(events) > 0 {
+		return now, tooWeak
 	}
-	p := s.follower(job)
-	if err := s.use(ctx, p); err != nil {
+	b, k := s.bucketOf(name), keyOf(name)
+	if err := s.use(ctx, b); err != nil {
 		return now, err
 	}
-	j, err := s.find(ctx, job)
-	if err == nil && (len(events) == 0 || j.Events < after.Events || s.mayHaveExpired(p, &j)) {
-		j, now, err = s.current(ctx, job)
+	j, err := s.find(ctx, b, k)
+	needsBarrier := len(events) == 0 || j.Events < after.Events || s.mayHaveExpired(b, &j)
+	if err == nil && needsBarrier {
+		j, now, err = s.current(ctx, b, name)
 	}
 	if err == nil {
-		err = s.admit(ctx, job, j, after, events)
+		err = s.admit(ctx, name, j, after, events)
 	}
-	if len(events) == 0 || err != nil {
+	if err != nil || len(events) == 0 {
 		return now, err
 	}
-	own := &pending{index: index, first: -1}
-	if j.Events > 0 {
-		own.first = j.at[0]
+	if j.Events == 0 {
+		if err := s.requireCheckpoint(ctx, b); err != nil {
+			return now, err
+		}
 	}
-	return s.write(ctx, p, events, own)
+	return s.submit(ctx, b, &appendCall{events: slices.Clone(events), index: index, key: k, after: j.offsets})
 }
 
 // admit returns an error unless all events would count after the known state j of their job.
 func (s *Store) admit(ctx context.Context, name string, j job, after store.Head, events []store.Event) error {
-	if j.Last == "" && j.Events > 0 && j.Events == after.Events { // only the log has its events
+	if j.isSummary() && j.Events == after.Events { // only the log has the ID of its last event
 		h, err := s.history(ctx, name, &j)
 		if err != nil {
 			return err
@@ -65,10 +70,13 @@ func (s *Store) admit(ctx context.Context, name string, j job, after store.Head,
 	}
 	for i := range events {
 		e := &events[i]
-		if !j.counts(e) && len(events) == 1 && e.Type == store.ActionRequested { // of Worker.Enqueue
+		isEnqueue := len(events) == 1 && e.Type == store.ActionRequested
+		switch {
+		case rowOf(e).Size() > maxEventSize:
+			return fmt.Errorf("%w: event %d exceeds %d bytes", store.ErrTooLarge, i+1, maxEventSize)
+		case !j.counts(e) && isEnqueue:
 			return fmt.Errorf("%w: another call has claimed the job", store.ErrConflict)
-		}
-		if !j.counts(e) || i > 0 && e.Type == store.Started {
+		case !j.counts(e), i > 0 && e.Type == store.Started: // a part of such an append could count
 			return fmt.Errorf("event %q does not belong to the call that has claimed the job", e.EventID)
 		}
 		j.Events, j.claim = e.Step, claimOf(e.EventID)
@@ -76,70 +84,256 @@ func (s *Store) admit(ctx context.Context, name string, j job, after store.Head,
 	return nil
 }
 
-// pending is an append of this store that waits to be read back.
-type pending struct {
-	index store.Index
-	first int64 // offset of the job's first event; -1 for a new job
-
-	at       int64     // offset of the last event if it counts, or else -1
-	now      time.Time // commit time
-	replaced bool      // the events count for a later job with the same ID
-}
-
-var errReplaced = errors.New("job was deleted and started again during the append")
-
-// write appends events, reads them back, and returns their commit time. It returns
-// store.ErrConflict if they are void. The bucket must have been restored, because a checkpoint
-// that contains the events would hide them.
-func (s *Store) write(ctx context.Context, p *follower, events []store.Event, own *pending) (time.Time, error) {
-	last := events[len(events)-1].EventID
-	s.mu.Lock()
-	own.at, p.pending[last] = -1, own
-	s.mu.Unlock()
-	first, err := s.t.append(ctx, p.bucket, events)
-	end := first + int64(len(events))
-	if err == nil {
-		err = s.follow(ctx, p, end)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(p.pending, last)
-	switch p.synced = p.synced || err == nil; {
-	case err != nil:
-	case own.at != end-1:
-		err = store.ErrConflict
-	case own.replaced:
-		err = errReplaced
-	}
-	return own.now, err
-}
-
-// mark appends a row without a job, and returns its commit time.
-func (s *Store) mark(ctx context.Context, p *follower, typ, detail string) (time.Time, error) {
-	if err := s.follow(ctx, p, 0); err != nil {
-		return time.Time{}, err
-	}
-	e := store.Event{EventID: strings.ToLower(typ) + "/" + uuid.NewString(), Type: typ, EmittedAtMS: time.Now().UnixMilli(), Detail: detail}
-	return s.write(ctx, p, []store.Event{e}, &pending{})
-}
+// barrierType is the type of the rows that mark an end of the log. They have no job.
+const barrierType = "BARRIER"
 
 // barrier reads all records of a bucket that were acknowledged before the call, and returns
-// the log's time. It appends a barrier row, because a server may report an end that is too
-// low. An in-doubt barrier is harmless, so it is retried.
-func (s *Store) barrier(ctx context.Context, p *follower) (now time.Time, err error) {
-	began := time.Now()
-	for try := 1; ; try++ {
-		now, err = s.mark(ctx, p, barrierType, "")
-		switch {
-		case err == nil:
+// the log's time. It appends a row, because a server may report an end that is too low. An
+// in-doubt barrier is harmless, so it is retried.
+func (s *Store) barrier(ctx context.Context, b *bucket) (time.Time, error) {
+	for attempt, began := 1, time.Now(); ; attempt++ {
+		now, err := s.appendMark(ctx, b, barrierType, "")
+		if err == nil {
 			return now, nil
-		case try == 3 || time.Since(began) > s.timeout || ctx.Err() != nil || fatal(err):
-			return now, fmt.Errorf("barrier in bucket %d: %w", p.bucket, err)
+		}
+		outOfTime := ctx.Err() != nil || time.Since(began) >= s.timeout
+		if attempt == 3 || outOfTime || isAny(err, store.ErrLogRegressed, store.ErrClosed) {
+			return now, fmt.Errorf("barrier in bucket %d: %w", b.id, err)
 		}
 	}
 }
 
-// fatal reports whether an error lasts until the store is reopened.
-func fatal(err error) bool {
-	return errors.Is(err, store.ErrLogRegressed) || errors.Is(err, store.ErrClosed)
+// appendMark appends a row without a job, and returns its commit time.
+func (s *Store) appendMark(ctx context.Context, b *bucket, eventType, detail string) (time.Time, error) {
+	if err := s.follow(ctx, b, 0); err != nil {
+		return time.Time{}, err
+	}
+	id := strings.ToLower(eventType) + "/" + uuid.NewString()
+	return s.submit(ctx, b, &appendCall{events: []store.Event{{EventID: id, Type: eventType, EmittedAtMS: time.Now().UnixMilli(), Detail: detail}}})
+}
+
+// appendCall is an append on its way through the log. Concurrent calls share a batch.
+type appendCall struct {
+	events []store.Event
+	index  store.Index
+	key    key     // of the job
+	after  []int64 // the offsets of the job's earlier events
+
+	abandoned <-chan struct{} // closed when the caller has left
+	done      chan struct{}   // closed when outcome is final
+	sentAt    time.Time
+	term      int   // of the bucket's leader, at sentAt
+	outcome   error // Store.mu guards it while the call is in flight
+	commitMS  int64
+}
+
+func (c *appendCall) isMark() bool  { return c.events[0].JobID == "" }
+func (c *appendCall) isClaim() bool { return c.events[0].Type == store.Started }
+
+// needsCommitTime reports whether a lower bound of the commit time could do harm. After a job's
+// first append it only makes a key look older, and nothing depends on the time of the last. In
+// between, a claim or a hold starts a wait that must not end early.
+func (c *appendCall) needsCommitTime() bool {
+	return c.isMark() || len(c.after) > 0 && c.index.State != store.Ended
+}
+
+func (c *appendCall) isAbandoned() bool {
+	select {
+	case <-c.abandoned:
+		return true
+	default:
+		return false
+	}
+}
+
+func (c *appendCall) finish(outcome error) {
+	c.outcome = outcome
+	close(c.done)
+}
+
+// The outcomes of an append that is neither accepted nor refused.
+var (
+	errReplaced = errors.New("job was deleted and started again during the append")
+	errSkipped  = errors.New("store started over from a checkpoint during the append")
+)
+
+// submit queues an append, and returns its commit time. It returns store.ErrConflict if the events
+// are void, or would be.
+func (s *Store) submit(ctx context.Context, b *bucket, call *appendCall) (time.Time, error) {
+	call.abandoned, call.done = ctx.Done(), make(chan struct{})
+	s.mu.Lock()
+	s.becomeWriterLocked()
+	if !b.sending && !s.startLocked(func() { s.sendQueue(b) }) {
+		s.mu.Unlock()
+		return time.Time{}, store.ErrClosed
+	}
+	b.queue, b.sending = append(b.queue, call), true
+	s.mu.Unlock()
+	select {
+	case <-call.done:
+		return time.UnixMilli(call.commitMS), call.outcome
+	case <-ctx.Done():
+		return time.Time{}, ctx.Err()
+	}
+}
+
+// batchSize is the size of details at which a batch takes no more calls.
+const batchSize = 1 << 20
+
+// sendQueue sends the queue of a bucket, one batch at a time, until it is empty.
+func (s *Store) sendQueue(b *bucket) {
+	for {
+		s.mu.Lock()
+		b.queue = slices.DeleteFunc(b.queue, (*appendCall).isAbandoned)
+		n := 0
+		for size := 0; n < len(b.queue); n++ {
+			for i := range b.queue[n].events {
+				size += 256 + len(b.queue[n].events[i].Detail)
+			}
+			if size > batchSize && n > 0 {
+				break
+			}
+		}
+		calls := slices.Clone(b.queue[:n])
+		b.queue, b.sending = slices.Delete(b.queue, 0, n), n > 0
+		readFirst := s.mayHaveNewsLocked(b) && slices.ContainsFunc(calls, (*appendCall).isClaim)
+		s.mu.Unlock()
+		if n == 0 {
+			return
+		}
+
+		sent, err := s.prepare(s.background, b, calls, readFirst)
+		if err == nil && len(sent) > 0 {
+			err = s.send(s.background, b, sent)
+		}
+		if err != nil && s.background.Err() != nil {
+			err = store.ErrClosed
+		}
+		s.mu.Lock()
+		clear(b.inFlight)
+		for _, call := range sent {
+			if err != nil && s.sql != nil && !call.isMark() {
+				s.sql.expect(call)
+			}
+			call.finish(cmp.Or(err, call.outcome))
+		}
+		s.mu.Unlock()
+	}
+}
+
+// sharedFor is how long a sign of another writer counts.
+const sharedFor = time.Minute
+
+// mayHaveNewsLocked reports whether another writer is likely to have appended to a bucket since
+// the store last did. A wrong answer costs only a request, or some void rows.
+func (s *Store) mayHaveNewsLocked(b *bucket) bool {
+	otherWrote := b.clock.now().Sub(time.UnixMilli(b.foreignMS)) < sharedFor
+	otherRuns := time.Since(b.namedAt) < sharedFor || time.Since(s.heartbeats.unassignedAt) < sharedFor
+	return otherWrote || otherRuns || !b.readBackIsFresh()
+}
+
+// prepare returns the calls that are to be sent, and puts them in flight. It finishes those whose
+// job has changed, as after a redelivery, so that they leave no void rows. With an error it
+// returns all calls.
+func (s *Store) prepare(ctx context.Context, b *bucket, calls []*appendCall, readFirst bool) (toSend []*appendCall, err error) {
+	if readFirst {
+		if err := s.poll(ctx, b); err != nil {
+			return calls, err
+		}
+	}
+	keys := make([]key, len(calls))
+	for i, call := range calls {
+		keys[i] = call.key
+	}
+	if err := s.lockJobs(ctx, b, keys); err != nil {
+		return calls, err
+	}
+	defer s.mu.Unlock()
+	for _, call := range calls {
+		switch {
+		case call.isAbandoned(): // its events must not arrive later than store.Landing
+		case !call.isMark() && !slices.Equal(b.find(call.key).offsets, call.after):
+			call.finish(store.ErrConflict)
+		default:
+			call.sentAt, call.term = time.Now(), s.log.Term(b.id)
+			call.outcome = store.ErrConflict // until its last event counts
+			for i := range call.events {
+				b.inFlight[call.events[i].EventID] = call
+			}
+			toSend = append(toSend, call)
+		}
+	}
+	return toSend, nil
+}
+
+// send appends the events of the calls, and applies the log up to their end.
+func (s *Store) send(ctx context.Context, b *bucket, calls []*appendCall) error {
+	var rows []record.Row
+	for _, call := range calls {
+		for i := range call.events {
+			rows = append(rows, rowOf(&call.events[i]))
+		}
+	}
+	base, err := s.log.Append(ctx, b.id, rows)
+	if err != nil {
+		return storeError(err)
+	}
+	if !slices.ContainsFunc(calls, (*appendCall).needsCommitTime) {
+		s.applyUnread(ctx, b, calls, base)
+	}
+	if err := s.follow(ctx, b, base+int64(len(rows))); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.caughtUp = true
+	return nil
+}
+
+// maxEarly is how much too early the commit time of a job's first and last append may be.
+const maxEarly = time.Second
+
+// readBackIsFresh reports whether less than maxEarly has passed on the log's clock since the last
+// commit time that the store has read for an append of its own.
+func (b *bucket) readBackIsFresh() bool {
+	// The monotonic clock may stand still while the machine is suspended.
+	sentAt := b.readBack.sentAt
+	return time.Since(sentAt) < maxEarly && time.Since(sentAt.Round(0)) < maxEarly
+}
+
+// applyUnread applies an acknowledged batch without reading it back, if it directly follows the
+// known records. The same rule decides which of its events count. Their time is the last one that
+// was read: commit times never decrease under one leader, so that is a lower bound.
+func (s *Store) applyUnread(ctx context.Context, b *bucket, calls []*appendCall, base int64) {
+	s.mu.Lock()
+	isNext := b.restored && b.reading == nil && b.next == base
+	hasLowerBound := b.readBackIsFresh() && b.readBack.term == s.log.Term(b.id)
+	if !isNext || !hasLowerBound {
+		s.mu.Unlock()
+		return
+	}
+	b.reading, b.polledAt = make(chan struct{}), time.Now()
+	commitMS := b.readBack.commitMS
+	s.mu.Unlock()
+	var batch []logRecord
+	for _, call := range calls {
+		for _, e := range call.events {
+			batch = append(batch, logRecord{base + int64(len(batch)), store.Record{CommitMS: commitMS, Event: e}})
+		}
+	}
+	_ = s.apply(ctx, b, batch, true) // after an error, the batch is read like any other
+	s.endRead(b, nil)
+}
+
+// acceptLocked notes that the last event of a call counts for job j.
+func (s *Store) acceptLocked(b *bucket, call *appendCall, j *job) {
+	if len(call.after) > 0 && call.after[0] != j.offsets[0] {
+		call.outcome = errReplaced
+		return
+	}
+	call.outcome, call.commitMS = nil, j.lastMS
+	if s.sql != nil {
+		s.sql.add(j, call.index)
+	}
+	b.setIndex(call.key, j, call.index, s.clock.now())
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -20,17 +20,22 @@ import (
 func TestAppendErrors(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		events := call("job", store.Head{})
-		for code, want := range map[msg.Code]error{msg.RecordTooLarge: store.ErrTooLarge, msg.TableNotExist: store.ErrLogRegressed} {
-			fake.SetHook(on(msg.KeyProduceLog, flusstest.Refuse(code)))
+		for code, want := range map[wire.Code]error{wire.Code_RECORD_TOO_LARGE: store.ErrTooLarge, wire.Code_TABLE_NOT_EXIST: store.ErrLogRegressed} {
+			fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Refuse(code)))
 			_, err := st.Append(t.Context(), "job", store.Head{}, events, store.Index{})
 			require.ErrorIs(t, err, want)
 		}
+		fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Refuse(wire.Code_DISK_WRITE_LOCKED)))
+		soon, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := st.Append(soon, "job", store.Head{}, events, store.Index{})
+		require.ErrorContains(t, err, "DISK_WRITE_LOCKED", "a deadline doesn't hide the reason")
 		fake.SetHook(nil)
 		large := call("job", store.Head{}, make([]string, store.MaxEvents-1)...)
 		for i := range large {
 			large[i].Detail = strings.Repeat("x", store.MaxDetail)
 		}
-		_, err := st.Append(t.Context(), "job", store.Head{}, large, store.Index{})
+		_, err = st.Append(t.Context(), "job", store.Head{}, large, store.Index{})
 		require.ErrorIs(t, err, store.ErrTooLarge)
 		begin(t, st, "job")
 	})
@@ -40,7 +45,7 @@ func TestAppendErrors(t *testing.T) {
 func TestAppendWithoutClaim(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		head := begin(t, st, "job")
-		appends := fake.Count(msg.KeyProduceLog)
+		appends := fake.Count(wire.API_PRODUCE_LOG)
 		other := call("job", head, store.ActionConfirmed, store.Completed)
 		for i := range other {
 			other[i].Step--
@@ -51,7 +56,7 @@ func TestAppendWithoutClaim(t *testing.T) {
 			require.ErrorContains(t, err, "does not belong to the call", name)
 			require.NotErrorIs(t, err, store.ErrConflict, name)
 		}
-		require.Equal(t, appends, fake.Count(msg.KeyProduceLog))
+		require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG))
 	})
 }
 
@@ -59,14 +64,14 @@ func TestAppendInDoubt(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		begin(t, st, "job")
 		for _, arrives := range []bool{true, false} {
-			fake.SetHook(on(msg.KeyProduceLog, flusstest.Action{Skip: !arrives, BucketCode: msg.Code(4711)}))
-			before := fake.Count(msg.KeyProduceLog)
+			fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{Skip: !arrives, BucketCode: wire.Code(4711)}))
+			before := fake.Count(wire.API_PRODUCE_LOG)
 			h, err := st.View(t.Context(), "job")
 			require.NoError(t, err)
 			_, err = st.Append(t.Context(), "job", h.Head, call("job", h.Head, store.ActionConfirmed), store.Index{})
 			require.Error(t, err)
 			require.NotErrorIs(t, err, store.ErrConflict)
-			require.Equal(t, before+1, fake.Count(msg.KeyProduceLog))
+			require.Equal(t, before+1, fake.Count(wire.API_PRODUCE_LOG))
 			fake.SetHook(nil)
 			now, err := st.Load(t.Context(), "job")
 			require.NoError(t, err)
@@ -86,16 +91,16 @@ func TestAppendAfterLanding(t *testing.T) {
 			fake.Move(logPath, 0, leader)
 			fake.Move(logPath, 1, leader)
 		},
-		"no free disk": func(fake *flusstest.Fake, down bool) {
+		"too few replicas": func(fake *flusstest.Fake, down bool) {
 			fake.SetHook(nil)
 			if down {
-				fake.SetHook(on(msg.KeyProduceLog, flusstest.Refuse(msg.DiskWriteLocked)))
+				fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Refuse(wire.Code_NOT_ENOUGH_REPLICAS)))
 			}
 		},
 		"no response": func(fake *flusstest.Fake, down bool) {
 			fake.SetHook(nil)
 			if down {
-				fake.SetHook(on(msg.KeyProduceLog, flusstest.Action{DropRequest: true}))
+				fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{DropRequest: true}))
 			}
 		},
 	} {
@@ -107,9 +112,6 @@ func TestAppendAfterLanding(t *testing.T) {
 				defer cancel()
 				_, err := st.Append(ctx, "job", head, call("job", head), store.Index{})
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				if name == "no free disk" {
-					require.ErrorContains(t, err, msg.DiskWriteLocked.String())
-				}
 				time.Sleep(store.Landing)
 				fail(fake, false)
 				time.Sleep(time.Minute)
@@ -132,12 +134,12 @@ func TestAppendUnknownWriter(t *testing.T) {
 func TestLoadBarrierInDoubt(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		head := begin(t, st, "job")
-		fake.SetHook(once(msg.KeyProduceLog, flusstest.Action{BucketCode: msg.Code(4711)}))
+		fake.SetHook(once(wire.API_PRODUCE_LOG, flusstest.Action{BucketCode: wire.Code(4711)}))
 		h, err := st.Load(t.Context(), "job")
 		require.NoError(t, err)
 		require.Equal(t, head, h.Head)
 
-		fake.SetHook(on(msg.KeyProduceLog, flusstest.Action{DropResponse: true}))
+		fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{DropResponse: true}))
 		began := time.Now()
 		_, err = st.Load(t.Context(), "job")
 		require.Error(t, err)
@@ -150,7 +152,7 @@ func TestAppendBatching(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		begin(t, st, jobIn(0, 0))
 		fake.SetHook(func(flusstest.Request) flusstest.Action { return flusstest.Action{Delay: time.Millisecond} })
-		appends, reads := fake.Count(msg.KeyProduceLog), fake.Count(msg.KeyFetchLog)
+		appends, reads := fake.Count(wire.API_PRODUCE_LOG), fake.Count(wire.API_FETCH_LOG)
 		const callers, calls = 64, 10
 		done := make(chan struct{})
 		for i := range callers {
@@ -164,8 +166,8 @@ func TestAppendBatching(t *testing.T) {
 		for range callers {
 			<-done
 		}
-		require.Less(t, fake.Count(msg.KeyProduceLog)-appends, callers*calls/10)
-		require.Less(t, fake.Count(msg.KeyFetchLog)-reads, callers*calls/10)
+		require.Less(t, fake.Count(wire.API_PRODUCE_LOG)-appends, callers*calls/10)
+		require.Less(t, fake.Count(wire.API_FETCH_LOG)-reads, callers*calls/10)
 	})
 }
 
@@ -189,39 +191,6 @@ func TestEnqueueDuringRequest(t *testing.T) {
 	})
 }
 
-// The fetch is sent before the append is acknowledged.
-func TestAppendOneRoundTrip(t *testing.T) {
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
-		other := another(t, fake)
-		begin(t, st, jobIn(0, 0))
-		begin(t, other, jobIn(0, 1))
-		fake.SetHook(func(flusstest.Request) flusstest.Action { return flusstest.Action{Delay: time.Millisecond} })
-		began := time.Now()
-		_, err := st.Append(t.Context(), jobIn(0, 1), store.Head{}, call(jobIn(0, 1), store.Head{}), store.Index{})
-		require.ErrorIs(t, err, store.ErrConflict)
-		begin(t, st, jobIn(0, 2))
-		require.Equal(t, 2*time.Millisecond, time.Since(began))
-
-		for n, act := range []flusstest.Action{{DropResponse: true}, {Close: true}, flusstest.Refuse(msg.NotLeaderOrFollower)} {
-			fake.SetHook(once(msg.KeyFetchLog, act))
-			begin(t, st, jobIn(0, 3+n))
-		}
-	})
-}
-
-// Appends that wait behind a failing one also report why it fails.
-func TestAppendDeadlineWhileQueued(t *testing.T) {
-	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
-		fake.SetHook(on(msg.KeyProduceLog, flusstest.Refuse(msg.DiskWriteLocked)))
-		for range 3 {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			_, err := st.Append(ctx, "job", store.Head{}, call("job", store.Head{}), store.Index{})
-			require.ErrorContains(t, err, msg.DiskWriteLocked.String())
-		}
-	})
-}
-
 // The log can't refuse the events, but their writer must not act on the history that it knew.
 func TestAppendToReplacedJob(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
@@ -231,6 +200,7 @@ func TestAppendToReplacedJob(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, st.Delete(t.Context(), "job"))
 		finish(t, st, "job", begin(t, st, "job"))
+		fake.SetHook(once(wire.API_FETCH_LOG, flusstest.Refuse(wire.Code_AUTHORIZATION))) // it can't look first
 		_, err = other.Append(t.Context(), "job", h.Head, call("job", h.Head), store.Index{})
 		require.ErrorContains(t, err, "started again")
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -116,9 +116,9 @@ func TestDueTakeover(t *testing.T) {
 				grow(t, dead, 2000)
 				begin(t, dead, jobIn(1, 0))
 				require.NoError(t, dead.Checkpoint(t.Context()))
-				checkpoints := tableID(t, fake, checkpointPath)
+				checkpoints := fake.TableID(checkpointPath(fake))
 				fake.SetHook(func(r flusstest.Request) (act flusstest.Action) {
-					if m, ok := r.Message.(*msg.FetchLogRequest); ok && m.Tables[0].TableID == checkpoints {
+					if m, ok := r.Message.(*wire.FetchLogRequest); ok && m.Tables[0].GetTableId() == checkpoints {
 						act.Delay = tt.fetch
 					}
 					return act

@@ -2,144 +2,469 @@ package flussstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
+	"github.com/google/uuid"
+
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/store"
 )
 
-// checkpoint is the state of a bucket at an offset.
+// ErrNoCheckpoint reports that a new job was refused, because its bucket has had no checkpoint for
+// the length of the retention and writing one fails. Without a checkpoint, the log's TTL would
+// destroy open jobs. Jobs that have begun go on. The error wraps the reason and store.ErrReadOnly.
+var ErrNoCheckpoint = fmt.Errorf("%w for new jobs until a checkpoint can be written", store.ErrReadOnly)
+
+// checkpoint is the state of a bucket after a record. Each open job follows it as a gob value of its
+// own, because gob buffers a whole value.
 type checkpoint struct {
-	Version int
-	Log     int64 // the ID of the log's table
-	Buckets int
-	Next    int64 // offset of the first record that it doesn't cover
-
-	// The record before Next. If the log has a different one there, the checkpoint is invalid.
-	LastEvent string
-	LastMS    int64
-
-	Deleted int64
-	Ended   string // see appendEntry
-	Runs    []*run
-	Open    []openJob
+	Version   int
+	Last      anchor
+	DeletedMS int64
+	Ended     string // see appendSummary
+	Runs      []*run
+	OpenJobs  int
 }
 
+// checkpointVersion changes with the format, and with the rule that decides which events count.
+const checkpointVersion = 3
+
+// anchor identifies a record. A checkpoint is invalid if the log has another record at its offset.
+type anchor struct {
+	Next     int64 // the offset after the record; 0 if there is none
+	ID       key   // the hash of its event ID
+	CommitMS int64
+}
+
+func anchorOf(r *logRecord) anchor { return anchor{r.offset + 1, keyOf(r.EventID), r.CommitMS} }
+
 type openJob struct {
-	At      []int64
+	FirstMS int64
+	Offsets []int64
 	Records []store.Record
 }
 
-// checkpointVersion changes with the format, and with the rule that decides which events
-// count.
-const checkpointVersion = 2
-
-// archive stores checkpoints.
-type archive interface {
-	// latest calls use for the complete checkpoints of a bucket, newest first, until it
-	// returns true.
-	latest(ctx context.Context, bucket int, use func(content []byte) bool) error
-	// newest returns the Next of the newest complete checkpoint.
-	newest(ctx context.Context, bucket int) (next int64, err error)
-	// add writes a checkpoint.
-	add(ctx context.Context, bucket int, next int64, content []byte) error
-}
-
-// Checkpoint writes a checkpoint of each bucket that the store has read. Calling it is
-// optional: the store also writes checkpoints as the log grows.
-func (s *Store) Checkpoint(ctx context.Context) error {
-	err := s.check(ctx)
-	if err == nil {
-		err = s.each(func(p *follower) error { return s.save(ctx, p) })
-	}
-	if err != nil {
-		return fmt.Errorf("checkpoint: %w", err)
-	}
-	return nil
-}
-
-func (s *Store) save(ctx context.Context, p *follower) error {
-	_ = s.reindex(ctx, p) // a job that is not known to have ended is saved whole
+// save writes a checkpoint of a bucket.
+func (s *Store) save(ctx context.Context, b *bucket) error {
+	_ = s.reindex(ctx, b) // a job that is not known to have ended is saved as an open one
 	s.mu.Lock()
-	c := checkpoint{
-		Version: checkpointVersion, Log: s.id, Buckets: len(s.followers), Next: p.last.offset + 1, LastEvent: p.last.EventID, LastMS: p.last.CommitMS,
-		Deleted: p.deleted, Runs: p.cloneRuns(),
+	c := checkpoint{Version: checkpointVersion, Last: b.last, DeletedMS: b.deletedMS, Runs: cloneRuns(b.runs)}
+	ended := make([]byte, 0, summarySize*len(b.ended))
+	for k, sum := range b.ended {
+		ended = appendSummary(ended, k, sum)
 	}
-	ended := make([]byte, 0, 44*len(p.ended))
-	for k, sum := range p.ended {
-		ended = appendEntry(ended, k, sum)
-	}
-	c.Ended = string(ended)
-	open := make([]job, 0, len(p.open))
-	for _, j := range p.open {
+	open := make([]job, 0, len(b.open))
+	for _, j := range b.open {
 		open = append(open, *j)
 	}
 	s.mu.Unlock()
-	if c.LastEvent == "" {
-		return nil // no record was read yet
+	if c.Last.Next == 0 {
+		return nil
 	}
-	for i := range open {
-		h, err := s.history(ctx, open[i].records[0].JobID, &open[i])
-		if err != nil {
-			return err
-		}
-		c.Open = append(c.Open, openJob{open[i].at, h.Records})
-	}
+	c.Ended, c.OpenJobs = string(ended), len(open)
 	var content bytes.Buffer
-	if err := gob.NewEncoder(&content).Encode(&c); err != nil {
+	encoder := gob.NewEncoder(&content)
+	if err := encoder.Encode(&c); err != nil {
 		return err
 	}
-	if err := s.archive.add(ctx, p.bucket, c.Next, content.Bytes()); err != nil {
-		return fmt.Errorf("bucket %d: %w", p.bucket, err)
+	for _, j := range open {
+		if len(j.records) < len(j.offsets) { // it had ended, and the TTL will remove its first events
+			switch h, err := s.history(ctx, j.name(), &j); {
+			case err == nil:
+				j.records = h.Records
+				s.keepRecords(b, h.Records, j.offsets[0])
+			case !errors.Is(err, store.ErrCorrupt): // one damaged job must not endanger the others
+				return err
+			}
+		}
+		if err := encoder.Encode(openJob{j.firstMS, j.offsets, j.records}); err != nil {
+			return err
+		}
+	}
+	if err := s.writeCheckpoint(ctx, b, c.Last.Next, content.Bytes()); err != nil {
+		return fmt.Errorf("checkpoint of bucket %d: %w", b.id, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.saved, p.savedMS = max(p.saved, c.Next), c.LastMS
-	for _, o := range c.Open { // keep all events in memory, because the log's TTL may remove them
-		j := p.open[o.Records[0].JobID]
-		if j == nil || j.at[0] != o.At[0] {
-			continue
-		}
-		if since := len(j.at) - len(o.At); since >= 0 && since <= len(j.records) {
-			j.records = append(o.Records, j.records[len(j.records)-since:]...)
-		}
-	}
+	b.savedNext, b.savedMS = max(b.savedNext, c.Last.Next), c.Last.CommitMS
 	return nil
 }
 
-// checkpointEvery is the minimum number of records between two checkpoints.
-const checkpointEvery = 10_000
+// keepRecords completes the events in memory of the open job that begins at an offset.
+func (s *Store) keepRecords(b *bucket, records []store.Record, firstOffset int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if j := b.open[keyOf(records[0].JobID)]; j != nil && j.offsets[0] == firstOffset {
+		if missing := len(j.offsets) - len(j.records); missing <= len(records) {
+			j.records = slices.Concat(records[:missing], j.records)
+		}
+	}
+}
 
-// saveLaterLocked starts a checkpoint if one is due. A large checkpoint is written less often,
-// so that it adds at most about a fifth to the log's volume.
-func (s *Store) saveLaterLocked(p *follower) {
-	grown, size := p.next-p.saved, int64(40*len(p.ended)+1000*len(p.open))
-	if s.archive == nil || p.saving || s.closed.Load() || grown < max(s.every, size/100) {
+// saveIfGrownLocked starts a checkpoint if enough records have followed the last one. A large
+// checkpoint is written less often, so that it adds at most about a fifth to the log's volume.
+func (s *Store) saveIfGrownLocked(b *bucket) {
+	size := int64(summarySize*len(b.ended) + 1000*len(b.open))
+	interval := max(s.checkpointEvery, size/100)
+	isDue := b.next >= max(b.savedNext+interval, b.nextAttempt)
+	if !isDue || b.saving || !s.isWriter {
 		return
 	}
-	p.saving = true
-	saved := p.saved
-	s.tasks.Go(func() {
-		other, err := s.archive.newest(s.background, p.bucket)
-		if err == nil && (other <= saved+grown/2 || s.isBeyondEnd(p, other)) {
-			err = s.save(s.background, p)
-			other = 0
+	next := b.next
+	b.saving = s.startLocked(func() {
+		ctx := s.background
+		newest, err := s.newestCheckpoint(ctx, b)
+		end, _ := s.endOf(ctx, b, pollTimeout)
+		// A checkpoint beyond the end is of records that the log has lost.
+		anotherSuffices := next-interval/2 < newest && newest <= end
+		if err == nil && !anotherSuffices {
+			err = s.save(ctx, b)
 		}
-		if err != nil && !errors.Is(err, context.Canceled) {
-			s.log.WarnContext(s.background, "checkpoint not written", "bucket", p.bucket, "error", err)
-			other = saved + grown // delay the retry
+		if err != nil && ctx.Err() == nil {
+			s.logger.ErrorContext(ctx, "checkpoint not written", "bucket", b.id, "error", err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		p.saving, p.saved = false, max(p.saved, other)
+		b.saving, b.nextAttempt = false, next+interval
 	})
 }
 
-// isBeyondEnd reports whether a checkpoint covers more records than its bucket has. It is then
-// of an earlier log with this name, or of records that the log has lost.
-func (s *Store) isBeyondEnd(p *follower, next int64) bool {
-	end, err := s.t.end(s.background, p.bucket)
-	return err == nil && next > end
+// saveFinal writes a checkpoint of a bucket's end, unless the store has not used the bucket.
+func (s *Store) saveFinal(ctx context.Context, b *bucket) error {
+	s.mu.Lock()
+	used := b.restored
+	s.mu.Unlock()
+	if !used {
+		return nil
+	}
+	_ = s.poll(ctx, b) // an earlier checkpoint is better than none
+	s.mu.Lock()
+	saved := b.last.Next <= b.savedNext
+	s.mu.Unlock()
+	if saved {
+		return nil
+	}
+	return s.save(ctx, b)
+}
+
+// requireCheckpoint returns an error unless a bucket can take a new job. The TTL is three times the
+// retention, so the jobs that are open when it first refuses have twice the retention left.
+func (s *Store) requireCheckpoint(ctx context.Context, b *bucket) error {
+	if !s.expires {
+		return nil
+	}
+	s.mu.Lock()
+	caughtUp := b.caughtUp
+	s.mu.Unlock()
+	if !caughtUp {
+		if err := s.firstPoll(ctx, b); err != nil {
+			return err
+		}
+	}
+	if s.checkpointAge(b) < s.retention {
+		return nil
+	}
+	return s.renewCheckpoint(ctx, b, s.retention)
+}
+
+// checkpointAge returns the time since the last record of a bucket's checkpoint, or else since its
+// first record.
+func (s *Store) checkpointAge(b *bucket) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if b.savedMS == 0 {
+		return 0
+	}
+	return b.clock.now().Sub(time.UnixMilli(b.savedMS)).Abs() // the clock may have been set back
+}
+
+// renewCheckpoint writes a checkpoint of a bucket if the last one has reached an age. It returns
+// [ErrNoCheckpoint] if the log works but the checkpoint fails.
+func (s *Store) renewCheckpoint(ctx context.Context, b *bucket, age time.Duration) error {
+	if err := b.renewing.lock(ctx); err != nil {
+		return err
+	}
+	defer b.renewing.unlock()
+	if s.checkpointAge(b) < age {
+		return nil
+	}
+	if err := b.renewal.recent(); err != nil {
+		return err
+	}
+	if _, err := s.barrier(ctx, b); err != nil { // the checkpoint needs a record that expires late
+		return err
+	}
+	err := s.save(ctx, b)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	s.logger.ErrorContext(ctx, "checkpoint not written", "bucket", b.id, "error", err,
+		"new_jobs_refused_in", max(s.retention-s.checkpointAge(b), 0).Round(time.Second))
+	b.renewal = failure{fmt.Errorf("%w: %w", ErrNoCheckpoint, err), time.Now()}
+	return b.renewal.err
+}
+
+// restore loads the newest checkpoint that matches the log. If there is none, the log must still
+// have all records that the store hasn't applied.
+func (s *Store) restore(ctx context.Context, b *bucket) error {
+	limited, cancel := context.WithTimeout(ctx, s.timeout/2)
+	defer cancel()
+	adopted := false
+	var unchecked error // why a checkpoint could not be compared with the log
+	err := s.eachCheckpoint(limited, b, func(content []byte) (more bool) {
+		err := s.adopt(limited, b, content)
+		if adopted = err == nil; !adopted {
+			s.logger.WarnContext(ctx, "checkpoint skipped", "bucket", b.id, "error", err)
+			if !isAny(err, store.ErrCorrupt, store.ErrLogRegressed) {
+				unchecked = err
+			}
+		}
+		return !adopted
+	})
+	if !adopted {
+		unread := cmp.Or(err, unchecked)
+		switch start, err := s.log.Start(ctx, b.id); {
+		case err != nil:
+			return storeError(err)
+		case start > b.next && unread != nil:
+			return fmt.Errorf("bucket %d begins at offset %d, and its checkpoint can't be read: %w", b.id, start, unread)
+		case start > b.next:
+			return fmt.Errorf("%w: bucket %d begins at offset %d, and no checkpoint reaches it", store.ErrCorrupt, b.id, start)
+		case unread != nil:
+			s.logger.WarnContext(ctx, "checkpoints not read", "bucket", b.id, "error", unread)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.restored = true
+	return nil
+}
+
+// skipAhead loads a newer checkpoint if that saves reading much of the log.
+func (s *Store) skipAhead(ctx context.Context, b *bucket) {
+	s.mu.Lock()
+	appending, worthwhile := len(b.inFlight) > 0, b.next+s.checkpointEvery/2
+	s.mu.Unlock()
+	if appending { // the checkpoint could hide the outcome
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.timeout/2)
+	defer cancel()
+	if newest, err := s.newestCheckpoint(ctx, b); err != nil || newest < worthwhile {
+		return
+	}
+	_ = s.eachCheckpoint(ctx, b, func(content []byte) bool {
+		_ = s.adopt(ctx, b, content) // after an error, the log is read instead
+		return false
+	})
+}
+
+// adopt replaces the state of a bucket by a checkpoint, if that matches the log and is ahead. The
+// caller has set b.reading.
+func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
+	var c checkpoint
+	decoder := gob.NewDecoder(bytes.NewReader(content))
+	if err := decoder.Decode(&c); err != nil {
+		return fmt.Errorf("%w: %w", store.ErrCorrupt, err)
+	}
+	if c.Version != checkpointVersion {
+		return fmt.Errorf("%w: %d", store.ErrVersion, c.Version)
+	}
+	if c.Last.Next <= b.next {
+		return fmt.Errorf("%w: it ends at offset %d, which is not ahead", store.ErrCorrupt, c.Last.Next)
+	}
+	if err := s.checkAnchor(ctx, b, c.Last); err != nil {
+		return err
+	}
+	if err := s.loadFilters(ctx, b, c.Runs); err != nil {
+		return err
+	}
+	state := newJobs(s.retention)
+	state.ended, state.runs, state.deletedMS = maps.Collect(summariesIn(c.Ended)), c.Runs, c.DeletedMS
+	for range c.OpenJobs {
+		var o openJob
+		if err := decoder.Decode(&o); err != nil {
+			return fmt.Errorf("%w: %w", store.ErrCorrupt, err)
+		}
+		last := o.Records[len(o.Records)-1]
+		j := &job{
+			Head: store.Head{Events: last.Step, Last: last.EventID}, claim: claimOf(last.EventID),
+			firstMS: o.FirstMS, lastMS: last.CommitMS, offsets: o.Offsets, records: o.Records,
+		}
+		state.open[keyOf(last.JobID)] = j
+		state.markStale(j)
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, old := range b.open {
+		if j := state.open[k]; j != nil && j.lastOffset() == old.lastOffset() && !old.stale {
+			j.entry, j.lingers, j.needsLease, j.stale = old.entry, old.lingers, old.needsLease, false // keep its lease
+		}
+	}
+	for _, call := range b.inFlight {
+		if call.outcome != nil { // its events may count in the checkpoint
+			call.outcome = errSkipped
+		}
+	}
+	b.jobs, b.next, b.last = state, c.Last.Next, c.Last
+	b.savedNext, b.savedMS, b.foreignMS = c.Last.Next, c.Last.CommitMS, c.Last.CommitMS
+	s.clock.hear(c.Last.CommitMS)
+	b.clock.hear(c.Last.CommitMS)
+	return nil
+}
+
+// checkAnchor returns an error unless the log continues after the given record.
+func (s *Store) checkAnchor(ctx context.Context, b *bucket, want anchor) error {
+	switch end, err := s.endOf(ctx, b, s.timeout); {
+	case err != nil:
+		return err
+	case end < want.Next:
+		return fmt.Errorf("%w: the log ends at offset %d, the checkpoint at %d", store.ErrLogRegressed, end, want.Next)
+	}
+	var have anchor
+	err := s.read(ctx, b, want.Next-1, want.Next, func(batch []logRecord) error {
+		have = cmp.Or(have, anchorOf(&batch[0]))
+		return nil
+	})
+	if errors.Is(err, fluss.ErrExpired) {
+		if start, err := s.log.Start(ctx, b.id); err != nil || start == want.Next { // no later record is gone
+			return storeError(err)
+		}
+	}
+	if err == nil && (have.Next != want.Next || have.ID != want.ID) {
+		return fmt.Errorf("%w: the log has another record at offset %d than the checkpoint", store.ErrLogRegressed, want.Next-1)
+	}
+	return err
+}
+
+// checkpointsDescriptor defines the table of checkpoints. It has a row for each part of a
+// checkpoint, and the parts of several writers may be interleaved. A checkpoint has payloads, so
+// it expires like the log.
+func checkpointsDescriptor(log *fluss.TableInfo, logTTL time.Duration) fluss.Descriptor {
+	ttl := cmp.Or(logTTL, 7*24*time.Hour)
+	return appendOnlyTable(record.Schema{
+		{Name: "checkpoint", Kind: record.STRING}, // unique
+		{Name: "log_offset", Kind: record.BIGINT}, // of the first record that it doesn't cover
+		{Name: "part", Kind: record.INT},          // from 1
+		{Name: "parts", Kind: record.INT},
+		{Name: "first", Kind: record.BIGINT},    // the offset of part 1; -1 in part 1
+		{Name: "checksum", Kind: record.BIGINT}, // of all parts
+		{Name: "data", Kind: record.BYTES},
+	}, log.Buckets, replicasOf(log), fmt.Sprint(ttl.Milliseconds(), "ms"), "what workers start from")
+}
+
+// checkpointPart is a row of the table of checkpoints.
+type checkpointPart struct {
+	offset                             int64
+	id                                 string
+	next, part, parts, first, checksum int64
+	data                               string
+}
+
+const partSize = 1 << 20
+
+func (s *Store) writeCheckpoint(ctx context.Context, b *bucket, next int64, content []byte) error {
+	parts, sum := slices.Collect(slices.Chunk(content, partSize)), checksum(content)
+	return s.checkpoints.use(ctx, true, func(t table) error {
+		id, first := uuid.NewString(), int64(-1)
+		for i, data := range parts {
+			offset, err := t.Append(ctx, b.id, []record.Row{{
+				record.String(id), record.Bigint(next), record.Int(int32(i + 1)), record.Int(int32(len(parts))),
+				record.Bigint(first), record.Bigint(sum), record.Bytes(string(data)),
+			}})
+			if err != nil {
+				return err
+			}
+			if i == 0 {
+				first = offset
+			}
+		}
+		return nil
+	})
+}
+
+// newestCheckpoint returns the offset that the last complete checkpoint of a bucket reaches, or 0.
+func (s *Store) newestCheckpoint(ctx context.Context, b *bucket) (next int64, err error) {
+	err = s.eachLastPart(ctx, b, func(_ table, last checkpointPart) (bool, error) {
+		next = last.next
+		return false, nil
+	})
+	return next, err
+}
+
+// eachCheckpoint calls fn with the undamaged checkpoints of a bucket, newest first, until it
+// returns false.
+func (s *Store) eachCheckpoint(ctx context.Context, b *bucket, fn func(content []byte) (more bool)) error {
+	return s.eachLastPart(ctx, b, func(t table, last checkpointPart) (more bool, err error) {
+		var content []byte
+		if 0 <= last.first && last.first < last.offset {
+			content = make([]byte, 0, min(last.offset-last.first, max(last.parts, 0), 256)*partSize+int64(len(last.data)))
+			want := int64(1)
+			err = readParts(ctx, t, b, last.first, last.offset, func(p checkpointPart) {
+				if p.id == last.id && p.part == want {
+					content, want = append(content, p.data...), want+1
+				}
+			})
+		}
+		if content = append(content, last.data...); err != nil || checksum(content) != last.checksum {
+			return true, err
+		}
+		return fn(content), nil
+	})
+}
+
+// eachLastPart calls fn with the last part of each checkpoint, newest first, until it returns false
+// or an error.
+func (s *Store) eachLastPart(ctx context.Context, b *bucket, fn func(table, checkpointPart) (more bool, err error)) error {
+	err := s.checkpoints.use(ctx, false, func(t table) error {
+		start, err := t.Start(ctx, b.id)
+		if err != nil {
+			return err
+		}
+		end, err := t.End(ctx, b.id)
+		for offset, more := end-1, true; more && err == nil && offset >= start; offset-- {
+			var p checkpointPart
+			err = readParts(ctx, t, b, offset, offset+1, func(part checkpointPart) { p = part })
+			if err == nil && p.id != "" && p.part == p.parts {
+				more, err = fn(t, p)
+			}
+		}
+		return err
+	})
+	if errors.Is(err, store.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// readParts calls fn for the parts in [from, to). It leaves out damaged and expired ones.
+func readParts(ctx context.Context, t table, b *bucket, from, to int64, fn func(checkpointPart)) error {
+	err := t.Read(ctx, b.id, from, to, func(batch []fluss.Record) error {
+		for _, r := range batch {
+			if v := r.Row; r.Offset < to && !v.HasNull() {
+				fn(checkpointPart{r.Offset, v[0].Text, v[1].Number, v[2].Number, v[3].Number, v[4].Number, v[5].Number, v[6].Text})
+			}
+		}
+		return nil
+	})
+	if isAny(err, fluss.ErrCorrupt, fluss.ErrUnsupported, fluss.ErrExpired) {
+		return nil
+	}
+	return err
+}
+
+func checksum(content []byte) int64 {
+	sum := sha256.Sum256(content)
+	return int64(binary.BigEndian.Uint64(sum[:]))
 }

@@ -10,15 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
-	"github.com/intentlog/intentlog/internal/fluss/row"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
-
-var checkpointPath = msg.TablePath{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable + "_checkpoints"}
 
 // finish ends a job that begin has begun.
 func finish(t *testing.T, st store.Store, job string, head store.Head) {
@@ -43,16 +40,11 @@ func scan(t *testing.T, st store.Store) map[string][]store.Record {
 func leastOffset(fake *flusstest.Fake, bucket int32) *atomic.Int64 {
 	least := &atomic.Int64{}
 	least.Store(math.MaxInt64)
-	log := int64(-1)
+	log := fake.TableID(logPath)
 	fake.SetHook(func(r flusstest.Request) flusstest.Action {
-		switch m := r.Message.(type) {
-		case *msg.GetTableInfoRequest:
-			if m.Path == logPath {
-				return flusstest.Action{Edit: func(a msg.Message) { atomic.StoreInt64(&log, a.(*msg.GetTableInfoResponse).TableID) }}
-			}
-		case *msg.FetchLogRequest:
-			if b := m.Tables[0].Buckets[0]; m.Tables[0].TableID == atomic.LoadInt64(&log) && b.Bucket == bucket {
-				least.Store(min(least.Load(), b.Offset))
+		if m, ok := r.Message.(*wire.FetchLogRequest); ok && m.Tables[0].GetTableId() == log {
+			if b := m.Tables[0].Buckets[0]; b.GetBucket() == bucket {
+				least.Store(min(least.Load(), b.GetOffset()))
 			}
 		}
 		return flusstest.Action{}
@@ -99,20 +91,20 @@ func TestOpenPartialCheckpoint(t *testing.T) {
 		for n := range 4 {
 			job := jobIn(0, n)
 			events := call(job, store.Head{}, store.ComputeStarted)
-			events[1].Detail = strings.Repeat(fmt.Sprint(n), 200_000)
+			events[1].Detail = strings.Repeat(fmt.Sprint(n), 800_000)
 			_, err := st.Append(t.Context(), job, store.Head{}, events, store.Index{})
 			require.NoError(t, err)
 			if n == 1 {
 				require.NoError(t, st.Checkpoint(t.Context()))
 			}
 		}
-		before := len(fake.Batches(checkpointPath, 0))
+		before := len(fake.Batches(checkpointPath(fake), 0))
 		require.NoError(t, st.Checkpoint(t.Context()))
-		all := len(fake.Batches(checkpointPath, 0))
+		all := len(fake.Batches(checkpointPath(fake), 0))
 		require.Greater(t, all, before+3, "it has several parts")
 		want := scan(t, st)
 		for n := all; n >= 0; n-- {
-			fake.Truncate(checkpointPath, 0, int64(n))
+			fake.Truncate(checkpointPath(fake), 0, int64(n))
 			least := leastOffset(fake, 0)
 			fresh := another(t, fake)
 			_, err := fresh.View(t.Context(), jobIn(0, 0))
@@ -127,16 +119,15 @@ func TestOpenPartialCheckpoint(t *testing.T) {
 func TestOpenUnfitCheckpoint(t *testing.T) {
 	for name, corrupt := range map[string]func(t *testing.T, fake *flusstest.Fake){
 		"damaged": func(t *testing.T, fake *flusstest.Fake) {
-			c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-			defer c.Close()
-			table, err := c.Table(t.Context(), fluss.Path(checkpointPath))
+			c := clientOf(t, fake)
+			table, err := c.OpenTable(t.Context(), checkpointPath(fake))
 			require.NoError(t, err)
-			for _, v := range [][]row.Value{
-				{row.String("x"), row.Bigint(9), row.Int(1), row.Int(1), row.Bigint(-1), row.Bigint(0), row.Bigint(7), row.Bytes("junk")},
-				{row.String("x"), row.Bigint(9), row.Int(1), row.Int(1), row.Bigint(-1), row.Bigint(99), row.Bigint(7), row.Bytes("junk")},
-				make([]row.Value, 8),
+			for _, v := range []record.Row{
+				{record.String("x"), record.Bigint(9), record.Int(1), record.Int(1), record.Bigint(-1), record.Bigint(7), record.Bytes("junk")},
+				{record.String("x"), record.Bigint(9), record.Int(1), record.Int(1), record.Bigint(0), record.Bigint(7), record.Bytes("junk")},
+				make(record.Row, 7),
 			} {
-				_, err = table.Append(t.Context(), 0, v)
+				_, err = table.Append(t.Context(), 0, []record.Row{v})
 				require.NoError(t, err)
 			}
 		},
@@ -172,9 +163,8 @@ func TestOpenUnfitCheckpoint(t *testing.T) {
 				}
 				corrupt(t, fake)
 				have := scan(t, another(t, fake))
-				c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-				defer c.Close()
-				require.NoError(t, c.DropTable(t.Context(), fluss.Path(checkpointPath)))
+				c := clientOf(t, fake)
+				require.NoError(t, c.DropTable(t.Context(), checkpointPath(fake)))
 				require.Equal(t, scan(t, another(t, fake)), have, "as without any")
 				require.NotEmpty(t, have)
 			})
@@ -202,12 +192,12 @@ func TestCheckpointAutomatic(t *testing.T) {
 	})
 }
 
-// The checkpoint of an earlier, longer log doesn't keep the store from writing its own.
-func TestCheckpointAfterForeignOne(t *testing.T) {
+// The checkpoint of records that the log has lost doesn't keep the store from writing its own.
+func TestCheckpointAfterLostRecords(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, earlier *flussstore.Store) {
 		grow(t, earlier, 100)
 		require.NoError(t, earlier.Checkpoint(t.Context()))
-		drop(t, fake)
+		fake.Truncate(logPath, 1, 0)
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Buckets: 2, Dial: fake.Dial})
 		require.NoError(t, err)
 		defer st.Close()

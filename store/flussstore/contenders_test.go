@@ -17,9 +17,9 @@ import (
 
 // contenders is writers that want the same jobs, and what each of them was told.
 type contenders struct {
-	mu           sync.Mutex
-	appendResult []appendResult
-	stored       atomic.Int64
+	mu      sync.Mutex
+	results []appendResult
+	stored  atomic.Int64
 }
 
 type appendResult struct {
@@ -51,7 +51,7 @@ func (c *contenders) write(ctx context.Context, st *Store, calls int) {
 			}
 			_, err = st.Append(ctx, job, h.Head, events, store.Index{State: store.State((k + i) % 4)})
 			c.mu.Lock()
-			c.appendResult = append(c.appendResult, appendResult{events, err})
+			c.results = append(c.results, appendResult{events, err})
 			c.mu.Unlock()
 			if err == nil {
 				c.stored.Add(1)
@@ -70,25 +70,27 @@ func (c *contenders) verify(t *testing.T, one, two *Store) {
 	require.NoError(t, two.Scan(t.Context(), true, func(h store.History) error {
 		same, err := one.Load(t.Context(), h.Job)
 		require.NoError(t, err)
-		require.Equal(t, same.Records, h.Records)
+		require.Equal(t, same.Head, h.Head)
 		for i := range h.Records {
+			require.Equal(t, same.Records[i].Event, h.Records[i].Event)
+			require.InDelta(t, same.Records[i].CommitMS, h.Records[i].CommitMS, float64(maxEarly.Milliseconds()))
 			there[h.Records[i].EventID] = true
 		}
 		return nil
 	}))
-	for _, a := range c.appendResult {
+	for _, a := range c.results {
 		n := 0
 		for i := range a.events {
 			if there[a.events[i].EventID] {
 				n++
 			}
 		}
-		switch synced := n == len(a.events); {
-		case a.err == nil && !synced:
+		switch complete := n == len(a.events); {
+		case a.err == nil && !complete:
 			t.Errorf("of an acknowledged append there are %d of %d events: %v", n, len(a.events), a.events)
 		case errors.Is(a.err, store.ErrConflict) && n > 0:
 			t.Errorf("of a refused append there are %d of %d events: %v", n, len(a.events), a.events)
-		case n > 0 && !synced:
+		case n > 0 && !complete:
 			t.Errorf("of an append in doubt there are %d of %d events: %v", n, len(a.events), a.events)
 		}
 	}

@@ -30,7 +30,7 @@ func TestDDLOnFlink(t *testing.T) {
 	var tables [2][]string
 	for i, try := 0, 0; i < len(tables); try++ { // the tables are created by SQL, then by Go
 		database := fmt.Sprint("ddl_", try)
-		o := flussstore.Options{Database: database, Replicas: 1, Create: i == 1, Jobs: true}
+		o := flussstore.Options{Database: database, Replicas: 1, Create: i == 1, SQLTables: true}
 		run("CREATE DATABASE IF NOT EXISTS " + database + "; USE " + database + ";")
 		if i == 0 {
 			run(flussstore.DDL(&o))
@@ -38,7 +38,7 @@ func TestDDLOnFlink(t *testing.T) {
 		st, err := flussstore.Open(t.Context(), boot, &o)
 		if err == nil {
 			defer st.Close()
-			_, err = st.FillJobs(t.Context())
+			_, err = st.FillSQLTables(t.Context())
 		}
 		if err == nil {
 			var sink *flussstore.Projection
@@ -50,7 +50,7 @@ func TestDDLOnFlink(t *testing.T) {
 			continue
 		}
 		require.NoError(t, err)
-		for _, table := range []string{flussstore.DefaultTable, flussstore.ProjectionTable, flussstore.JobsTable} {
+		for _, table := range []string{flussstore.DefaultTable, "events_by_id", "jobs"} {
 			r := run("DESCRIBE " + table + "; SHOW CREATE TABLE " + table + ";")
 			lines := strings.Split(strings.ReplaceAll(r[1].Rows[0].Fields[0].(string), database, "DB"), "\n")
 			for n := range lines {
@@ -63,10 +63,14 @@ func TestDDLOnFlink(t *testing.T) {
 		events := call("ticket-1", store.Head{}, store.ActionRequested)
 		_, err = st.Append(t.Context(), "ticket-1", store.Head{}, events, store.Index{})
 		require.NoError(t, err)
-		const end = 3 // one row of the store's own comes first
-		trace, err := flinktest.ReadTrace(t.Context(), s, flussstore.DefaultTable, "ticket-1", end)
+		var got []any
+		_, err = s.Stream(t.Context(), "SELECT * FROM job_events WHERE step = 2", func(row flinktest.Row) bool {
+			got = row.Fields
+			return false
+		})
 		require.NoError(t, err)
-		require.Equal(t, events, trace.Events)
+		e := events[1]
+		require.Equal(t, []any{e.JobID, e.EventID, int64(e.Attempt), int64(e.Step), e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, e.Detail}, got)
 		i++
 	}
 	require.Equal(t, tables[0], tables[1])

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
@@ -17,75 +18,69 @@ import (
 // readers agree on the result, even if the row arrives late.
 const deletionType = "DELETED"
 
-// maxDeletions limits the tombstones of a row, to about 30 KB.
-const maxDeletions = 1000
+// maxTombstones limits a row to about 30 KB.
+const maxTombstones = 1000
 
 // tombstone identifies a job to delete.
 type tombstone struct {
-	key  key
-	last int64 // the offset of its last event
+	key        key
+	lastOffset int64
 }
 
-func encodeTombstones(list []tombstone) string {
-	var b []byte
-	for _, v := range list {
-		b = binary.AppendUvarint(append(b, v.key[:]...), uint64(v.last))
+func (s *Store) appendTombstones(ctx context.Context, b *bucket, list []tombstone) error {
+	if len(list) == 0 {
+		return nil
 	}
-	return base64.RawStdEncoding.EncodeToString(b)
+	var data []byte
+	for _, t := range list {
+		data = binary.AppendUvarint(append(data, t.key[:]...), uint64(t.lastOffset))
+	}
+	_, err := s.appendMark(ctx, b, deletionType, base64.RawStdEncoding.EncodeToString(data))
+	return err
 }
 
 // decodeTombstones decodes a list of tombstones, up to the first damaged one.
 func decodeTombstones(text string) (list []tombstone) {
-	b, _ := base64.RawStdEncoding.DecodeString(text)
-	for len(b) > len(key{}) {
-		v := tombstone{key: key(b)}
-		last, n := binary.Uvarint(b[len(v.key):])
-		if n <= 0 {
+	data, _ := base64.RawStdEncoding.DecodeString(text)
+	for len(data) > len(key{}) {
+		offset, size := binary.Uvarint(data[len(key{}):])
+		if size <= 0 {
 			break
 		}
-		v.last, b = int64(last), b[len(v.key)+n:]
-		list = append(list, v)
+		list, data = append(list, tombstone{key(data), int64(offset)}), data[len(key{})+size:]
 	}
 	return list
 }
 
 // remove applies a deletion row.
-func (m *jobs) remove(detail string) {
-	var open map[key]string // rarely needed
-	for _, v := range decodeTombstones(detail) {
-		if sum, ok := m.ended[v.key]; ok {
-			if j := sum.job(); j.lastOffset() == v.last {
-				delete(m.ended, v.key)
-				m.deleted = max(m.deleted, j.lastMS)
-			}
+func (m *jobs) remove(r *logRecord) {
+	for _, t := range decodeTombstones(r.Detail) {
+		j := m.find(t.key)
+		if j.Events == 0 || j.lastOffset() != t.lastOffset {
 			continue
 		}
-		if open == nil {
-			open = make(map[key]string, len(m.open))
-			for name := range m.open {
-				open[keyOf(name)] = name
-			}
-		}
-		if j := m.open[open[v.key]]; j != nil && j.lastOffset() == v.last {
-			j.stale = false
-			delete(m.open, open[v.key])
-			m.deleted = max(m.deleted, j.lastMS)
-		}
+		delete(m.open, t.key)
+		delete(m.ended, t.key)
+		latestMS := min(j.lastMS+maxEarly.Milliseconds(), r.CommitMS) // lastMS may be a lower bound
+		m.deletedMS = max(m.deletedMS, j.lastMS, latestMS)
 	}
 }
 
 // Delete implements [store.Store]. It hides the events of the jobs from all readers.
 // They stay in the table until its TTL removes them.
-func (s *Store) Delete(ctx context.Context, names ...string) error {
-	err := s.check(ctx)
+func (s *Store) Delete(ctx context.Context, jobs ...string) error {
+	err := s.usable(ctx)
 	if err == nil {
-		err = s.each(func(p *follower) error {
-			mine := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return s.follower(name) != p })
+		err = s.eachBucket(func(b *bucket) error {
+			names := slices.DeleteFunc(slices.Clone(jobs), func(name string) bool { return s.bucketOf(name) != b })
 			var errs []error
-			for some := range slices.Chunk(mine, maxDeletions) {
-				active, err := s.deleteFrom(ctx, p, some)
-				if errs = append(append(errs, active...), err); err != nil {
-					break
+			for chunk := range slices.Chunk(names, maxTombstones) {
+				kept, err := s.deleteFrom(ctx, b, chunk, (*job).hasEnded)
+				if err != nil {
+					return err
+				}
+				for _, name := range kept {
+					errs = append(errs, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
 				}
 			}
 			return errors.Join(errs...)
@@ -97,52 +92,58 @@ func (s *Store) Delete(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// deleteFrom deletes jobs of a bucket. It returns an error in active for each open one.
-func (s *Store) deleteFrom(ctx context.Context, p *follower, names []string) (active []error, err error) {
-	if _, err := s.barrier(ctx, p); err != nil {
+// Purge implements [store.Purger]. Like Delete, it only hides the events.
+func (s *Store) Purge(ctx context.Context, name string) error {
+	var kept []string
+	err := s.usable(ctx)
+	if err == nil {
+		kept, err = s.deleteFrom(ctx, s.bucketOf(name), []string{name}, func(j *job) bool { return j.Events > 0 })
+	}
+	if err == nil && len(kept) > 0 { // it has got another event meanwhile
+		err = store.ErrConflict
+	}
+	if err != nil {
+		return fmt.Errorf("purge job %q: %w", name, err)
+	}
+	return nil
+}
+
+// deleteFrom deletes the named jobs of a bucket that are deletable, and returns those that it has kept.
+func (s *Store) deleteFrom(ctx context.Context, b *bucket, names []string, deletable func(*job) bool) (kept []string, err error) {
+	if _, err := s.barrier(ctx, b); err != nil {
 		return nil, err
 	}
-	if err := s.reindex(ctx, p); err != nil {
+	if err := s.reindex(ctx, b); err != nil {
+		return nil, err
+	}
+	keys := make([]key, len(names))
+	for i, name := range names {
+		keys[i] = keyOf(name)
+	}
+	if err := s.lockJobs(ctx, b, keys); err != nil {
 		return nil, err
 	}
 	var list []tombstone
-	firsts := map[string]int64{}
-	if err := s.lock(ctx, p, names...); err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		switch j := p.find(name); {
-		case j.Events == 0:
-		case !j.hasEnded():
-			active = append(active, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
-		default:
-			firsts[name] = j.at[0]
-			list = append(list, tombstone{keyOf(name), j.lastOffset()})
+	before := make([]job, len(keys))
+	for i, k := range keys {
+		if before[i] = b.find(k); deletable(&before[i]) {
+			list = append(list, tombstone{k, before[i].lastOffset()})
 		}
 	}
 	s.mu.Unlock()
-	err = s.writeDeletion(ctx, p, list)
-	if err == nil {
-		err = s.lock(ctx, p, names...)
+	if err := s.appendTombstones(ctx, b, list); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return active, err
+	if err := s.lockJobs(ctx, b, keys); err != nil {
+		return nil, err
 	}
 	defer s.mu.Unlock()
-	for name, first := range firsts {
-		if j := p.find(name); j.Events > 0 && j.at[0] == first { // the job has a new event
-			active = append(active, fmt.Errorf("job %q: %w", name, store.ErrJobActive))
+	for i, k := range keys { // a job that had ended may have got a new event before its tombstone
+		if j := b.find(k); j.Events > 0 && before[i].Events > 0 && j.offsets[0] == before[i].offsets[0] {
+			kept = append(kept, names[i])
 		}
 	}
-	return active, nil
-}
-
-func (s *Store) writeDeletion(ctx context.Context, p *follower, list []tombstone) error {
-	if len(list) == 0 {
-		return nil
-	}
-	_, err := s.mark(ctx, p, deletionType, encodeTombstones(list))
-	return err
+	return kept, nil
 }
 
 // Expire implements [store.Store]. It deletes up to 1,000 jobs of each bucket, and skips
@@ -151,81 +152,122 @@ func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	if s.retention > 0 && age > s.retention {
 		return 0, fmt.Errorf("expire: the log keeps jobs for %v, not %v: see Options.Retention", s.retention, age)
 	}
-	if err := s.check(ctx); err != nil {
+	if err := s.usable(ctx); err != nil {
 		return 0, fmt.Errorf("expire: %w", err)
 	}
-	counts := make([]int, len(s.followers))
-	err := s.each(func(p *follower) error {
-		if s.leftToOthers(ctx, p) {
+	var deleted atomic.Int64
+	err := s.eachBucket(func(b *bucket) error {
+		if s.isLeftToOthers(ctx, b) {
 			return nil
 		}
-		if err := errors.Join(s.poll(ctx, p), s.reindex(ctx, p)); err != nil {
+		if err := s.refresh(ctx, b); err != nil {
 			return err
 		}
-		list, err := s.olderThan(ctx, p, age)
+		list, err := s.olderThan(ctx, b, age)
 		if err == nil {
-			err = s.writeDeletion(ctx, p, list)
+			err = s.appendTombstones(ctx, b, list)
 		}
 		if err == nil {
-			counts[p.bucket] = len(list)
+			deleted.Add(int64(len(list)))
 		}
 		return err
 	})
-	n := 0
-	for _, c := range counts {
-		n += c
-	}
 	if err != nil {
-		return n, fmt.Errorf("expire: %w", err)
+		err = fmt.Errorf("expire: %w", err)
 	}
-	return n, nil
+	return int(deleted.Load()), err
 }
 
-// olderThan returns up to maxDeletions jobs of a bucket that ended more than age ago. A barrier
-// confirms the time, because the estimate stays ahead after a server's clock is set back.
-func (s *Store) olderThan(ctx context.Context, p *follower, age time.Duration) ([]tombstone, error) {
-	estimate := s.now(p)
-	list, err := s.endedBefore(ctx, p, estimate.Add(-age).UnixMilli())
+// olderThan returns some jobs of a bucket that ended more than age ago. A barrier confirms the time,
+// because the estimate stays ahead after a server's clock is set back.
+func (s *Store) olderThan(ctx context.Context, b *bucket, age time.Duration) ([]tombstone, error) {
+	estimate := s.now(b)
+	list, err := s.endedBefore(ctx, b, estimate.Add(-age).UnixMilli())
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
-	now, err := s.barrier(ctx, p)
+	now, err := s.barrier(ctx, b)
 	if err != nil {
 		return nil, err
 	}
 	if now.Before(estimate) {
-		return s.endedBefore(ctx, p, now.Add(-age).UnixMilli())
+		return s.endedBefore(ctx, b, now.Add(-age).UnixMilli())
 	}
 	return list, nil
 }
 
-// endedBefore returns up to maxDeletions jobs of a bucket that ended before a time.
-func (s *Store) endedBefore(ctx context.Context, p *follower, ms int64) (list []tombstone, err error) {
-	add := func(k key, sum summary) bool {
-		if sum.lastMS() < ms && len(list) < maxDeletions {
-			j := sum.job()
-			list = append(list, tombstone{k, j.lastOffset()})
+// endedBefore returns up to maxTombstones jobs of a bucket that ended before a time.
+func (s *Store) endedBefore(ctx context.Context, b *bucket, ms int64) (list []tombstone, err error) {
+	consider := func(k key, sum summary) (more bool) {
+		if sum.lastMS() < ms && len(list) < maxTombstones {
+			list = append(list, tombstone{k, sum.job().lastOffset()})
 		}
-		return len(list) < maxDeletions
+		return len(list) < maxTombstones
 	}
 	s.mu.Lock()
-	for k, sum := range p.ended {
-		if !add(k, sum) {
-			break
+	for k, sum := range b.ended {
+		consider(k, sum)
+	}
+	for k, j := range b.open {
+		if j.lingers {
+			consider(k, j.summary())
 		}
 	}
-	for name, j := range p.open {
-		if j.over {
-			add(keyOf(name), j.summary())
-		}
-	}
-	var old []*run
-	for _, r := range p.runs {
-		if r.OldestMS < ms {
-			old = append(old, r.clone())
-		}
-	}
+	runs := cloneRuns(slices.DeleteFunc(slices.Clone(b.runs), func(r *run) bool { return r.OldestMS >= ms }))
 	s.mu.Unlock()
-	err = s.walk(ctx, p, old, add)
+	err = s.walkRuns(ctx, b, runs, consider)
 	return list, err
+}
+
+// CheckRetention returns [ErrUnfit] unless d is zero or the retention of the log.
+// intentlog.Open calls it with the worker's Retention.
+func (s *Store) CheckRetention(d time.Duration) error {
+	if _, err := retentionOf(s.log.Info(), d); err != nil {
+		return fmt.Errorf("%w: the worker's Retention must be zero or that of flussstore.Options", err)
+	}
+	return nil
+}
+
+// isPastRetention reports whether the last event of a job is older than the retention.
+func (s *Store) isPastRetention(j *job, now time.Time) bool {
+	return s.retention > 0 && j.Events > 0 && j.lastMS < now.Add(-s.retention).UnixMilli()
+}
+
+// mayHaveExpired is like hasExpired, but makes no request.
+func (s *Store) mayHaveExpired(b *bucket, j *job) bool {
+	return (j.stale || j.hasEnded()) && s.isPastRetention(j, s.now(b))
+}
+
+// hasExpired reports whether a job ended more than the retention before now.
+func (s *Store) hasExpired(ctx context.Context, j *job, now time.Time) (bool, error) {
+	if old := s.isPastRetention(j, now); !old || !j.stale {
+		return old && j.hasEnded(), nil
+	}
+	h, err := s.history(ctx, j.name(), j)
+	return err == nil && s.indexOf(ctx, j, &h).State == store.Ended, err
+}
+
+// maintain keeps the table's TTL from damaging jobs, until the store is closed. Four times in each
+// retention it renews the checkpoints, and deletes the jobs that have expired. The first time comes
+// soon, because most processes live much shorter than the retention.
+func (s *Store) maintain() {
+	ctx := s.background
+	for pause := 10 * time.Second; sleep(ctx, min(pause, s.retention/4)); {
+		err := s.eachBucket(func(b *bucket) error {
+			if err := s.poll(ctx, b); err != nil {
+				return err
+			}
+			return s.renewCheckpoint(ctx, b, s.retention/8)
+		})
+		for deleted := 1; deleted > 0; {
+			var expireErr error
+			deleted, expireErr = s.Expire(ctx, s.retention)
+			err = errors.Join(err, expireErr)
+		}
+		pause = s.retention / 4
+		if err != nil && !s.closed.Load() {
+			s.logger.WarnContext(ctx, "log not maintained", "error", err)
+			pause = time.Minute
+		}
+	}
 }

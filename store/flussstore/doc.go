@@ -4,8 +4,8 @@
 //
 // A Fluss table can't refuse an append, so the order of the log resolves conflicts. An event
 // counts if it has the next step of its job, and is a STARTED or belongs to the call of the last
-// STARTED that counts. All other events are void. A [Store] follows the buckets that it uses, and
-// an append returns once the store has read it back.
+// STARTED that counts. All other rows are void. A [Store] follows the buckets that it uses, and
+// an append returns once the store knows all rows before it.
 //
 // A store starts from the last checkpoint of each bucket, which any store may have written. It
 // keeps the events of open jobs in memory, and reads those of ended jobs on demand.

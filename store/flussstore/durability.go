@@ -1,16 +1,15 @@
 package flussstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -48,107 +47,101 @@ func (d Durability) String() string {
 // meets returns an error for each requirement that d doesn't meet.
 func (d Durability) meets(want Durability) error {
 	var missing []error
-	need := func(wanted, met bool, what string, have, want any) {
-		if wanted && !met {
+	need := func(ok bool, what string, have, want any) {
+		if !ok {
 			missing = append(missing, fmt.Errorf("%s: %v, required %v", what, have, want))
 		}
 	}
-	need(true, d.Replicas >= want.Replicas, "replicas", d.Replicas, want.Replicas)
-	need(true, d.MinISR >= want.MinISR, "in-sync replicas at least", d.MinISR, want.MinISR)
-	need(want.CheckpointEvery > 0, d.CheckpointEvery <= want.CheckpointEvery, "time between checkpoints", d.CheckpointEvery, want.CheckpointEvery)
-	need(want.FlushEvery > 0, d.FlushEvery > 0 && d.FlushEvery <= want.FlushEvery, "records between flushes (0 is never)", d.FlushEvery, want.FlushEvery)
-	need(want.MinISR > 1 || want.CheckpointEvery > 0 || want.FlushEvery > 0 || want.Verified, d.Verified, "settings read from the cluster", d.Verified, true)
+	need(d.Replicas >= want.Replicas, "replicas", d.Replicas, want.Replicas)
+	need(d.MinISR >= want.MinISR, "in-sync replicas at least", d.MinISR, want.MinISR)
+	if want.CheckpointEvery > 0 {
+		need(d.CheckpointEvery <= want.CheckpointEvery, "time between checkpoints", d.CheckpointEvery, want.CheckpointEvery)
+	}
+	if want.FlushEvery > 0 {
+		need(d.FlushEvery > 0 && d.FlushEvery <= want.FlushEvery, "records between flushes (0 is never)", d.FlushEvery, want.FlushEvery)
+	}
+	wantsSettings := want.MinISR > 1 || want.CheckpointEvery > 0 || want.FlushEvery > 0
+	if wantsSettings || want.Verified {
+		need(d.Verified, "settings read from the cluster", d.Verified, true)
+	}
 	return errors.Join(missing...)
+}
+
+// Durability returns the cluster's durability. With Options.Require, the store updates it
+// about once a minute.
+func (s *Store) Durability() Durability {
+	d, _ := s.durability.current()
+	return d
 }
 
 // durabilityCheck tracks the cluster's durability, which an operator can change at any time.
 type durabilityCheck struct {
-	settings func(context.Context) ([][]fluss.ClusterConfig, error)
-	replicas int
-	want     Durability
+	table table
+	want  Durability
 
-	mu      sync.Mutex
-	have    Durability
-	checked time.Time
-	broken  error // set while have is less than want
+	mu        sync.Mutex
+	have      Durability
+	checkedAt time.Time
+	tooWeak   error // set while have is less than want
 }
 
 // recheckInterval is how often heartbeats read the settings again.
 const recheckInterval = time.Minute
 
-// check reads the settings. If that fails, it keeps the previous ones, or assumes the
-// defaults.
-func (p *durabilityCheck) check(ctx context.Context) error {
-	servers, err := p.settings(ctx)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if first := p.checked.IsZero(); first || err == nil {
-		p.have, p.broken = durability(p.replicas, servers), nil
-		if missing := p.have.meets(p.want); missing != nil {
-			p.broken = fmt.Errorf("%w: %w", store.ErrNotDurableEnough, missing)
+// check reads the settings. If that fails, it keeps the previous ones, or assumes the defaults.
+func (c *durabilityCheck) check(ctx context.Context) {
+	servers, err := c.table.ServerSettings(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil || c.checkedAt.IsZero() {
+		c.have, c.tooWeak = durabilityOf(replicasOf(c.table.Info()), servers), nil
+		if missing := c.have.meets(c.want); missing != nil {
+			c.tooWeak = fmt.Errorf("%w: %w", store.ErrNotDurableEnough, missing)
 		}
 	}
-	p.checked = time.Now()
-	return p.broken
+	c.checkedAt = time.Now()
 }
 
 // recheck calls check if there is a requirement and recheckInterval has passed.
-func (p *durabilityCheck) recheck(ctx context.Context) {
-	p.mu.Lock()
-	due := p.want != Durability{} && time.Since(p.checked) >= recheckInterval
-	p.mu.Unlock()
+func (c *durabilityCheck) recheck(ctx context.Context) {
+	c.mu.Lock()
+	due := c.want != Durability{} && time.Since(c.checkedAt) >= recheckInterval
+	c.mu.Unlock()
 	if due {
-		_ = p.check(ctx) // appends return the error
+		c.check(ctx)
 	}
 }
 
-func (p *durabilityCheck) now() (Durability, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.have, p.broken
+func (c *durabilityCheck) current() (Durability, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.have, c.tooWeak
 }
 
-// durability derives the durability from the settings of the servers that have replicas. Any
+// durabilityOf derives the durability from the settings of the servers that have replicas. Any
 // of them may become the leader, so the weakest setting counts.
-func durability(replicas int, servers [][]fluss.ClusterConfig) Durability {
-	d := Durability{Replicas: replicas, MinISR: 1, CheckpointEvery: 5 * time.Second, Verified: len(servers) > 0}
-	for i, settings := range servers {
-		minISR, checkpoint, flush := 1, 5*time.Second, int64(math.MaxInt64) // the defaults
-		for _, c := range settings {
-			n, err := strconv.ParseInt(c.Value, 10, 64)
-			switch {
-			case c.Key == "log.replica.high-watermark.checkpoint-interval":
-				checkpoint = interval(c.Value)
-			case c.Key == "log.replica.min-in-sync-replicas-number" && err == nil:
-				minISR = int(n)
-			case c.Key == "log.flush.interval-messages" && err == nil:
-				flush = n
+func durabilityOf(replicas int, servers []map[string]string) Durability {
+	d := Durability{Replicas: replicas, MinISR: math.MaxInt, Verified: len(servers) > 0}
+	if !d.Verified {
+		servers = []map[string]string{nil} // one with the defaults
+	}
+	for _, settings := range servers {
+		number := func(key string, byDefault int64) int64 {
+			if n, err := strconv.ParseInt(settings[key], 10, 64); err == nil {
+				return n
 			}
+			return byDefault
 		}
-		if i == 0 {
-			d.MinISR, d.CheckpointEvery = minISR, checkpoint
+		checkpointEvery, ok := parseDuration(cmp.Or(settings["log.replica.high-watermark.checkpoint-interval"], "5s"))
+		if !ok {
+			checkpointEvery = math.MaxInt64
 		}
-		d.MinISR, d.CheckpointEvery, d.FlushEvery = min(d.MinISR, minISR), max(d.CheckpointEvery, checkpoint), max(d.FlushEvery, flush)
+		d.CheckpointEvery = max(d.CheckpointEvery, checkpointEvery)
+		d.MinISR = min(d.MinISR, int(number("log.replica.min-in-sync-replicas-number", 1)))
+		d.FlushEvery = max(d.FlushEvery, number("log.flush.interval-messages", math.MaxInt64))
 	}
 	if d.FlushEvery == math.MaxInt64 {
 		d.FlushEvery = 0
-	}
-	return d
-}
-
-// interval parses a Fluss duration. The default unit is milliseconds. It returns the maximum
-// duration for invalid text.
-func interval(text string) time.Duration {
-	text = strings.ReplaceAll(strings.ReplaceAll(text, " ", ""), "min", "m")
-	if _, err := strconv.Atoi(text); err == nil {
-		text += "ms"
-	}
-	if days, err := strconv.Atoi(strings.TrimRight(text, "days")); err == nil && strings.Contains(text, "d") {
-		return time.Duration(days) * 24 * time.Hour
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return math.MaxInt64
 	}
 	return d
 }

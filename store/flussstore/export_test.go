@@ -1,12 +1,38 @@
 package flussstore
 
+import (
+	"context"
+	"flag"
+	"log/slog"
+	"os"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); !testing.Verbose() { // many tests make the store fail
+		slog.SetDefault(slog.New(slog.DiscardHandler))
+	}
+	os.Exit(m.Run())
+}
+
+// Checkpoint writes a checkpoint of each bucket that the store has read.
+func (s *Store) Checkpoint(ctx context.Context) error {
+	return s.eachBucket(func(b *bucket) error { return s.save(ctx, b) })
+}
+
+// Kill closes the store as if its process had died: without a checkpoint.
+func (s *Store) Kill() {
+	_ = s.client.Close()
+	_ = s.Close()
+}
+
 // SetRunSize makes the store write runs of n jobs.
 func (s *Store) SetRunSize(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.runSize = n
-	for _, p := range s.followers {
-		p.jitter = 0
+	for _, b := range s.buckets {
+		b.spillJitter = 0
 	}
 }
 
@@ -14,12 +40,12 @@ func (s *Store) SetRunSize(n int) {
 func (s *Store) SetCheckpointEvery(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.every = n
+	s.checkpointEvery = n
 }
 
 // Summaries returns the number of ended jobs in memory, and that of runs, for bucket 0.
 func (s *Store) Summaries() [2]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return [2]int{len(s.followers[0].ended), len(s.followers[0].runs)}
+	return [2]int{len(s.buckets[0].ended), len(s.buckets[0].runs)}
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/fluss/bucket"
+	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-var logPath = msg.TablePath{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable}
+var logPath = fluss.Path{Database: flussstore.DefaultDatabase, Table: flussstore.DefaultTable}
 
 // onFake runs f in a synctest bubble, where waiting takes no time, on a new log of
 // two buckets in a fake cluster of two tablet servers.
@@ -36,7 +36,7 @@ func withFake(t *testing.T, o flusstest.FakeOptions, f func(t *testing.T, fake *
 	synctest.Test(t, func(t *testing.T) {
 		fake, err := flusstest.NewFake(o)
 		require.NoError(t, err)
-		defer fake.Close()
+		t.Cleanup(fake.Close) // after the stores
 		f(t, fake)
 	})
 }
@@ -44,10 +44,7 @@ func withFake(t *testing.T, o flusstest.FakeOptions, f func(t *testing.T, fake *
 // another opens the log as another process does.
 func another(t *testing.T, fake *flusstest.Fake) *flussstore.Store {
 	t.Helper()
-	st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = st.Close() })
-	return st
+	return mustOpen(t, fake.Bootstrap(), flussstore.Options{Dial: fake.Dial})
 }
 
 // jobIn returns the n-th job that belongs to one of two buckets.
@@ -56,7 +53,7 @@ func jobIn(b, n int) string { return jobsByBucket()[b][n] }
 var jobsByBucket = sync.OnceValue(func() (jobs [2][]string) {
 	for i := range 2000 {
 		job := fmt.Sprint("job-", i)
-		b := bucket.OfString(job, 2)
+		b := flussstore.BucketFor(job, 2)
 		jobs[b] = append(jobs[b], job)
 	}
 	return jobs
@@ -86,9 +83,9 @@ func begin(t testing.TB, st store.Store, job string) store.Head {
 }
 
 // on makes a hook that acts on all requests of an API.
-func on(key msg.Key, act flusstest.Action) func(flusstest.Request) flusstest.Action {
+func on(key wire.API, act flusstest.Action) func(flusstest.Request) flusstest.Action {
 	return func(r flusstest.Request) flusstest.Action {
-		if r.Key == key {
+		if r.API == key {
 			return act
 		}
 		return flusstest.Action{}
@@ -97,11 +94,11 @@ func on(key msg.Key, act flusstest.Action) func(flusstest.Request) flusstest.Act
 
 // once makes a hook that acts on the first request of an API that comes after it was
 // made.
-func once(key msg.Key, act flusstest.Action) func(flusstest.Request) flusstest.Action {
+func once(key wire.API, act flusstest.Action) func(flusstest.Request) flusstest.Action {
 	token := make(chan struct{}, 1)
 	token <- struct{}{}
 	return func(r flusstest.Request) flusstest.Action {
-		if r.Key == key {
+		if r.API == key {
 			select {
 			case <-token:
 				return act
@@ -110,4 +107,28 @@ func once(key msg.Key, act flusstest.Action) func(flusstest.Request) flusstest.A
 		}
 		return flusstest.Action{}
 	}
+}
+
+// sidePath returns the path of one of the log's side tables.
+func sidePath(fake *flusstest.Fake, purpose string) fluss.Path {
+	return fluss.Path{Database: logPath.Database, Table: fmt.Sprintf("%s_%d_%s", logPath.Table, fake.TableID(logPath), purpose)}
+}
+
+func checkpointPath(fake *flusstest.Fake) fluss.Path { return sidePath(fake, "checkpoints") }
+func endedPath(fake *flusstest.Fake) fluss.Path      { return sidePath(fake, "ended") }
+
+// clientOf returns a client of the fake, for what other programs do.
+func clientOf(t *testing.T, fake *flusstest.Fake) *fluss.Client {
+	c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// mustOpen opens a log, and closes it when the test ends.
+func mustOpen(t *testing.T, bootstrap string, o flussstore.Options) *flussstore.Store {
+	t.Helper()
+	st, err := flussstore.Open(t.Context(), bootstrap, &o)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = st.Close() })
+	return st
 }

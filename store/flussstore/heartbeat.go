@@ -4,139 +4,150 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/fluss"
-	"github.com/intentlog/intentlog/internal/fluss/row"
+	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/store"
 )
 
-// heartbeatsSuffix is appended to the log's name for the table of heartbeats.
-const heartbeatsSuffix = "_heartbeats"
-
-var heartbeatSchema = row.Schema{
-	{Name: "incarnation", Kind: row.STRING},
-	{Name: "worker", Kind: row.STRING, Nullable: true},
-	{Name: "beat_ms", Kind: row.BIGINT, Nullable: true}, // by the worker's clock
-	{Name: "note", Kind: row.STRING, Nullable: true},
-	{Name: "buckets", Kind: row.STRING, Nullable: true}, // that the worker uses, as a JSON array
+// heartbeatsDescriptor defines the table of heartbeats, which has a row for each incarnation.
+func heartbeatsDescriptor(log *fluss.TableInfo) fluss.Descriptor {
+	return keyedTable(record.Schema{
+		{Name: "incarnation", Kind: record.STRING},
+		{Name: "worker", Kind: record.STRING},
+		{Name: "beat_ms", Kind: record.BIGINT}, // by the worker's clock
+		{Name: "note", Kind: record.STRING},
+		{Name: "buckets", Kind: record.STRING}, // that the worker uses, as a JSON array
+	}, "incarnation", 1, replicasOf(log), "which workers are alive")
 }
 
-// expireHeartbeats is the age at which a heartbeat is deleted.
-const expireHeartbeats = 7 * 24 * time.Hour
+// heartbeatTTL is the age at which a heartbeat is deleted.
+const heartbeatTTL = 7 * 24 * time.Hour
 
-// heartbeats is a table with a row for each incarnation. The first heartbeat creates it.
 type heartbeats struct {
-	c   *fluss.Client
-	log *fluss.TableInfo
+	table *sideTable
 
-	mu    sync.Mutex // guards the fields below, and serializes heartbeats
-	table *fluss.Table
-	seen  map[string]beat // by incarnation
+	mu   sync.Mutex      // guards seen, and serializes heartbeats
+	seen map[string]beat // by incarnation
+
+	// unassignedAt is the time of the last heartbeat of another worker that names no bucket, and
+	// so may use any. Store.mu guards it.
+	unassignedAt time.Time
 }
 
-// beat is the last heartbeat of an incarnation, and when this store read it first.
+// beat is the last heartbeat of an incarnation.
 type beat struct {
-	ms  int64
-	at  time.Time
-	old bool // by its writer's clock, it was already old then
+	ms      int64
+	readAt  time.Time // when this store read it first
+	wasOld  bool      // by its writer's clock, it was already old then
+	buckets []int
 }
 
 // Heartbeat implements [store.Store]. Rows have no commit time here, and the clocks of workers
 // differ. So Silent is the time since this store first read a heartbeat, and a new store
 // considers all incarnations alive. It omits the note of a heartbeat that looks old, so that a
 // new worker ignores the pauses of workers that died long ago.
-func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
-	if err := s.check(ctx); err != nil {
-		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, err)
+func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) (others []store.Incarnation, err error) {
+	if err = s.usable(ctx); err == nil {
+		err = s.heartbeats.table.use(ctx, true, func(t table) (err error) {
+			// Only opening the table may take longer, to tell that it has no leader.
+			ctx, cancel := context.WithTimeout(ctx, s.timeout/2)
+			defer cancel()
+			s.durability.recheck(ctx)
+			others, err = s.beat(ctx, t, me)
+			return err
+		})
 	}
-	if err := s.beats.open(ctx); err != nil { // it takes longer to tell that the table has no leader
-		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.timeout/2)
-	defer cancel()
-	s.durabilityCheck.recheck(ctx)
-	others, named, err := s.beats.beat(ctx, me, s.usedBuckets())
 	if err != nil {
-		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, storeError(err))
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range s.followers {
-		p.named = named[p.bucket]
+		return nil, fmt.Errorf("heartbeat of %s: %w", me.Worker, err)
 	}
 	return others, nil
 }
 
-// beat writes a heartbeat and reads the others. For each bucket, named has the time of the
-// latest one that names it.
-func (b *heartbeats) beat(ctx context.Context, me store.Incarnation, buckets []int) (others []store.Incarnation, named map[int]time.Time, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// beat writes a heartbeat, and reads the others.
+func (s *Store) beat(ctx context.Context, t table, me store.Incarnation) (others []store.Incarnation, err error) {
+	h := &s.heartbeats
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	now := time.Now()
-	list, _ := json.Marshal(buckets)
-	mine := []row.Value{row.String(me.ID), row.String(me.Worker), row.Bigint(now.UnixMilli()), row.String(me.Note), row.String(string(list))}
-	write := b.table.Put
 	if me.Closed {
-		write = b.table.Delete
+		err = t.Delete(ctx, []string{me.ID})
+	} else {
+		buckets, _ := json.Marshal(s.usedBuckets()) // numbers can't fail
+		err = t.Put(ctx, []record.Row{{
+			record.String(me.ID), record.String(me.Worker), record.Bigint(now.UnixMilli()), record.String(me.Note), record.String(string(buckets)),
+		}})
 	}
-	if err := write(ctx, mine); err != nil {
-		return nil, nil, err
-	}
-	rows, err := b.table.LimitScan(ctx, 0, math.MaxInt32)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	named = map[int]time.Time{}
-	var expired []row.Value
+	rows, err := t.Scan(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	var expired []string
+	var beats []beat // of the others
 	seen := make(map[string]beat, len(rows))
 	for _, r := range rows {
-		id, ms := r[0].Text(), r[2].Int64()
-		last, known := b.seen[id]
+		other, ms := store.Incarnation{ID: r[0].Text, Worker: r[1].Text}, r[2].Number
+		age := now.Sub(time.UnixMilli(ms))
+		if age > heartbeatTTL {
+			expired = append(expired, other.ID)
+			continue
+		}
+		last, known := h.seen[other.ID]
 		if !known || last.ms != ms {
-			last = beat{ms: ms, at: time.Now(), old: !known && now.Sub(time.UnixMilli(ms)) > time.Minute}
+			last = beat{ms: ms, readAt: time.Now(), wasOld: !known && age > time.Minute}
 		}
-		note := r[3].Text()
-		if last.old {
-			note = ""
+		if !last.wasOld {
+			other.Note, last.buckets = r[3].Text, nil
+			_ = json.Unmarshal([]byte(r[4].Text), &last.buckets) // without them, the store only reads more
 		}
-		switch seen[id] = last; {
-		case id == me.ID:
-		case ms < now.Add(-expireHeartbeats).UnixMilli():
-			expired = append(expired, r...)
-		default:
-			others = append(others, store.Incarnation{Worker: r[1].Text(), ID: id, Silent: time.Since(last.at), Note: note})
-			var theirs []int
-			_ = json.Unmarshal([]byte(r[4].Text()), &theirs) // without them, the store only reads more
-			for _, bucket := range theirs {
-				if !last.old && last.at.After(named[bucket]) {
-					named[bucket] = last.at
-				}
+		other.Silent = time.Since(last.readAt)
+		if seen[other.ID] = last; other.ID != me.ID {
+			others, beats = append(others, other), append(beats, last)
+		}
+	}
+	h.seen = seen
+	s.noteOthers(beats)
+	return others, t.Delete(ctx, expired)
+}
+
+// usedBuckets returns the buckets for the store's heartbeat. A worker that doesn't recover jobs
+// names none, so that the others do.
+func (s *Store) usedBuckets() (ids []int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	recoversJobs := time.Since(s.lastDue) < s.lease/2
+	for _, b := range s.buckets {
+		if recoversJobs && time.Since(b.usedAt) <= unusedAfter {
+			ids = append(ids, b.id)
+		}
+	}
+	return ids
+}
+
+// noteOthers records which buckets the other workers use.
+func (s *Store) noteOthers(beats []beat) {
+	const unassigned = -1
+	latest := map[int]time.Time{} // by bucket
+	for _, beat := range beats {
+		if len(beat.buckets) == 0 {
+			beat.buckets = []int{unassigned}
+		}
+		for _, id := range beat.buckets {
+			if !beat.wasOld && beat.readAt.After(latest[id]) {
+				latest[id] = beat.readAt
 			}
 		}
 	}
-	if b.seen = seen; len(expired) > 0 {
-		err = b.table.Delete(ctx, expired)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.becomeWriterLocked()
+	s.heartbeats.unassignedAt = latest[unassigned]
+	for _, b := range s.buckets {
+		b.namedAt = latest[b.id]
 	}
-	return others, named, err
-}
-
-// open opens the table unless it is open.
-func (b *heartbeats) open(ctx context.Context) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.table != nil {
-		return nil
-	}
-	path := fluss.Path{Database: b.log.Path.Database, Table: b.log.Path.Table + heartbeatsSuffix}
-	t, err := openKeyed(ctx, b.c, path, true, fluss.TableDescriptor{
-		Schema: heartbeatSchema, PrimaryKey: []string{"incarnation"}, Buckets: 1,
-		Properties: keyedProperties(b.log.Replicas()), Comment: "intentlog: which workers are alive",
-	})
-	if err == nil {
-		b.table = t
-	}
-	return err
 }

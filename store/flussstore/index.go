@@ -16,121 +16,261 @@ import (
 // has appended. A wrapper that encrypts events needs it. The function must be pure and safe
 // for concurrent use. Call SetIndexer before any other method.
 func (s *Store) SetIndexer(index func(*store.History) (store.Index, error)) {
-	s.mu.Lock() // for the tasks in the background
+	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.indexer = index
 }
 
-// pollTimeout limits how long poll waits for the end of a bucket.
-const pollTimeout = time.Second
-
-// poll reads a bucket to its current end. Only the first call appends a barrier. Later calls
-// return nil for an unreachable bucket, whose state may then be out of date.
-func (s *Store) poll(ctx context.Context, p *follower) error {
+// indexOf returns the index entry of a job with the history h. If it can't be derived, the job is
+// due at once, so that a worker loads it and reports the error.
+func (s *Store) indexOf(ctx context.Context, j *job, h *store.History) store.Index {
+	switch {
+	case j.hasEnded():
+		return store.Index{State: store.Ended}
+	case !j.stale:
+		return j.entry.Index
+	}
 	s.mu.Lock()
-	synced := p.synced
+	indexer := s.indexer
 	s.mu.Unlock()
-	if !synced {
-		_, err := s.barrier(ctx, p)
-		return err
+	x, err := indexer(h)
+	if err != nil {
+		s.logger.WarnContext(ctx, "index not derived", "job", h.Job, "error", err)
+		return store.Index{}
 	}
-	short, cancel := context.WithTimeout(ctx, pollTimeout)
-	defer cancel()
-	end, err := s.t.end(short, p.bucket)
-	if err == nil {
-		err = s.follow(ctx, p, end)
-	}
-	if unreadable(err) || fatal(err) {
-		return err
-	}
-	return ctx.Err()
+	return x
 }
 
-// unreadable reports whether an error may stop the reading of a bucket until an operator acts.
-func unreadable(err error) bool {
-	return errors.Is(err, store.ErrCorrupt) || errors.Is(err, store.ErrVersion) || errors.Is(err, store.ErrLogRegressed) ||
-		errors.Is(err, ErrRemote)
-}
-
-// refresh brings the index up to date.
-func (s *Store) refresh(ctx context.Context) error {
-	if err := s.check(ctx); err != nil {
+// reindex derives the index entries of the jobs to which other stores have appended.
+func (s *Store) reindex(ctx context.Context, b *bucket) (readErr error) {
+	if err := b.indexing.lock(ctx); err != nil {
 		return err
 	}
-	return s.each(func(p *follower) error { return errors.Join(s.poll(ctx, p), s.reindex(ctx, p)) })
+	defer b.indexing.unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stale := b.stale
+	b.stale, b.staleSize = nil, 0
+	for _, j := range stale {
+		k := keyOf(j.name())
+		if !j.stale || b.open[k] != j {
+			continue
+		}
+		if readErr != nil && len(j.records) < len(j.offsets) { // don't wait for the log again
+			b.stale = append(b.stale, j)
+			continue
+		}
+		known := *j
+		s.mu.Unlock()
+		var x store.Index
+		h, err := s.history(ctx, known.name(), &known)
+		if err == nil {
+			x = s.indexOf(ctx, &known, &h)
+		} else if errors.Is(err, store.ErrCorrupt) { // this must not keep other jobs from being listed
+			s.logger.ErrorContext(ctx, "index not derived", "job", h.Job, "error", err)
+			err = nil
+		}
+		s.mu.Lock()
+		readErr = cmp.Or(readErr, err)
+		switch {
+		case b.open[k] != j: // it was deleted, or a checkpoint has replaced it
+		case !j.stale: // this store has appended to it meanwhile
+		case err != nil || j.Events != known.Events:
+			b.stale = append(b.stale, j)
+		default:
+			b.setIndex(k, j, x, time.UnixMilli(j.lastMS))
+			j.needsLease = x.Worker != "" && (x.State == store.Active || x.State == store.Held)
+		}
+	}
+	return readErr
 }
 
-// entriesLocked is an iterator over the index.
-func (s *Store) entriesLocked(yield func(*store.Entry) bool) {
-	for _, p := range s.followers {
-		for _, j := range p.open {
-			if j.entry.Job != "" && !yield(&j.entry) {
+// refresh brings the index of a bucket up to date.
+func (s *Store) refresh(ctx context.Context, b *bucket) error {
+	return errors.Join(s.poll(ctx, b), s.reindex(ctx, b))
+}
+
+func (s *Store) refreshAll(ctx context.Context) error {
+	if err := s.usable(ctx); err != nil {
+		return err
+	}
+	return s.eachBucket(func(b *bucket) error { return s.refresh(ctx, b) })
+}
+
+// indexedLocked is an iterator over the jobs in the index.
+func (s *Store) indexedLocked(yield func(*bucket, *job) bool) {
+	for _, b := range s.buckets {
+		for _, j := range b.open {
+			if j.entry.Job != "" && !yield(b, j) {
 				return
 			}
 		}
 	}
 }
 
-// firstLocked returns the first index entries that choose accepts, in the given order.
-func (s *Store) firstLocked(limit int, order func(a, b *store.Entry) int, choose func(*store.Entry) bool) (page []*store.Entry) {
-	for e := range s.entriesLocked {
-		if choose(e) {
-			if i, _ := slices.BinarySearchFunc(page, e, order); i < limit {
-				page = slices.Insert(page, i, e)
-				page = page[:min(len(page), limit)]
-			}
-		}
+// insertSorted inserts an entry into a sorted page, which keeps its first limit entries.
+func insertSorted(page []*store.Entry, e *store.Entry, limit int, order func(a, b *store.Entry) int) []*store.Entry {
+	if i, _ := slices.BinarySearchFunc(page, e, order); i < limit {
+		page = slices.Insert(page, i, e)
 	}
-	return page
+	return page[:min(len(page), max(limit, 0))]
 }
-
-func bySince(a, b *store.Entry) int {
-	return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Job, b.Job))
-}
-
-func byDue(a, b *store.Entry) int { return a.Due.Compare(b.Due) }
 
 // List implements [store.Store].
-func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
-	if err := s.refresh(ctx); err != nil {
+func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry, err error) {
+	if err := s.refreshAll(ctx); err != nil {
 		return nil, fmt.Errorf("list: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var page []store.Entry
-	for _, e := range s.firstLocked(cmp.Or(f.Limit, 100), bySince, f.Match) {
-		page = append(page, *e)
+	var page []*store.Entry
+	for _, j := range s.indexedLocked {
+		if f.Match(&j.entry) {
+			page = insertSorted(page, &j.entry, cmp.Or(f.Limit, 100), func(a, b *store.Entry) int {
+				return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Job, b.Job))
+			})
+		}
 	}
-	return page, nil
+	for _, e := range page {
+		entries = append(entries, *e)
+	}
+	return entries, nil
 }
 
 // Count implements [store.Store].
-func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
-	if err := s.refresh(ctx); err != nil {
+func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group, err error) {
+	if err := s.refreshAll(ctx); err != nil {
 		return nil, fmt.Errorf("count: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	groups := map[store.Group]*store.Group{}
-	for e := range s.entriesLocked {
+	positions := map[store.Group]int{} // in groups
+	for _, j := range s.indexedLocked {
+		e := &j.entry
 		if !f.Match(e) {
 			continue
 		}
-		key := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()}
-		g := groups[key]
-		if g == nil {
-			alike := key
-			g = &alike
-			g.Oldest, groups[key] = e.Since, g
+		kind := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()}
+		if _, known := positions[kind]; !known {
+			positions[kind], groups = len(groups), append(groups, kind)
 		}
-		if g.Jobs++; e.Since.Before(g.Oldest) {
+		g := &groups[positions[kind]]
+		if g.Jobs++; g.Jobs == 1 || e.Since.Before(g.Oldest) {
 			g.Oldest = e.Since
 		}
 	}
-	var all []store.Group
-	for _, g := range groups {
-		all = append(all, *g)
+	slices.SortFunc(groups, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
+	return groups, nil
+}
+
+// Due implements [store.Store]. Leases are local to the process. A job of another worker is due
+// at most lease after its last event. An unreachable bucket doesn't block the others. A bucket that
+// only other workers use is read once in each lease, and Due returns its jobs only then: in
+// between, most of them have ended.
+func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) (entries []store.Entry, err error) {
+	if err := s.usable(ctx); err != nil {
+		return nil, fmt.Errorf("due: %w", err)
 	}
-	slices.SortFunc(all, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
-	return all, nil
+	leftToOthers := make([]bool, len(s.buckets))
+	pollErr := s.eachBucket(func(b *bucket) (err error) {
+		leftToOthers[b.id], err = s.pollForDue(ctx, b, lease)
+		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+		defer cancel()
+		return errors.Join(err, s.reindex(ctx, b))
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.ContainsFunc(s.buckets, (*bucket).hasReadClock) {
+		return nil, fmt.Errorf("due: %w", cmp.Or(s.usable(ctx), pollErr))
+	}
+	s.lease, s.lastDue = lease, time.Now()
+	now := s.clock.now()
+	var page []*store.Entry
+	for b, j := range s.indexedLocked {
+		e := &j.entry
+		if e.Due.IsZero() || !b.hasReadClock() || leftToOthers[b.id] {
+			continue
+		}
+		if j.needsLease && e.Wait > lease {
+			e.Wait, e.Due = lease, dueAfter(time.UnixMilli(j.lastMS), lease)
+		}
+		j.needsLease = false
+		if !e.Due.After(now) && !slices.Contains(skip, e.Target) {
+			page = insertSorted(page, e, limit, store.CompareDue)
+		}
+	}
+	for _, e := range page {
+		e.Due = dueAfter(now, lease)
+		entries = append(entries, *e)
+	}
+	return entries, nil
+}
+
+// hasReadClock reports whether the bucket's clock is more than a lower bound. That takes an append.
+func (b *bucket) hasReadClock() bool { return !b.readBack.sentAt.IsZero() }
+
+// pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
+func (s *Store) pollForDue(ctx context.Context, b *bucket, lease time.Duration) (leftToOthers bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	s.mu.Lock()
+	before, polledAt, hasReadClock, unreachable := b.next, b.polledAt, b.hasReadClock(), b.unreachable.recent()
+	s.mu.Unlock()
+	switch {
+	case unreachable != nil:
+		return false, unreachable
+	case !hasReadClock:
+		_, err = s.barrier(ctx, b)
+	case time.Since(polledAt) < lease && s.isLeftToOthers(ctx, b):
+		return true, nil
+	default:
+		err = s.poll(ctx, b)
+	}
+	if needsOperator(err) { // Due doesn't fail for it
+		s.logger.ErrorContext(ctx, "bucket not read", "bucket", b.id, "error", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err == nil:
+		b.polledAt, b.unreachable = time.Now(), failure{}
+	case b.next == before:
+		b.unreachable = failure{err, time.Now()}
+	}
+	return false, err
+}
+
+const (
+	unusedAfter = time.Minute // without a call for one of its jobs, a bucket is unused
+	busyRecords = 1000        // so many new records show that another worker uses a bucket
+)
+
+// isLeftToOthers reports whether another worker uses a bucket and this one doesn't.
+func (s *Store) isLeftToOthers(ctx context.Context, b *bucket) bool {
+	s.mu.Lock()
+	unused := b.caughtUp && time.Since(b.usedAt) > unusedAfter
+	next, namedAt, lease := b.next, b.namedAt, s.lease
+	s.mu.Unlock()
+	switch {
+	case !unused:
+		return false
+	case !namedAt.IsZero():
+		return time.Since(namedAt) < lease
+	}
+	// A worker may have begun to use the bucket since its last heartbeat.
+	end, err := s.endOf(ctx, b, pollTimeout)
+	return err == nil && end > next+busyRecords
+}
+
+// Postpone implements [store.Store]. The new time is local to the process.
+func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
+	if err := s.usable(ctx); err != nil {
+		return fmt.Errorf("postpone job %q: %w", job, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if j := s.bucketOf(job).open[keyOf(job)]; j != nil && j.entry.Events == events && j.Events == events {
+		j.entry.Wait, j.entry.Due, j.needsLease = wait, dueAfter(s.clock.now(), wait), false
+	}
+	return nil
 }

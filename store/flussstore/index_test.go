@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -50,14 +50,14 @@ func TestListWithoutBarrier(t *testing.T) {
 		other := another(t, fake)
 		for n := range 5 {
 			begin(t, other, jobIn(n%2, n))
-			appends := fake.Count(msg.KeyProduceLog)
+			appends := fake.Count(wire.API_PRODUCE_LOG)
 			open, err := st.List(t.Context(), store.Filter{})
 			require.NoError(t, err)
 			require.Len(t, open, n+1)
 			h, err := st.View(t.Context(), jobIn(n%2, n))
 			require.NoError(t, err)
 			require.EqualValues(t, 2, h.Events)
-			require.Equal(t, appends, fake.Count(msg.KeyProduceLog))
+			require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG))
 		}
 	})
 }
@@ -139,7 +139,7 @@ func TestHeartbeatTableWithoutLeader(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		_, err := st.Heartbeat(t.Context(), store.Incarnation{ID: "one"})
 		require.NoError(t, err)
-		fake.Forget(msg.TablePath{Database: logPath.Database, Table: logPath.Table + "_heartbeats"})
+		fake.Forget(sidePath(fake, "heartbeats"))
 		_, err = another(t, fake).Heartbeat(t.Context(), store.Incarnation{ID: "two"})
 		require.ErrorIs(t, err, flussstore.ErrNoLeader)
 	})

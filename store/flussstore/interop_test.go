@@ -42,7 +42,7 @@ func TestOtherClients(t *testing.T) {
 		require.NoError(t, err)
 		out, err := javatest.Run(t.Context(), javatest.Command{
 			Name: "Read.java", ClassPath: classPath, Class: filepath.Join(programs, "Read.java"),
-			Args:    []string{c.Bootstrap(), flussstore.DefaultDatabase + "." + o.Table},
+			Args:    []string{c.Bootstrap(), o.Database + "." + o.Table},
 			JVMArgs: []string{"--add-opens=java.base/java.nio=ALL-UNNAMED", "-XX:TieredStopAtLevel=1", "-Xmx512m"},
 		})
 		require.NoError(t, err)
@@ -55,7 +55,7 @@ func TestOtherClients(t *testing.T) {
 			return err
 		})
 		cmd := exec.CommandContext(t.Context(), "python3", filepath.Join(programs, "read.py"),
-			c.Bootstrap(), flussstore.DefaultDatabase, o.Table, fmt.Sprint(len(want)))
+			c.Bootstrap(), o.Database, o.Table, fmt.Sprint(len(want)))
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+client)
 		var stderr bytes.Buffer
 		cmd.Stderr = &stderr

@@ -1,109 +1,120 @@
 package flussstore
 
 import (
+	"crypto/sha256"
+	"hash/fnv"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
 )
 
-// jobs is the state of a bucket: the events of open jobs, and a summary of each ended job.
-// A job is in at most one of open, ended and runs.
+// key is a hash of a job's ID.
+type key [16]byte
+
+func keyOf(name string) key {
+	sum := sha256.Sum256([]byte(name))
+	return key(sum[:16])
+}
+
+// jobs has the events of a bucket's open jobs, and a summary of each ended job. A job is in at most
+// one of open, ended and runs.
 type jobs struct {
-	open  map[string]*job
+	open  map[key]*job
 	ended map[key]summary
 	runs  []*run // the summaries that are not in memory
 
-	deleted int64 // latest commit time of an event of a deleted job, in Unix ms
-	span    int64 // an ended job that took longer stays in open, in ms; 0 means no limit
+	deletedMS int64 // no event of a deleted job was committed later
+	// An ended job that took longer than maxSpanMS stays in open, because the TTL could remove its
+	// first events before its retention is over. Zero means no limit.
+	maxSpanMS int64
 
-	stale []*job // jobs whose index entry must be derived
-	size  int    // approximate size of their new events, in bytes
-
-	hashed    string // the last argument of keyOf
-	hashedKey key
+	stale     []*job // jobs whose index entry must be derived
+	staleSize int    // about the size of their new events, in bytes
 }
 
-// keyOf is like the function keyOf. It remembers its last result, because an append asks for
-// the same key several times.
-func (m *jobs) keyOf(name string) key {
-	if name != m.hashed || name == "" {
-		m.hashed, m.hashedKey = name, keyOf(name)
-	}
-	return m.hashedKey
+func newJobs(retention time.Duration) jobs {
+	return jobs{open: map[key]*job{}, ended: map[key]summary{}, maxSpanMS: retention.Milliseconds()}
 }
 
 // job is the state of a job.
 type job struct {
 	store.Head
-	claim   uint64         // hash of the attempt and call of the last STARTED
-	firstMS int64          // commit time of the first event
-	lastMS  int64          // commit time of the last event
-	at      []int64        // offsets of all events
-	records []store.Record // the latest events; earlier ones are only in the log
-	entry   store.Entry    // its Job is empty until it is derived
-	stale   bool
-	over    bool // the job has ended, but stays in memory: see jobs.span
+	claim           uint64         // the hash of the attempt and call of the last STARTED
+	firstMS, lastMS int64          // commit times
+	offsets         []int64        // of all events
+	records         []store.Record // the latest events; earlier ones are only in the log
+
+	entry      store.Entry // its Job is empty until it is derived, and for an ended job
+	stale      bool        // entry doesn't reflect the last event
+	lingers    bool        // the job has ended, but stays in memory: see jobs.maxSpanMS
+	needsLease bool        // entry is due after a default time, not after this worker's lease
+	inSQL      int32       // the last step that this store has queued for the SQL tables
 }
 
-// claimOf hashes an event ID, JOB/ATTEMPT.CALL/STEP, without its step. FNV-1a is enough,
-// because only claims of one job are compared, and calls have random IDs.
-func claimOf(event string) uint64 {
-	h := uint64(14695981039346656037)
-	for i := range strings.LastIndexByte(event, '/') + 1 {
-		h = (h ^ uint64(event[i])) * 1099511628211
-	}
-	return h
-}
+func (j *job) name() string { return j.records[0].JobID }
 
-func newJobs() jobs { return jobs{open: map[string]*job{}, ended: map[key]summary{}} }
+// isSummary reports whether the job has ended, and lacks Last and its records.
+func (j *job) isSummary() bool { return j.Events > 0 && len(j.records) == 0 }
 
-// find returns the state of a job. That of an ended job lacks Last and the records. The caller
-// must have locked the job with [Store.lock].
-func (m *jobs) find(name string) job {
-	if j := m.open[name]; j != nil {
-		return *j
+func (j *job) hasEnded() bool { return j.lingers || j.isSummary() }
+
+// lastOffset returns the offset of the job's last event, or -1 if it has none.
+func (j job) lastOffset() int64 {
+	if len(j.offsets) == 0 {
+		return -1
 	}
-	return m.ended[m.keyOf(name)].job()
+	return j.offsets[len(j.offsets)-1]
 }
 
 // counts reports whether an event becomes part of the job's history. Its step must be the next
 // one, and it must claim the job or belong to the current claim. Without the second condition,
 // a part of a late append could count.
 func (j *job) counts(e *store.Event) bool {
-	return e.Step == j.Events+1 && (e.Type == store.Started || j.Events > 0 && claimOf(e.EventID) == j.claim)
+	ofCurrentClaim := j.Events > 0 && claimOf(e.EventID) == j.claim
+	return e.Step == j.Events+1 && (e.Type == store.Started || ofCurrentClaim)
 }
 
-// add applies the next event of the log. It returns the job, or nil if the event is void.
-func (m *jobs) add(r *record) *job {
-	j := m.open[r.JobID]
+// claimOf hashes an event ID, JOB/ATTEMPT.CALL/STEP, without its step. FNV-1a is enough,
+// because only claims of one job are compared, and calls have random IDs.
+func claimOf(eventID string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(eventID[:strings.LastIndexByte(eventID, '/')+1]))
+	return h.Sum64()
+}
+
+// find returns the state of a job. The caller must have locked it with [Store.lockJobs].
+func (m *jobs) find(k key) job {
+	if j := m.open[k]; j != nil {
+		return *j
+	}
+	return m.ended[k].job()
+}
+
+// add applies the next event of the log to its job. It returns the job, or nil if the event is void.
+func (m *jobs) add(k key, r *logRecord) *job {
+	j := m.open[k]
 	if j == nil {
-		ended := m.find(r.JobID)
-		j = &ended
+		j = new(m.ended[k].job())
 	}
 	if !j.counts(&r.Event) {
 		return nil
 	}
 	detach(&r.Event)
-	r.CommitMS = max(r.CommitMS, j.lastMS) // the clock of a new leader may be behind
-	if j.over = false; j.Events == 0 {
-		j.firstMS = r.CommitMS
+	j.lastMS = max(j.lastMS, r.CommitMS) // the clock of a new leader may be behind
+	if j.Events == 0 {
+		j.firstMS = j.lastMS
 	}
-	j.Events, j.Last, j.claim, j.lastMS = r.Step, r.EventID, claimOf(r.EventID), r.CommitMS
-	j.at, j.records = append(j.at, r.offset), append(j.records, r.Record)
-	if len(j.records) == 1 {
-		m.open[r.JobID] = j
-	}
-	if len(j.records) == 1 && len(j.at) > 1 { // it had ended
-		delete(m.ended, m.keyOf(r.JobID))
-	}
-	m.invalidate(j)
-	m.size += 512 + len(r.Detail)
+	j.Events, j.Last, j.claim, j.lingers = r.Step, r.EventID, claimOf(r.EventID), false
+	j.offsets, j.records = append(j.offsets, r.offset), append(j.records, store.Record{CommitMS: j.lastMS, Event: r.Event})
+	m.open[k] = j
+	delete(m.ended, k)
+	m.markStale(j)
+	m.staleSize += 512 + len(r.Detail)
 	return j
 }
 
-// invalidate marks a job's index entry as stale.
-func (m *jobs) invalidate(j *job) {
+func (m *jobs) markStale(j *job) {
 	if !j.stale {
 		j.stale, m.stale = true, append(m.stale, j)
 	}
@@ -111,37 +122,37 @@ func (m *jobs) invalidate(j *job) {
 
 // detach copies the strings of an event, so that they don't keep their batch in memory.
 func detach(e *store.Event) {
-	all := e.JobID + e.EventID + e.Type + e.ActionID + e.PayloadDigest + e.Detail
-	for _, s := range [...]*string{&e.JobID, &e.EventID, &e.Type, &e.ActionID, &e.PayloadDigest, &e.Detail} {
-		*s, all = all[:len(*s)], all[len(*s):]
+	texts := [...]*string{&e.JobID, &e.EventID, &e.Type, &e.ActionID, &e.PayloadDigest, &e.Detail}
+	var b strings.Builder
+	b.Grow(len(e.JobID) + len(e.EventID) + len(e.Type) + len(e.ActionID) + len(e.PayloadDigest) + len(e.Detail))
+	for _, s := range texts {
+		b.WriteString(*s)
+		*s = b.String()[b.Len()-len(*s):]
 	}
 }
 
-// list sets a job's index entry, or replaces an ended job by its summary.
-func (m *jobs) list(j *job, x store.Index) {
-	name, now := j.records[0].JobID, time.UnixMilli(j.lastMS)
-	if j.stale = false; x.State == store.Ended && m.span > 0 && j.lastMS-j.firstMS > m.span {
-		j.over, j.entry = true, store.Entry{} // the log may lose its first events too soon
-		return
+// setIndex sets a job's index entry, whose wait starts at a given time. It replaces an ended job by
+// its summary.
+func (m *jobs) setIndex(k key, j *job, x store.Index, waitStart time.Time) {
+	j.stale, j.needsLease = false, false
+	switch {
+	case x.State != store.Ended:
+		if x.Since.IsZero() {
+			x.Since = time.UnixMilli(j.lastMS)
+		}
+		j.entry = store.Entry{Job: j.name(), Events: j.Events, Index: x, Due: dueAfter(waitStart, x.Wait)}
+	case m.maxSpanMS > 0 && j.lastMS-j.firstMS > m.maxSpanMS:
+		j.lingers, j.entry = true, store.Entry{}
+	default:
+		m.ended[k] = j.summary()
+		delete(m.open, k)
 	}
-	if x.State == store.Ended {
-		m.ended[m.keyOf(name)] = j.summary()
-		delete(m.open, name)
-		return
-	}
-	if x.Since.IsZero() {
-		x.Since = now
-	}
-	j.entry = store.Entry{Job: name, Events: j.Events, Index: x, Due: due(now, x.Wait)}
 }
 
-// hasEnded reports whether the job is known to have ended.
-func (j *job) hasEnded() bool { return j.over || j.Events > 0 && len(j.records) == 0 }
-
-// lastOffset returns the offset of the job's last event, or -1 if it has none.
-func (j *job) lastOffset() int64 {
-	if len(j.at) == 0 {
-		return -1
+// dueAfter returns the end of a wait, or zero for store.Never.
+func dueAfter(start time.Time, wait time.Duration) time.Time {
+	if wait == store.Never {
+		return time.Time{}
 	}
-	return j.at[len(j.at)-1]
+	return start.Add(wait)
 }

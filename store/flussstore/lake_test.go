@@ -1,6 +1,7 @@
 package flussstore_test
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/interop"
 	"github.com/intentlog/intentlog/internal/test/javatest"
@@ -22,7 +24,7 @@ func TestJavaLookupWithLakehouse(t *testing.T) {
 	testenv.Long(t)
 	testenv.Feature(t, testenv.Java, func() error { return interop.Java.Available(t.Context()) })
 	c := flusstest.NewCluster(t, flusstest.ClusterOptions{Lake: true, QuickStart: true})
-	o := newTable(t, c.Bootstrap(), flussstore.Options{Buckets: 2, Jobs: true})
+	o := newTable(t, c.Bootstrap(), flussstore.Options{Buckets: 2, SQLTables: true})
 	st, err := flussstore.Open(t.Context(), c.Bootstrap(), &o)
 	require.NoError(t, err)
 	defer st.Close()
@@ -30,43 +32,49 @@ func TestJavaLookupWithLakehouse(t *testing.T) {
 	_, err = st.Heartbeat(t.Context(), one)
 	require.NoError(t, err)
 
-	require.Equal(t, "by Go", upsert(t, c, o.Table+"_heartbeats", one.ID, "note", "by Java"))
+	client := fluss.New(fluss.Options{Bootstrap: []string{c.Bootstrap()}})
+	defer client.Close()
+	log, err := client.OpenTable(t.Context(), fluss.Path{Database: o.Database, Table: o.Table})
+	require.NoError(t, err)
+	require.Equal(t, "by Go", upsert(t, c, o, fmt.Sprintf("%s_%d_heartbeats", o.Table, log.Info().ID), one.ID, "note", "by Java"))
 	others, err := st.Heartbeat(t.Context(), two)
 	require.NoError(t, err)
 	require.Len(t, others, 1, "an upsert makes no second row")
 	require.Equal(t, "by Java", others[0].Note)
 
-	sink, err := flussstore.OpenProjection(t.Context(), c.Bootstrap(), &flussstore.Options{Create: true, Buckets: 3})
+	sink, err := flussstore.OpenProjection(t.Context(), c.Bootstrap(), &o)
 	require.NoError(t, err)
 	defer sink.Close()
-	events := project(t, st, sink)
-	job := events[0].JobID
-	require.Eventually(t, func() bool { return jobRow(t, c.Bootstrap(), nil, job) != nil }, time.Minute, 100*time.Millisecond)
-	require.Equal(t, "active", upsert(t, c, flussstore.JobsTable, job, "state", "forged"))
+	const job = "job"
+	events := call(job, store.Head{}, store.ComputeStarted)
+	_, err = st.Append(t.Context(), job, store.Head{}, events, store.Index{})
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return jobRow(t, c.Bootstrap(), o, job) != nil }, time.Minute, 100*time.Millisecond)
+	require.Equal(t, "active", upsert(t, c, o, "jobs", job, "state", "forged"))
 	head := store.Head{Events: 2, Last: events[1].EventID}
 	finish(t, st, job, head)
-	require.Eventually(t, func() bool { return jobRow(t, c.Bootstrap(), nil, job)[1] == "ended" }, time.Minute, 100*time.Millisecond)
-	n, err := st.FillJobs(t.Context())
+	require.Eventually(t, func() bool { return jobRow(t, c.Bootstrap(), o, job)[1] == "ended" }, time.Minute, 100*time.Millisecond)
+	n, err := st.FillSQLTables(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, 5, n)
+	require.Equal(t, 1, n)
 	// An older row comes late.
-	require.Equal(t, "ended", upsert(t, c, flussstore.JobsTable, job, "state", "forged", "log_offset", "0"))
-	require.Equal(t, "ended", jobRow(t, c.Bootstrap(), nil, job)[1])
+	require.Equal(t, "ended", upsert(t, c, o, "jobs", job, "state", "forged", "log_offset", "0"))
+	require.Equal(t, "ended", jobRow(t, c.Bootstrap(), o, job)[1])
 
-	require.Equal(t, events[0].Detail, upsert(t, c, flussstore.ProjectionTable, events[0].EventID, "detail", "forged"))
+	require.Equal(t, events[0].Detail, upsert(t, c, o, "events_by_id", events[0].EventID, "detail", "forged"))
 	got, err := sink.Get(t.Context(), []string{events[0].EventID})
 	require.NoError(t, err)
 	require.Equal(t, events[:1], got)
 }
 
 // upsert writes a row back by the Java client, and returns what a column had before.
-func upsert(t *testing.T, c *flusstest.Cluster, table, key, column, value string, more ...string) string {
+func upsert(t *testing.T, c *flusstest.Cluster, o flussstore.Options, table, key, column, value string, more ...string) string {
 	t.Helper()
 	classPath, err := interop.Java.Cached()
 	require.NoError(t, err)
 	out, err := javatest.Run(t.Context(), javatest.Command{
 		Name: "Upsert.java", ClassPath: classPath, Class: filepath.Join(programs, "Upsert.java"),
-		Args:    append([]string{c.Bootstrap(), flussstore.DefaultDatabase + "." + table, key, column, value}, more...),
+		Args:    append([]string{c.Bootstrap(), o.Database + "." + table, key, column, value}, more...),
 		JVMArgs: []string{"--add-opens=java.base/java.nio=ALL-UNNAMED", "-XX:TieredStopAtLevel=1", "-Xmx512m"},
 	})
 	require.NoError(t, err)

@@ -15,59 +15,38 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/store"
 )
 
-// memoryTable is a table in this process. Some appends get no response, and arrive late or
-// never.
-type memoryTable struct {
-	mu   sync.Mutex
-	logs [][]record // by bucket
-	late []func()   // appends that have still to arrive
-	rng  *rand.Rand
-	odds int // one append in so many gets no response; 0: none
+// memoryCluster is another [client], with log tables in this process. Some appends to the log get
+// no response, and arrive late or never.
+type memoryCluster struct {
+	options Options
+
+	mu     sync.Mutex
+	tables map[fluss.Path]*memoryTable
+	late   []func() // appends that have still to arrive
+	rng    *rand.Rand
+	odds   int // one append in so many gets no response; 0: none
 }
 
-var errLost = errors.New("no response")
-
-func newMemoryTable(buckets, odds int, seed uint64) *memoryTable {
-	return &memoryTable{logs: make([][]record, buckets), odds: odds, rng: rand.New(rand.NewPCG(seed, 1))}
+func newMemoryCluster(o Options, odds int, seed uint64) *memoryCluster {
+	o.Create = true
+	return &memoryCluster{options: o.withDefaults(), tables: map[fluss.Path]*memoryTable{}, odds: odds, rng: rand.New(rand.NewPCG(seed, 1))}
 }
 
-// open returns a store on the table, as another process has one.
-func (m *memoryTable) open() *Store { return newStore(m, len(m.logs), (*Options)(nil).withDefaults()) }
-
-func (m *memoryTable) append(_ context.Context, bucket int, events []store.Event) (int64, error) {
-	runtime.Gosched()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	events = slices.Clone(events)
-	land := func() int64 {
-		first := int64(len(m.logs[bucket]))
-		for i, e := range events {
-			m.logs[bucket] = append(m.logs[bucket], record{first + int64(i), store.Record{CommitMS: time.Now().UnixMilli(), Event: e}})
-		}
-		return first
-	}
-	for len(m.late) > 0 && m.rng.IntN(3) == 0 {
-		i := m.rng.IntN(len(m.late))
-		m.late[i]()
-		m.late = slices.Delete(m.late, i, i+1)
-	}
-	if m.odds == 0 || m.rng.IntN(m.odds) > 0 {
-		return land(), nil
-	}
-	switch m.rng.IntN(3) {
-	case 0:
-		land()
-	case 1:
-		m.late = append(m.late, func() { land() })
-	}
-	return 0, errLost
+// open returns a store, as another process has one.
+func (m *memoryCluster) open(t *testing.T) *Store {
+	st, err := open(t.Context(), m, m.options)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = st.Close() })
+	return st
 }
 
 // arrive lets all late appends arrive. From then on, each gets its response.
-func (m *memoryTable) arrive() {
+func (m *memoryCluster) arrive() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, land := range m.late {
@@ -76,114 +55,102 @@ func (m *memoryTable) arrive() {
 	m.late, m.odds = nil, 0
 }
 
-func (m *memoryTable) read(_ context.Context, bucket int, from, to int64, fn func([]record) error) error {
-	m.mu.Lock()
-	log := slices.Clone(m.logs[bucket][from:])
-	m.mu.Unlock()
-	if int64(len(log)) < to-from {
-		return store.ErrLogRegressed
-	}
-	return fn(log)
-}
-
-func (m *memoryTable) end(_ context.Context, bucket int) (int64, error) {
+func (m *memoryCluster) CreateTable(_ context.Context, path fluss.Path, d fluss.Descriptor) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return int64(len(m.logs[bucket])), nil
-}
-
-func (m *memoryTable) first(context.Context, int) (int64, error) { return 0, nil }
-
-func (m *memoryTable) close() error { return nil }
-
-// memoryArchive is an archive in this process.
-type memoryArchive struct {
-	mu      sync.Mutex
-	list    map[int][]saved // by bucket
-	used    int
-	blocks  []string
-	filters map[int]blockRef // the last of each bucket
-}
-
-type saved struct {
-	next    int64
-	content []byte
-}
-
-func (a *memoryArchive) latest(_ context.Context, bucket int, use func([]byte) bool) error {
-	a.mu.Lock()
-	list := slices.Clone(a.list[bucket])
-	a.mu.Unlock()
-	for _, s := range slices.Backward(list) {
-		if use(s.content) {
-			a.mu.Lock()
-			a.used++
-			a.mu.Unlock()
-			break
-		}
+	if m.tables[path] == nil {
+		info := fluss.TableInfo{Descriptor: d, Path: path, ID: int64(len(m.tables))}
+		m.tables[path] = &memoryTable{cluster: m, info: info, logs: make([][]fluss.Record, d.Buckets)}
 	}
 	return nil
 }
 
-func (a *memoryArchive) timesUsed() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.used
-}
-
-func (a *memoryArchive) newest(_ context.Context, bucket int) (int64, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if n := len(a.list[bucket]); n > 0 {
-		return a.list[bucket][n-1].next, nil
+func (m *memoryCluster) OpenTable(_ context.Context, path fluss.Path) (table, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.tables[path]; t != nil {
+		return t, nil
 	}
-	return 0, nil
+	return nil, fluss.ErrNotFound
 }
 
-func (a *memoryArchive) add(_ context.Context, bucket int, next int64, content []byte) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.list[bucket] = append(a.list[bucket], saved{next, content})
-	return nil
+func (m *memoryCluster) Close() error { return nil }
+
+type memoryTable struct {
+	table   // nil: there are no primary keys
+	cluster *memoryCluster
+	info    fluss.TableInfo
+	logs    [][]fluss.Record // by bucket
 }
 
-func (a *memoryArchive) put(_ context.Context, bucket int, kind string, data []byte) (blockRef, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	ref := blockRef{int64(len(a.blocks)), checksum(data)}
-	if a.blocks = append(a.blocks, string(data)); kind == filterBlock {
-		a.filters[bucket] = ref
-	}
-	return ref, nil
-}
+func (t *memoryTable) Info() *fluss.TableInfo                    { return &t.info }
+func (t *memoryTable) Term(int) int                              { return 0 }
+func (t *memoryTable) AwaitLeader(context.Context) error         { return nil }
+func (t *memoryTable) Start(context.Context, int) (int64, error) { return 0, nil }
+func (t *memoryTable) Time(context.Context, int) (int64, error)  { return time.Now().UnixMilli(), nil }
 
-func (a *memoryArchive) get(_ context.Context, _ int, offset int64) (string, error) {
+func (t *memoryTable) ServerSettings(context.Context) ([]map[string]string, error) { return nil, nil }
+
+func (t *memoryTable) Append(_ context.Context, bucket int, rows []record.Row) (int64, error) {
 	runtime.Gosched()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.blocks[offset], nil
+	defer runtime.Gosched() // a read may be faster than the acknowledgement
+	m := t.cluster
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	land := func() int64 {
+		base, now := int64(len(t.logs[bucket])), time.Now().UnixMilli()
+		for i, row := range rows {
+			t.logs[bucket] = append(t.logs[bucket], fluss.Record{Offset: base + int64(i), CommitMS: now, Row: row})
+		}
+		return base
+	}
+	for len(m.late) > 0 && m.rng.IntN(3) == 0 {
+		i := m.rng.IntN(len(m.late))
+		m.late[i]()
+		m.late = slices.Delete(m.late, i, i+1)
+	}
+	if isLog := t.info.ID == 0; !isLog || m.odds == 0 || m.rng.IntN(m.odds) > 0 {
+		return land(), nil
+	}
+	switch m.rng.IntN(3) {
+	case 0:
+		land()
+	case 1:
+		m.late = append(m.late, func() { land() })
+	}
+	return 0, errors.New("no response")
 }
 
-func (a *memoryArchive) lastFilter(_ context.Context, bucket int) (blockRef, string, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if ref, ok := a.filters[bucket]; ok {
-		return ref, a.blocks[ref.Offset], nil
+func (t *memoryTable) Read(_ context.Context, bucket int, from, to int64, fn func([]fluss.Record) error) error {
+	runtime.Gosched()
+	t.cluster.mu.Lock()
+	log := t.logs[bucket]
+	t.cluster.mu.Unlock()
+	switch {
+	case from >= to:
+		return nil
+	case to > int64(len(log)):
+		return fluss.ErrRegressed
 	}
-	return blockRef{}, "", nil
+	return fn(log[from:])
+}
+
+func (t *memoryTable) End(_ context.Context, bucket int) (int64, error) {
+	t.cluster.mu.Lock()
+	defer t.cluster.mu.Unlock()
+	return int64(len(t.logs[bucket])), nil
 }
 
 // TestAppendContendedWithCheckpoints lets processes that come and go append to the same jobs,
 // start from checkpoints, and skip what is in them. Those that read the whole log come
 // to the same histories.
 func TestAppendContendedWithCheckpoints(t *testing.T) {
-	used := 0
 	for seed := range uint64(30) {
-		m, a := newMemoryTable(2, 4, seed), &memoryArchive{list: map[int][]saved{}, filters: map[int]blockRef{}}
+		m := newMemoryCluster(Options{Buckets: 2}, 4, seed)
 		open := func() *Store {
-			st := m.open()
-			st.archive, st.every, st.blocks, st.runSize = a, 8, a, 1
-			st.followers[0].jitter, st.followers[1].jitter = 0, 0
+			st := m.open(t)
+			st.SetCheckpointEvery(8)
+			st.SetRunSize(1)
 			return st
 		}
 		var c contenders
@@ -204,33 +171,32 @@ func TestAppendContendedWithCheckpoints(t *testing.T) {
 		}
 		wg.Wait()
 		m.arrive()
-		c.verify(t, open(), m.open())
-		c.verify(t, m.open(), idle)
+		fromCheckpoint, fromStart := m.open(t), m.open(t)
+		fromStart.checkpoints.name = "none"
+		c.verify(t, fromCheckpoint, fromStart)
+		c.verify(t, fromStart, idle)
+		require.Positive(t, fromCheckpoint.buckets[0].savedNext+fromCheckpoint.buckets[1].savedNext)
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
-		used += a.timesUsed()
-	}
-	if used < 30 {
-		t.Errorf("only %d checkpoints were used", used)
 	}
 }
 
 // TestAppendContended lets several processes append to the same jobs.
 func TestAppendContended(t *testing.T) {
 	for seed := range uint64(120) {
-		m := newMemoryTable(2, 4, seed)
+		m := newMemoryCluster(Options{Buckets: 2}, 4, seed)
 		var c contenders
 		var wg sync.WaitGroup
 		for range 3 {
-			st := m.open()
+			st := m.open(t)
 			for range 2 {
 				wg.Go(func() { c.write(t.Context(), st, 12) })
 			}
 		}
 		wg.Wait()
 		m.arrive()
-		c.verify(t, m.open(), m.open())
+		c.verify(t, m.open(t), m.open(t))
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
@@ -238,47 +204,44 @@ func TestAppendContended(t *testing.T) {
 }
 
 func TestOpenNewerCheckpoint(t *testing.T) {
-	m, a := newMemoryTable(1, 0, 0), &memoryArchive{list: map[int][]saved{}}
-	st, fresh := m.open(), m.open()
-	st.archive, fresh.archive = a, a
+	m := newMemoryCluster(Options{}, 0, 0)
+	st, fresh := m.open(t), m.open(t)
 	var c contenders
 	c.write(t.Context(), st, 3)
 	require.NoError(t, st.Checkpoint(t.Context()))
-	var newer checkpoint
-	require.NoError(t, gob.NewDecoder(bytes.NewReader(a.list[0][0].content)).Decode(&newer))
-	newer.Version, newer.Open, newer.Ended = checkpointVersion+1, nil, ""
+	b := st.buckets[0]
 	var content bytes.Buffer
-	require.NoError(t, gob.NewEncoder(&content).Encode(newer))
-	require.NoError(t, a.add(t.Context(), 0, newer.Next, content.Bytes()))
+	require.NoError(t, gob.NewEncoder(&content).Encode(checkpoint{Version: checkpointVersion + 1, Last: b.last}))
+	require.NoError(t, st.writeCheckpoint(t.Context(), b, b.next, content.Bytes()))
 	c.verify(t, st, fresh)
-	require.Equal(t, 1, a.timesUsed())
+	require.Equal(t, b.savedNext, fresh.buckets[0].savedNext, "it starts from the one before")
 }
 
 // The filter of a full run passes all of its keys, and few others.
 func TestRunFilter(t *testing.T) {
-	st := newMemoryTable(1, 0, 0).open()
-	st.blocks = &memoryArchive{filters: map[int]blockRef{}}
-	p := st.followers[0]
-	for n := range runSize {
-		p.ended[keyOf(strconv.Itoa(n))] = (&job{at: []int64{int64(n)}}).summary()
+	st := newMemoryCluster(Options{}, 0, 0).open(t)
+	b := st.buckets[0]
+	for n := range maxRunSize {
+		b.ended[keyOf(strconv.Itoa(n))] = (&job{offsets: []int64{int64(n)}}).summary()
 	}
-	require.NoError(t, st.spill(t.Context(), p))
-	require.Empty(t, p.ended)
+	require.NoError(t, st.spill(t.Context(), b, maxRunSize))
+	require.Empty(t, b.ended)
 	others := 0
-	for n := range 10 * runSize {
-		if passes := p.runs[0].mayHave(keyOf(strconv.Itoa(n))); n < runSize {
+	for n := range 10 * maxRunSize {
+		k := keyOf(strconv.Itoa(n))
+		if passes := b.runs[0].mayHave(k); n < maxRunSize {
 			require.True(t, passes, n)
 		} else if passes {
-			j, err := st.find(t.Context(), strconv.Itoa(n))
+			j, err := st.find(t.Context(), b, k)
 			require.NoError(t, err)
 			require.Zero(t, j.Events)
 			others++
 		}
 	}
 	require.InDelta(t, 10, others, 9)
-	for n := 0; n < runSize; n += 97 {
-		j, err := st.find(t.Context(), strconv.Itoa(n))
+	for n := 0; n < maxRunSize; n += 97 {
+		j, err := st.find(t.Context(), b, keyOf(strconv.Itoa(n)))
 		require.NoError(t, err)
-		require.Equal(t, []int64{int64(n)}, j.at)
+		require.Equal(t, []int64{int64(n)}, j.offsets)
 	}
 }

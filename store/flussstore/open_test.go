@@ -12,29 +12,30 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
-	"github.com/intentlog/intentlog/internal/fluss/row"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 // nine are the columns of a fit table.
-func nine() row.Schema {
-	var s row.Schema
+func nine() record.Schema {
+	var s record.Schema
 	for _, name := range []string{
 		"job_id", "event_id", "attempt", "step", "event_type", "action_id", "payload_digest", "emitted_at_ms", "detail",
 	} {
-		kind := row.STRING
+		kind := record.STRING
 		switch name {
 		case "attempt", "step":
-			kind = row.INT
+			kind = record.INT
 		case "emitted_at_ms":
-			kind = row.BIGINT
+			kind = record.BIGINT
 		}
-		s = append(s, row.Column{Name: name, Kind: kind, Nullable: true})
+		s = append(s, record.Column{Name: name, Kind: kind})
 	}
 	return s
 }
@@ -43,25 +44,25 @@ func TestOpenUnfitTable(t *testing.T) {
 	fit := map[string]string{
 		"table.log.ttl": "0 ms", "table.log.tiered.local-segments": "2147483647", "table.datalake.enabled": "false",
 	}
-	with := func(key, value string) func(*fluss.TableDescriptor) {
-		return func(d *fluss.TableDescriptor) { d.Properties[key] = value }
+	with := func(key, value string) func(*fluss.Descriptor) {
+		return func(d *fluss.Descriptor) { d.Properties[key] = value }
 	}
-	retains := func(retention, ttl string) func(*fluss.TableDescriptor) {
-		return func(d *fluss.TableDescriptor) {
+	retains := func(retention, ttl string) func(*fluss.Descriptor) {
+		return func(d *fluss.Descriptor) {
 			d.Custom, d.Properties["table.log.ttl"] = map[string]string{"intentlog.retention": retention}, ttl
 		}
 	}
 	for name, tt := range map[string]struct {
 		what   string // the part that is refused; empty where the table is fit
-		change func(d *fluss.TableDescriptor)
+		change func(d *fluss.Descriptor)
 	}{
-		"fit":                    {"", func(d *fluss.TableDescriptor) {}},
+		"fit":                    {"", func(d *fluss.Descriptor) {}},
 		"fit, ttl 0ms":           {"", with("table.log.ttl", "0ms")},
 		"fit, ttl 0 d":           {"", with("table.log.ttl", "0 d")},
 		"fit, local ttl 0s":      {"", with("table.log.local-ttl", "0s")},
 		"indexed":                {"table.log.format", with("table.log.format", "INDEXED")},
-		"fit, custom properties": {"", func(d *fluss.TableDescriptor) { d.Custom = map[string]string{"team": "billing"} }},
-		"ttl missing":            {"table.log.ttl", func(d *fluss.TableDescriptor) { delete(d.Properties, "table.log.ttl") }},
+		"fit, custom properties": {"", func(d *fluss.Descriptor) { d.Custom = map[string]string{"team": "billing"} }},
+		"ttl missing":            {"table.log.ttl", func(d *fluss.Descriptor) { delete(d.Properties, "table.log.ttl") }},
 		"ttl 7d":                 {"table.log.ttl", with("table.log.ttl", "7d")},
 		"fit, retention":         {"", retains("48h", "6 d")},
 		"ttl too short":          {"table.log.ttl", retains("49h", "6 d")},
@@ -70,27 +71,25 @@ func TestOpenUnfitTable(t *testing.T) {
 		"ttl without a number":   {"table.log.ttl", with("table.log.ttl", "ms")},
 		"local ttl of 1.0":       {"table.log.local-ttl", with("table.log.local-ttl", "1 h")},
 		"lake":                   {"table.datalake.enabled", with("table.datalake.enabled", "true")},
-		"local segments missing": {"table.log.tiered.local-segments", func(d *fluss.TableDescriptor) { delete(d.Properties, "table.log.tiered.local-segments") }},
+		"local segments missing": {"table.log.tiered.local-segments", func(d *fluss.Descriptor) { delete(d.Properties, "table.log.tiered.local-segments") }},
 		"few local segments":     {"table.log.tiered.local-segments", with("table.log.tiered.local-segments", "1000")},
-		"a column less":          {"columns", func(d *fluss.TableDescriptor) { d.Schema = d.Schema[:8] }},
-		"a column more": {"columns", func(d *fluss.TableDescriptor) {
-			d.Schema = append(d.Schema, row.Column{Name: "more", Kind: row.INT, Nullable: true})
+		"a column less":          {"columns", func(d *fluss.Descriptor) { d.Schema = d.Schema[:8] }},
+		"a column more": {"columns", func(d *fluss.Descriptor) {
+			d.Schema = append(d.Schema, record.Column{Name: "more", Kind: record.INT})
 		}},
-		"other order":      {"columns", func(d *fluss.TableDescriptor) { d.Schema[2], d.Schema[3] = d.Schema[3], d.Schema[2] }},
-		"other type":       {"columns", func(d *fluss.TableDescriptor) { d.Schema[2].Kind = row.BIGINT }},
-		"other name":       {"columns", func(d *fluss.TableDescriptor) { d.Schema[8].Name = "payload" }},
-		"primary key":      {"primary key", func(d *fluss.TableDescriptor) { d.PrimaryKey = []string{"job_id"}; d.Schema[0].Nullable = false }},
-		"other bucket key": {"bucket.key", func(d *fluss.TableDescriptor) { d.BucketKey = []string{"event_id"} }},
-		"unknown format":   {"description", with("table.log.format", "PARQUET")},
+		"other order":      {"columns", func(d *fluss.Descriptor) { d.Schema[2], d.Schema[3] = d.Schema[3], d.Schema[2] }},
+		"other type":       {"columns", func(d *fluss.Descriptor) { d.Schema[2].Kind = record.BIGINT }},
+		"other name":       {"columns", func(d *fluss.Descriptor) { d.Schema[8].Name = "payload" }},
+		"primary key":      {"primary key", func(d *fluss.Descriptor) { d.PrimaryKey = []string{"job_id"}; d.Schema[0].NotNull = true }},
+		"other bucket key": {"bucket.key", func(d *fluss.Descriptor) { d.BucketKey = []string{"event_id"} }},
+		"unknown format":   {"table.log.format", with("table.log.format", "PARQUET")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-				d := fluss.TableDescriptor{Schema: nine(), BucketKey: []string{"job_id"}, Buckets: 2, Properties: maps.Clone(fit)}
+				d := fluss.Descriptor{Schema: nine(), BucketKey: []string{"job_id"}, Buckets: 2, Properties: maps.Clone(fit)}
 				tt.change(&d)
-				c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-				defer c.Close()
-				require.NoError(t, c.CreateDatabase(t.Context(), logPath.Database, true))
-				require.NoError(t, c.CreateTable(t.Context(), fluss.Path(logPath), d))
+				c := clientOf(t, fake)
+				require.NoError(t, c.CreateTable(t.Context(), logPath, d))
 				refused(t, fake, tt.what)
 			})
 		})
@@ -107,16 +106,16 @@ func TestOpenUnfitTable(t *testing.T) {
 				st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Dial: fake.Dial})
 				require.NoError(t, err)
 				require.NoError(t, st.Close())
-				fake.SetHook(on(msg.KeyGetTableInfo, flusstest.Action{Edit: func(m msg.Message) {
-					reply := m.(*msg.GetTableInfoResponse)
+				fake.SetHook(on(wire.API_GET_TABLE_INFO, flusstest.Action{Edit: func(m proto.Message) {
+					reply := m.(*wire.TableInfoResponse)
 					var doc map[string]any
-					require.NoError(t, json.Unmarshal(reply.JSON, &doc))
+					require.NoError(t, json.Unmarshal(reply.Json, &doc))
 					edit(doc)
 					edited, err := json.Marshal(doc)
 					require.NoError(t, err)
-					reply.JSON = edited
+					reply.Json = edited
 				}}))
-				refused(t, fake, "description")
+				refused(t, fake, "not supported")
 			})
 		})
 	}
@@ -133,17 +132,15 @@ func refused(t *testing.T, fake *flusstest.Fake, what string) {
 		require.NoError(t, st.Close())
 		return
 	}
-	var unfit *flussstore.UnfitError
-	require.ErrorAs(t, err, &unfit)
 	require.ErrorIs(t, err, flussstore.ErrUnfit)
-	require.Equal(t, what, unfit.What)
+	require.ErrorContains(t, err, what)
 }
 
 func TestOpenMissingTable(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
 		require.ErrorIs(t, err, store.ErrNotFound)
-		require.Zero(t, fake.Count(msg.KeyCreateTable))
+		require.Zero(t, fake.Count(wire.API_CREATE_TABLE))
 	})
 }
 
@@ -167,11 +164,11 @@ func TestOpenExpiredPrefix(t *testing.T) {
 
 func TestOpenStandbyCoordinator(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		fake.SetHook(once(msg.KeyCreateTable, flusstest.Action{Skip: true, Code: msg.NotCoordinatorLeader}))
+		fake.SetHook(once(wire.API_CREATE_TABLE, flusstest.Action{Skip: true, Code: wire.Code_NOT_COORDINATOR_LEADER}))
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Dial: fake.Dial})
 		require.NoError(t, err)
 		require.NoError(t, st.Close())
-		require.Equal(t, 2, fake.Count(msg.KeyCreateTable))
+		require.Equal(t, 2, fake.Count(wire.API_CREATE_TABLE))
 	})
 }
 
@@ -180,10 +177,10 @@ func TestOpenDuringElection(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		began := time.Now()
 		fake.SetHook(func(r flusstest.Request) flusstest.Action {
-			if r.Key == msg.KeyApiVersions || time.Since(began) > 10*time.Second {
+			if r.API == wire.API_API_VERSIONS || time.Since(began) > 10*time.Second {
 				return flusstest.Action{}
 			}
-			return flusstest.Action{Skip: true, Code: msg.NotCoordinatorLeader}
+			return flusstest.Action{Skip: true, Code: wire.Code_NOT_COORDINATOR_LEADER}
 		})
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Dial: fake.Dial})
 		require.NoError(t, err)
@@ -193,7 +190,7 @@ func TestOpenDuringElection(t *testing.T) {
 
 func TestOpenUnreachableCluster(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		fake.SetHook(on(msg.KeyGetTableInfo, flusstest.Action{DropRequest: true}))
+		fake.SetHook(on(wire.API_GET_TABLE_INFO, flusstest.Action{DropRequest: true}))
 		began := time.Now()
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
 		require.Error(t, err)
@@ -205,13 +202,13 @@ func TestOpenUnreachableCluster(t *testing.T) {
 
 func TestOpenRequire(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		reply := []msg.ClusterConfig{
-			{Key: "log.replica.min-in-sync-replicas-number", Value: "2"},
-			{Key: "log.replica.high-watermark.checkpoint-interval", Value: "100 ms"},
-			{Key: "log.flush.interval-messages", Value: "1"},
+		reply := []*wire.Setting{
+			{Key: new("log.replica.min-in-sync-replicas-number"), Value: new("2")},
+			{Key: new("log.replica.high-watermark.checkpoint-interval"), Value: new("100 ms")},
+			{Key: new("log.flush.interval-messages"), Value: new("1")},
 		}
-		fake.SetHook(on(msg.KeyDescribeClusterConfigs, flusstest.Action{Edit: func(m msg.Message) {
-			m.(*msg.DescribeClusterConfigsResponse).Configs = reply
+		fake.SetHook(on(wire.API_DESCRIBE_CLUSTER_CONFIGS, flusstest.Action{Edit: func(m proto.Message) {
+			m.(*wire.ClusterConfigsResponse).Settings = reply
 		}}))
 		open := func(d flussstore.Durability) (*flussstore.Store, error) {
 			return flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Replicas: 3, Dial: fake.Dial, Require: d})
@@ -230,7 +227,7 @@ func TestOpenRequire(t *testing.T) {
 			_, err = open(want)
 			require.ErrorIs(t, err, store.ErrNotDurableEnough)
 		}
-		fake.SetHook(on(msg.KeyDescribeClusterConfigs, flusstest.Action{Skip: true, Code: msg.Authorization}))
+		fake.SetHook(on(wire.API_DESCRIBE_CLUSTER_CONFIGS, flusstest.Action{Skip: true, Code: wire.Code_AUTHORIZATION}))
 		_, err = open(flussstore.Durability{MinISR: 2})
 		require.ErrorIs(t, err, store.ErrNotDurableEnough, "what cannot be verified counts as not met")
 		st, err = open(flussstore.Durability{})
@@ -244,16 +241,15 @@ func TestAppendLoweredDurability(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var minISR atomic.Value
 		minISR.Store("2")
-		fake.SetHook(on(msg.KeyDescribeClusterConfigs, flusstest.Action{Edit: func(m msg.Message) {
-			m.(*msg.DescribeClusterConfigsResponse).Configs = []msg.ClusterConfig{
-				{Key: "log.replica.min-in-sync-replicas-number", Value: minISR.Load().(string)},
+		fake.SetHook(on(wire.API_DESCRIBE_CLUSTER_CONFIGS, flusstest.Action{Edit: func(m proto.Message) {
+			m.(*wire.ClusterConfigsResponse).Settings = []*wire.Setting{
+				{Key: new("log.replica.min-in-sync-replicas-number"), Value: new(minISR.Load().(string))},
 			}
 		}}))
 		o := flussstore.Options{Create: true, Replicas: 1, Dial: fake.Dial}
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
-		var unfit *flussstore.UnfitError
-		require.ErrorAs(t, err, &unfit, "no append could succeed")
-		require.Equal(t, "table.replication.factor", unfit.What)
+		require.ErrorIs(t, err, flussstore.ErrUnfit, "no append could succeed")
+		require.ErrorContains(t, err, "table.replication.factor")
 
 		o.Table, o.Replicas, o.Require = "other", 3, flussstore.Durability{MinISR: 2}
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
@@ -279,13 +275,13 @@ func TestDurabilityMixedServers(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Tablets: 3}, func(t *testing.T, fake *flusstest.Fake) {
 		settings := map[string][2]string{fake.Tablet(0): {"2", "1"}, fake.Tablet(1): {"3", "10"}, fake.Tablet(2): {"2", "5"}}
 		fake.SetHook(func(r flusstest.Request) flusstest.Action {
-			if r.Key != msg.KeyDescribeClusterConfigs {
+			if r.API != wire.API_DESCRIBE_CLUSTER_CONFIGS {
 				return flusstest.Action{}
 			}
-			return flusstest.Action{Edit: func(m msg.Message) {
-				m.(*msg.DescribeClusterConfigsResponse).Configs = []msg.ClusterConfig{
-					{Key: "log.replica.min-in-sync-replicas-number", Value: settings[r.Addr][0]},
-					{Key: "log.flush.interval-messages", Value: settings[r.Addr][1]},
+			return flusstest.Action{Edit: func(m proto.Message) {
+				m.(*wire.ClusterConfigsResponse).Settings = []*wire.Setting{
+					{Key: new("log.replica.min-in-sync-replicas-number"), Value: new(settings[r.Addr][0])},
+					{Key: new("log.flush.interval-messages"), Value: new(settings[r.Addr][1])},
 				}
 			}}
 		})
@@ -310,8 +306,8 @@ func TestOpenPasswordWithoutTLS(t *testing.T) {
 			return fake.Dial(ctx, network, fake.Bootstrap())
 		}
 		_, err := flussstore.Open(t.Context(), "fluss.example:9123", &o)
-		require.ErrorIs(t, err, fluss.ErrPlaintextCredentials)
-		require.Zero(t, fake.Count(msg.KeyAuthenticate), "the password stays here")
+		require.ErrorIs(t, err, fluss.ErrUnsafePassword)
+		require.Zero(t, fake.Count(wire.API_AUTHENTICATE), "the password stays here")
 		require.NotContains(t, err.Error(), "secret")
 
 		o.Dial = fake.Dial
@@ -321,7 +317,7 @@ func TestOpenPasswordWithoutTLS(t *testing.T) {
 		require.NoError(t, st.Close())
 		o.Password = "guess"
 		_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
-		require.Equal(t, msg.Authenticate, fluss.CodeOf(err))
+		require.Equal(t, wire.Code_AUTHENTICATION, fluss.CodeOf(err))
 	})
 }
 
@@ -330,18 +326,19 @@ func TestOpenPasswordOtherHost(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Users: map[string]string{"worker": "secret"}}, func(t *testing.T, fake *flusstest.Fake) {
 		const named = "fluss.example:9123"
 		o := flussstore.Options{Create: true, User: "worker", Password: "secret", AllowPlaintextCredentials: true}
-		var met sync.Map
+		mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, User: o.User, Password: o.Password, Dial: fake.Dial})
+		var contacted sync.Map
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			met.Store(addr, true)
+			contacted.Store(addr, true)
 			if addr == named {
 				addr = fake.Bootstrap()
 			}
 			return fake.Dial(ctx, network, addr)
 		}
 		_, err := flussstore.Open(t.Context(), named, &o)
-		require.ErrorIs(t, err, fluss.ErrUntrustedAddr)
+		require.ErrorIs(t, err, fluss.ErrUnsafePassword)
 		require.Contains(t, err.Error(), fake.Tablet(0))
-		_, dialed := met.Load(fake.Tablet(0))
+		_, dialed := contacted.Load(fake.Tablet(0))
 		require.True(t, dialed)
 
 		o.AllowAddr = func(addr string) error { return nil }

@@ -1,6 +1,7 @@
 package flussstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -45,10 +46,11 @@ type Options struct {
 	// because the lakehouse assigns jobs to buckets by other rules.
 	Lake bool
 
-	// Jobs makes the store update the table [JobsTable] within a second of each append, for
-	// Flink SQL and lookups. A killed worker may leave rows out of date. The library never
-	// reads the table.
-	Jobs bool
+	// SQLTables keeps two tables beside the log current, for Flink SQL: jobs has a row for each
+	// job, and events_by_id one for each event that counts. They follow an append within a
+	// second. A new log records the option, and it then applies to every store that opens the
+	// log. The library never reads these tables; see also [Store.FillSQLTables].
+	SQLTables bool
 
 	// Require is the minimum durability. Zero fields require nothing, and a setting that can't
 	// be read counts as not met. Heartbeats check it again once a minute. While it isn't met,
@@ -74,7 +76,9 @@ type Options struct {
 	// the maximum, because an append must arrive within [store.Landing].
 	Timeout time.Duration
 
-	Logger *slog.Logger // if nil, logging is disabled
+	// Logger receives the failures of work in the background, such as checkpoints. Defaults to
+	// slog.Default.
+	Logger *slog.Logger
 }
 
 func (o *Options) withDefaults() Options {
@@ -82,20 +86,12 @@ func (o *Options) withDefaults() Options {
 	if o != nil {
 		out = *o
 	}
-	if out.Database == "" {
-		out.Database = DefaultDatabase
-	}
-	if out.Table == "" {
-		out.Table = DefaultTable
-	}
-	if out.Buckets == 0 {
-		out.Buckets = 1
-	}
-	if most := store.Landing / 2; out.Timeout <= 0 || out.Timeout > most {
-		out.Timeout = most
-	}
-	if out.Logger == nil {
-		out.Logger = slog.New(slog.DiscardHandler)
+	out.Database = cmp.Or(out.Database, DefaultDatabase)
+	out.Table = cmp.Or(out.Table, DefaultTable)
+	out.Buckets = cmp.Or(out.Buckets, 1)
+	out.Logger = cmp.Or(out.Logger, slog.Default())
+	if limit := store.Landing / 2; out.Timeout <= 0 || out.Timeout > limit {
+		out.Timeout = limit
 	}
 	return out
 }

@@ -27,7 +27,7 @@ func TestProjectionOnTheFake(t *testing.T) {
 		defer sink.Close()
 		project(t, st, sink)
 
-		o.Table = flussstore.ProjectionTable
+		o.Table = "events_by_id"
 		_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.ErrorIs(t, err, flussstore.ErrUnfit)
 	})

@@ -3,6 +3,7 @@ package flussstore
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -19,13 +20,14 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 }
 
 func (s *Store) load(ctx context.Context, name string) (h store.History, err error) {
-	if err := s.check(ctx); err != nil {
+	if err := s.usable(ctx); err != nil {
 		return h, err
 	}
-	if err := s.use(ctx, s.follower(name)); err != nil {
+	b := s.bucketOf(name)
+	if err := s.use(ctx, b); err != nil {
 		return h, err
 	}
-	j, now, err := s.current(ctx, name)
+	j, now, err := s.current(ctx, b, name)
 	if err != nil {
 		return h, err
 	}
@@ -36,21 +38,21 @@ func (s *Store) load(ctx context.Context, name string) (h store.History, err err
 
 // current returns the state of a job after a barrier, and the barrier's commit time. It first
 // deletes the job if it has expired.
-func (s *Store) current(ctx context.Context, name string) (j job, now time.Time, err error) {
-	p := s.follower(name)
-	if now, err = s.barrier(ctx, p); err != nil {
+func (s *Store) current(ctx context.Context, b *bucket, name string) (j job, now time.Time, err error) {
+	if now, err = s.barrier(ctx, b); err != nil {
 		return j, now, err
 	}
-	if j, err = s.find(ctx, name); err != nil {
+	k := keyOf(name)
+	if j, err = s.find(ctx, b, k); err != nil {
 		return j, now, err
 	}
-	if expired, err := s.hasExpired(ctx, name, &j, now); !expired {
+	if expired, err := s.hasExpired(ctx, &j, now); !expired {
 		return j, now, err
 	}
-	if err := s.writeDeletion(ctx, p, []tombstone{{keyOf(name), j.lastOffset()}}); err != nil {
+	if err := s.appendTombstones(ctx, b, []tombstone{{k, j.lastOffset()}}); err != nil {
 		return j, now, err
 	}
-	j, err = s.find(ctx, name)
+	j, err = s.find(ctx, b, k)
 	return j, now, err
 }
 
@@ -65,53 +67,59 @@ func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 }
 
 func (s *Store) view(ctx context.Context, name string) (h store.History, err error) {
-	if err := s.check(ctx); err != nil {
+	if err := s.usable(ctx); err != nil {
 		return h, err
 	}
-	if err := s.poll(ctx, s.follower(name)); err != nil {
+	b := s.bucketOf(name)
+	if err := s.poll(ctx, b); err != nil {
 		return h, err
 	}
-	j, err := s.find(ctx, name)
+	j, err := s.find(ctx, b, keyOf(name))
 	if err != nil {
 		return h, err
 	}
-	expired, err := s.hasExpired(ctx, name, &j, s.now(s.follower(name)))
+	expired, err := s.hasExpired(ctx, &j, s.now(b))
 	if err != nil {
 		return h, err
 	}
 	if expired {
-		j = job{lastMS: j.lastMS}
+		j = job{lastMS: j.lastMS + maxEarly.Milliseconds()}
 	}
 	return s.history(ctx, name, &j)
 }
 
 // history returns the events of a job in the state j. It reads those that are not in memory.
 func (s *Store) history(ctx context.Context, name string, j *job) (store.History, error) {
+	b := s.bucketOf(name)
 	s.mu.Lock()
-	h := store.History{Job: name, Head: j.Head, Now: s.clock.now()}
-	for _, p := range s.followers { // at least the job's own bucket is current
-		if ms := max(p.deleted, j.lastMS); j.Events == 0 && ms > 0 && ms > h.Deleted.UnixMilli() {
-			h.Deleted = time.UnixMilli(ms)
+	h := store.History{Job: name, Head: j.Head, Now: b.clock.now()}
+	if j.Events == 0 {
+		deletedMS := j.lastMS
+		for _, b := range s.buckets { // at least the job's own bucket is current
+			deletedMS = max(deletedMS, b.deletedMS)
+		}
+		if deletedMS > 0 {
+			h.Deleted = time.UnixMilli(deletedMS)
 		}
 	}
 	s.mu.Unlock()
-	h.Records = slices.Grow(h.Records, len(j.at))
-	for missing := j.at[:len(j.at)-len(j.records)]; len(missing) > 0; {
-		next := missing[0]
-		err := s.t.read(ctx, s.follower(name).bucket, next, next+1, func(batch []record) error {
-			for i := range batch {
-				if r := &batch[i]; len(missing) > 0 && r.offset == missing[0] {
+	h.Records = slices.Grow(h.Records, len(j.offsets))
+	for missing := j.offsets[:len(j.offsets)-len(j.records)]; len(missing) > 0; {
+		offset := missing[0]
+		err := s.read(ctx, b, offset, offset+1, func(batch []logRecord) error {
+			for _, r := range batch {
+				if len(missing) > 0 && r.offset == missing[0] {
 					detach(&r.Event)
 					h.Records, missing = appendRecord(h.Records, r.Record), missing[1:]
 				}
 			}
 			return nil
 		})
-		if err == nil && len(missing) > 0 && missing[0] == next {
+		if err == nil && slices.Contains(missing, offset) {
 			err = store.ErrCorrupt
 		}
 		if err != nil {
-			return h, fmt.Errorf("event at offset %d: %w", next, err)
+			return h, fmt.Errorf("event at offset %d: %w", offset, err)
 		}
 	}
 	for _, r := range j.records {
@@ -120,14 +128,127 @@ func (s *Store) history(ctx context.Context, name string, j *job) (store.History
 	if n := len(h.Records); n > 0 {
 		h.Last = h.Records[n-1].EventID
 	}
-	return h, h.CheckWhole()
+	return h, h.CheckComplete()
 }
 
-// appendRecord appends a record to those of its job. The clock of a new leader may be
-// behind.
+// appendRecord appends a record to those of its job. The clock of a new leader may be behind.
 func appendRecord(records []store.Record, r store.Record) []store.Record {
 	if n := len(records); n > 0 {
 		r.CommitMS = max(r.CommitMS, records[n-1].CommitMS)
 	}
 	return append(records, r)
+}
+
+// Scan implements [store.Store]. It appends a barrier to each bucket. With all, it reads the
+// log from the first event of the oldest job, and needs about 100 bytes for each job of a
+// bucket.
+func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	var fnErr error
+	err := s.scan(ctx, all, func(h store.History, _ *job) error {
+		fnErr = fn(h)
+		return fnErr
+	})
+	if err != nil && fnErr == nil {
+		return fmt.Errorf("scan: %w", err)
+	}
+	return fnErr
+}
+
+// snapshot is a copy of the state of a bucket.
+type snapshot struct {
+	now   time.Time
+	next  int64
+	open  []job
+	ended map[key]summary
+	runs  []*run
+}
+
+func (s *Store) scan(ctx context.Context, all bool, fn func(store.History, *job) error) error {
+	if err := s.usable(ctx); err != nil {
+		return err
+	}
+	snapshots := make([]snapshot, len(s.buckets))
+	err := s.eachBucket(func(b *bucket) (err error) {
+		snapshots[b.id].now, err = s.barrier(ctx, b)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	for i, b := range s.buckets {
+		snap := &snapshots[i]
+		for _, j := range b.open {
+			snap.open = append(snap.open, *j)
+		}
+		if all {
+			snap.next, snap.ended, snap.runs = b.next, maps.Clone(b.ended), cloneRuns(b.runs)
+		}
+	}
+	s.mu.Unlock()
+	for i, snap := range snapshots {
+		snapshots[i] = snapshot{} // release its memory after use
+		for _, j := range snap.open {
+			h, err := s.history(ctx, j.name(), &j)
+			if err != nil {
+				return err
+			}
+			h.Now = snap.now
+			onlyIfOpen := !all || s.isPastRetention(&j, snap.now)
+			if onlyIfOpen && s.indexOf(ctx, &j, &h).State == store.Ended {
+				continue
+			}
+			if err := fn(h, &j); err != nil {
+				return err
+			}
+		}
+		if err := s.scanEnded(ctx, s.buckets[i], snap, fn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scanEnded reads the events of a snapshot's ended jobs from the log.
+func (s *Store) scanEnded(ctx context.Context, b *bucket, snap snapshot, fn func(store.History, *job) error) error {
+	err := s.walkRuns(ctx, b, snap.runs, func(k key, sum summary) bool { snap.ended[k] = sum; return true })
+	if err != nil {
+		return err
+	}
+	from := snap.next
+	for k, sum := range snap.ended {
+		if j := sum.job(); s.isPastRetention(&j, snap.now) {
+			delete(snap.ended, k)
+		} else {
+			from = min(from, j.offsets[0])
+		}
+	}
+	partial := map[key][]store.Record{}
+	err = s.read(ctx, b, from, snap.next, func(batch []logRecord) error {
+		for _, r := range batch {
+			k := keyOf(r.JobID)
+			j := snap.ended[k].job()
+			if _, counts := slices.BinarySearch(j.offsets, r.offset); !counts {
+				continue
+			}
+			detach(&r.Event)
+			if partial[k] = appendRecord(partial[k], r.Record); r.offset < j.lastOffset() {
+				continue
+			}
+			h := store.History{Job: r.JobID, Head: store.Head{Events: j.Events, Last: r.EventID}, Records: partial[k], Now: snap.now}
+			delete(partial, k)
+			delete(snap.ended, k)
+			if err := h.CheckComplete(); err != nil {
+				return err
+			}
+			if err := fn(h, &j); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil && len(snap.ended) > 0 {
+		return fmt.Errorf("%w: bucket %d lacks events of %d jobs", store.ErrCorrupt, b.id, len(snap.ended))
+	}
+	return err
 }

@@ -2,42 +2,39 @@ package flussstore_test
 
 import (
 	"context"
-	"os"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
 	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 // A log that cannot be read whole is never a job without events.
 func TestLoadErrors(t *testing.T) {
-	edit := func(f func(*msg.FetchLogResult)) func(t *testing.T, fake *flusstest.Fake) {
-		return func(t *testing.T, fake *flusstest.Fake) { fake.SetHook(on(msg.KeyFetchLog, flusstest.EditFetch(f))) }
+	edit := func(f func(*wire.FetchLogResponse_Result)) func(t *testing.T, fake *flusstest.Fake) {
+		return func(t *testing.T, fake *flusstest.Fake) { fake.SetHook(on(wire.API_FETCH_LOG, flusstest.EditFetch(f))) }
 	}
 	for name, tt := range map[string]struct {
 		want    error
 		corrupt func(t *testing.T, fake *flusstest.Fake)
 	}{
 		"the beginning is gone":   {store.ErrCorrupt, func(t *testing.T, fake *flusstest.Fake) { fake.Trim(logPath, 0, 2) }},
-		"empty responses forever": {os.ErrDeadlineExceeded, edit(func(b *msg.FetchLogResult) { b.Records = nil })},
-		"no response": {os.ErrDeadlineExceeded, func(t *testing.T, fake *flusstest.Fake) {
-			fake.SetHook(on(msg.KeyFetchLog, flusstest.Action{DropRequest: true}))
+		"empty responses forever": {context.DeadlineExceeded, edit(func(b *wire.FetchLogResponse_Result) { b.Records = nil })},
+		"no response": {context.DeadlineExceeded, func(t *testing.T, fake *flusstest.Fake) {
+			fake.SetHook(on(wire.API_FETCH_LOG, flusstest.Action{DropRequest: true}))
 		}},
-		"the beginning is in the remote": {flussstore.ErrRemote, edit(func(b *msg.FetchLogResult) { b.Records, b.Remote = nil, &msg.RemoteLog{Dir: "s3://elsewhere"} })},
-		"a batch is missing": {store.ErrCorrupt, edit(func(b *msg.FetchLogResult) {
-			first, err := record.NewScanner(b.Records).Next()
-			if err == nil {
-				b.Records = b.Records[first.Size():]
-			}
+		"the beginning is in the remote": {flussstore.ErrRemote, edit(func(b *wire.FetchLogResponse_Result) {
+			b.Records, b.Remote = nil, &wire.RemoteLog{Dir: new("s3://elsewhere")}
 		})},
-		"a flipped bit": {store.ErrCorrupt, edit(func(b *msg.FetchLogResult) {
+		"a batch is missing": {store.ErrCorrupt, edit(func(b *wire.FetchLogResponse_Result) {
+			_, b.Records, _ = record.Next(b.Records)
+		})},
+		"a flipped bit": {store.ErrCorrupt, edit(func(b *wire.FetchLogResponse_Result) {
 			b.Records = append([]byte(nil), b.Records...)
 			b.Records[60] ^= 1
 		})},
@@ -69,9 +66,8 @@ func TestLoadErrors(t *testing.T) {
 
 func drop(t *testing.T, fake *flusstest.Fake) {
 	t.Helper()
-	c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-	defer c.Close()
-	require.NoError(t, c.DropTable(t.Context(), fluss.Path(logPath)))
+	c := clientOf(t, fake)
+	require.NoError(t, c.DropTable(t.Context(), logPath))
 }
 
 // The store keeps only the offsets of an ended job's events.
@@ -92,14 +88,14 @@ func TestLoadEndedJob(t *testing.T) {
 		head = store.Head{Events: 4, Last: last[1].EventID}
 		check := func() {
 			t.Helper()
-			reads := fake.Count(msg.KeyFetchLog)
+			reads := fake.Count(wire.API_FETCH_LOG)
 			h, err := st.View(t.Context(), job)
 			require.NoError(t, err)
 			require.Equal(t, head, h.Head)
 			for i := range events {
 				require.Equal(t, events[i], h.Records[i].Event)
 			}
-			require.Greater(t, fake.Count(msg.KeyFetchLog), reads)
+			require.Greater(t, fake.Count(wire.API_FETCH_LOG), reads)
 		}
 		check()
 
@@ -114,7 +110,7 @@ func TestLoadEndedJob(t *testing.T) {
 		require.Len(t, open, 1)
 		require.EqualValues(t, 6, open[0].Events)
 
-		fake.SetHook(on(msg.KeyFetchLog, flusstest.Refuse(msg.Authorization)))
+		fake.SetHook(on(wire.API_FETCH_LOG, flusstest.Refuse(wire.Code_AUTHORIZATION)))
 		_, err = st.View(t.Context(), job)
 		require.Error(t, err, "no history is shorter than it was")
 	})

@@ -3,7 +3,6 @@ package flussstore
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,7 +13,7 @@ import (
 
 // ErrRemote reports that events are in the cluster's remote storage, and could not be
 // read there. A later call may succeed.
-var ErrRemote = errors.New("remote storage is not readable")
+var ErrRemote = fluss.ErrRemote
 
 // ReadRemote reads bytes of a file in the remote storage of a cluster, like an
 // io.ReaderAt. It must be safe for concurrent use.
@@ -42,16 +41,13 @@ type RemoteCredentials struct {
 
 func remoteFile(c *fluss.Client, path string) RemoteFile {
 	return RemoteFile{Path: path, Credentials: func(ctx context.Context) (RemoteCredentials, error) {
-		m, err := c.SecurityToken(ctx)
+		token, settings, err := c.SecurityToken(ctx)
 		if err != nil {
 			return RemoteCredentials{}, err
 		}
-		out := RemoteCredentials{Config: map[string]string{}}
-		for _, kv := range m.Config {
-			out.Config[kv.Key] = kv.Value
-		}
-		if m.Token != "" && json.Unmarshal([]byte(m.Token), &out) != nil {
-			return RemoteCredentials{}, fmt.Errorf("credentials for %.20q storage have an unknown format", m.Scheme)
+		out := RemoteCredentials{Config: settings}
+		if len(token) > 0 && json.Unmarshal(token, &out) != nil { // its error could quote a secret
+			return RemoteCredentials{}, fmt.Errorf("credentials for %.200q have an unknown format", path)
 		}
 		return out, nil
 	}}

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -53,7 +54,8 @@ func checkRemote(t *testing.T, c *flusstest.Cluster, read flussstore.ReadRemote)
 		_, err := st.Append(t.Context(), job, store.Head{}, events, store.Index{})
 		require.NoError(t, err)
 	}
-	want := scan(t, st)
+	want := scan(t, mustOpen(t, c.Bootstrap(), o)) // st itself may have lower bounds for times
+	reads.Store(0)
 	local := func() int {
 		files, err := filepath.Glob(filepath.Join(c.TabletServer(0).DataDir(), "*", o.Table+"-*", "log-0", "*.log"))
 		require.NoError(t, err)
@@ -86,15 +88,17 @@ func TestReadRemoteCredentials(t *testing.T) {
 		require.NoError(t, err)
 		defer st.Close()
 		fake.SetHook(func(r flusstest.Request) flusstest.Action {
-			if r.Key == msg.KeyFetchLog {
-				return flusstest.EditFetch(func(b *msg.FetchLogResult) {
-					b.Records, b.Remote = nil, &msg.RemoteLog{Dir: "s3://bucket", Segments: []msg.RemoteSegment{{ID: "id", End: 9, Size: 99}}}
+			if r.API == wire.API_FETCH_LOG {
+				return flusstest.EditFetch(func(b *wire.FetchLogResponse_Result) {
+					b.Records, b.Remote = nil, &wire.RemoteLog{
+						Dir: new("s3://bucket"), Segments: []*wire.RemoteLog_Segment{{Id: new("id"), StartOffset: proto.Int64(0), Size: proto.Int32(99)}},
+					}
 				})
 			}
-			return flusstest.Action{Edit: func(m msg.Message) {
-				if m, ok := m.(*msg.SecurityTokenResponse); ok {
-					m.Token = `{"version":1,"access_key_id":"id","access_key_secret":"hush-1","security_token":"hush-2"}`
-					m.Config = []msg.KeyValue{{Key: "fs.s3a.region", Value: "eu-west-1"}}
+			return flusstest.Action{Edit: func(m proto.Message) {
+				if m, ok := m.(*wire.SecurityTokenResponse); ok {
+					m.Token = []byte(`{"version":1,"access_key_id":"id","access_key_secret":"hush-1","security_token":"hush-2"}`)
+					m.Settings = []*wire.Setting{{Key: new("fs.s3a.region"), Value: new("eu-west-1")}}
 				}
 			}}
 		})
@@ -133,8 +137,8 @@ func TestViewUnreadableRemote(t *testing.T) {
 		_, err := st.List(t.Context(), store.Filter{})
 		require.NoError(t, err)
 		begin(t, another(t, fake), jobIn(0, 0))
-		fake.SetHook(on(msg.KeyFetchLog, flusstest.EditFetch(func(b *msg.FetchLogResult) {
-			b.Records, b.Remote = nil, &msg.RemoteLog{Dir: "s3://elsewhere"}
+		fake.SetHook(on(wire.API_FETCH_LOG, flusstest.EditFetch(func(b *wire.FetchLogResponse_Result) {
+			b.Records, b.Remote = nil, &wire.RemoteLog{Dir: new("s3://elsewhere")}
 		})))
 		_, err = st.View(t.Context(), jobIn(0, 0))
 		require.ErrorIs(t, err, flussstore.ErrRemote)

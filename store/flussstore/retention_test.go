@@ -2,6 +2,7 @@ package flussstore_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,10 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
-	"github.com/intentlog/intentlog/internal/fluss/msg"
 	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -27,7 +27,7 @@ func TestRetentionWithTTL(t *testing.T) {
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.NoError(t, err)
 		defer st.Close()
-		ends := map[int]int{} // of the log, by day
+		ends := map[int]int64{} // of the log, by day
 		var slow store.Head
 		for d := range 60 {
 			switch d {
@@ -40,12 +40,9 @@ func TestRetentionWithTTL(t *testing.T) {
 				finish(t, st, "new", begin(t, st, "new"))
 			}
 			time.Sleep(day)
-			ends[d] = 0
-			for _, b := range fake.Batches(logPath, 0) {
-				ends[d] += offsets(b)
-			}
+			ends[d] = fake.End(logPath, 0)
 			if d >= 30 {
-				fake.Trim(logPath, 0, int64(ends[d-30]))
+				fake.Trim(logPath, 0, ends[d-30])
 			}
 		}
 		check := func(st *flussstore.Store) {
@@ -74,9 +71,8 @@ func TestRetentionWithTTL(t *testing.T) {
 		require.Len(t, scan(t, fresh), 2, "open and quick")
 		require.NoError(t, fresh.Close())
 
-		c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-		defer c.Close()
-		require.NoError(t, c.DropTable(t.Context(), fluss.Path(checkpointPath)))
+		c := clientOf(t, fake)
+		require.NoError(t, c.DropTable(t.Context(), checkpointPath(fake)))
 		_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.ErrorIs(t, err, store.ErrCorrupt, "nothing has the beginning")
 	})
@@ -96,24 +92,12 @@ func TestDeleteLate(t *testing.T) {
 		require.False(t, h.Deleted.IsZero())
 
 		finish(t, st, job, begin(t, st, job))
-		end := int64(0)
-		for _, b := range fake.Batches(logPath, 0) {
-			end += int64(offsets(b))
-		}
+		end := fake.End(logPath, 0)
 		fake.AppendRaw(logPath, 0, end, 1, stamped(deletion, end))
 		h, err = another(t, fake).Load(t.Context(), job)
 		require.NoError(t, err)
 		require.EqualValues(t, 4, h.Events)
 	})
-}
-
-// offsets returns how many records a batch has.
-func offsets(batch []byte) int {
-	b, err := record.NewScanner(batch).Next()
-	if err != nil {
-		panic(err)
-	}
-	return int(b.NextOffset() - b.BaseOffset)
 }
 
 // stamped returns a batch as it is at another offset.
@@ -123,10 +107,10 @@ func stamped(batch []byte, base int64) []byte {
 	return batch
 }
 
-// Each process lives for a day, much less than the retention, and the log hardly grows.
+// Each process is killed after a day, much less than the retention, and the log hardly grows.
 func TestRetentionDailyRestarts(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		var ends []int // of the log, by day
+		var ends []int64 // of the log, by day
 		for d := range 40 {
 			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Retention: 10 * day, Dial: fake.Dial})
 			require.NoError(t, err, "day %d", d)
@@ -135,13 +119,10 @@ func TestRetentionDailyRestarts(t *testing.T) {
 			}
 			require.Len(t, scan(t, st)["open"], 2)
 			time.Sleep(day)
-			require.NoError(t, st.Close())
-			ends = append(ends, 0)
-			for _, b := range fake.Batches(logPath, 0) {
-				ends[d] += offsets(b)
-			}
+			st.Kill()
+			ends = append(ends, fake.End(logPath, 0))
 			if d >= 30 {
-				fake.Trim(logPath, 0, int64(ends[d-30]))
+				fake.Trim(logPath, 0, ends[d-30])
 			}
 		}
 	})
@@ -172,11 +153,10 @@ func TestCheckpointTTL(t *testing.T) {
 		defer st.Close()
 		begin(t, st, "open")
 		require.NoError(t, st.Checkpoint(t.Context()))
-		c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-		defer c.Close()
-		info, err := c.TableInfo(t.Context(), fluss.Path(checkpointPath))
+		c := clientOf(t, fake)
+		table, err := c.OpenTable(t.Context(), checkpointPath(fake))
 		require.NoError(t, err)
-		require.Equal(t, "25920000000ms", info.Properties["table.log.ttl"], "that of the log")
+		require.Equal(t, "25920000000ms", table.Info().Properties["table.log.ttl"], "that of the log")
 	})
 }
 
@@ -191,24 +171,15 @@ func TestOpenExpiredPrefixAndOutage(t *testing.T) {
 		begin(t, st, "two")
 		require.NoError(t, st.Checkpoint(t.Context()))
 		fake.Trim(logPath, 0, 2)
-		log := tableID(t, fake, logPath)
+		log := fake.TableID(logPath)
 		fake.SetHook(func(r flusstest.Request) flusstest.Action {
-			m, ok := r.Message.(*msg.FetchLogRequest)
-			return flusstest.Action{DropRequest: ok && m.Tables[0].TableID == log}
+			m, ok := r.Message.(*wire.FetchLogRequest)
+			return flusstest.Action{DropRequest: ok && m.Tables[0].GetTableId() == log}
 		})
 		_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.Error(t, err)
 		require.NotErrorIs(t, err, store.ErrCorrupt)
 	})
-}
-
-func tableID(t *testing.T, fake *flusstest.Fake, path msg.TablePath) int64 {
-	t.Helper()
-	c := fluss.New(fluss.Options{Bootstrap: []string{fake.Bootstrap()}, Dial: fake.Dial})
-	defer c.Close()
-	info, err := c.TableInfo(t.Context(), fluss.Path(path))
-	require.NoError(t, err)
-	return info.ID
 }
 
 // A job expires after exactly the retention, whichever call meets it first in whichever store.
@@ -323,5 +294,101 @@ func TestDeleteManyWithOpenJob(t *testing.T) {
 		names := slices.Concat([]string{open}, slices.Repeat([]string{jobIn(0, 2)}, 1000), []string{ended})
 		require.ErrorIs(t, st.Delete(t.Context(), names...), store.ErrJobActive)
 		require.NotContains(t, scan(t, st), ended)
+	})
+}
+
+// All that a store has read expires while it is frozen. Whichever call comes first, it starts over.
+func TestFrozenPastTheTTL(t *testing.T) {
+	for name, first := range map[string]func(t *testing.T, st *flussstore.Store, own store.Head){
+		"view": func(t *testing.T, st *flussstore.Store, _ store.Head) {
+			h, err := st.View(t.Context(), "missed")
+			require.NoError(t, err)
+			require.EqualValues(t, 2, h.Events)
+		},
+		"claim": func(t *testing.T, st *flussstore.Store, _ store.Head) {
+			_, err := st.Append(t.Context(), "missed", store.Head{}, call("missed", store.Head{}), store.Index{})
+			require.ErrorIs(t, err, store.ErrConflict)
+		},
+		"continuation": func(t *testing.T, st *flussstore.Store, own store.Head) {
+			e := store.Event{JobID: "own", EventID: strings.TrimSuffix(own.Last, "2") + "3", Attempt: 1, Step: 3, Type: store.Completed}
+			if _, err := st.Append(t.Context(), "own", own, []store.Event{e}, store.Index{}); err != nil {
+				require.NotErrorIs(t, err, store.ErrConflict, "it counts")
+			}
+			require.Len(t, scan(t, st)["own"], 3)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+				st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
+				own, other := begin(t, st, "own"), another(t, fake)
+				begin(t, other, "missed")
+				begin(t, other, "last")
+				require.NoError(t, other.Close())
+				time.Sleep(2 * time.Second)
+				fake.Trim(logPath, 0, fake.End(logPath, 0))
+				first(t, st, own)
+				begin(t, st, "new")
+				require.Len(t, scan(t, st), 4)
+			})
+		})
+	}
+}
+
+// A checkpoint that has an append in flight hides its outcome. That is no conflict.
+func TestFrozenDuringAppend(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
+		head, other := begin(t, st, "job"), another(t, fake)
+		fake.SetHook(once(wire.API_PRODUCE_LOG, flusstest.Action{Delay: 5 * time.Second}))
+		time.AfterFunc(time.Second, func() {
+			begin(t, other, "other")
+			require.NoError(t, other.Close())
+			fake.Trim(logPath, 0, 4)
+		})
+		_, err := st.Append(t.Context(), "job", head, call("job", head), store.Index{})
+		require.ErrorContains(t, err, "started over")
+		require.NotErrorIs(t, err, store.ErrConflict)
+		require.Len(t, scan(t, st)["job"], 3)
+	})
+}
+
+// Without a checkpoint, a store that has missed expired records must not go on.
+func TestFrozenWithoutCheckpoint(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
+		begin(t, st, "own")
+		begin(t, another(t, fake), "missed")
+		fake.Trim(logPath, 0, 3)
+		for range 2 {
+			_, err := st.Load(t.Context(), "missed")
+			require.ErrorIs(t, err, store.ErrCorrupt)
+		}
+	})
+}
+
+func TestReaderNeverWrites(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		writer := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, SQLTables: true, Dial: fake.Dial})
+		finish(t, writer, "ended", begin(t, writer, "ended"))
+		begin(t, writer, "open")
+		writer.Kill()
+		time.Sleep(time.Hour)
+		fake.SetHook(func(r flusstest.Request) flusstest.Action {
+			assert.NotContains(t, []wire.API{wire.API_INIT_WRITER, wire.API_CREATE_TABLE}, r.API)
+			return flusstest.Action{}
+		})
+		reader := another(t, fake)
+		reader.SetIndexer(endsWhenCompleted)
+		reader.SetCheckpointEvery(1)
+		reader.SetRunSize(1)
+		for range 3 {
+			h, err := reader.View(t.Context(), "open")
+			require.NoError(t, err)
+			require.WithinDuration(t, time.Now(), h.Now, 0)
+			_, err = reader.List(t.Context(), store.Filter{})
+			require.NoError(t, err)
+			time.Sleep(day)
+		}
+		require.NoError(t, reader.Close())
 	})
 }

@@ -77,9 +77,9 @@ func pay(ctx context.Context, w *intentlog.Worker, job string) error {
 }
 
 // soakWorker opens a worker. It tries until the cluster answers.
-func soakWorker(ctx context.Context, id, bootstrap, fakeService string, remote ReadRemote) (*Store, *intentlog.Worker) {
+func soakWorker(ctx context.Context, id, bootstrap, serviceURL string, remote ReadRemote) (*Store, *intentlog.Worker) {
 	lookup := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
-		switch n, err := get(fakeService + "/" + r.Job); {
+		switch n, err := get(serviceURL + "/" + r.Job); {
 		case err != nil:
 			return nil, err
 		case n == "0":
@@ -88,14 +88,15 @@ func soakWorker(ctx context.Context, id, bootstrap, fakeService string, remote R
 		return &receipt.Receipt{Reference: r.Job}, nil
 	}
 	for ; ; time.Sleep(time.Second) {
-		st, err := Open(ctx, bootstrap, &Options{Create: true, Buckets: 8, Jobs: true, ReadRemote: remote})
+		st, err := Open(ctx, bootstrap, &Options{Create: true, Buckets: 8, SQLTables: true, ReadRemote: remote})
 		if err != nil {
 			slog.Warn("log not opened", "error", err)
 			continue
 		}
-		st.every, st.runSize = 100, 20
+		st.SetCheckpointEvery(100)
+		st.SetRunSize(20)
 		w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: id, TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{
-			"bank": {Base: fakeService, Timeout: 5 * time.Second, Contract: receipt.Contract{Lookup: lookup, SettlesWithin: 30 * time.Second}},
+			"bank": {Base: serviceURL, Timeout: 5 * time.Second, Contract: receipt.Contract{Lookup: lookup, SettlesWithin: 30 * time.Second}},
 		}})
 		if err == nil {
 			return st, w
@@ -105,13 +106,13 @@ func soakWorker(ctx context.Context, id, bootstrap, fakeService string, remote R
 }
 
 // consume is a worker's process. It runs until it is killed, or the test has ended.
-func consume(ctx context.Context, id, bootstrap, fakeService, remote string) {
-	_, w := soakWorker(ctx, id, bootstrap, fakeService, RemoteDir(remote))
+func consume(ctx context.Context, id, bootstrap, serviceURL, remote string) {
+	_, w := soakWorker(ctx, id, bootstrap, serviceURL, RemoteDir(remote))
 	go w.Run(ctx)
 	var wg sync.WaitGroup
 	for range 3 {
 		wg.Go(func() {
-			for job, err := get(fakeService); err == nil; job, err = get(fakeService) {
+			for job, err := get(serviceURL); err == nil; job, err = get(serviceURL) {
 				if job == "" || pay(ctx, w, job) != nil {
 					time.Sleep(time.Second)
 				}
@@ -204,13 +205,41 @@ func TestSoak(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	for bucket := range st.followers {
-		next, err := st.archive.newest(ctx, bucket)
+	for _, b := range st.buckets {
+		next, err := st.newestCheckpoint(ctx, b)
 		require.NoError(t, err)
-		require.Positive(t, next, "checkpoint of bucket %d", bucket)
-		_, err = st.blocks.get(ctx, bucket, runPages)
-		require.NoError(t, err, "run of bucket %d", bucket)
+		require.Positive(t, next, "checkpoint of bucket %d", b.id)
+		require.NoError(t, st.ended.use(ctx, false, func(t table) error {
+			_, err := blockAt(ctx, t, b, runPages)
+			return err
+		}), "run of bucket %d", b.id)
 	}
+	// Killed workers leave rows unwritten, but no row is of an event that doesn't count.
+	counting := map[string]bool{}
+	require.NoError(t, st.Scan(ctx, true, func(h store.History) error {
+		for _, r := range h.Records {
+			counting[r.EventID] = true
+		}
+		return nil
+	}))
+	projected := func() (n int) {
+		require.NoError(t, st.sql.events.use(ctx, false, func(events table) error {
+			for bucket := range events.Info().Buckets {
+				rows, err := events.Scan(ctx, bucket)
+				require.NoError(t, err)
+				for _, row := range rows {
+					require.True(t, counting[row[1].Text], row[1].Text)
+				}
+				n += len(rows)
+			}
+			return nil
+		}))
+		return n
+	}
+	t.Logf("events_by_id has %d of %d events before its repair", projected(), len(counting))
+	_, err := st.FillSQLTables(ctx)
+	require.NoError(t, err)
+	require.Equal(t, len(counting), projected())
 	require.Positive(t, remoteReads.Load())
 	t.Logf("%d jobs, %d done by the six workers; %d reads of remote segments", jobs, recorded, remoteReads.Load())
 }

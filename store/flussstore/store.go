@@ -3,117 +3,227 @@ package flussstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
-	"math/rand/v2"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/bucket"
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
 
 // Store is a log in a Fluss table. Many processes may use one table.
 type Store struct {
-	t               table
-	log             *slog.Logger
-	timeout         time.Duration
-	durabilityCheck durabilityCheck
-	beats           *heartbeats
-	closed          atomic.Bool
-	followers       []*follower // by bucket
+	client      client
+	log         table
+	checkpoints *sideTable
+	ended       *sideTable
+	heartbeats  heartbeats
+	sql         *sqlWriter // nil without Options.SQLTables
+	durability  durabilityCheck
+
+	logger    *slog.Logger
+	timeout   time.Duration
+	retention time.Duration // how long ended jobs are kept; zero keeps all
+	expires   bool          // the table has a TTL
+
+	closed         atomic.Bool
+	background     context.Context // of the tasks
+	stopBackground context.CancelFunc
+	tasks          sync.WaitGroup
+
+	// mu guards the fields below, and the buckets. It is never held during a request.
+	mu              sync.Mutex
+	buckets         []*bucket
 	indexer         func(*store.History) (store.Index, error)
-	id              int64 // of the log's table
-
-	// retention is how long ended jobs are kept. Zero keeps all.
-	retention time.Duration
-
-	archive    archive            // if nil, there are no checkpoints
-	blocks     blockStore         // if nil, all summaries stay in memory
-	runSize    int                // see runSize
-	every      int64              // see checkpointEvery
-	jobsWriter *jobsWriter        // nil without Options.Jobs
-	background context.Context    // of the tasks
-	end        context.CancelFunc // cancels background
-	tasks      sync.WaitGroup
-
-	// mu guards the fields below and the followers. It is never held during a request.
-	mu      sync.Mutex
-	lease   time.Duration // of the last call of Due
-	lastDue time.Time
-	clock   clock
+	checkpointEvery int64 // the least number of records between two checkpoints
+	runSize         int   // the number of jobs in a run
+	isWriter        bool  // a caller has made the store write, so it may write on its own too
+	clock           clock // the latest of all buckets
+	lease           time.Duration
+	lastDue         time.Time // the last call of Due, which had lease
 }
 
 var _ store.Store = (*Store)(nil)
 
-func newStore(t table, buckets int, o Options) *Store {
+// Open opens a log. bootstrap is a comma-separated list of host:port addresses of the cluster.
+// Open returns as soon as one bucket has a leader. opts may be nil.
+//
+// Open returns store.ErrNotFound if the table doesn't exist and Options.Create is false,
+// [ErrUnfit] if the table could lose or hide events, store.ErrCorrupt if its first events
+// are gone and no checkpoint covers them, store.ErrNotDurableEnough if it doesn't meet
+// Options.Require, and [ErrNoLeader] if it never gets a leader.
+//
+// If a bucket loses acknowledged events while the store is open, all later calls for that
+// bucket return store.ErrLogRegressed. Open the log again to continue with the remaining
+// events.
+//
+// A store that is only used for View, List and Count never writes to the cluster.
+func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
+	o := opts.withDefaults()
+	return open(ctx, newClient(bootstrap, o), o)
+}
+
+// open is like Open, with a client that it owns.
+func open(ctx context.Context, c client, o Options) (*Store, error) {
 	s := &Store{
-		t: t, log: o.Logger, timeout: o.Timeout, runSize: runSize,
-		clock: clock{at: time.Now()}, indexer: history.IndexOf, every: checkpointEvery,
+		client: c, logger: o.Logger, timeout: o.Timeout,
+		indexer: history.IndexOf, checkpointEvery: 10_000, runSize: maxRunSize, clock: clock{at: time.Now()},
 	}
-	s.background, s.end = context.WithCancel(context.Background())
-	for b := range buckets {
-		s.followers = append(s.followers, &follower{
-			bucket: b, jobs: newJobs(), clock: s.clock, pending: map[string]*pending{}, indexing: make(chan struct{}, 1), jitter: rand.Float64(),
-		})
+	s.background, s.stopBackground = context.WithCancel(context.Background())
+	if err := s.openTables(ctx, o); err != nil {
+		return nil, errors.Join(fmt.Errorf("open log %s.%s: %w", o.Database, o.Table, err), s.Close())
 	}
-	return s
+	return s, nil
 }
 
-// Durability returns the cluster's durability. With Options.Require, the store updates it
-// about once a minute.
-func (s *Store) Durability() Durability {
-	d, _ := s.durabilityCheck.now()
-	return d
+func (s *Store) openTables(ctx context.Context, o Options) (err error) {
+	if s.log, err = openTable(ctx, s.client, fluss.Path{Database: o.Database, Table: o.Table}, logDescriptor(o), o.Create); err != nil {
+		return err
+	}
+	info := s.log.Info()
+	if s.retention, err = retentionOf(info, o.Retention); err != nil {
+		return err
+	}
+	if err := checkLog(info, s.retention, o.ReadRemote != nil); err != nil {
+		return err
+	}
+	if err := s.log.AwaitLeader(ctx); err != nil {
+		return storeError(err)
+	}
+	s.durability.table, s.durability.want = s.log, o.Require
+	s.durability.check(ctx)
+	switch d, tooWeak := s.durability.current(); {
+	case d.Replicas > 0 && d.Replicas < d.MinISR:
+		return unfit(info, propReplicas, strconv.Itoa(d.Replicas), fmt.Sprintf("at least %d, which the servers wait for", d.MinISR))
+	case tooWeak != nil:
+		return tooWeak
+	}
+
+	ttl, explicit := parseDuration(info.Properties[propTTL])
+	s.expires = ttl > 0 || !explicit
+	s.checkpoints = newSideTable(s.client, info, "checkpoints", checkpointsDescriptor(info, ttl))
+	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
+	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
+	for id := range info.Buckets {
+		s.buckets = append(s.buckets, newBucket(id, s.retention))
+	}
+	if o.SQLTables || info.Custom[propSQLTables] == "true" {
+		if s.sql, err = openSQLWriter(ctx, s.client, info, o); err != nil {
+			return err
+		}
+		s.tasks.Go(func() { s.sql.run(s.background) })
+	}
+	return s.eachBucket(func(b *bucket) error { return s.checkStart(ctx, b) })
 }
 
-// BucketFor returns the bucket of a job in a log with the given number of buckets. Partition a
-// queue by it, so that each worker follows only a few buckets.
-func BucketFor(job string, buckets int) int { return bucket.OfString(job, buckets) }
-
-func (s *Store) follower(job string) *follower { return s.followers[BucketFor(job, len(s.followers))] }
-
-// use records that the worker has jobs in a bucket, and restores the bucket the first time.
-func (s *Store) use(ctx context.Context, p *follower) error {
-	s.mu.Lock()
-	p.used = time.Now()
-	begun := p.begun
-	s.mu.Unlock()
-	if begun {
+// checkStart returns an error if the first events of a bucket are gone, and no checkpoint replaces
+// them. It doesn't wait for a bucket without a leader, whose first use will tell.
+func (s *Store) checkStart(ctx context.Context, b *bucket) error {
+	limited, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	switch start, err := s.log.Start(limited, b.id); {
+	case err != nil || start == 0:
 		return nil
+	case !s.expires:
+		return fmt.Errorf("%w: bucket %d begins at offset %d", store.ErrCorrupt, b.id, start)
 	}
-	return s.follow(ctx, p, 0)
+	return s.follow(ctx, b, 0)
 }
 
-// each calls fn for all buckets concurrently, and joins the errors.
-func (s *Store) each(fn func(*follower) error) error {
-	errs := make([]error, len(s.followers))
-	var wg sync.WaitGroup
-	for i, p := range s.followers {
-		wg.Go(func() { errs[i] = fn(p) })
+// closeTimeout limits each thing that Close still writes.
+const closeTimeout = 10 * time.Second
+
+// Close implements [store.Store]. The outcome of appends in flight is unknown.
+//
+// If the log has a TTL and the store has written to it, Close first writes a checkpoint, from
+// which the log can be opened after any pause. It returns an error if that fails.
+func (s *Store) Close() (err error) {
+	if s.closed.Swap(true) {
+		return store.ErrClosed
 	}
-	wg.Wait()
-	return errors.Join(errs...)
+	s.mu.Lock()
+	needsCheckpoint := s.expires && s.isWriter
+	s.mu.Unlock()
+	if needsCheckpoint {
+		ctx, cancel := context.WithTimeout(s.background, closeTimeout)
+		defer cancel()
+		err = s.eachBucket(func(b *bucket) error { return s.saveFinal(ctx, b) })
+	}
+	s.mu.Lock() // no task starts after this
+	s.stopBackground()
+	s.mu.Unlock()
+	s.tasks.Wait()
+	return errors.Join(err, s.client.Close())
 }
 
-// check returns an error if the store is closed or ctx has ended.
-func (s *Store) check(ctx context.Context) error {
+// startLocked runs a task in the background. It returns false if the store has stopped.
+func (s *Store) startLocked(task func()) bool {
+	if s.background.Err() != nil {
+		return false
+	}
+	s.tasks.Go(task)
+	return true
+}
+
+// becomeWriterLocked lets the store write checkpoints and delete expired jobs. Until then, its
+// user may lack the right to write.
+func (s *Store) becomeWriterLocked() {
+	if !s.isWriter && s.retention > 0 {
+		s.startLocked(s.maintain)
+	}
+	s.isWriter = true
+}
+
+// usable returns an error if the store is closed or ctx has ended.
+func (s *Store) usable(ctx context.Context) error {
 	if s.closed.Load() {
 		return store.ErrClosed
 	}
 	return ctx.Err()
 }
 
-// Close implements [store.Store]. The outcome of appends in flight is unknown.
-func (s *Store) Close() error {
-	s.mu.Lock() // no task starts after this
-	closed := s.closed.Swap(true)
-	s.mu.Unlock()
-	if closed {
-		return store.ErrClosed
+// BucketFor returns the bucket of a job in a log with the given number of buckets. Partition a
+// queue by it, so that each worker follows only a few buckets.
+func BucketFor(job string, buckets int) int { return record.BucketOf(job, buckets) }
+
+func (s *Store) bucketOf(job string) *bucket { return s.buckets[BucketFor(job, len(s.buckets))] }
+
+// eachBucket calls fn for all buckets concurrently, and joins the errors.
+func (s *Store) eachBucket(fn func(*bucket) error) error {
+	errs := make([]error, len(s.buckets))
+	var wg sync.WaitGroup
+	for i, b := range s.buckets {
+		wg.Go(func() { errs[i] = fn(b) })
 	}
-	s.end()
-	s.tasks.Wait()
-	return s.t.close()
+	wg.Wait()
+	return errors.Join(errs...)
 }
+
+// sleep waits for d, and returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// mutex is a lock that a caller can stop waiting for.
+type mutex chan struct{}
+
+func (m mutex) lock(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (m mutex) unlock() { <-m }

@@ -35,7 +35,7 @@ func bySince(a, b store.Entry) int {
 }
 
 func byDue(a, b store.Entry) int {
-	return cmp.Or(a.Due.Compare(b.Due), strings.Compare(a.Job, b.Job))
+	return cmp.Or(store.CompareDue(&a, &b), strings.Compare(a.Job, b.Job))
 }
 
 // Due implements [store.Store].
@@ -81,14 +81,14 @@ func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 // Count implements [store.Store]. The group with the oldest job comes first.
 func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	return do(ctx, s, "Count", "", nil, func(l *log, _ time.Time) (groups []store.Group, err error) {
+		positions := map[store.Group]int{} // in groups
 		for _, e := range l.entries(f.Match, bySince) {
-			g := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero(), Oldest: e.Since}
-			i := slices.IndexFunc(groups, func(other store.Group) bool {
-				other.Jobs, other.Oldest = g.Jobs, g.Oldest
-				return other == g
-			})
-			if i < 0 {
-				i, groups = len(groups), append(groups, g)
+			g := store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()}
+			i, known := positions[g]
+			if !known {
+				i, positions[g] = len(groups), len(groups)
+				g.Oldest = e.Since
+				groups = append(groups, g)
 			}
 			groups[i].Jobs++
 		}

@@ -226,6 +226,16 @@ func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	return err
 }
 
+// Purge implements [store.Purger].
+func (s *Store) Purge(ctx context.Context, job string) error {
+	_, err := do(ctx, s, "Purge", job, nil, func(l *log, _ time.Time) (none struct{}, err error) {
+		delete(l.open, job)
+		l.delete(job)
+		return none, nil
+	})
+	return err
+}
+
 // Expire implements [store.Store]. One call deletes all expired jobs.
 func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	return do(ctx, s, "Expire", "", nil, func(l *log, now time.Time) (n int, err error) {

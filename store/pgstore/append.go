@@ -31,6 +31,7 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 	if err != nil {
 		return time.Time{}, fmt.Errorf("append to job %q: %w", job, err)
 	}
+	s.courier.Appended(events)
 	return time.UnixMilli(nowMS), nil
 }
 
@@ -61,5 +62,5 @@ func (s *Store) append(ctx context.Context, job string, after store.Head, events
 		}
 		// The head matches, so the job's row in open_jobs changed between the guards.
 	}
-	return 0, fmt.Errorf("%w: open_jobs has another end: see Store.Reindex", store.ErrCorrupt)
+	return 0, fmt.Errorf("%w: index entry doesn't match the job's last event: run intentctl reindex", store.ErrCorrupt)
 }

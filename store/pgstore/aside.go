@@ -19,8 +19,8 @@ func isLocked(err error) bool {
 	return errors.As(err, &e) && e.Code == "55P03"
 }
 
-// doAside is like do, for a job that was locked and for appends that call OnOutcome.
-func (s *Store) doAside(ctx context.Context, p *pending, outcomes []Outcome) (nowMS int64, err error) {
+// doAside is like do, for a job that was locked.
+func (s *Store) doAside(ctx context.Context, p *pending) (nowMS int64, err error) {
 	s.queue.mu.Lock()
 	if s.closed.Load() {
 		s.queue.mu.Unlock()
@@ -32,11 +32,7 @@ func (s *Store) doAside(ctx context.Context, p *pending, outcomes []Outcome) (no
 	ctx, cancel := context.WithTimeout(ctx, s.idleTimeout)
 	defer cancel()
 	p.impatient = true
-	if len(outcomes) > 0 {
-		p.nowMS, p.err = s.appendWithOutcomes(ctx, p, outcomes)
-	} else {
-		s.commit(ctx, s.aside, []*pending{p})
-	}
+	s.commit(ctx, s.aside, []*pending{p})
 	if !isLocked(p.err) {
 		s.locked.Delete(p.job)
 	}

@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -12,8 +13,7 @@ import (
 // second one.
 func (s *Store) commit(ctx context.Context, pool *pgxpool.Pool, group []*pending) {
 	for len(group) > 0 {
-		run := func(row func([][]byte) error, steps ...step) error { return s.run(ctx, pool, row, steps...) }
-		last, err := s.store(run, group)
+		last, err := s.store(ctx, pool, group)
 		if last != nil {
 			s.marks.written(last)
 		}
@@ -36,13 +36,13 @@ func (s *Store) commit(ctx context.Context, pool *pgxpool.Pool, group []*pending
 
 // store appends a group, in the order of the jobs, and sets nowMS of those that are
 // stored. It returns one of them, unless there is none.
-func (s *Store) store(run func(row func([][]byte) error, steps ...step) error, group []*pending) (last *pending, err error) {
+func (s *Store) store(ctx context.Context, pool *pgxpool.Pool, group []*pending) (last *pending, err error) {
 	var steps []step
 	if group[0].impatient {
-		steps = append(steps, step{impatient, s.params()})
+		steps = append(steps, step{sql: impatient})
 	}
 	if locked := jobsOf(group, func(g guard) bool { return g == anyJob }); len(locked) > 0 {
-		steps = append(steps, step{lockSQL, s.params().texts(locked)})
+		steps = append(steps, step{lockSQL, []any{locked}})
 	}
 	one := group[0]
 	single := len(group) == 1 && len(one.events) <= 2
@@ -51,19 +51,18 @@ func (s *Store) store(run func(row func([][]byte) error, steps ...step) error, g
 		if one.index.State == store.Ended {
 			over = 1
 		}
-		steps = append(steps, step{alone[one.guard][len(one.events)][over], one.params(s.params())})
+		steps = append(steps, step{alone[one.guard][len(one.events)][over], one.params()})
 	} else {
-		steps = append(steps, step{together[shapeOf(group)], groupParams(s.params(), group)})
+		steps = append(steps, step{together[shapeOf(group)], groupParams(group)})
 	}
-	err = run(func(c [][]byte) error {
-		if c[0] == nil {
-			return nil // refused
+	err = s.run(ctx, pool, func(r row) error {
+		var subscript int32
+		var nowMS int64
+		if err := r.scan(&subscript, &nowMS, nil); err != nil || nowMS == 0 { // refused
+			return err
 		}
-		last = one
-		if !single {
-			last, c = group[int4Of(c[0])-1], c[1:]
-		}
-		last.nowMS = int8Of(c[0])
+		last = group[subscript-1]
+		last.nowMS = nowMS
 		return nil
 	}, steps...)
 	if err != nil {
@@ -87,15 +86,16 @@ func jobsOf(group []*pending, choose func(guard) bool) (jobs []string) {
 func (p *pending) last() *store.Event { return &p.events[len(p.events)-1] }
 
 // params are those of a statement in alone.
-func (p *pending) params(a *params) *params {
+func (p *pending) params() []any {
 	i := &p.index
-	a.text(p.job).int4(p.after.Events).int8(tagOf(p.after.Last)).int8(tagOf(p.last().EventID))
-	a.text(i.State.String()).text(i.Worker).text(i.Target).text(i.Reason).int8(sinceMS(i.Since)).int8(waitMS(i.Wait))
-	for k := range p.events {
-		e := &p.events[k]
-		a.text(e.EventID).int4(e.Attempt).text(e.Type).text(e.ActionID).text(e.PayloadDigest).int8(e.EmittedAtMS).bytes(e.Detail).int8(p.sums[k])
+	args := []any{
+		p.job, p.after.Events, tagOf(p.after.Last), tagOf(p.last().EventID),
+		i.State.String(), i.Worker, i.Target, i.Reason, sinceMS(i.Since), waitMS(i.Wait),
 	}
-	return a
+	for k, e := range p.events {
+		args = append(args, e.EventID, e.Attempt, e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, []byte(e.Detail), p.sums[k])
+	}
+	return args
 }
 
 func shapeOf(group []*pending) (s shape) {
@@ -110,48 +110,72 @@ func shapeOf(group []*pending) (s shape) {
 // groupParams returns the parameters of groupSQL. $1 to $13 have an element for each
 // append, and $16 to $24 one for each event. $14 are the jobs that may have a row in
 // open_jobs, and $15 the subscripts of those that may have none.
-func groupParams(a *params, group []*pending) *params {
-	type row struct {
+func groupParams(group []*pending) []any {
+	type event struct {
 		*store.Event
 		sum int64
 	}
-	rows := make([]row, 0, 2*len(group))
+	events := make([]event, 0, 2*len(group))
 	var first, last, rowless []int32
 	for k, p := range group {
-		first = append(first, int32(len(rows)+1))
+		first = append(first, int32(len(events)+1))
 		for i := range p.events {
-			rows = append(rows, row{&p.events[i], p.sums[i]})
+			events = append(events, event{&p.events[i], p.sums[i]})
 		}
-		last = append(last, int32(len(rows)))
+		last = append(last, int32(len(events)))
 		if p.guard != openJob {
 			rowless = append(rowless, int32(k+1))
 		}
 	}
-	texts(a, group, func(p *pending) string { return p.job })
-	int4s(a, group, func(p *pending) int32 { return p.after.Events })
-	int8s(a, group, func(p *pending) int64 { return tagOf(p.after.Last) })
-	a.int4s(first).int4s(last)
-	int4s(a, group, func(p *pending) int32 { return p.last().Step })
-	int8s(a, group, func(p *pending) int64 { return tagOf(p.last().EventID) })
-	indexParams(a, group)
-	a.texts(jobsOf(group, func(g guard) bool { return g != newJob })).int4s(rowless)
-	int4s(a, rows, func(r row) int32 { return r.Step })
-	texts(a, rows, func(r row) string { return r.EventID })
-	int4s(a, rows, func(r row) int32 { return r.Attempt })
-	texts(a, rows, func(r row) string { return r.Type })
-	texts(a, rows, func(r row) string { return r.ActionID })
-	texts(a, rows, func(r row) string { return r.PayloadDigest })
-	int8s(a, rows, func(r row) int64 { return r.EmittedAtMS })
-	int8s(a, rows, func(r row) int64 { return r.sum })
-	byteas(a, rows, func(r row) string { return r.Detail }) // last, so that pgx copies it once
-	return a
+	return slices.Concat(headParams(group), []any{
+		first, last,
+		column(group, func(p *pending) int32 { return p.last().Step }),
+		column(group, func(p *pending) int64 { return tagOf(p.last().EventID) }),
+	}, indexParams(group), []any{
+		jobsOf(group, func(g guard) bool { return g != newJob }), rowless,
+		column(events, func(e event) int32 { return e.Step }),
+		column(events, func(e event) string { return e.EventID }),
+		column(events, func(e event) int32 { return e.Attempt }),
+		column(events, func(e event) string { return e.Type }),
+		column(events, func(e event) string { return e.ActionID }),
+		column(events, func(e event) string { return e.PayloadDigest }),
+		column(events, func(e event) int64 { return e.EmittedAtMS }),
+		column(events, func(e event) int64 { return e.sum }),
+		column(events, func(e event) []byte { return []byte(e.Detail) }),
+	})
 }
 
-func indexParams(a *params, group []*pending) {
-	texts(a, group, func(p *pending) string { return p.index.State.String() })
-	texts(a, group, func(p *pending) string { return p.index.Worker })
-	texts(a, group, func(p *pending) string { return p.index.Target })
-	texts(a, group, func(p *pending) string { return p.index.Reason })
-	int8s(a, group, func(p *pending) int64 { return sinceMS(p.index.Since) })
-	int8s(a, group, func(p *pending) int64 { return waitMS(p.index.Wait) })
+// The types of headParams and indexParams.
+const (
+	headTypes  = "text[] int[] bigint[] "
+	indexTypes = "text[] text[] text[] text[] bigint[] bigint[] "
+)
+
+func headParams(group []*pending) []any {
+	return []any{
+		column(group, func(p *pending) string { return p.job }),
+		column(group, func(p *pending) int32 { return p.after.Events }),
+		column(group, func(p *pending) int64 { return tagOf(p.after.Last) }),
+	}
+}
+
+func indexParams(group []*pending) []any {
+	return []any{
+		column(group, func(p *pending) string { return p.index.State.String() }),
+		column(group, func(p *pending) string { return p.index.Worker }),
+		column(group, func(p *pending) string { return p.index.Target }),
+		column(group, func(p *pending) string { return p.index.Reason }),
+		column(group, func(p *pending) int64 { return sinceMS(p.index.Since) }),
+		column(group, func(p *pending) int64 { return waitMS(p.index.Wait) }),
+	}
+}
+
+// column returns an array parameter with a value of each row. It is never nil, which pgx
+// would send as NULL.
+func column[Row, Value any](rows []Row, of func(Row) Value) []Value {
+	values := make([]Value, len(rows))
+	for i, r := range rows {
+		values[i] = of(r)
+	}
+	return values
 }

@@ -118,7 +118,10 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 
 // notFound converts an error about missing tables to [store.ErrNotFound].
 func notFound(err error) error {
-	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && (e.Code == "42P01" || e.Code == "3F000") || errors.Is(err, pgx.ErrNoRows) {
+	const undefinedTable, undefinedSchema = "42P01", "3F000"
+	e, _ := errors.AsType[*pgconn.PgError](err)
+	isMissing := e != nil && (e.Code == undefinedTable || e.Code == undefinedSchema)
+	if isMissing || errors.Is(err, pgx.ErrNoRows) {
 		return fmt.Errorf("%w: run pgstore.Migrate: %w", store.ErrNotFound, err)
 	}
 	return err
@@ -127,7 +130,7 @@ func notFound(err error) error {
 // denied adds a hint to a permission error.
 func denied(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
-		return fmt.Errorf("%w: grant the rights with MigrateOptions.Role, or intentctl migrate -role", err)
+		return fmt.Errorf("%w: grant the rights with MigrateOptions.Role, or intentctl migrate --role", err)
 	}
 	return err
 }

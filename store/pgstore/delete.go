@@ -20,22 +20,31 @@ const anyAge = -1 << 50
 
 var (
 	// Jobs are ordered by their start, which is roughly the order of their end.
-	oldSQL = &statement{"old", fmt.Sprintf(`SELECT {server}, job_id, commit_ms FROM {schema}.job_events e
+	oldSQL = fmt.Sprintf(`SELECT {server}, job_id, commit_ms FROM {schema}.job_events e
 WHERE step = 1 AND commit_ms <= {now} - $1 AND (commit_ms, job_id) > ($2, $3) AND (SELECT true FROM {schema}.open_jobs o WHERE o.job_id = e.job_id) IS NULL
+  AND (SELECT true FROM {schema}.owed_outcomes o WHERE o.job_id = e.job_id LIMIT 1) IS NULL
   AND (SELECT l.commit_ms FROM {schema}.job_events l WHERE l.job_id = e.job_id ORDER BY l.step DESC LIMIT 1) <= {now} - $1
-ORDER BY commit_ms, job_id LIMIT %d`, deleteStep)}
+ORDER BY commit_ms, job_id LIMIT %d`, deleteStep)
 
 	// Its snapshot must be taken after the locks of lockSQL, which each append to an
 	// ended job takes too.
-	deleteSQL = &statement{"delete", `WITH j AS MATERIALIZED (
-  SELECT job, (SELECT true FROM {schema}.open_jobs o WHERE o.job_id = job) AS open,
+	deleteSQL = `WITH j AS MATERIALIZED (
+  SELECT job, coalesce((SELECT true FROM {schema}.open_jobs o WHERE o.job_id = job), (SELECT true FROM {schema}.owed_outcomes o WHERE o.job_id = job LIMIT 1)) AS open,
     (SELECT l.commit_ms FROM {schema}.job_events l WHERE l.job_id = job ORDER BY l.step DESC LIMIT 1) AS ms
-  FROM unnest($1) job),
+  FROM unnest($1::text[]) job),
 d AS (DELETE FROM {schema}.job_events WHERE job_id = ANY(ARRAY(SELECT job FROM j WHERE open IS NULL AND ms <= {now} - $2))
   RETURNING job_id, step),
 u AS (UPDATE {schema}.log SET deleted_ms = greatest(deleted_ms, (SELECT max(ms) FROM j WHERE job IN (SELECT job_id FROM d)))
   WHERE EXISTS (SELECT FROM d))
-SELECT {server}, job, open IS NOT NULL FROM j WHERE open OR job IN (SELECT job_id FROM d)`}
+SELECT {server}, job, open IS NOT NULL FROM j WHERE open OR job IN (SELECT job_id FROM d)`
+
+	// The row of open_jobs goes first: that waits for an append in progress, whose events the
+	// next statement then sees. A damaged time must not become that of the last deletion.
+	purgeOpenSQL = `DELETE FROM {schema}.open_jobs WHERE job_id = $1`
+	purgeSQL     = `WITH d AS (DELETE FROM {schema}.job_events WHERE job_id = $1 RETURNING least(commit_ms, {now}) AS ms),
+i AS (DELETE FROM {schema}.open_jobs WHERE job_id = $1),
+o AS (DELETE FROM {schema}.owed_outcomes WHERE job_id = $1)
+UPDATE {schema}.log SET deleted_ms = greatest(deleted_ms, (SELECT max(ms) FROM d)) RETURNING {server}`
 )
 
 // Delete implements [store.Store], for a role that may delete: see [MigrateOptions].
@@ -48,7 +57,7 @@ func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 		}
 	}
 	if err == nil && len(active) > 0 {
-		err = fmt.Errorf("%w: %q", store.ErrJobActive, active)
+		err = fmt.Errorf("%w, or owes an outcome to OnOutcome: %q", store.ErrJobActive, active)
 	}
 	if err != nil {
 		return fmt.Errorf("delete jobs: %w", err)
@@ -77,11 +86,11 @@ func (s *Store) expire(ctx context.Context, ageMS int64) (int, error) {
 	for {
 		var old []string
 		from, next := *s.expired.Load(), cursor{} // wraps around after the last job
-		err := s.run(ctx, s.readers, func(c [][]byte) error {
-			next = cursor{int8Of(c[1]), string(c[0])}
+		err := s.run(ctx, s.readers, func(r row) error {
+			err := r.scan(&next.job, &next.commitMS)
 			old = append(old, next.job)
-			return nil
-		}, step{oldSQL, s.params().int8(ageMS).int8(from.commitMS).text(from.job)})
+			return err
+		}, step{oldSQL, []any{ageMS, from.commitMS, from.job}})
 		if err != nil || len(old) == 0 && from == next {
 			return 0, err
 		}
@@ -96,16 +105,33 @@ func (s *Store) expire(ctx context.Context, ageMS int64) (int, error) {
 // delete deletes the given jobs that ended long enough ago, and appends the open ones
 // to active.
 func (s *Store) delete(ctx context.Context, jobs []string, ageMS int64, active *[]string) (n int, err error) {
-	err = s.run(ctx, s.readers, func(c [][]byte) error {
-		if c[1][0] == 1 {
-			*active = append(*active, string(c[0]))
+	err = s.run(ctx, s.readers, func(r row) error {
+		var job string
+		var open bool
+		err := r.scan(&job, &open)
+		if open {
+			*active = append(*active, job)
 		} else {
 			n++
 		}
-		return nil
-	}, step{lockSQL, s.params().texts(jobs)}, step{deleteSQL, s.params().texts(jobs).int8(ageMS)})
-	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && e.Code == "42501" {
-		err = fmt.Errorf("this role may not delete jobs: set MigrateOptions.Delete, or use intentctl migrate -delete: %w", e)
+		return err
+	}, step{lockSQL, []any{jobs}}, step{deleteSQL, []any{jobs, ageMS}})
+	return n, mayNotDelete(err)
+}
+
+// Purge implements [store.Purger], for a role that may delete: see [MigrateOptions].
+func (s *Store) Purge(ctx context.Context, job string) error {
+	err := s.run(ctx, s.readers, ignore, step{lockSQL, []any{[]string{job}}}, step{purgeOpenSQL, []any{job}}, step{purgeSQL, []any{job}})
+	if err != nil {
+		return fmt.Errorf("purge job %q: %w", job, mayNotDelete(err))
 	}
-	return n, err
+	return nil
+}
+
+// mayNotDelete replaces the hint of a permission error.
+func mayNotDelete(err error) error {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
+		return fmt.Errorf("this role may not delete jobs: set MigrateOptions.Delete, or use intentctl migrate --delete: %w", e)
+	}
+	return err
 }

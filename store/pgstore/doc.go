@@ -10,17 +10,17 @@
 //
 //	SELECT o.id, j.state, j.reason FROM orders o JOIN intentlog.jobs j ON j.job_id = 'order-' || o.id
 //
-// A job's state is active, held, waiting or ended. A job whose request was rejected has
-// ended too. The view actions has each action's outcome: pending, held, confirmed,
-// rejected or abandoned.
+// A job's state is active, held, pending, waiting or ended. A job whose request was rejected
+// has ended too. The view actions has each action's outcome: requested, held, pending,
+// confirmed, rejected or abandoned.
 //
 //	SELECT outcome FROM intentlog.actions WHERE job_id = 'order-1729' AND action = 'charge'
 //
 // # Your own transactions
 //
 // [Enqueue] adds an intent in your own transaction, so that an order and its charge are
-// committed together. [Options.OnOutcome] runs in the transaction that records an
-// action's outcome, so that your rows agree with the log.
+// committed together. [Options.OnOutcome] gets a transaction for each outcome, so that your
+// rows follow the log.
 //
 // # Durability
 //

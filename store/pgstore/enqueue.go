@@ -1,11 +1,8 @@
 package pgstore
 
 import (
-	"fmt"
-
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
-	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/sqlstore"
 )
 
 // Enqueue returns a statement that adds an intent to a job. Execute it in your own
@@ -30,17 +27,7 @@ import (
 //
 //	SELECT intentlog.enqueue('order-1729', 'charge', 'payments', 'POST', '/charges', '{"amount":1799}')
 func Enqueue(schema, job, action string, in intent.Intent) (query string, args []any, err error) {
-	if err := ids.Check("job ID", job, ids.Max); err != nil {
-		return "", nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
-	}
-	if err := ids.CheckName(action); err != nil {
-		return "", nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
-	}
-	if in.Target == "" {
-		return "", nil, fmt.Errorf("%w %q: no target", intent.ErrInvalid, ids.Action(job, action))
-	}
-	in.Action = ids.Action(job, action)
-	request, err := detail.Request{Intent: in}.Encode()
+	request, err := sqlstore.Request(job, action, in)
 	if err != nil {
 		return "", nil, err
 	}

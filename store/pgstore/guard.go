@@ -54,15 +54,15 @@ FROM (SELECT step, event_id, commit_ms FROM {schema}.job_events WHERE job_id = %
 WHERE l.step = %[2]s AND ` + tagSQL + ` = %[3]s AND (SELECT true FROM {schema}.open_jobs WHERE job_id = %[1]s) IS NULL`
 )
 
-var lockSQL = &statement{"lock", `SELECT {server}, pg_advisory_xact_lock(hashtextextended(j, 5811)) FROM unnest($1) j`}
+const lockSQL = `SELECT {server}, pg_advisory_xact_lock(hashtextextended(j, 5811)) FROM unnest($1::text[]) j`
 
 // alone are the statements for one append of one or two events, by guard, number of
 // events and whether the job is over. They take half the time of groupSQL.
-var alone = func() (all [3][3][2]*statement) {
+var alone = func() (all [3][3][2]string) {
 	for g := range all {
 		for n := 1; n <= 2; n++ {
 			for over := range 2 {
-				all[g][n][over] = &statement{fmt.Sprintf("append_%d_%d_%d", g, n, over), aloneSQL(guard(g), n, over == 1)}
+				all[g][n][over] = aloneSQL(guard(g), n, over == 1)
 			}
 		}
 	}
@@ -70,17 +70,17 @@ var alone = func() (all [3][3][2]*statement) {
 }()
 
 func aloneSQL(g guard, n int, over bool) string {
-	with, conflict, result := `
-d AS (DELETE FROM {schema}.open_jobs WHERE job_id = $1 AND step = $2 AND tag = $3 RETURNING greatest(commit_ms, {now}) AS ms),
-g AS (SELECT ms FROM d`, "", ""
+	with, conflict, barrier := `d AS (DELETE FROM {schema}.open_jobs WHERE job_id = $1 AND step = $2 AND tag = $3 RETURNING greatest(commit_ms, {now}) AS ms),
+g AS (SELECT ms FROM d`, "", "NULL"
 	switch g {
 	case newJob:
-		with, conflict = "\ng AS (SELECT {now} AS ms", " ON CONFLICT DO NOTHING"
-		result = ", CASE WHEN count(*) = 0 THEN {barrier} END" // Store.append proves the others
+		with, conflict = "g AS (SELECT {now} AS ms", " ON CONFLICT DO NOTHING"
+		barrier = "CASE WHEN count(*) = 0 THEN {barrier} END" // Store.append proves the others
 	case anyJob:
 		with += " UNION ALL " + fmt.Sprintf(endedSQL, "$1", "$2", "$3")
 	}
-	sql := "WITH" + with + `),
+	types := "text int bigint bigint text text text text bigint bigint " + strings.Repeat("text int text text text bigint bytea bigint ", n)
+	sql := "WITH " + declare(types) + with + `),
 e AS (INSERT INTO {schema}.job_events ({event}) SELECT $1, $2 + 1, $11, $12, $13, $14, $15, $16, $17, $18, ms FROM g` + conflict + `
   RETURNING commit_ms AS ms)`
 	if n == 2 {
@@ -92,7 +92,7 @@ e2 AS (INSERT INTO {schema}.job_events ({event}) SELECT $1, $2 + 2, $19, $20, $2
 i AS (INSERT INTO {schema}.open_jobs ({entry})
   SELECT $1, $2 + %d, $4, ms, $5, $6, $7, $8, coalesce(nullif($9, 0), ms), {now} + nullif($10, -1) FROM e)`, n)
 	}
-	return sql + "\nSELECT {server}, max(ms)" + result + " FROM e"
+	return sql + "\nSELECT {server}, 1, coalesce(max(ms), 0), " + barrier + " FROM e"
 }
 
 // shape is what the statement of a group must cover. The server sets up every part of a
@@ -107,9 +107,9 @@ const (
 )
 
 // together are the statements for groups, by shape.
-var together = func() (all [goesOn << 1]*statement) {
+var together = func() (all [goesOn << 1]string) {
 	for s := range all {
-		all[s] = &statement{fmt.Sprintf("append_group_%d", s), groupSQL(shape(s))}
+		all[s] = groupSQL(shape(s))
 	}
 	return all
 }()
@@ -124,7 +124,7 @@ func groupSQL(s shape) string {
 		k     = `array_position($1, job_id)`
 		event = `$1[k], $16[r], $17[r], $18[r], $19[r], $20[r], $21[r], $22[r], $24[r], $23[r], ms`
 	)
-	var with string
+	with := declare(headTypes + "int[] int[] int[] bigint[] " + indexTypes + "text[] int[] int[] text[] int[] text[] text[] text[] bigint[] bigint[] bytea[]")
 	var passed []string
 	if s&(hasOpen|hasAny) != 0 {
 		with += `d AS (DELETE FROM {schema}.open_jobs WHERE job_id = ANY($14) AND step = $2[` + k + `] AND tag = $3[` + k + `]
@@ -152,5 +152,5 @@ i AS (INSERT INTO {schema}.open_jobs ({entry})
   FROM w WHERE $8[k] <> 'ended')`
 	}
 	return "WITH " + with + `
-SELECT {server}, k, ms, CASE WHEN k IS NULL THEN {barrier} END FROM (SELECT) one LEFT JOIN w ON true`
+SELECT {server}, coalesce(k, 0), coalesce(ms, 0), CASE WHEN k IS NULL THEN {barrier} END FROM (SELECT) one LEFT JOIN w ON true`
 }

@@ -88,10 +88,12 @@ func TestCommitEveryShape(t *testing.T) {
 				}
 			}
 			var rows []string
-			require.NoError(t, s.run(ctx, s.writer, func(c [][]byte) error {
-				rows = append(rows, fmt.Sprintf("stored: %t, barrier: %t", c[0] != nil, c[2] != nil))
-				return nil
-			}, step{together[sh], groupParams(s.params(), again)}))
+			require.NoError(t, s.run(ctx, s.writer, func(r row) error {
+				var subscript int32
+				err := r.scan(&subscript, nil, nil)
+				rows = append(rows, fmt.Sprintf("stored: %t, barrier: %t", subscript != 0, r.rows.RawValues()[3] != nil))
+				return err
+			}, step{together[sh], groupParams(again)}))
 			require.Equal(t, []string{"stored: false, barrier: true"}, rows, "shape %d", sh)
 		}
 		require.Equal(t, contents(t, want), contents(t, s))
@@ -122,18 +124,19 @@ func TestQueryPlans(t *testing.T) {
 	c, err := s.writer.Acquire(ctx)
 	require.NoError(t, err)
 	defer c.Release()
-	plan := func(st *statement, args *params) string {
-		pg := c.Conn().PgConn()
-		require.NoError(t, s.prepare(ctx, pg, sessionOf(pg), []step{{st, args}}))
-		rows, _ := c.Query(ctx, "EXPLAIN EXECUTE "+st.name+"(NULL"+strings.Repeat(", NULL", len(args.oids)-1)+")")
+	plan := func(sql string) string {
+		name := "plan_" + strings.ToLower(rand.Text())
+		prepared, err := c.Conn().Prepare(ctx, name, s.text(sql))
+		require.NoError(t, err)
+		rows, _ := c.Query(ctx, "EXPLAIN EXECUTE "+name+"(NULL"+strings.Repeat(", NULL", len(prepared.ParamOIDs)-1)+")")
 		lines, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		require.NoError(t, err)
 		return strings.Join(lines, "\n")
 	}
 	scans := regexp.MustCompile(`Scan.* on (open_jobs|job_events).*\n.*`)
-	byKey := func(st *statement, args *params) {
-		for _, scan := range scans.FindAllString(plan(st, args), -1) {
-			require.Regexp(t, `_pkey .*\n *Index Cond: \(job_id =`, scan, st.name)
+	byKey := func(sql string) {
+		for _, scan := range scans.FindAllString(plan(sql), -1) {
+			require.Regexp(t, `_pkey .*\n *Index Cond: \(job_id =`, scan, sql)
 		}
 	}
 	for _, sql := range []string{"SELECT", "VACUUM ANALYZE {schema}.open_jobs, {schema}.job_events"} {
@@ -141,14 +144,14 @@ func TestQueryPlans(t *testing.T) {
 		require.NoError(t, err)
 		for sh, st := range together {
 			if shape(sh)&^goesOn != 0 {
-				byKey(st, groupParams(s.params(), nil))
+				byKey(st)
 			}
 		}
 		for g := range alone {
-			byKey(alone[g][1][0], appendOf("job", newJob, store.Head{}, 1, store.Active).params(s.params()))
+			byKey(alone[g][1][0])
 		}
-		byKey(postponeSQL, s.params().text("job").int4(1).int8(0))
-		byKey(deleteSQL, s.params().texts(nil).int8(0))
-		require.Contains(t, plan(listSQL, s.filter(&store.Filter{}).int8(1)), "using open_jobs_since")
+		byKey(postponeSQL)
+		byKey(deleteSQL)
+		require.Contains(t, plan(listSQL), "using open_jobs_since")
 	}
 }

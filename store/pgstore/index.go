@@ -6,40 +6,43 @@ import (
 	"math"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
 const entrySQL = `job_id, step, state, worker, target, reason, since_ms, due_ms, {now}`
 
 const filterSQL = ` FROM {schema}.open_jobs
-WHERE (cardinality($1) = 0 OR state = ANY($1)) AND ($2 = '' OR target = $2) AND ($3 = '' OR reason = $3) AND ($4 = '' OR worker = $4)
-  AND ($5 = 0 OR due_ms IS NULL) AND ($6 = '' OR strpos(job_id, $6) > 0) AND (since_ms, job_id) > ($7, $8) AND since_ms <= $9`
+WHERE (cardinality($1::text[]) = 0 OR state = ANY($1)) AND ($2 = '' OR target = $2) AND ($3 = '' OR reason = $3) AND ($4 = '' OR worker = $4)
+  AND (NOT $5 OR due_ms IS NULL) AND ($6 = '' OR strpos(job_id, $6) > 0) AND (since_ms, job_id) > ($7, $8) AND since_ms <= $9`
 
-var (
+const (
 	// Rows that another caller has locked are skipped.
-	dueSQL = &statement{"due", `UPDATE {schema}.open_jobs SET due_ms = {now} + $2 WHERE job_id = ANY(ARRAY(
-  SELECT job_id FROM {schema}.open_jobs WHERE due_ms <= {now} AND target <> ALL($3)
-  ORDER BY due_ms, job_id LIMIT $1 FOR UPDATE SKIP LOCKED))
-RETURNING {server}, ` + entrySQL}
+	dueJobsSQL = `SELECT job_id FROM {schema}.open_jobs WHERE due_ms <= {now} AND target <> ALL(coalesce($3::text[], '{}')) AND `
+	firstSQL   = ` ORDER BY due_ms, job_id LIMIT $1::int FOR UPDATE SKIP LOCKED`
+	dueSQL     = `UPDATE {schema}.open_jobs SET due_ms = {now} + $2 WHERE job_id = ANY((
+  ARRAY(` + dueJobsSQL + `state <> 'pending'` + firstSQL + `) ||
+  ARRAY(` + dueJobsSQL + `state = 'pending'` + firstSQL + `))[1:$1])
+RETURNING {server}, ` + entrySQL
 
-	postponeSQL = &statement{"postpone", `UPDATE {schema}.open_jobs SET due_ms = {now} + nullif($3, -1)
-WHERE job_id = $1 AND step = $2 RETURNING {server}`}
+	postponeSQL = `UPDATE {schema}.open_jobs SET due_ms = {now} + nullif($3::bigint, -1)
+WHERE job_id = $1 AND step = $2 RETURNING {server}`
 
-	listSQL = &statement{"list", `SELECT {server}, ` + entrySQL + filterSQL + ` ORDER BY since_ms, job_id LIMIT $10`}
+	listSQL = `SELECT {server}, ` + entrySQL + filterSQL + ` ORDER BY since_ms, job_id LIMIT $10`
 
-	countSQL = &statement{"count", `SELECT {server}, state, target, reason, due_ms IS NULL, count(*), min(since_ms)` + filterSQL + `
-GROUP BY state, target, reason, due_ms IS NULL`}
+	countSQL = `SELECT {server}, state, target, reason, due_ms IS NULL, count(*), min(since_ms)` + filterSQL + `
+GROUP BY state, target, reason, due_ms IS NULL`
 
 	// A count reads most of the table, which is slow through an index or with a sort. A plan
 	// for the given values also drops the conditions that are not in use.
-	wholeTable = &statement{"whole_table", `SELECT set_config('enable_seqscan', 'on', true), set_config('enable_indexscan', 'off', true),
-  set_config('enable_sort', 'off', true), set_config('plan_cache_mode', 'force_custom_plan', true)`}
+	wholeTable = `SELECT set_config('enable_seqscan', 'on', true), set_config('enable_indexscan', 'off', true),
+  set_config('enable_sort', 'off', true), set_config('plan_cache_mode', 'force_custom_plan', true)`
 )
 
 // Due implements [store.Store].
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	args := s.params().int8(int64(limit)).int8(lease.Milliseconds()).texts(skip)
-	entries, err := s.entries(ctx, step{async, s.params()}, step{dueSQL, args})
+	args := []any{limit, lease.Milliseconds(), skip}
+	entries, err := s.entries(ctx, step{sql: async}, step{dueSQL, args})
 	if err != nil {
 		return nil, fmt.Errorf("due jobs: %w", err)
 	}
@@ -48,25 +51,20 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 
 // Postpone implements [store.Store].
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
-	args := s.params().text(job).int4(events).int8(waitMS(wait))
-	if err := s.run(ctx, s.readers, ignore, step{async, s.params()}, step{postponeSQL, args}); err != nil {
+	args := []any{job, events, waitMS(wait)}
+	if err := s.run(ctx, s.readers, ignore, step{sql: async}, step{postponeSQL, args}); err != nil {
 		return fmt.Errorf("postpone job %q: %w", job, err)
 	}
 	return nil
 }
 
-// filter returns the parameters of filterSQL.
-func (s *Store) filter(f *store.Filter) *params {
-	args, manual, until := s.params(), int32(0), int64(math.MaxInt64)
-	if f.Manual {
-		manual = 1
-	}
+// filterParams returns the parameters of filterSQL.
+func filterParams(f *store.Filter) []any {
+	until := int64(math.MaxInt64)
 	if !f.Until.IsZero() {
 		until = f.Until.UnixMilli()
 	}
-	texts(args, f.States, store.State.String)
-	args.text(f.Target).text(f.Reason).text(f.Worker).int4(manual).text(f.Contains)
-	return args.int8(sinceMS(f.After.Since)).text(f.After.Job).int8(until)
+	return []any{column(f.States, store.State.String), f.Target, f.Reason, f.Worker, f.Manual, f.Contains, sinceMS(f.After.Since), f.After.Job, until}
 }
 
 // List implements [store.Store].
@@ -74,7 +72,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 	if f.Limit <= 0 {
 		f.Limit = 100
 	}
-	entries, err := s.entries(ctx, step{listSQL, s.filter(&f).int8(int64(f.Limit))})
+	entries, err := s.entries(ctx, step{listSQL, append(filterParams(&f), f.Limit)})
 	if err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
@@ -82,15 +80,18 @@ func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 }
 
 func (s *Store) entries(ctx context.Context, steps ...step) (all []store.Entry, err error) {
-	err = s.run(ctx, s.readers, func(c [][]byte) error {
-		state, err := stateOf(c[2])
-		e := store.Entry{Job: string(c[0]), Events: int4Of(c[1]), Index: store.Index{
-			State: state, Worker: string(c[3]), Target: string(c[4]), Reason: string(c[5]), Since: time.UnixMilli(int8Of(c[6])), Wait: store.Never,
-		}}
-		if c[7] != nil {
-			due := int8Of(c[7])
-			e.Due, e.Wait = time.UnixMilli(due), max(0, time.Duration(due-int8Of(c[8]))*time.Millisecond)
+	err = s.run(ctx, s.readers, func(r row) (err error) {
+		var e store.Entry
+		var state string
+		var sinceMS, nowMS int64
+		var dueMS *int64
+		if err := r.scan(&e.Job, &e.Events, &state, &e.Worker, &e.Target, &e.Reason, &sinceMS, &dueMS, &nowMS); err != nil {
+			return err
 		}
+		if e.Since, e.Wait = time.UnixMilli(sinceMS), store.Never; dueMS != nil {
+			e.Due, e.Wait = time.UnixMilli(*dueMS), max(0, time.Duration(*dueMS-nowMS)*time.Millisecond)
+		}
+		e.State, err = sqlstore.ParseState(state)
 		all = append(all, e)
 		return err
 	}, steps...)
@@ -100,28 +101,22 @@ func (s *Store) entries(ctx context.Context, steps ...step) (all []store.Entry, 
 // Count implements [store.Store].
 func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	var all []store.Group
-	err := s.run(ctx, s.readers, func(c [][]byte) error {
-		state, err := stateOf(c[0])
-		all = append(all, store.Group{
-			State: state, Target: string(c[1]), Reason: string(c[2]), Manual: c[3][0] == 1,
-			Jobs: int(int8Of(c[4])), Oldest: time.UnixMilli(int8Of(c[5])),
-		})
+	err := s.run(ctx, s.readers, func(r row) (err error) {
+		var g store.Group
+		var state string
+		var oldestMS int64
+		if err := r.scan(&state, &g.Target, &g.Reason, &g.Manual, &g.Jobs, &oldestMS); err != nil {
+			return err
+		}
+		g.State, err = sqlstore.ParseState(state)
+		g.Oldest = time.UnixMilli(oldestMS)
+		all = append(all, g)
 		return err
-	}, step{wholeTable, s.params()}, step{countSQL, s.filter(&f)})
+	}, step{sql: wholeTable}, step{countSQL, filterParams(&f)})
 	if err != nil {
 		return nil, fmt.Errorf("count jobs: %w", err)
 	}
 	return all, nil
-}
-
-// stateOf parses the result of [store.State.String].
-func stateOf(name []byte) (store.State, error) {
-	for s := store.Active; s <= store.Ended; s++ {
-		if s.String() == string(name) {
-			return s, nil
-		}
-	}
-	return 0, fmt.Errorf("%w: open_jobs has the state %q", store.ErrCorrupt, name)
 }
 
 // waitMS encodes a wait for open_jobs. It returns -1 for [store.Never].

@@ -1,7 +1,9 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -14,18 +16,18 @@ const stateSQL = `int8send({now}) || int8send((SELECT deleted_ms FROM {schema}.l
   SELECT int4send(step) || int8send(tag) || textsend(job_id) FROM {schema}.open_jobs WHERE job_id = %s), '')`
 
 var (
-	loadSQL = &statement{"load", historySQL("{barrier}")}
-	viewSQL = &statement{"view", historySQL("NULL")}
+	loadSQL = historySQL("{barrier}")
+	viewSQL = historySQL("NULL")
 
 	// The first of these lists open jobs that have lost all their events too.
-	scanSQL = &statement{"scan", `SELECT {server}, ` + fmt.Sprintf(stateSQL, "o.job_id") + `, e.* FROM {schema}.open_jobs o
+	scanSQL = `SELECT {server}, ` + fmt.Sprintf(stateSQL, "o.job_id") + `, e.* FROM {schema}.open_jobs o
 LEFT JOIN LATERAL (SELECT {event} FROM {schema}.job_events WHERE job_id = o.job_id ORDER BY step OFFSET 0) e ON true
-ORDER BY o.job_id, e.step`}
-	scanAllSQL = &statement{"scan_all", `SELECT {server}, CASE WHEN step = 1 THEN ` + fmt.Sprintf(stateSQL, "e.job_id") + ` END, {event}
-FROM {schema}.job_events e ORDER BY job_id, step`}
+ORDER BY o.job_id, e.step`
+	scanAllSQL = `SELECT {server}, CASE WHEN step = 1 THEN ` + fmt.Sprintf(stateSQL, "e.job_id") + ` END, {event}
+FROM {schema}.job_events e ORDER BY job_id, step`
 
-	headSQL = &statement{"head", `SELECT {server}, {now}, {barrier}, e.step, e.event_id FROM (SELECT) one
-LEFT JOIN LATERAL (SELECT step, event_id FROM {schema}.job_events WHERE job_id = $1 ORDER BY step DESC LIMIT 1) e ON true`}
+	headSQL = `SELECT {server}, {now}, {barrier}, coalesce(e.step, 0), coalesce(e.event_id, '') FROM (SELECT) one
+LEFT JOIN LATERAL (SELECT step, event_id FROM {schema}.job_events WHERE job_id = $1 ORDER BY step DESC LIMIT 1) e ON true`
 )
 
 func historySQL(barrier string) string {
@@ -48,9 +50,12 @@ func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	return s.load(ctx, job, viewSQL)
 }
 
-func (s *Store) load(ctx context.Context, job string, st *statement) (store.History, error) {
+func (s *Store) load(ctx context.Context, job, sql string) (store.History, error) {
 	var r reader
-	err := s.run(ctx, s.readers, r.row, step{st, s.params().text(job)})
+	err := s.run(ctx, s.readers, func(row row) error {
+		e, err := scanEvent(row)
+		return cmp.Or(err, r.add(&e))
+	}, step{sql, []any{job}})
 	if err == nil {
 		r.h.Job = job
 		err = r.finish()
@@ -64,83 +69,91 @@ func (s *Store) load(ctx context.Context, job string, st *statement) (store.Hist
 // checkEnd returns the time, or a conflict if a job does not end there.
 func (s *Store) checkEnd(ctx context.Context, job string, after store.Head) (nowMS int64, err error) {
 	var end store.Head
-	err = s.run(ctx, s.readers, func(c [][]byte) error {
-		if nowMS = int8Of(c[0]); c[2] != nil {
-			end = store.Head{Events: int4Of(c[2]), Last: string(c[3])}
-		}
-		return nil
-	}, step{headSQL, s.params().text(job)})
+	err = s.run(ctx, s.readers, func(r row) error { return r.scan(&nowMS, nil, &end.Events, &end.Last) }, step{headSQL, []any{job}})
 	if err == nil && end != after {
 		err = fmt.Errorf("%w: it ends at step %d, and not at %d", store.ErrConflict, end.Events, after.Events)
 	}
 	return nowMS, err
 }
 
-// reader assembles histories from rows with the columns state and {event}.
+// eventRow is a row with the columns state and {event}.
+type eventRow struct {
+	state []byte // see stateSQL
+	store.Record
+	checksum int64
+}
+
+// scanEvent reads a row whose last columns are state and {event}, and the columns before them
+// into first. The event is zero if its job has none.
+func scanEvent(r row, first ...any) (e eventRow, err error) {
+	dest := append(first, &e.state, &e.JobID, &e.Step, &e.EventID, &e.Attempt, &e.Type, &e.ActionID, &e.PayloadDigest,
+		&e.EmittedAtMS, (*byteaText)(&e.Detail), &e.checksum, &e.CommitMS)
+	if event := len(first) + 1; r.rows.RawValues()[1+event] == nil {
+		clear(dest[event:])
+	}
+	return e, r.scan(dest...)
+}
+
+// byteaText is a string that pgx scans from a bytea.
+type byteaText string
+
+// ScanBytes implements pgtype.BytesScanner.
+func (t *byteaText) ScanBytes(b []byte) error {
+	*t = byteaText(b)
+	return nil
+}
+
+// check compares the event with its checksum.
+func (e *eventRow) check() error {
+	if e.Checksum() != e.checksum {
+		return fmt.Errorf("job %q: %w: step %d has another checksum", e.JobID, store.ErrCorrupt, e.Step)
+	}
+	return nil
+}
+
+// reader assembles a history from its rows.
 type reader struct {
 	h    store.History
 	open store.Head // as open_jobs has it, with the tag for the ID
 	tag  int64
-	room []byte
 }
 
-// row takes a row of the history that is being read.
-func (r *reader) row(c [][]byte) error {
+// add takes the next row of the history.
+func (r *reader) add(e *eventRow) error {
 	if len(r.h.Records) == 0 {
-		if c[0] == nil {
-			return fmt.Errorf("job %q: %w: the first event is missing", c[1], store.ErrCorrupt)
+		if e.state == nil {
+			return fmt.Errorf("job %q: %w: the first event is missing", e.JobID, store.ErrCorrupt)
 		}
-		r.h.Now = time.UnixMilli(int8Of(c[0]))
-		if ms := int8Of(c[0][8:]); ms > 0 && c[1] == nil {
+		r.h.Now = time.UnixMilli(int64(binary.BigEndian.Uint64(e.state)))
+		if ms := int64(binary.BigEndian.Uint64(e.state[8:])); ms > 0 && e.JobID == "" {
 			r.h.Deleted = time.UnixMilli(ms)
 		}
-		if open := c[0][16:]; len(open) > 0 {
-			r.open.Events, r.tag, r.h.Job = int4Of(open), int8Of(open[4:]), string(open[12:])
+		if open := e.state[16:]; len(open) > 0 {
+			r.open.Events, r.tag, r.h.Job = int32(binary.BigEndian.Uint32(open)), int64(binary.BigEndian.Uint64(open[4:])), string(open[12:])
 		}
 	}
-	if c[1] == nil {
+	if e.JobID == "" {
 		return nil // no events
 	}
-	rec, err := r.record(c[1:])
-	r.h.Records = append(r.h.Records, rec)
-	return err
-}
-
-// record decodes the columns {event}, and checks them against their checksum.
-func (r *reader) record(c [][]byte) (store.Record, error) {
-	texts := [...]int{0, 2, 4, 5, 6, 8}
-	r.room = r.room[:0]
-	for _, i := range texts {
-		r.room = append(r.room, c[i]...)
-	}
-	rec := store.Record{CommitMS: int8Of(c[10])}
-	e, text := &rec.Event, string(r.room) // one allocation for all columns
-	for k, field := range [...]*string{&e.JobID, &e.EventID, &e.Type, &e.ActionID, &e.PayloadDigest, &e.Detail} {
-		n := len(c[texts[k]])
-		*field, text = text[:n], text[n:]
-	}
-	e.Step, e.Attempt, e.EmittedAtMS = int4Of(c[1]), int4Of(c[3]), int8Of(c[7])
-	if e.Checksum() != int8Of(c[9]) {
-		return rec, fmt.Errorf("job %q: %w: step %d has another checksum", e.JobID, store.ErrCorrupt, e.Step)
-	}
-	return rec, nil
+	r.h.Records = append(r.h.Records, e.Record)
+	return e.check()
 }
 
 // finish completes a history and checks it. An open job's row of open_jobs tells
 // where the history must end.
 func (r *reader) finish() error {
-	err := r.whole()
+	err := r.checkEvents()
 	if r.open.Events > 0 && (r.open.Events != r.h.Events || r.tag != tagOf(r.h.Last)) {
 		err = r.lost()
 	}
 	return err
 }
 
-func (r *reader) whole() error {
+func (r *reader) checkEvents() error {
 	if n := len(r.h.Records); n > 0 {
 		r.h.Head = store.Head{Events: int32(n), Last: r.h.Records[n-1].EventID}
 	}
-	return r.h.CheckWhole()
+	return r.h.CheckComplete()
 }
 
 func (r *reader) lost() error {

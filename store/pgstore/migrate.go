@@ -20,8 +20,8 @@ type MigrateOptions struct {
 	// Role gets the rights that the user of [Open] needs, and no others. Empty grants
 	// nothing.
 	Role string
-	// Delete also allows Role to use [Store.Delete] and [Store.Expire]. Without it,
-	// Role can only append events.
+	// Delete also allows Role to use [Store.Delete], [Store.Expire] and [Store.Purge].
+	// Without it, Role can only append events.
 	Delete bool
 }
 
@@ -62,7 +62,8 @@ func Grants(schema, role string, mayDelete bool) string {
 	grants := `GRANT USAGE ON SCHEMA {schema} TO {role};
 GRANT SELECT ON ALL TABLES IN SCHEMA {schema} TO {role};
 GRANT INSERT ON {schema}.job_events TO {role};
-GRANT INSERT, UPDATE, DELETE ON {schema}.open_jobs, {schema}.workers TO {role};
+GRANT INSERT, UPDATE, DELETE ON {schema}.open_jobs, {schema}.workers, {schema}.owed_outcomes TO {role};
+GRANT UPDATE (on_outcome) ON {schema}.log TO {role};
 GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema} TO {role};
 `
 	if mayDelete {

@@ -38,25 +38,33 @@ type Options struct {
 	// and requests may be sent again.
 	UnsafeNoFsync bool
 
-	// OnOutcome runs in the transaction that records an action's outcome, so that your
-	// own rows agree with the log:
+	// OnOutcome is called with the outcome of each action, so that your own rows follow
+	// the log:
 	//
-	//	OnOutcome: func(ctx context.Context, tx pgx.Tx, o pgstore.Outcome) error {
-	//		if o.Action != "charge" || !o.Confirmed {
+	//	OnOutcome: func(ctx context.Context, tx pgx.Tx, o store.Outcome) error {
+	//		if o.Action != "charge" || o.State != store.OutcomeConfirmed {
 	//			return nil
 	//		}
 	//		_, err := tx.Exec(ctx, "UPDATE orders SET paid = true WHERE id = $1", o.Job)
 	//		return err
 	//	},
 	//
-	// After an error or a panic the transaction is retried, and the action stays open
-	// until it succeeds. OnOutcome may be called again for an action that gets a second
-	// receipt. Appends that call it are slower, because each needs its own transaction.
-	// If nil, outcomes are only recorded in the log.
+	// The log records an outcome first, and notes that it is owed. OnOutcome runs right
+	// afterward, so Worker.Do may return before it. Its transaction also deletes the
+	// note, so its writes through tx are committed once for each outcome. The outcomes of
+	// one job arrive in order, and those of up to 4 jobs at a time. An action has a second
+	// outcome only if a receipt arrives after it was rejected or abandoned.
 	//
-	// The function runs in the process that records the outcome. So set it in every worker,
-	// and let operators decide on a console in your program: intentctl can't call it.
-	OnOutcome func(ctx context.Context, tx pgx.Tx, o Outcome) error
+	// After an error or a panic, OnOutcome is called again: after a second at first, then
+	// up to 5 minutes apart. The logger gets each failure, and intentctl list shows those
+	// that persist. A job is not deleted while it has an owed outcome.
+	//
+	// tx has the settings of your URL or pool, and the isolation level read committed. ctx
+	// ends after Timeout.
+	//
+	// Once a log was opened with OnOutcome, it notes the outcomes that any process
+	// records, including intentctl. Any process with OnOutcome delivers them.
+	OnOutcome func(ctx context.Context, tx pgx.Tx, o store.Outcome) error
 
 	Logger *slog.Logger // if nil, logging is disabled
 }

@@ -1,115 +1,109 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
-// Outcome is how an action ended: see [Options.OnOutcome]. If it is neither confirmed nor
-// abandoned, it had no effect.
-type Outcome struct {
-	Job, Action string
-	Confirmed   bool             // the request took effect
-	Abandoned   bool             // Target.InDoubt abandoned it; it may have taken effect
-	Receipt     *receipt.Receipt // nil unless Confirmed
+// couriers is the most calls of OnOutcome at a time.
+const couriers = 4
+
+const (
+	useOnOutcomeSQL = `UPDATE {schema}.log SET on_outcome = true WHERE NOT on_outcome RETURNING {server}`
+
+	// A row that another transaction has taken is still visible, and so holds up the later
+	// ones of its job.
+	firstOfJobSQL = `step = (SELECT min(step) FROM {schema}.owed_outcomes WHERE job_id = o.job_id)`
+
+	// Outcomes that have failed come last, so that they don't delay the others.
+	takeOwedSQL = `DELETE FROM {schema}.owed_outcomes WHERE (job_id, step) = (
+  SELECT job_id, step FROM {schema}.owed_outcomes o WHERE due_ms <= {now} AND ` + firstOfJobSQL + `
+  ORDER BY failures, due_ms, since_ms LIMIT 1 FOR UPDATE SKIP LOCKED)
+RETURNING job_id, step, action, failures`
+
+	// The first two columns stand for those that scanEvent expects.
+	actionSQL = `SELECT NULL, NULL::bytea, {event} FROM {schema}.job_events WHERE job_id = $1 AND step <= $2 AND action_id = $3 ORDER BY step`
+
+	postponeOwedSQL = `UPDATE {schema}.owed_outcomes SET due_ms = {now} + $3, failures = failures + (step = $2)::int,
+  last_error = CASE step WHEN $2 THEN $4 ELSE last_error END WHERE job_id = $1 RETURNING {server}`
+
+	owedSQL = `SELECT {server}, job_id, action, since_ms, failures, last_error FROM {schema}.owed_outcomes o
+WHERE ` + firstOfJobSQL + ` ORDER BY since_ms, job_id LIMIT $1`
+)
+
+// startCourier makes the log note outcomes, and starts to deliver them. config is the
+// program's own.
+func (s *Store) startCourier(ctx context.Context, config *pgxpool.Config) (err error) {
+	if err := s.run(ctx, s.readers, ignore, step{sql: useOnOutcomeSQL}); err != nil {
+		return err
+	}
+	config.MaxConns, config.MinConns, config.MinIdleConns = min(config.MaxConns, couriers), 0, 0
+	if mode := &config.ConnConfig.DefaultQueryExecMode; s.opts.PgBouncer && *mode == pgx.QueryExecModeCacheStatement {
+		*mode = pgx.QueryExecModeCacheDescribe
+	}
+	if s.program, err = pgxpool.NewWithConfig(ctx, config); err != nil {
+		return err
+	}
+	s.courier = &sqlstore.Courier{Deliver: s.deliver, Postpone: s.postponeOutcome, Logger: s.opts.Logger}
+	s.courier.Start(int(config.MaxConns))
+	return nil
 }
 
-// outcomesOf returns the outcomes among the events, if OnOutcome is set.
-func (s *Store) outcomesOf(events []store.Event) (all []Outcome, err error) {
-	if s.opts.OnOutcome == nil {
-		return nil, nil
-	}
-	for i := range events {
-		e := &events[i]
-		o := Outcome{Job: e.JobID}
-		o.Action, _ = ids.Name(e.JobID, e.ActionID)
-		switch e.Type {
-		case store.ActionConfirmed:
-			o.Confirmed = true
-			if o.Receipt, err = detail.ParseReceipt(e.Detail, e.ActionID); err != nil {
-				return nil, fmt.Errorf("receipt of action %q: %w", e.ActionID, err)
-			}
-		case store.ActionRejected:
-			var h detail.Hold
-			if json.Unmarshal([]byte(e.Detail), &h) == nil && h.Reason == "login" {
-				continue // an SDK's request for a token; the real one follows
-			}
-		case store.HoldResolved:
-			var r detail.Resolution
-			if err := json.Unmarshal([]byte(e.Detail), &r); err != nil || r.Decision == detail.Retry {
-				continue
-			}
-			o.Confirmed, o.Abandoned = r.Decision == detail.Confirm, r.Decision == detail.GiveUp
-			if o.Confirmed {
-				o.Receipt = &receipt.Receipt{Reference: r.Reference, By: r.By}
-			}
-		default:
-			continue
+// deliver is the Deliver of [sqlstore.Courier]. Its commit needs no care for durability: if it
+// is lost, the outcome is owed again.
+func (s *Store) deliver(ctx context.Context) (d sqlstore.Debt, err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
+	defer cancel()
+	// The server ends the transaction of a frozen process, whose row nobody else could take.
+	begin := fmt.Sprintf("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = %d", s.idleTimeout.Milliseconds())
+	err = pgx.BeginTxFunc(ctx, s.program, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
+		// These statements are not prepared: a plan for an empty table would be slow later.
+		err := tx.QueryRow(ctx, s.text(takeOwedSQL), pgx.QueryExecModeExec).Scan(&d.Job, &d.Step, &d.Action, &d.Failures)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil
+		} else if err != nil {
+			return err
 		}
+		rows, _ := tx.Query(ctx, s.text(actionSQL), pgx.QueryExecModeExec, d.Job, d.Step, ids.Action(d.Job, d.Action))
+		events, err := pgx.CollectRows(rows, func(pgx.CollectableRow) (store.Record, error) {
+			e, err := scanEvent(row{rows})
+			return e.Record, cmp.Or(err, e.check())
+		})
+		if err != nil {
+			return err
+		}
+		return sqlstore.Call(ctx, s.opts.OnOutcome, tx, d, events)
+	})
+	return d, err
+}
+
+// postponeOutcome is the Postpone of [sqlstore.Courier].
+func (s *Store) postponeOutcome(ctx context.Context, d sqlstore.Debt, wait time.Duration, cause string) error {
+	return s.run(ctx, s.readers, ignore, step{sql: async}, step{postponeOwedSQL, []any{d.Job, d.Step, wait.Milliseconds(), cause}})
+}
+
+// Owed implements [store.Debtor].
+func (s *Store) Owed(ctx context.Context, limit int) (all []store.Owed, err error) {
+	err = s.run(ctx, s.readers, func(r row) error {
+		var o store.Owed
+		var sinceMS int64
+		err := r.scan(&o.Job, &o.Action, &sinceMS, &o.Failures, &o.LastError)
+		o.Since = time.UnixMilli(sinceMS)
 		all = append(all, o)
+		return err
+	}, step{owedSQL, []any{max(limit, 0)}})
+	if err != nil {
+		return nil, fmt.Errorf("list owed outcomes: %w", err)
 	}
 	return all, nil
-}
-
-// forProgram resets the settings that suit only the log's own statements.
-const forProgram = `SELECT set_config('enable_seqscan', 'on', true), set_config('enable_bitmapscan', 'on', true),
-  set_config('plan_cache_mode', 'auto', true), set_config('lock_timeout', '500ms', true)`
-
-// appendWithOutcomes appends p, and calls OnOutcome in the same transaction.
-func (s *Store) appendWithOutcomes(ctx context.Context, p *pending, outcomes []Outcome) (nowMS int64, err error) {
-	c, err := s.acquire(ctx, s.aside)
-	if err != nil {
-		return 0, err
-	}
-	defer c.Release()
-	err = pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-		run := func(row func([][]byte) error, steps ...step) error { return s.runOn(ctx, c, row, steps...) }
-		_, err := s.store(run, []*pending{p})
-		if err == nil && p.nowMS == 0 && p.guard == openJob {
-			p.guard = anyJob
-			_, err = s.store(run, []*pending{p})
-		}
-		if err != nil || p.nowMS == 0 {
-			return err
-		}
-		if _, err := tx.Exec(ctx, forProgram); err != nil {
-			return err
-		}
-		for _, o := range outcomes {
-			if err := s.onOutcome(ctx, tx, o); err != nil {
-				s.opts.Logger.WarnContext(ctx, "OnOutcome failed", "action", ids.Action(o.Job, o.Action), "error", err)
-				return fmt.Errorf("OnOutcome of action %q: %w", ids.Action(o.Job, o.Action), err)
-			}
-		}
-		return nil
-	})
-	if w := sessionOf(c.Conn().PgConn()).warning; err == nil && w != nil {
-		err = fmt.Errorf("the server warned: %s (SQLSTATE %s)", w.Message, w.Code)
-	}
-	if err != nil {
-		return 0, err
-	}
-	if p.nowMS != 0 {
-		s.marks.written(p)
-	}
-	return p.nowMS, nil
-}
-
-// onOutcome calls the program's function. A panic would end the process, and lose the
-// receipt.
-func (s *Store) onOutcome(ctx context.Context, tx pgx.Tx, o Outcome) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
-	return s.opts.OnOutcome(ctx, tx, o)
 }

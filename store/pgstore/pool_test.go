@@ -2,6 +2,7 @@ package pgstore_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -32,14 +33,13 @@ func TestNewHooksChangeSettings(t *testing.T) {
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
 	require.NoError(t, err)
 	defer pool.Close()
-	st, err := pgstore.New(pool, &pgstore.Options{Schema: migrate(t, s), OnOutcome: func(ctx context.Context, tx pgx.Tx, _ pgstore.Outcome) error {
-		_, err := tx.Exec(ctx, "DO $$ BEGIN RAISE WARNING 'synchronous_commit=%', current_setting('synchronous_commit'); END $$")
-		return err
-	}})
+	schema := migrate(t, s)
+	exec(t, s.URL("postgres"), fmt.Sprintf(`CREATE FUNCTION %[1]q.tell() RETURNS trigger LANGUAGE plpgsql AS $$
+		BEGIN RAISE WARNING 'synchronous_commit=%%', current_setting('synchronous_commit'); RETURN NULL; END $$;
+		CREATE TRIGGER tell AFTER INSERT ON %[1]q.job_events EXECUTE FUNCTION %[1]q.tell()`, schema))
+	st, err := pgstore.New(t.Context(), pool, &pgstore.Options{Schema: schema})
 	require.NoError(t, err)
 	defer st.Close()
-	batch := events("job", store.Head{}, 2)
-	batch[1].Type, batch[1].ActionID = store.ActionRejected, "job/charge"
-	_, err = st.Append(t.Context(), "job", store.Head{}, batch, store.Index{})
+	err = add(t.Context(), st, "job", store.Head{})
 	require.ErrorContains(t, err, "the server warned: synchronous_commit=on")
 }

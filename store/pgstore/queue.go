@@ -39,12 +39,8 @@ type queue struct {
 
 // do appends p, or waits until another goroutine has. It returns the results in p.
 func (s *Store) do(ctx context.Context, p *pending) (nowMS int64, err error) {
-	outcomes, err := s.outcomesOf(p.events)
-	if err != nil {
-		return 0, err
-	}
-	if _, aside := s.locked.Load(p.job); aside || len(outcomes) > 0 {
-		return s.doAside(ctx, p, outcomes)
+	if _, aside := s.locked.Load(p.job); aside {
+		return s.doAside(ctx, p)
 	}
 	q := &s.queue
 	q.mu.Lock()
@@ -172,7 +168,8 @@ func (q *queue) take(least int, running *bool) []*pending {
 	group, jobs := make([]*pending, 0, n), make(map[string]bool, n)
 	events, size := 0, 0
 	q.waiting = slices.DeleteFunc(q.waiting, func(p *pending) bool {
-		if events >= groupEvents || events > 0 && size+p.size > groupBytes || jobs[p.job] {
+		isFull := events >= groupEvents || events > 0 && size+p.size > groupBytes
+		if isFull || jobs[p.job] {
 			return false
 		}
 		jobs[p.job], events, size = true, events+len(p.events), size+p.size

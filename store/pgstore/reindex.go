@@ -10,7 +10,7 @@ import (
 // reindexSQL updates open_jobs for the jobs that are unchanged since they were read. A
 // concurrent append deletes the row, so the update finds nothing. If a row is missing,
 // the locks of lockSQL exclude appends.
-var reindexSQL = &statement{"reindex", `WITH k AS MATERIALIZED (
+var reindexSQL = `WITH ` + declare(headTypes+indexTypes) + `k AS MATERIALIZED (
   SELECT m.*, l.commit_ms, coalesce(nullif(m.since, 0), l.commit_ms) AS since_ms, {now} + nullif(m.wait, -1) AS due_ms
   FROM unnest($1, $2, $3, $4, $5, $6, $7, $8, $9) AS m(job_id, step, tag, state, worker, target, reason, since, wait),
     LATERAL (SELECT step, event_id, commit_ms FROM {schema}.job_events WHERE job_id = m.job_id ORDER BY step DESC LIMIT 1) l
@@ -20,7 +20,7 @@ u AS (UPDATE {schema}.open_jobs o SET ({entry}) = (SELECT {entry} FROM k WHERE k
 d AS (DELETE FROM {schema}.open_jobs WHERE job_id = ANY(ARRAY(SELECT job_id FROM k WHERE state = 'ended')))
 INSERT INTO {schema}.open_jobs ({entry}) SELECT {entry} FROM k
 WHERE state <> 'ended' AND (SELECT true FROM {schema}.open_jobs o WHERE o.job_id = k.job_id) IS NULL
-RETURNING {server}`}
+RETURNING {server}`
 
 // reindexStep is how many jobs are set in one transaction.
 const reindexStep = 200
@@ -32,7 +32,7 @@ const reindexStep = 200
 func (s *Store) Reindex(ctx context.Context, index func(store.History) (store.Index, error)) error {
 	var group []*pending
 	err := s.scan(ctx, true, func(r *reader) error {
-		err := r.whole()
+		err := r.checkEvents()
 		if err == nil && r.open.Events > r.h.Events {
 			err = r.lost()
 		}
@@ -62,11 +62,6 @@ func (s *Store) Reindex(ctx context.Context, index func(store.History) (store.In
 }
 
 func (s *Store) reindex(ctx context.Context, group []*pending) error {
-	lock, args := s.params(), s.params()
-	texts(args, group, func(p *pending) string { return p.job })
-	int4s(args, group, func(p *pending) int32 { return p.after.Events })
-	int8s(args, group, func(p *pending) int64 { return tagOf(p.after.Last) })
-	indexParams(args, group)
-	texts(lock, group, func(p *pending) string { return p.job })
-	return s.run(ctx, s.writer, ignore, step{lockSQL, lock}, step{reindexSQL, args})
+	args := append(headParams(group), indexParams(group)...)
+	return s.run(ctx, s.writer, ignore, step{lockSQL, args[:1]}, step{reindexSQL, args})
 }

@@ -8,10 +8,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// ignore discards a row.
-func ignore([][]byte) error { return nil }
-
-var barrierSQL = &statement{"barrier", `SELECT {server}, {barrier}`}
+const barrierSQL = `SELECT {server}, {barrier}`
 
 // Scan implements [store.Store]. It streams the rows of one statement, which is a
 // consistent snapshot. Until it returns, PostgreSQL can't vacuum any table.
@@ -40,7 +37,7 @@ func (s *Store) scan(ctx context.Context, all bool, fn func(*reader) error) erro
 		return err
 	}
 	defer c.Release()
-	if err := s.runOn(ctx, c, ignore, step{barrierSQL, s.params()}); err != nil {
+	if err := s.runOn(ctx, c, ignore, step{sql: barrierSQL}); err != nil {
 		return err
 	}
 	st := scanSQL
@@ -48,8 +45,12 @@ func (s *Store) scan(ctx context.Context, all bool, fn func(*reader) error) erro
 		st = scanAllSQL
 	}
 	var r *reader
-	err = s.runOn(ctx, c, func(columns [][]byte) error {
-		if job := columns[1]; r != nil && (job == nil || r.h.Records[0].JobID != string(job)) {
+	err = s.runOn(ctx, c, func(row row) error {
+		e, err := scanEvent(row)
+		if err != nil {
+			return err
+		}
+		if r != nil && r.h.Records[0].JobID != e.JobID {
 			if err := fn(r); err != nil {
 				return err
 			}
@@ -58,15 +59,15 @@ func (s *Store) scan(ctx context.Context, all bool, fn func(*reader) error) erro
 		if r == nil {
 			r = &reader{}
 		}
-		if err := r.row(columns); err != nil {
+		if err := r.add(&e); err != nil {
 			return err
 		}
-		r.h.Job = cmp.Or(r.h.Job, string(columns[1]))
+		r.h.Job = cmp.Or(r.h.Job, e.JobID)
 		if len(r.h.Records) == 0 {
 			return r.finish() // it reports what is missing
 		}
 		return nil
-	}, step{endless, s.params()}, step{st, s.params()})
+	}, step{sql: endless}, step{sql: st})
 	if err == nil && r != nil {
 		err = fn(r)
 	}

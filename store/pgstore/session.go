@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/intentlog/intentlog/store"
@@ -17,16 +17,15 @@ import (
 
 // session is the store's state for a connection.
 type session struct {
-	server   string         // which log on which timeline, as {here} returns it
-	warning  *pgconn.Notice // the last one
-	prepared map[*statement]*pgconn.StatementDescription
+	server  string         // which log on which timeline, as {here} returns it
+	warning *pgconn.Notice // the last one
 }
 
 func sessionOf(c *pgconn.PgConn) *session {
 	const key = "intentlog"
 	ses, ok := c.CustomData()[key].(*session)
 	if !ok {
-		ses = &session{prepared: map[*statement]*pgconn.StatementDescription{}}
+		ses = &session{}
 		c.CustomData()[key] = ses
 	}
 	return ses
@@ -48,26 +47,29 @@ var (
 	errMoved = errors.New("server has changed, or its tables were restored")
 )
 
-// step is a statement with its parameters, which belong to the step.
+// step is a statement with its parameters.
 type step struct {
-	*statement
-	params *params
+	sql  string
+	args []any
 }
 
-// run runs steps as one transaction in one round trip, and calls row for each row of
-// the last one, without its first column {server}. The columns are valid during the
-// call. Statements for the readers must be safe to repeat, because run retries them on
-// a dead connection.
-func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, row func(columns [][]byte) error, steps ...step) error {
-	defer func() {
-		for _, st := range steps {
-			s.paramPool.Put(st.params)
-		}
-	}()
+// row is a row of a result, whose first column is {server}.
+type row struct{ rows pgx.Rows }
+
+// scan reads the columns after {server}. A nil dest skips its column.
+func (r row) scan(dest ...any) error { return r.rows.Scan(append([]any{nil}, dest...)...) }
+
+// ignore discards a row.
+func ignore(row) error { return nil }
+
+// run runs steps as one transaction in one round trip, and calls fn for each row of
+// the last one. Statements for the readers must be safe to repeat, because run retries
+// them on a dead connection.
+func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, fn func(row) error, steps ...step) error {
 	rows := 0
-	count := func(columns [][]byte) error {
+	count := func(r row) error {
 		rows++
-		return row(columns)
+		return fn(r)
 	}
 	for again := pool == s.readers; ; again = false {
 		c, err := s.acquire(ctx, pool)
@@ -76,7 +78,9 @@ func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, row func(columns []
 		}
 		err = s.runOn(ctx, c, count, steps...)
 		c.Release()
-		if !again || rows > 0 || ctx.Err() != nil || !errors.Is(err, errBroken) && !errors.Is(err, errMoved) {
+		mayRepeat := again && rows == 0 && ctx.Err() == nil
+		lostConnection := errors.Is(err, errBroken) || errors.Is(err, errMoved)
+		if !mayRepeat || !lostConnection {
 			return err
 		}
 	}
@@ -93,7 +97,7 @@ func (s *Store) acquire(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Conn,
 	return c, err
 }
 
-func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, row func(columns [][]byte) error, steps ...step) error {
+func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, steps ...step) error {
 	pg := c.Conn().PgConn()
 	ses := sessionOf(pg)
 	ses.warning = nil
@@ -102,10 +106,10 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, row func(columns [][
 	idle := time.AfterFunc(s.idleTimeout, cancel)
 	defer idle.Stop()
 	var rowErr error
-	err := s.exec(limited, pg, ses, steps, func(columns [][]byte) bool {
-		idle.Stop() // row may take its time
-		if rowErr = errMoved; string(columns[0]) == ses.server {
-			rowErr = row(columns[1:])
+	err := s.exec(limited, c, steps, func(rows pgx.Rows) bool {
+		idle.Stop() // fn may take its time
+		if rowErr = errMoved; string(rows.RawValues()[0]) == ses.server {
+			rowErr = fn(row{rows})
 		}
 		if idle.Reset(s.idleTimeout); rowErr != nil {
 			cancel() // close the connection instead of draining the response
@@ -135,53 +139,23 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, row func(columns [][
 	return nil
 }
 
-// inBinary is the format of all parameters and all results.
-var inBinary = []int16{pgtype.BinaryFormatCode}
-
-// prepare prepares the statements that the connection does not know yet.
-func (s *Store) prepare(ctx context.Context, pg *pgconn.PgConn, ses *session, steps []step) error {
-	if s.opts.PgBouncer {
-		return nil
-	}
-	for _, st := range steps {
-		if ses.prepared[st.statement] == nil {
-			d, err := pg.Prepare(ctx, st.name, s.text(st.statement), st.params.oids)
-			if err != nil {
-				return err
-			}
-			ses.prepared[st.statement] = d
-		}
-	}
-	return nil
-}
-
 // exec calls take for each row of the last step, until it returns false. Only the end
 // of the response proves that the transaction committed.
-func (s *Store) exec(ctx context.Context, pg *pgconn.PgConn, ses *session, steps []step, take func(columns [][]byte) bool) error {
-	if err := s.prepare(ctx, pg, ses, steps); err != nil {
-		return err
-	}
-	var batch pgconn.Batch
-	left := len(steps)
+func (s *Store) exec(ctx context.Context, c *pgxpool.Conn, steps []step, take func(pgx.Rows) bool) error {
+	var batch pgx.Batch
 	if s.opts.PgBouncer {
-		batch.ExecParams(s.settings, nil, nil, nil, inBinary)
-		left++
+		batch.Queue(s.settings)
 	}
+	var last *pgx.QueuedQuery
 	for _, st := range steps {
-		if s.opts.PgBouncer {
-			batch.ExecParams(s.text(st.statement), st.params.values(), st.params.oids, inBinary, inBinary)
-		} else {
-			batch.ExecStatement(ses.prepared[st.statement], st.params.values(), inBinary, inBinary)
-		}
+		last = batch.Queue(s.text(st.sql), st.args...)
 	}
-	results := pg.ExecBatch(ctx, &batch)
-	for results.NextResult() {
-		rows := results.ResultReader()
-		for left--; left == 0 && rows.NextRow() && take(rows.Values()); {
+	last.Query(func(rows pgx.Rows) error {
+		for rows.Next() && take(rows) {
 		}
-		_, _ = rows.Close() // its errors are those of results too
-	}
-	return results.Close()
+		return nil // pgx reports the error of rows
+	})
+	return c.SendBatch(ctx, &batch).Close()
 }
 
 // discard drops a dead connection's unsent data. Otherwise the kernel would keep
@@ -200,6 +174,10 @@ func discard(c net.Conn) {
 // class 08 may come from a pooler, 40003 means an unknown outcome, and 57014 is a
 // timeout that each append would hit again. A FATAL may follow the commit.
 func faultOfOne(err error) bool {
-	e := (*pgconn.PgError)(nil)
-	return errors.As(err, &e) && e.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(e.Code, "08") && e.Code != "40003" && e.Code != "57014"
+	const connectionException, completionUnknown, queryCanceled = "08", "40003", "57014"
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || e.SeverityUnlocalized != "ERROR" {
+		return false
+	}
+	return !strings.HasPrefix(e.Code, connectionException) && e.Code != completionUnknown && e.Code != queryCanceled
 }

@@ -9,9 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// statement is a SQL statement and its prepared name. Names in braces are replaced by parts.
-type statement struct{ name, sql string }
-
+// parts replace the names in braces in a statement.
 var parts = map[string]string{
 	"now": `(date_part('epoch', statement_timestamp()) * 1000)::bigint`,
 
@@ -43,11 +41,21 @@ var settings = map[string]string{
 }
 
 // Steps that change settings for the rest of their transaction.
-var (
-	async     = &statement{"async", `SELECT set_config('synchronous_commit', 'off', true)`}
-	impatient = &statement{"impatient", `SELECT set_config('lock_timeout', '10ms', true)`}
-	endless   = &statement{"endless", `SELECT set_config('statement_timeout', '0', true)`}
+const (
+	async     = `SELECT set_config('synchronous_commit', 'off', true)`
+	impatient = `SELECT set_config('lock_timeout', '10ms', true)`
+	endless   = `SELECT set_config('statement_timeout', '0', true)`
 )
+
+// declare returns a query for a WITH list that gives the parameters their types. PostgreSQL
+// can't infer that of an array which is only subscripted, or of a parameter that isn't used.
+func declare(types string) string {
+	var casts []string
+	for i, typ := range strings.Fields(types) {
+		casts = append(casts, fmt.Sprintf("$%d::%s", i+1, typ))
+	}
+	return "types AS (SELECT " + strings.Join(casts, ", ") + "),\n"
+}
 
 // settingsSQL applies the settings to a connection, or if local to a transaction: behind
 // a pooler, a connection has the settings of its last user.
@@ -60,12 +68,12 @@ func settingsSQL(timeout string, local bool) string {
 }
 
 // text returns the SQL of a statement for the store's schema.
-func (s *Store) text(st *statement) string {
-	if text, ok := s.texts.Load(st); ok {
+func (s *Store) text(sql string) string {
+	if text, ok := s.texts.Load(sql); ok {
 		return text.(string)
 	}
-	text := expand(st.sql, s.opts.Schema)
-	s.texts.Store(st, text)
+	text := expand(sql, s.opts.Schema)
+	s.texts.Store(sql, text)
 	return text
 }
 

@@ -1,10 +1,8 @@
 package pgstore
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"runtime"
 	"strconv"
@@ -13,9 +11,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -31,24 +29,32 @@ type Store struct {
 	settings    string        // see settingsSQL
 	writer      *pgxpool.Pool // of two connections: see queue
 	readers     *pgxpool.Pool
-	aside       *pgxpool.Pool // for jobs in locked, and for Options.OnOutcome
+	aside       *pgxpool.Pool // for jobs in locked
 	locked      sync.Map      // jobs that a transaction of the program's keeps locked, by ID
 	identity    atomic.Pointer[identity]
 	marks       marks
 	expired     atomic.Pointer[cursor]
 	queue       queue
-	paramPool   sync.Pool      // for the parameters of a statement, as *params
-	texts       sync.Map       // of statements, by *statement
+	texts       sync.Map       // of statements: see [Store.text]
 	busy        sync.WaitGroup // appends
+	closing     sync.Once
 	closed      atomic.Bool
+
+	// Both are nil without Options.OnOutcome.
+	program *pgxpool.Pool // has the program's settings, and none of the log's
+	courier *sqlstore.Courier
 }
 
-var _ store.Store = (*Store)(nil)
+var (
+	_ store.Store  = (*Store)(nil)
+	_ store.Purger = (*Store)(nil)
+	_ store.Debtor = (*Store)(nil)
+)
 
 // Open opens the log in a database, given a URL or key=value pairs as for libpq. One
 // connection writes, or two under load. pool_max_conns sets the number that read, which
-// defaults to the number of processors, and at least 4. Appends that call
-// [Options.OnOutcome] or wait for a locked job use another pool of that size.
+// defaults to the number of processors, and at least 4. Appends that wait for a locked
+// job use another pool of that size, and [Options.OnOutcome] up to 4 more connections.
 //
 // Open never changes the schema. It returns [store.ErrNotFound] if there is no log,
 // [store.ErrVersion] if the log needs [Migrate], and [store.ErrReadOnly] for a standby.
@@ -64,24 +70,26 @@ func Open(ctx context.Context, url string, opts *Options) (*Store, error) {
 
 // New is like [Open], with the configuration of an existing pool: its BeforeConnect and
 // AfterConnect hooks, its dialer and its TLS settings. The log opens its own
-// connections, because they need special settings. The pool's tracer sees these
-// connections and the queries of [Options.OnOutcome], but not the log's own statements.
-func New(pool *pgxpool.Pool, opts *Options) (*Store, error) {
+// connections, because they need special settings. [Options.OnOutcome] gets connections with
+// all the hooks and settings of the pool. The pool's tracer sees only those.
+func New(ctx context.Context, pool *pgxpool.Pool, opts *Options) (*Store, error) {
 	config := pool.Config()
-	config.PrepareConn = func(context.Context, *pgx.Conn) (bool, error) { return true, nil }
-	config.AfterRelease, config.BeforeClose = nil, nil
 	config.MinConns, config.MinIdleConns = 0, 0
 	config.MaxConns = min(config.MaxConns, int32(max(4, runtime.NumCPU())))
-	return start(context.Background(), config, opts)
+	return start(ctx, config, opts)
 }
 
 func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, error) {
 	s := &Store{}
 	s.expired.Store(&cursor{})
-	s.paramPool.New = func() any { return &params{buf: make([]byte, 0, 2048)} }
 	var err error
 	if s.opts, err = opts.orDefaults(); err == nil {
-		err = s.connect(ctx, config)
+		err = s.connect(ctx, config.Copy())
+	}
+	if err == nil && s.opts.OnOutcome != nil {
+		if err = s.startCourier(ctx, config); err != nil {
+			s.closePools()
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open log %s: %w", s.opts.Schema, err)
@@ -92,10 +100,10 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 // configure applies the store's settings to a connection.
 func (s *Store) configure(conn *pgx.ConnConfig) {
 	conn.OnNotice = onNotice
-	conn.DefaultQueryExecMode = pgx.QueryExecModeExec
-	conn.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		// pgx asks the socket for 8 KB, and after that often for a rest of a few bytes.
-		return pgproto3.NewFrontend(bufio.NewReaderSize(r, 64<<10), w)
+	conn.Tracer = nil // it would see the payloads
+	conn.DefaultQueryExecMode, conn.StatementCacheCapacity, conn.DescriptionCacheCapacity = pgx.QueryExecModeCacheStatement, 512, 512
+	if s.opts.PgBouncer {
+		conn.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
 	if conn.ConnectTimeout == 0 || conn.ConnectTimeout > s.opts.Timeout {
 		conn.ConnectTimeout = s.opts.Timeout
@@ -108,6 +116,8 @@ func (s *Store) configure(conn *pgx.ConnConfig) {
 
 func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error) {
 	config.PingTimeout = s.opts.Timeout
+	config.PrepareConn = func(context.Context, *pgx.Conn) (bool, error) { return true, nil }
+	config.AfterRelease, config.BeforeClose = nil, nil
 	s.idleTimeout = s.opts.Timeout + s.opts.Timeout/8
 	s.settings = settingsSQL(strconv.FormatInt(s.opts.Timeout.Milliseconds(), 10), s.opts.PgBouncer)
 	before, after := config.BeforeConnect, config.AfterConnect
@@ -132,14 +142,13 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 		return err
 	}
 	if s.aside, err = pgxpool.NewWithConfig(ctx, config.Copy()); err != nil {
-		s.readers.Close()
+		s.closePools()
 		return err
 	}
 	config = config.Copy()
 	config.MaxConns, config.MinConns, config.MinIdleConns = 2, 0, 0
 	if s.writer, err = pgxpool.NewWithConfig(ctx, config); err != nil {
-		s.readers.Close()
-		s.aside.Close()
+		s.closePools()
 		return err
 	}
 	c, err := s.writer.Acquire(ctx)
@@ -157,27 +166,24 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 // Durability returns what the server promised when the log was opened.
 func (s *Store) Durability() Durability { return s.identity.Load().durability }
 
-// params returns an empty buffer for the parameters of a step.
-func (s *Store) params() *params {
-	p := s.paramPool.Get().(*params)
-	p.buf, p.ends, p.oids = p.buf[:0], p.ends[:0], p.oids[:0]
-	return p
-}
-
-// Close implements [store.Store]. It waits for appends in progress.
+// Close implements [store.Store]. It waits for appends in progress, and calls OnOutcome for the
+// outcomes that are due. After 5 seconds it cancels those calls, and waits only for them to return.
 func (s *Store) Close() error {
-	if s.closed.Swap(true) {
-		return nil
-	}
-	s.queue.mu.Lock()
-	s.queue.mu.Unlock() //lint:ignore SA2001 a caller that saw an open store has begun by now
-	s.busy.Wait()
-	s.closePools()
+	s.closing.Do(func() {
+		s.courier.Close()
+		s.queue.mu.Lock() // a caller that saw an open store has begun by then
+		s.closed.Store(true)
+		s.queue.mu.Unlock()
+		s.busy.Wait()
+		s.closePools()
+	})
 	return nil
 }
 
 func (s *Store) closePools() {
-	for _, pool := range []*pgxpool.Pool{s.writer, s.readers, s.aside} {
-		pool.Close()
+	for _, pool := range []*pgxpool.Pool{s.writer, s.readers, s.aside, s.program} {
+		if pool != nil {
+			pool.Close()
+		}
 	}
 }

@@ -90,7 +90,7 @@ func TestNewBusyPool(t *testing.T) {
 	busy, err := pool.Acquire(t.Context())
 	require.NoError(t, err)
 	defer busy.Release()
-	st, err := pgstore.New(pool, &pgstore.Options{Schema: schema})
+	st, err := pgstore.New(t.Context(), pool, &pgstore.Options{Schema: schema})
 	require.NoError(t, err)
 	defer st.Close()
 	put(t, st, "job", store.Head{}, 1, store.Ended)
@@ -120,6 +120,7 @@ func TestGrantsAppendOnly(t *testing.T) {
 		require.Equal(t, "42501", e.Code, "%v", err)
 	}
 	denied(st.Delete(t.Context(), "job"))
+	denied(st.Purge(t.Context(), "job"))
 	c := connect(t, asRole(s.URL("postgres")))
 	for _, sql := range []string{
 		"UPDATE intentlog.job_events SET detail = ''",
@@ -227,6 +228,9 @@ func TestLoadCorruptRows(t *testing.T) {
 				require.ErrorIs(t, st.Scan(t.Context(), true, nothing), store.ErrCorrupt)
 			}
 			require.Error(t, add(t.Context(), st, "job", store.Head{}), "it is no new job")
+			require.NoError(t, st.Purge(t.Context(), "job"))
+			require.NoError(t, st.Scan(t.Context(), true, nothing))
+			require.NoError(t, add(t.Context(), st, "job", store.Head{}))
 		})
 	}
 }
@@ -236,17 +240,17 @@ func TestReindex(t *testing.T) {
 	s := share(t)
 	schema := migrate(t, s)
 	st := open(t, asRole(s.URL("postgres"))+"&pool_max_conns=1", schema)
-	ends := map[string]store.Head{}
+	ends, states := map[string]store.Head{}, []store.State{store.Active, store.Held, store.Pending, store.Ended}
 	for i := range 450 { // more than two steps
 		job := fmt.Sprint("job-", i)
-		ends[job] = put(t, st, job, store.Head{}, 1+i%3, store.State(i%4))
+		ends[job] = put(t, st, job, store.Head{}, 1+i%3, states[i%4])
 	}
 	exec(t, s.URL("postgres"), fmt.Sprintf(`
 		DELETE FROM %[1]q.open_jobs WHERE job_id LIKE '%%3';
 		UPDATE %[1]q.open_jobs SET target = 'wrong', step = step - 1 WHERE job_id LIKE '%%4' AND step > 1;
 		INSERT INTO %[1]q.open_jobs SELECT job_id, step, 0, 0, 0, 0, 'held', '', '', '' FROM %[1]q.job_events WHERE job_id LIKE 'job-_7' AND step = 1 ON CONFLICT DO NOTHING`, schema))
 	index := func(h store.History) (store.Index, error) {
-		i := store.Index{State: store.State((h.Events + 1) % 4), Target: fmt.Sprint(h.Events), Wait: store.Never}
+		i := store.Index{State: states[(h.Events+1)%4], Target: fmt.Sprint(h.Events), Wait: store.Never}
 		return i, nil
 	}
 	require.NoError(t, st.Reindex(t.Context(), index))

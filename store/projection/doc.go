@@ -4,10 +4,10 @@
 //	sink, err := projection.OpenSQLite("events.db")
 //	report, err := projection.Import(ctx, st, sink)
 //
-// An import first checks a snapshot of the whole log. If a history is corrupt, or the
-// table has a different event with the same ID, it writes nothing. Otherwise it adds
-// the missing rows. Rows never change, so imports can be repeated, run concurrently, or
-// be interrupted. If the log is unchanged, an import writes nothing.
+// An import adds the missing rows. It skips a job whose history is corrupt, or for which the
+// table has a different event with the same ID, and reports it. Rows never change, so imports
+// can be repeated, run concurrently, or be interrupted. If the log is unchanged, an import
+// writes nothing.
 //
 // The table keeps the rows of deleted jobs, but misses jobs that were deleted before an
 // import. So import more often than the log's retention.

@@ -123,13 +123,14 @@ func TestImportConflict(t *testing.T) {
 			_, err := projection.Import(t.Context(), st, sink)
 			require.NoError(t, err)
 			add(t, st, event("a", 1, store.Started, "{}"))
-			for range 2 {
-				_, err = projection.Import(t.Context(), corruptStore{st, c.change}, sink)
+			for _, written := range []int64{1, 0} {
+				got, err := projection.Import(t.Context(), corruptStore{st, c.change}, sink)
+				require.Equal(t, projection.Report{Jobs: 1, Events: 1, Written: written, Skipped: 1}, got)
 				require.ErrorIs(t, err, c.want)
 				require.ErrorContains(t, err, `"b`)
 			}
-			require.Equal(t, 1, sink.puts)
-			require.Len(t, sink.rows, 3)
+			require.Equal(t, 2, sink.puts)
+			require.Len(t, sink.rows, 4, "the other job is imported")
 		})
 	}
 }

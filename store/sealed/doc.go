@@ -28,6 +28,10 @@
 // idempotency key look younger than it is, and hide an open job from List and Due. A
 // forged index entry never causes a request, because workers load the job first.
 //
+// The SQL stores don't have the keys. So their Enqueue and OnOutcome don't work in a sealed
+// log: a job that Enqueue adds is untrusted, and outcomes stay owed. The SQL function cancel
+// fails. Use Worker.Enqueue and Worker.Cancel.
+//
 // Job IDs, event IDs, action IDs, event types, worker IDs, times and sizes stay
 // readable. The index reveals which jobs have the same target or reason.
 package sealed

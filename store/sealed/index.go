@@ -203,11 +203,12 @@ func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error
 	var groups []store.Group
 	for _, g := range sealed {
 		s.openFields(&g.Target, &g.Reason)
-		if f.Target != "" && f.Target != g.Target || f.Reason != "" && f.Reason != g.Reason {
+		if cmp.Or(f.Target, g.Target) != g.Target || cmp.Or(f.Reason, g.Reason) != g.Reason {
 			continue
 		}
 		i := slices.IndexFunc(groups, func(o store.Group) bool {
-			return o.State == g.State && o.Target == g.Target && o.Reason == g.Reason && o.Manual == g.Manual
+			sameCause := o.Target == g.Target && o.Reason == g.Reason
+			return sameCause && o.State == g.State && o.Manual == g.Manual
 		})
 		if i < 0 {
 			groups = append(groups, g)

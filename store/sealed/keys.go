@@ -60,7 +60,7 @@ func (k Keys) String() string { return fmt.Sprintf("%d keys, using %q", len(k.By
 
 // Format prints the text of String for every verb. Package fmt does not call it for a
 // value in an unexported field.
-func (k Keys) Format(f fmt.State, _ rune) { io.WriteString(f, k.String()) }
+func (k Keys) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, k.String()) }
 
 // MarshalJSON keeps keys out of JSON documents.
 func (k Keys) MarshalJSON() ([]byte, error) { return json.Marshal(k.String()) }

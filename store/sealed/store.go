@@ -83,12 +83,20 @@ func New(inner store.Store, log string, ring Keyring, opts *Options) (*Store, er
 	return s, nil
 }
 
-// Path returns the path of the log's file, or "" if the inner store has none.
-func (s *Store) Path() string {
-	if inner, ok := s.inner.(interface{ Path() string }); ok {
-		return inner.Path()
+// Purge implements [store.Purger]. It returns errors.ErrUnsupported if the inner store doesn't.
+func (s *Store) Purge(ctx context.Context, job string) error {
+	if inner, ok := s.inner.(store.Purger); ok {
+		return inner.Purge(ctx, job)
 	}
-	return ""
+	return fmt.Errorf("purge job %q: %w", job, errors.ErrUnsupported)
+}
+
+// Owed implements [store.Debtor]. It returns nothing if the inner store doesn't.
+func (s *Store) Owed(ctx context.Context, limit int) ([]store.Owed, error) {
+	if inner, ok := s.inner.(store.Debtor); ok {
+		return inner.Owed(ctx, limit)
+	}
+	return nil, nil
 }
 
 // Load implements [store.Store]. It verifies the contents and the order of all events.
@@ -166,7 +174,7 @@ func (s *Store) open(job string, h store.History) (store.History, error) {
 	if h.Job != job {
 		return store.History{}, fmt.Errorf("job %q: %w: the store returned job %q", job, ErrUntrusted, h.Job)
 	}
-	if err := h.CheckWhole(); err != nil {
+	if err := h.CheckComplete(); err != nil {
 		return store.History{}, fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
 	h.Records = slices.Clone(h.Records)

@@ -1,7 +1,6 @@
 package sqlitestore_test
 
 import (
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -24,6 +23,8 @@ type snapshot struct {
 	dir   string
 	files map[string][]byte // by suffix
 	acked map[string]int    // events by job
+
+	onlyVerify int // jobs whose loss only Verify has noticed
 }
 
 // newSnapshot returns a log of a few jobs: closed, or as it is after the process was
@@ -42,7 +43,7 @@ func newSnapshot(t *testing.T, killed bool) *snapshot {
 	if !killed {
 		require.NoError(t, st.Close())
 	}
-	for _, ext := range []string{"", "-wal", "-lock"} {
+	for _, ext := range []string{"", "-wal", "-acked"} {
 		if b, err := os.ReadFile(path + ext); err == nil {
 			v.files[ext] = b
 		}
@@ -52,10 +53,11 @@ func newSnapshot(t *testing.T, killed bool) *snapshot {
 }
 
 // openDamaged opens the log with one file damaged. reported is the damage that the store
-// detected. wrong is set if a job has missing or altered events without a typed error.
+// detected. wrong is set if an event is altered without a typed error, or if events are missing
+// and not even Verify notices.
 func (v *snapshot) openDamaged(t *testing.T, ext string, damaged []byte) (reported, wrong error) {
 	path := filepath.Join(v.dir, "log.db")
-	for _, e := range []string{"", "-wal", "-shm", "-lock", "-journal", "-new"} {
+	for _, e := range []string{"", "-wal", "-shm", "-acked", "-journal", "-new"} {
 		os.Remove(path + e)
 		b, ok := v.files[e]
 		if e == ext {
@@ -70,7 +72,10 @@ func (v *snapshot) openDamaged(t *testing.T, ext string, damaged []byte) (report
 		return err, typed(err)
 	}
 	defer st.Close()
-	st.AwaitCount()
+	verified := st.Verify(t.Context())
+	if reported = verified; verified != nil {
+		wrong = typed(verified)
+	}
 	for job, n := range v.acked {
 		h, err := st.Load(t.Context(), job)
 		if err != nil {
@@ -81,6 +86,10 @@ func (v *snapshot) openDamaged(t *testing.T, ext string, damaged []byte) (report
 		for _, r := range h.Records {
 			got = append(got, r.Event)
 		}
+		if len(got) == 0 && verified != nil { // the package comment names this limit
+			v.onlyVerify++
+			continue
+		}
 		if !slices.Equal(got, history(job, n)) {
 			wrong = errors.Join(wrong, fmt.Errorf("%s has %d of %d events, or altered ones, and no error", job, len(got), n))
 		}
@@ -89,19 +98,6 @@ func (v *snapshot) openDamaged(t *testing.T, ext string, damaged []byte) (report
 		}
 	}
 	return reported, wrong
-}
-
-// withoutReserve returns the part of a file that SQLite has written. Each frame of a
-// write-ahead log repeats the salt in its header: see https://sqlite.org/fileformat.html.
-func withoutReserve(ext string, file []byte) []byte {
-	if ext != "-wal" {
-		return file
-	}
-	end := 32
-	for end+sqlitestore.FrameSize <= len(file) && bytes.Equal(file[end+8:end+16], file[16:24]) {
-		end += sqlitestore.FrameSize
-	}
-	return file[:end]
 }
 
 func typed(err error) error {
@@ -123,7 +119,7 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 		for ext, whole := range v.files {
 			t.Run(fmt.Sprintf("killed=%t/file=db%s", killed, ext), func(t *testing.T) {
 				var used []int
-				for at, b := range withoutReserve(ext, whole) {
+				for at, b := range whole {
 					if b != 0 {
 						used = append(used, at)
 					}
@@ -141,7 +137,7 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 						reported++
 					}
 				}
-				t.Logf("%d bytes, %d corruptions, %d reported", len(whole), len(used)/step+1, reported)
+				t.Logf("%d bytes, %d corruptions, %d reported; so far only Verify noticed %d lost jobs", len(whole), len(used)/step+1, reported, v.onlyVerify)
 				if killed && ext == "-wal" || !killed && ext == "" { // where the jobs are
 					require.Positive(t, reported)
 				}

@@ -1,58 +1,61 @@
-// Package sqlitestore implements [store.Store] in a SQLite file. It is the store for
-// programs that run as one process.
+// Package sqlitestore keeps the log in a SQLite database, which the processes of one host may
+// share: workers, cron jobs and intentctl.
 //
-//	st, err := sqlitestore.Open(ctx, "intents.db", nil)
+//	st, err := sqlitestore.Open(ctx, "intents.db", nil) // a file of its own
+//	st, err := sqlitestore.New(ctx, db, nil)            // beside your tables, with your driver
 //
-// One process writes at a time. Others can read concurrently, with [Options.ReadOnly]
-// or any SQLite shell:
+// The file must be on a local disk. Network file systems don't lock and sync reliably. Any
+// SQLite shell can read it:
 //
-//	SELECT step, event_type FROM job_events WHERE job_id = 'ticket-1042' ORDER BY step;
-//	SELECT job_id, target, reason FROM open_jobs WHERE state = 1; -- on hold
+//	SELECT step, event_type FROM intentlog_job_events WHERE job_id = 'ticket-1042' ORDER BY step;
+//	SELECT job_id, target, reason FROM intentlog_open_jobs WHERE state = 'held';
 //
-// While the log is open, or after a crash, open_jobs may lack the newest jobs that are in
-// progress. It always has all holds.
+// # Your own transactions
 //
-// The store checkpoints the write-ahead log itself. While it is open, another program's
-// checkpoint may be unable to finish.
+// [Enqueue] adds an intent in your own transaction, so that an order and its charge are
+// committed together. [Options.OnOutcome] gets a transaction for each outcome, so that your rows
+// follow the log.
 //
-// The file must be on a local disk. Network file systems don't lock and sync reliably.
+// SQLite has one writer at a time, so appends wait for your transactions. Keep those short,
+// and never call a worker inside one. An append fails after 5 seconds, or after the
+// busy_timeout of your database if that is longer.
 //
 // # Durability
 //
 // An acknowledged append survives a crash and a power cut: SQLite runs in WAL mode with
-// synchronous=FULL. Concurrent appends share one transaction and one sync.
+// synchronous=FULL. The concurrent appends of a process share one transaction and one sync.
 //
-// # Errors
+// If the disk is full, an append fails at once with SQLite's error, and stores nothing. The
+// store remains usable.
 //
-// If the disk is full or another program has locked the file, an append fails and
-// stores nothing. The store remains usable.
+// A failed sync leaves its commit in doubt. The store then stops: Load, Append and Scan return
+// [store.ErrPoisoned] until a new commit has replaced the one in doubt. It tries that at most
+// once a second. Checkpoints are left to SQLite, which repeats a failed one without reporting
+// it.
 //
-// Any other commit error, such as a failed sync, leaves the contents of the file in
-// doubt. The next call reopens the file and checks that it has all acknowledged events.
-// Until that succeeds, Load, Append and Scan return [store.ErrPoisoned]. The store
-// tries at most once a second, and a reader in another process can delay it. It refuses
-// a file that was deleted or replaced.
+// # Damage
 //
-// # Corruption
+// Each event has a checksum. Load returns [store.ErrCorrupt] if an event of the job is altered
+// or missing, or if an open job has lost its entry in the index. The checksums detect
+// accidents, not attacks.
 //
-// Each row has a checksum, and [Open] counts the jobs in the background. A flipped byte
-// or a missing row therefore causes an error instead of an empty history. If a job is
-// missing, the store refuses new jobs until [Reindex] has run. The count takes about a
-// second for a few million jobs; until it finishes, the loss of an ended job can go
-// unnoticed. [Store.Verify] checks the whole log. The checksums detect accidents, not
-// attacks.
+// Only [Store.Verify] notices two kinds of damage: an ended job that has lost all its events,
+// or all since an earlier end; and damage inside SQLite's indexes, which can hide a job. Such a
+// job looks new or shorter, and a worker may repeat its requests. Run Verify after trouble with
+// the disk, or use a driver with page checksums.
 //
-// The lock file records the last acknowledged event, so Open refuses an older copy of
-// the log. After a power cut that record may be a few seconds old. It can then miss a
-// loss, but never reports a false one.
+// A file beside the database counts the acknowledged commits. So Open and New refuse an older
+// copy of the log, and one that has lost a part of its write-ahead log. After a power cut that
+// count may be a few seconds old. It can then miss a loss, but never reports a false one.
 //
 // # Files
 //
-// A log x.db consists of SQLite's x.db, x.db-wal and x.db-shm, and the lock file
-// x.db-lock. x.db-new exists while the log is created. x.db-ctl is the socket through
-// which intentctl reaches a running worker. The files are created with mode 0600. They
-// must belong to the process's user or to root, and must not be links.
+// A log in x.db consists of SQLite's x.db, x.db-wal and x.db-shm, and the count in x.db-acked.
+// Each running worker keeps a file x.db-worker-… locked, which tells the others at once when it
+// has died. x.db-new exists while Open creates the log.
 //
-// Use [Backup] to copy a log that is in use. To restore a copy, first delete x.db,
-// x.db-wal, x.db-shm and x.db-lock.
+// Open creates the files with mode 0600. They must belong to the process's user or to root, and
+// must not be links. With New, the store's files get the mode of your database.
+//
+// Use [Store.Backup] to copy a log that is in use. docs/operations.md says how to restore one.
 package sqlitestore

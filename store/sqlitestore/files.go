@@ -1,90 +1,216 @@
 package sqlitestore
 
 import (
+	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+	_ "modernc.org/sqlite" // the driver of Open
 
 	"github.com/intentlog/intentlog/store"
 )
 
-// files are the paths of a log.
-type files struct{ dir, db, wal, lock, temp string }
+// The suffixes of the store's own files, after the path of the database.
+const (
+	ackedSuffix  = "-acked"
+	newSuffix    = "-new"
+	workerSuffix = "-worker-"
+)
 
-// locate returns the paths of a log, with symbolic links in its directory resolved. It
-// refuses a directory in which any user could replace the log.
-func locate(path string) (f files, err error) {
+// locate returns the absolute path of a log, with symbolic links in its directory resolved.
+// It refuses a directory in which any user could replace the log.
+func locate(path string) (string, error) {
 	if path == "" || strings.HasPrefix(path, ":") || strings.HasPrefix(path, "file:") {
-		return f, fmt.Errorf("%q is not a file path", path)
+		return "", fmt.Errorf("%q is not a file path", path)
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return f, fmt.Errorf("%w: %s is a directory", store.ErrForeign, path)
+		return "", fmt.Errorf("%w: %s is a directory", store.ErrForeign, path)
 	}
 	abs, err := filepath.Abs(path)
 	if err != nil {
-		return f, err
+		return "", err
 	}
-	if f.dir, err = filepath.EvalSymlinks(filepath.Dir(abs)); err != nil {
-		return f, err
-	}
-	info, err := os.Stat(f.dir)
+	dir, err := filepath.EvalSymlinks(filepath.Dir(abs))
 	if err != nil {
-		return f, err
+		return "", err
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return "", err
 	}
 	if openNoFollow != 0 && info.Mode().Perm()&0o002 != 0 && info.Mode()&os.ModeSticky == 0 {
-		return f, fmt.Errorf("directory %s is world-writable: restrict its mode or choose another", f.dir)
+		return "", fmt.Errorf("directory %s is world-writable: restrict its mode or choose another", dir)
 	}
-	f.db = filepath.Join(f.dir, filepath.Base(abs))
-	f.wal, f.lock, f.temp = f.db+"-wal", f.db+"-lock", f.db+"-new"
-	return f, nil
+	return filepath.Join(dir, filepath.Base(abs)), nil
 }
 
-// check checks the files of a log without opening them. Closing a descriptor would drop
-// SQLite's locks.
-func (f *files) check(readOnly bool) error {
-	for _, path := range []string{f.db, f.wal, f.db + "-shm", f.db + "-journal"} {
-		info, err := os.Lstat(path)
-		switch {
-		case errors.Is(err, fs.ErrNotExist) && path != f.db:
+// checkFiles returns an error unless the files of a log are regular files of this user or
+// root. The owner of a log controls what workers send. A hard link would have a write-ahead
+// log of its own.
+//
+// It opens none of them: closing a descriptor would drop SQLite's locks in this process.
+func checkFiles(path string, readOnly bool) error {
+	me := os.Geteuid()
+	rootReads := me == 0 && readOnly
+	for _, suffix := range []string{"", "-wal", "-shm", "-journal", ackedSuffix} {
+		name := path + suffix
+		info, err := os.Lstat(name)
+		if errors.Is(err, fs.ErrNotExist) {
 			continue
-		case err != nil:
+		} else if err != nil {
 			return err
-		case path == f.db && info.Size() == 0:
-			return fmt.Errorf("%w: %s is empty", store.ErrForeign, path)
 		}
-		if err := checkFile(path, info, readOnly); err != nil {
-			return err
+		switch owner, links := ownerOf(info); {
+		case info.Mode()&os.ModeSymlink != 0:
+			return fmt.Errorf("%w: %s is a symbolic link", store.ErrForeign, name)
+		case !info.Mode().IsRegular():
+			return fmt.Errorf("%w: %s is not a file", store.ErrForeign, name)
+		case suffix == "" && info.Size() == 0:
+			return fmt.Errorf("%w: %s is empty", store.ErrForeign, name)
+		case links > 1:
+			return fmt.Errorf("%w: %s has %d hard links", store.ErrForeign, name, links)
+		case owner != me && owner != 0 && !rootReads:
+			return fmt.Errorf("%w: %s belongs to user %d: run as that user", store.ErrForeign, name, owner)
 		}
 	}
 	return nil
 }
 
-// checkFile returns an error unless path is a regular file of this user or root. The owner
-// of a log controls what workers send. A hard link would have its own lock file, and so
-// allow a second writer.
-func checkFile(path string, info os.FileInfo, readOnly bool) error {
-	owner, links := ownerOf(info)
-	switch me := os.Geteuid(); {
-	case info.Mode()&os.ModeSymlink != 0:
-		return fmt.Errorf("%w: %s is a symbolic link", store.ErrForeign, path)
-	case !info.Mode().IsRegular():
-		return fmt.Errorf("%w: %s is not a file", store.ErrForeign, path)
-	case links > 1:
-		return fmt.Errorf("%w: %s has %d hard links", store.ErrForeign, path, links)
-	case owner != me && owner != 0 && !(me == 0 && readOnly): // root may read any log
-		return fmt.Errorf("%w: %s belongs to user %d", store.ErrForeign, path, owner)
+// probeAccess returns the error of the operating system if the files of a log can't be opened.
+// It tries one on which SQLite holds no locks.
+func probeAccess(path string, readOnly bool) error {
+	flag := os.O_RDWR
+	if readOnly {
+		flag = os.O_RDONLY
+	}
+	f, err := os.OpenFile(path+ackedSuffix, flag|openNoFollow, 0)
+	if err == nil {
+		return f.Close()
+	} else if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// hasData reports whether path is a file that is not empty.
+func hasData(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Size() > 0
+}
+
+// checkNoLeftovers returns an error if one of the given files shows that there was a log at
+// path. A new log in its place would repeat every request.
+func checkNoLeftovers(path string, suffixes ...string) error {
+	for _, suffix := range suffixes {
+		if hasData(path + suffix) {
+			return fmt.Errorf("%w, but %s is left of one: restore the log, or delete that file to start a new one", store.ErrNotFound, path+suffix)
+		}
 	}
 	return nil
 }
 
-// exists reports whether path exists, even as a dangling symbolic link.
-func exists(path string) (bool, error) {
-	_, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+// createFile creates a log unless another process is faster. It builds the log under a
+// temporary name, so that a crash can't leave a partial one.
+func createFile(ctx context.Context, path string) error {
+	lock := flock.New(path+ackedSuffix, flock.SetFlag(os.O_CREATE|os.O_RDWR|openNoFollow))
+	if _, err := lock.TryLockContext(ctx, 5*time.Millisecond); err != nil {
+		return err
 	}
-	return err == nil, err
+	defer lock.Close()
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := checkNoLeftovers(path, ackedSuffix, "-wal", "-journal"); err != nil {
+		return err
+	}
+	temp := path + newSuffix
+	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
+		if err := os.Remove(temp + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return buildFile(path, func(temp string) error {
+		db, err := openDB(temp, "mode=rw")
+		if err != nil {
+			return err
+		}
+		if err = createTables(ctx, db); err == nil {
+			_, err = db.ExecContext(ctx, "PRAGMA journal_mode = WAL")
+		}
+		return errors.Join(err, db.Close())
+	})
+}
+
+// buildFile has fill write a database under a temporary name, and then moves it to path.
+func buildFile(path string, fill func(temp string) error) error {
+	temp := path + newSuffix
+	f, err := os.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL|openNoFollow, 0o600) // SQLite would choose 0644
+	if err != nil {
+		return err
+	}
+	if err = fill(temp); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(temp, path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temp))
+	}
+	return syncDir(filepath.Dir(path))
+}
+
+// openDB returns a pool for an existing file. Each of params is a parameter of the driver.
+func openDB(path string, params ...string) (*sql.DB, error) {
+	uri := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
+	uri.RawQuery = strings.Join(append(params, "_pragma=synchronous(FULL)", "_pragma=trusted_schema(OFF)"), "&")
+	return sql.Open("sqlite", uri.String())
+}
+
+// position is how far a log has come.
+//
+// SQLite takes a missing or damaged write-ahead log for a shorter one, and so loses commits
+// without an error. So the position after each commit is also written to the file x.db-acked.
+// That file is not synced, and processes may overwrite it out of order. Its position may be too
+// low, and is never too high.
+type position struct {
+	logID   string
+	commits int64
+}
+
+// encode returns the contents of the file: one line of a fixed length, with a checksum.
+func (p position) encode() []byte {
+	line := fmt.Appendf(nil, "%s %019d", p.logID, p.commits)
+	return fmt.Appendf(line, " %08x\n", crc32.ChecksumIEEE(line))
+}
+
+// readAcked returns the zero position if the file is missing or damaged, which is no reason
+// to refuse a log.
+func readAcked(path string) (p position) {
+	text, _ := os.ReadFile(path + ackedSuffix)
+	_, _ = fmt.Sscanf(string(text), "%s %d", &p.logID, &p.commits)
+	if string(text) != string(p.encode()) {
+		return position{}
+	}
+	return p
+}
+
+// checkReached returns an error unless the log at p has everything up to acked.
+func (p position) checkReached(acked position) error {
+	switch {
+	case acked.logID != "" && acked.logID != p.logID:
+		return fmt.Errorf("%w: its ID is %q, and was %q", store.ErrForeign, p.logID, acked.logID)
+	case acked.commits > p.commits:
+		return fmt.Errorf("%w: it has %d commits, and had %d", store.ErrLogRegressed, p.commits, acked.commits)
+	}
+	return nil
 }

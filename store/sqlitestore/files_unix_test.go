@@ -27,7 +27,7 @@ func TestOpenHardLink(t *testing.T) {
 	other := filepath.Join(t.TempDir(), "other.db")
 	require.NoError(t, os.Link(path, other))
 	_, err := sqlitestore.Open(t.Context(), other, nil)
-	require.ErrorIs(t, err, store.ErrForeign, "it would be a second writer")
+	require.ErrorIs(t, err, store.ErrForeign, "it would have a write-ahead log of its own")
 	require.NoError(t, next(st, "job", 1, active))
 	require.NoError(t, os.Remove(other))
 	require.NoError(t, st.Close())
@@ -41,14 +41,9 @@ func TestAppendFileReplaced(t *testing.T) {
 	add(t, st, "job", 1)
 	require.NoError(t, os.Rename(path, path+"-moved"))
 	require.ErrorIs(t, next(st, "job", 1, active), store.ErrLogRegressed)
-	_, err := st.Load(t.Context(), "job")
-	require.ErrorIs(t, err, store.ErrPoisoned)
 	require.NoError(t, os.Rename(path+"-moved", path))
-	require.Eventually(t, func() bool {
-		_, err := st.Load(t.Context(), "job")
-		return err == nil
-	}, 20*time.Second, 10*time.Millisecond, "it is back")
-	require.Len(t, load(t, st, "job"), 2, "it was stored, and then in doubt")
+	require.Len(t, load(t, st, "job"), 2, "it was stored, and not acknowledged")
+	require.NoError(t, next(st, "job", 2, active))
 }
 
 func TestOpenOtherUsersFile(t *testing.T) {
@@ -59,7 +54,7 @@ func TestOpenOtherUsersFile(t *testing.T) {
 		}
 		return nil
 	})
-	for _, ext := range []string{"", "-lock", "-wal"} {
+	for _, ext := range []string{"", "-acked", "-wal"} {
 		t.Run("db"+ext, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "log.db")
 			st := open(t, path, nil)
@@ -78,7 +73,7 @@ func TestOpenOtherUsersFile(t *testing.T) {
 
 func TestOpenNamedPipe(t *testing.T) {
 	t.Parallel()
-	for _, ext := range []string{"", "-lock", "-wal", "-shm", "-journal"} {
+	for _, ext := range []string{"", "-acked", "-wal", "-shm", "-journal"} {
 		for _, readOnly := range []bool{false, true} {
 			t.Run(fmt.Sprintf("db%s/read-only=%t", ext, readOnly), func(t *testing.T) {
 				path := filepath.Join(t.TempDir(), "log.db")
@@ -126,7 +121,7 @@ func TestBackupDuringAppends(t *testing.T) {
 			}
 		}
 	}()
-	err := sqlitestore.Backup(t.Context(), path, to)
+	err := st.Backup(t.Context(), to)
 	close(stop)
 	<-stopped
 	require.NoError(t, err)
@@ -137,11 +132,10 @@ func TestBackupDuringAppends(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{to}, left)
 
-	require.ErrorIs(t, sqlitestore.Backup(t.Context(), path, to), fs.ErrExist)
+	require.ErrorIs(t, st.Backup(t.Context(), to), fs.ErrExist)
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorIs(t, sqlitestore.Backup(gone, path, to+"2"), context.Canceled)
-	require.ErrorIs(t, sqlitestore.Backup(t.Context(), path+"x", to+"2"), store.ErrNotFound)
+	require.ErrorIs(t, st.Backup(gone, to+"2"), context.Canceled)
 	require.NoFileExists(t, to+"2")
 
 	copied := open(t, to, nil)

@@ -18,8 +18,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// A process that appends concurrently is killed at different moments. The log keeps
-// every acknowledged event.
+// A process that appends concurrently is killed at different moments, in every other round while
+// this one has the log open too. The log keeps every acknowledged event.
 func TestAppendKilled(t *testing.T) {
 	if path := os.Getenv("SQLITESTORE_TEST_WRITE"); path != "" {
 		writeUntilKilled(path, os.Getenv("SQLITESTORE_TEST_LIFE"))
@@ -37,6 +37,10 @@ func TestAppendKilled(t *testing.T) {
 		cmd.Env = append(os.Environ(), "SQLITESTORE_TEST_WRITE="+path, fmt.Sprintf("SQLITESTORE_TEST_LIFE=%03d", round))
 		out, err := cmd.StdoutPipe()
 		require.NoError(t, err)
+		var beside *sqlitestore.Store
+		if round%2 == 1 {
+			beside = open(t, path, nil)
+		}
 		require.NoError(t, cmd.Start())
 		lines := bufio.NewScanner(out)
 		for n := 0; lines.Scan(); n++ {
@@ -46,7 +50,10 @@ func TestAppendKilled(t *testing.T) {
 				break // the kill truncated the line
 			}
 			acked[job] = max(acked[job], has)
-			events++
+			if events++; beside != nil {
+				require.NoError(t, next(beside, fmt.Sprint("beside-", events), 0, over))
+				acked[fmt.Sprint("beside-", events)] = 1
+			}
 			if n == 10+round*37%80 {
 				require.NoError(t, cmd.Process.Kill())
 			}
@@ -62,6 +69,9 @@ func TestAppendKilled(t *testing.T) {
 			require.LessOrEqual(t, n, has+2, "one append was in flight")
 		}
 		require.NoError(t, st.Close())
+		if beside != nil {
+			require.NoError(t, beside.Close())
+		}
 	}
 	t.Log("killed writers:", rounds)
 	t.Log("appends acknowledged before kills:", events)

@@ -23,12 +23,12 @@ func TestQueryFromShell(t *testing.T) {
 	add(t, st, "job-1", 1)
 	add(t, st, "job-2", 2)
 	require.Equal(t, "1 2 ACTION_REQUESTED job-2/charge", query(t, path,
-		`SELECT attempt, step, event_type, action_id FROM job_events WHERE job_id = 'job-2' ORDER BY step DESC`))
+		`SELECT attempt, step, event_type, action_id FROM intentlog_job_events WHERE job_id = 'job-2' ORDER BY step DESC`))
 	require.NoError(t, next(st, "job-2", 2, store.Index{State: store.Held, Worker: "worker-1", Target: "bank"}))
-	require.Equal(t, "3 1 worker-1 bank", query(t, path, `SELECT events, state, worker, target FROM open_jobs WHERE job_id = 'job-2'`))
+	require.Equal(t, "3 held worker-1 bank", query(t, path, `SELECT step, state, worker, target FROM intentlog_open_jobs WHERE job_id = 'job-2'`))
 	e := history("job-2", 1)[0]
 	require.Equal(t, fmt.Sprintf("%s %s 1 1 %s %s %s %d %s", e.JobID, e.EventID, e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, e.Detail),
-		query(t, path, `SELECT `+strings.Join(store.Columns[:], ", ")+` FROM job_events WHERE job_id = 'job-2' AND step = 1`))
+		query(t, path, `SELECT `+strings.Join(store.Columns[:], ", ")+` FROM intentlog_job_events WHERE job_id = 'job-2' AND step = 1`))
 }
 
 func TestOpenReadOnly(t *testing.T) {
@@ -92,7 +92,6 @@ func TestOpenReadOnlyDuringAppends(t *testing.T) {
 	for range 200 {
 		ro, err := sqlitestore.Open(t.Context(), path, &sqlitestore.Options{ReadOnly: true})
 		if err == nil {
-			ro.AwaitCount()
 			_, err = ro.Load(t.Context(), "none")
 			err = errors.Join(err, ro.Close())
 		}
@@ -106,49 +105,74 @@ func TestOpenReadOnlyDuringAppends(t *testing.T) {
 	require.NoError(t, st.Verify(t.Context()))
 }
 
+// Each damage is noticed, stops no other job, and can be purged.
 func TestLoadCorruptRows(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		damage string
-		want   error // of Load, or of Open
-		unseen bool  // by Load
-	}{
-		{"DELETE FROM job_events WHERE seq = 1", store.ErrCorrupt, false},
-		{"DELETE FROM job_events WHERE seq = 2", store.ErrCorrupt, false},
-		{"DELETE FROM job_events WHERE seq > 3", store.ErrCorrupt, true},
-		{"DELETE FROM job_events", store.ErrCorrupt, false},
-		{"UPDATE job_events SET detail = detail || ' ' WHERE seq = 2", store.ErrCorrupt, false},
-		{"UPDATE job_events SET event_id = action_id, action_id = event_id WHERE seq = 2", store.ErrCorrupt, false},
-		{"UPDATE job_events SET commit_ms = commit_ms + 1 WHERE seq = 2", store.ErrCorrupt, false},
-		{"UPDATE job_events SET before = 0 WHERE seq = 3", store.ErrCorrupt, false},
-		{"DELETE FROM ended_jobs", store.ErrCorrupt, false},
-		{"UPDATE ended_jobs SET job_id = 'x'", store.ErrCorrupt, false},
-		{"UPDATE ended_jobs SET last = 2", store.ErrCorrupt, false},
-		{"DELETE FROM open_jobs", store.ErrCorrupt, true},
-		{"UPDATE open_jobs SET events = 2", store.ErrCorrupt, true},
-		{"INSERT INTO job_events SELECT 99, 0, commit_ms, open, ended, checksum, 'x', 'x', 1, 1, 'x', '', '', 0, '', '' FROM job_events WHERE seq = 1", store.ErrCorrupt, false},
+	const events = "intentlog_job_events"
+	for _, damage := range []string{
+		"DELETE FROM " + events + " WHERE job_id = 'job' AND step = 1",
+		"DELETE FROM " + events + " WHERE job_id = 'job' AND step = 2",
+		"DELETE FROM " + events + " WHERE job_id = 'job' AND step = 3",
+		"UPDATE " + events + " SET detail = detail || ' ' WHERE step = 2",
+		"UPDATE " + events + " SET event_id = action_id, action_id = event_id WHERE step = 2",
+		"UPDATE " + events + " SET commit_ms = commit_ms * 2 WHERE step = 2",
+		"UPDATE " + events + " SET attempt = 'x' WHERE step = 2",
+		"UPDATE " + events + " SET attempt = 2, emitted_at_ms = emitted_at_ms - 1 WHERE step = 2",
+		"UPDATE " + events + " SET ends = NOT ends WHERE step = 3",
+		"REPLACE INTO intentlog_open_jobs VALUES ('job', 2, 'active', '', '', '', 0, 0)",
 	} {
-		t.Run(c.damage, func(t *testing.T) {
-			path := filepath.Join(t.TempDir(), "log.db")
-			st := open(t, path, nil)
-			end(t, st, "job", 3)
-			add(t, st, "other", 1)
-			require.NoError(t, st.Close())
-			require.NoError(t, shell(path, c.damage))
-			st, err := sqlitestore.Open(t.Context(), path, nil)
-			if err == nil {
-				defer st.Close()
-				st.AwaitCount()
-				require.ErrorIs(t, st.Verify(t.Context()), c.want)
-				_, err = st.Load(t.Context(), "job")
-				if c.unseen {
-					require.NoError(t, err, "this job is intact")
-					_, err = st.Load(t.Context(), "other")
-				}
-			}
-			require.ErrorIs(t, err, c.want)
-		})
+		for name, index := range map[string]store.Index{"open": active, "ended": over} {
+			t.Run(name+"/"+damage, func(t *testing.T) {
+				path := filepath.Join(t.TempDir(), "log.db")
+				st := open(t, path, nil)
+				add(t, st, "job", 2)
+				require.NoError(t, next(st, "job", 2, index))
+				add(t, st, "other", 1)
+				require.NoError(t, shell(path, damage))
+				_, err := st.Load(t.Context(), "job")
+				require.ErrorIs(t, err, store.ErrCorrupt)
+				require.Error(t, next(st, "job", 0, active), "it is no new job")
+				require.ErrorContains(t, st.Verify(t.Context()), `job "job"`)
+				require.Len(t, load(t, st, "other"), 1)
+
+				require.NoError(t, st.Purge(t.Context(), "job"))
+				h, err := st.Load(t.Context(), "job")
+				require.NoError(t, err)
+				require.Zero(t, h.Events)
+				require.False(t, h.Deleted.After(h.Now))
+				_ = st.Reindex(t.Context(), func(store.History) (store.Index, error) { return active, nil }) // it may report a lost event
+				require.NoError(t, st.Verify(t.Context()))
+			})
+		}
 	}
+}
+
+func TestLoadOpenJobLost(t *testing.T) {
+	t.Parallel()
+	for _, table := range []string{"intentlog_job_events", "intentlog_open_jobs"} {
+		path := filepath.Join(t.TempDir(), "log.db")
+		st := open(t, path, nil)
+		add(t, st, "job", 2)
+		require.NoError(t, shell(path, "DELETE FROM "+table))
+		_, err := st.Load(t.Context(), "job")
+		require.ErrorIs(t, err, store.ErrCorrupt)
+		require.ErrorIs(t, next(st, "job", 0, active), store.ErrCorrupt)
+		require.ErrorIs(t, st.Delete(t.Context(), "job"), store.ErrJobActive)
+		require.ErrorContains(t, st.Verify(t.Context()), `job "job"`)
+		require.NoError(t, st.Purge(t.Context(), "job"))
+		require.NoError(t, st.Verify(t.Context()))
+	}
+}
+
+func TestVerifyEndedJobLost(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "log.db")
+	st := open(t, path, nil)
+	end(t, st, "job", 3)
+	require.NoError(t, shell(path, "DELETE FROM intentlog_job_events"))
+	require.ErrorContains(t, st.Verify(t.Context()), "the log has 0 events, want 3")
+	require.ErrorIs(t, st.Reindex(t.Context(), nil), store.ErrCorrupt, "it reports the loss once")
+	require.NoError(t, st.Verify(t.Context()))
 }
 
 func TestReindex(t *testing.T) {
@@ -168,33 +192,48 @@ func TestReindex(t *testing.T) {
 	}
 	want, err := st.List(t.Context(), store.Filter{})
 	require.NoError(t, err)
-	require.ErrorIs(t, sqlitestore.Reindex(t.Context(), path, derive), store.ErrLocked)
-	require.NoError(t, st.Close())
-
-	require.NoError(t, shell(path, "DELETE FROM ended_jobs WHERE job_id < 'ended-3'; UPDATE open_jobs SET reason = 'x', job_id = job_id || 'x'"))
-	st = open(t, path, nil)
-	st.AwaitCount()
-	require.ErrorIs(t, next(st, "new", 0, active), store.ErrCorrupt, "it may be a lost job")
-	require.NoError(t, st.Close())
+	require.NoError(t, shell(path, `DELETE FROM intentlog_open_jobs WHERE job_id < 'held-3'; UPDATE intentlog_open_jobs SET reason = 'x', state = 'x';
+		INSERT INTO intentlog_open_jobs VALUES ('ended-1', 2, 'active', '', '', '', 0, 0); UPDATE intentlog_job_events SET ends = 0 WHERE job_id = 'ended-2'`))
 
 	mine := errors.New("derive failed")
-	require.ErrorIs(t, sqlitestore.Reindex(t.Context(), path, func(store.History) (store.Index, error) { return over, mine }), mine)
-	require.NoError(t, sqlitestore.Reindex(t.Context(), path, derive))
-	st = open(t, path, nil)
+	require.ErrorIs(t, st.Reindex(t.Context(), func(store.History) (store.Index, error) { return over, mine }), mine)
+	require.NoError(t, st.Reindex(t.Context(), derive))
 	require.NoError(t, st.Verify(t.Context()))
 	got, err := st.List(t.Context(), store.Filter{})
 	require.NoError(t, err)
 	require.Equal(t, want, got)
-	require.ErrorIs(t, next(st, "ended-1", 0, active), store.ErrConflict)
-	require.NoError(t, next(st, "new", 0, active))
-	require.NoError(t, st.Close())
 
-	require.NoError(t, shell(path, "UPDATE job_events SET detail = '' WHERE job_id = 'held-7'"))
-	require.ErrorContains(t, sqlitestore.Reindex(t.Context(), path, derive), "held-7")
-	st = open(t, path, nil)
+	require.NoError(t, next(st, "held-7", 1, held))
+	require.NoError(t, shell(path, "DELETE FROM intentlog_job_events WHERE job_id = 'held-7' AND step = 2"))
+	require.ErrorContains(t, st.Reindex(t.Context(), derive), "held-7")
 	_, err = st.Load(t.Context(), "held-7")
-	require.ErrorIs(t, err, store.ErrCorrupt)
+	require.ErrorIs(t, err, store.ErrCorrupt, "the loss is not hidden")
 	require.Len(t, load(t, st, "held-8"), 1, "the others are there")
+}
+
+func TestDueDamagedRow(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "log.db")
+	st := open(t, path, nil)
+	add(t, st, "damaged", 1)
+	add(t, st, "job", 1)
+	require.NoError(t, shell(path, "UPDATE intentlog_open_jobs SET state = 'x' WHERE job_id = 'damaged'"))
+	due, err := st.Due(t.Context(), 9, time.Hour, nil)
+	require.NoError(t, err)
+	require.Len(t, due, 1)
+}
+
+func TestAppendClockSetBack(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "log.db")
+	st := open(t, path, nil)
+	add(t, st, "job", 1)
+	require.NoError(t, shell(path, "UPDATE intentlog_job_events SET commit_ms = commit_ms + 3600000, checksum = checksum + 3600000"))
+	require.NoError(t, next(st, "job", 1, active))
+	add(t, st, "other", 1)
+	records := load(t, st, "job")
+	require.Equal(t, records[0].CommitMS, records[1].CommitMS)
+	require.Less(t, load(t, st, "other")[0].CommitMS, records[0].CommitMS)
 }
 
 func TestDeleteOverwrites(t *testing.T) {
@@ -211,23 +250,6 @@ func TestDeleteOverwrites(t *testing.T) {
 	require.Contains(t, string(text), "job-08")
 	require.NotContains(t, string(text), "job-07")
 	require.NotContains(t, string(text), "job-49")
-}
-
-func TestDeleteNewestJob(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "log.db")
-	st := open(t, path, nil)
-	end(t, st, "job", 3)
-	require.NoError(t, st.Delete(t.Context(), "job"))
-	for range 2 {
-		require.NoError(t, st.Close())
-		st = open(t, path, nil)
-		st.AwaitCount()
-		require.Empty(t, load(t, st, "job"))
-	}
-	end(t, st, "job", 2)
-	require.Equal(t, "4", query(t, path, "SELECT min(seq) FROM job_events"), "a seq is never reused")
-	require.NoError(t, st.Verify(t.Context()))
 }
 
 func TestExpireInBatches(t *testing.T) {

@@ -2,16 +2,17 @@ package sqlitestore_test
 
 import (
 	"bytes"
-	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
@@ -31,7 +32,7 @@ func TestOpenCreate(t *testing.T) {
 		{"a directory", func(p string) error { return os.Mkdir(p, 0o700) }, store.ErrForeign},
 		{"a symbolic link", func(p string) error { return os.Symlink(filepath.Join(filepath.Dir(p), "elsewhere"), p) }, store.ErrForeign},
 		{"a write-ahead log alone", func(p string) error { return os.WriteFile(p+"-wal", []byte("x"), 0o600) }, store.ErrNotFound},
-		{"foreign bytes in the lock file", func(p string) error { return os.WriteFile(p+"-lock", []byte("x"), 0o600) }, store.ErrNotFound},
+		{"foreign bytes in the file of its position", func(p string) error { return os.WriteFile(p+"-acked", []byte("x"), 0o600) }, store.ErrNotFound},
 		{"another database", func(p string) error { return shell(p, "CREATE TABLE t (x); INSERT INTO t VALUES (1)") }, store.ErrForeign},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -98,10 +99,13 @@ func TestOpenInvalidPath(t *testing.T) {
 func TestOpenFileModes(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
-	add(t, open(t, path, nil), "job", 1)
+	st := open(t, path, nil)
+	add(t, st, "job", 1)
+	_, err := st.Heartbeat(t.Context(), store.Incarnation{Worker: "w", ID: "1"})
+	require.NoError(t, err)
 	files, err := filepath.Glob(path + "*")
 	require.NoError(t, err)
-	require.Len(t, files, 4, "log, wal, shm and lock")
+	require.Len(t, files, 5, "log, wal, shm, acked and the worker's")
 	for _, f := range files {
 		info, err := os.Lstat(f)
 		require.NoError(t, err)
@@ -109,59 +113,37 @@ func TestOpenFileModes(t *testing.T) {
 	}
 }
 
-func TestOpenLocked(t *testing.T) {
-	if other := os.Getenv("SQLITESTORE_TEST_OPEN"); other != "" {
-		_, err := sqlitestore.Open(t.Context(), other, nil)
-		require.ErrorIs(t, err, store.ErrLocked)
-		return
+// Workers and a cron job may start at the same moment, when there is no log yet.
+func TestOpenConcurrently(t *testing.T) {
+	t.Parallel()
+	for range 5 {
+		path := filepath.Join(t.TempDir(), "log.db")
+		var wg sync.WaitGroup
+		for i := range 6 {
+			wg.Go(func() {
+				st, err := sqlitestore.Open(t.Context(), path, nil)
+				if assert.NoError(t, err) {
+					assert.NoError(t, errors.Join(next(st, fmt.Sprint("job-", i), 0, active), st.Close()))
+				}
+			})
+		}
+		wg.Wait()
+		require.Equal(t, "6", query(t, path, "SELECT count(*) FROM intentlog_job_events"))
 	}
-	path := filepath.Join(t.TempDir(), "log.db")
-	st := open(t, path, nil)
-	_, err := sqlitestore.Open(t.Context(), path, nil)
-	require.ErrorIs(t, err, store.ErrLocked, "in this process")
-
-	exe, err := os.Executable()
-	require.NoError(t, err)
-	cmd := exec.Command(exe, "-test.run=^TestOpenLocked$")
-	cmd.Env = append(os.Environ(), "SQLITESTORE_TEST_OPEN="+path)
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "in another process: %s", out)
-
-	add(t, st, "job", 1)
-	require.NoError(t, st.Close())
-	open(t, path, nil)
 }
 
-func TestOpenWait(t *testing.T) {
+func TestOpenAfterMaintenance(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
-	st := open(t, path, nil)
-	wait := &sqlitestore.Options{Wait: true}
-
-	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err := sqlitestore.Open(short, path, wait)
-	require.ErrorIs(t, err, store.ErrLocked)
-	require.ErrorIs(t, err, context.DeadlineExceeded)
-
-	opened := make(chan *sqlitestore.Store)
-	go func() {
-		next, err := sqlitestore.Open(t.Context(), path, wait)
-		if err != nil {
-			t.Error(err)
-		}
-		opened <- next
-	}()
-	add(t, st, "job", 20)
-	select {
-	case <-opened:
-		t.Fatal("two writers")
-	default:
+	for n, statement := range []string{
+		"ANALYZE", "PRAGMA optimize", "VACUUM", "REINDEX", "CREATE TABLE notes (text)", "CREATE INDEX mine ON intentlog_job_events (action_id)", "SELECT 1",
+	} {
+		st := open(t, path, nil)
+		require.NoError(t, next(st, "job", n, active))
+		require.NoError(t, st.Verify(t.Context()))
+		require.NoError(t, st.Close())
+		require.NoError(t, shell(path, statement))
 	}
-	require.NoError(t, st.Close())
-	next := <-opened
-	defer next.Close()
-	require.Len(t, load(t, next, "job"), 20)
 }
 
 func TestOpenForeignFormat(t *testing.T) {
@@ -174,12 +156,11 @@ func TestOpenForeignFormat(t *testing.T) {
 		damage string
 		want   error
 	}{
-		{"PRAGMA user_version=2", store.ErrVersion},
-		{"PRAGMA user_version=1; PRAGMA application_id=7", store.ErrForeign},
-		{"PRAGMA application_id=1766616935; CREATE TRIGGER t AFTER INSERT ON job_events BEGIN DELETE FROM job_events; END", store.ErrForeign},
-		{"DROP TRIGGER t; UPDATE log SET deleted_ms = 1", store.ErrCorrupt},
-		{"DELETE FROM log", store.ErrCorrupt},
-		{"DROP TABLE log", store.ErrForeign},
+		{"UPDATE intentlog_log SET version = 2", store.ErrVersion},
+		{"UPDATE intentlog_log SET version = 1; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrForeign},
+		{"DROP TRIGGER t; DROP TABLE intentlog_workers", store.ErrCorrupt},
+		{"DELETE FROM intentlog_log", store.ErrCorrupt},
+		{"DROP TABLE intentlog_log", store.ErrForeign},
 	} {
 		require.NoError(t, shell(path, c.damage))
 		for _, readOnly := range []bool{false, true} {
@@ -191,7 +172,7 @@ func TestOpenForeignFormat(t *testing.T) {
 	require.NoError(t, open(t, other, nil).Close())
 	require.NoError(t, os.Rename(other, path))
 	_, err := sqlitestore.Open(t.Context(), path, nil)
-	require.ErrorIs(t, err, store.ErrForeign, "the lock file belongs to another log")
+	require.ErrorIs(t, err, store.ErrForeign, "x.db-acked belongs to another log")
 }
 
 func TestOpenOlderCopy(t *testing.T) {
@@ -210,7 +191,7 @@ func TestOpenOlderCopy(t *testing.T) {
 		_, err = sqlitestore.Open(t.Context(), path, &sqlitestore.Options{ReadOnly: readOnly})
 		require.ErrorIs(t, err, store.ErrLogRegressed)
 	}
-	require.NoError(t, os.Remove(path+"-lock"))
+	require.NoError(t, os.Remove(path+"-acked"))
 	require.Len(t, load(t, open(t, path, nil), "job"), 10, "a deliberate restore works")
 }
 

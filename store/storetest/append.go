@@ -121,7 +121,7 @@ var appendCases = []testCase{
 			"", " ", "\x00 a NUL \x00", "a\r\nb\n", `{"é":"日本語 🧾","q":"'\"\\"}`, "\ufeff\u2028\ufffd", `\x00 \N NULL`,
 			strings.Repeat("0123456789abcdef", store.MaxDetail/16),
 		} {
-			for try, err := 0, error(store.ErrTooLarge); err != nil; try++ {
+			for try, err := 0, store.ErrTooLarge; err != nil; try++ {
 				b := l.batch("job", l.last("job").end(), 3, active, false)
 				e := &b.events[1]
 				e.Type, e.ActionID, e.PayloadDigest, e.Detail = store.ActionRequested, "job/act:1_.-", strings.Repeat("0f", 32), detail

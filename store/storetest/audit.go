@@ -30,7 +30,8 @@ func (l *log) resolveInDoubt(name string) {
 	l.mu.Lock()
 	j, doubt, index := l.jobs[name], false, ended
 	for _, b := range j.batches {
-		doubt = doubt || b.doubt && b.outcome == pending && b.after == j.last.end()
+		mayStillLand := b.doubt && b.outcome == pending && b.after == j.last.end()
+		doubt = doubt || mayStillLand
 	}
 	if j.last != nil {
 		index = j.last.index
@@ -64,7 +65,8 @@ func (l *log) scan(all bool) map[string]store.History {
 		})
 	}))
 	for name, b := range known {
-		if _, there := seen[name]; !there && (all || b.index.State != store.Ended && l.last(name) == b) {
+		isStillOpen := b.index.State != store.Ended && l.last(name) == b
+		if _, there := seen[name]; !there && (all || isStillOpen) {
 			l.fail("Scan (all=%t) did not return %s", all, name)
 		}
 	}

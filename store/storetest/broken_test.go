@@ -213,10 +213,10 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"canceled append reported as conflict", "append/canceled", func(s *brokenStore) {
 			s.append = func(a *call) (time.Time, error) {
-				cancelled := a.ctx
+				canceled := a.ctx
 				a.ctx = ctx
 				now, err := a.do()
-				if cancelled.Err() != nil {
+				if canceled.Err() != nil {
 					err = store.ErrConflict
 				}
 				return now, err

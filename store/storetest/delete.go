@@ -47,13 +47,30 @@ var deleteCases = []testCase{
 				must(deleteErr)
 			}
 			n := l.load(l.st, name).Events
-			if n == 0 && errors.Is(deleteErr, store.ErrJobActive) || n > 0 && (deleteErr == nil || n < end.Events) {
+			goneThoughRefused := n == 0 && errors.Is(deleteErr, store.ErrJobActive)
+			keptWrongly := n > 0 && (deleteErr == nil || n < end.Events)
+			if goneThoughRefused || keptWrongly {
 				l.fail("%s has %d events, want 0, 2 or 3, and Delete returned %v", name, n, deleteErr)
 			}
 			if n == 0 {
 				l.markDeleted(name, deleted)
 			}
 		}
+	}},
+	{"delete/purge", "Purge removes a job even if it is open, and no other job.", func(l *log) {
+		purger, ok := l.st.(store.Purger)
+		if !ok {
+			must(errors.ErrUnsupported)
+		}
+		l.put("other", 2, active)
+		for _, index := range []store.Index{active, never, ended} {
+			end := l.put("job", 3, index).end()
+			must(purger.Purge(l.ctx, "job"))
+			l.checkDeleted("job")
+			l.checkConflicts("job", end)
+			l.auditIndex()
+		}
+		must(purger.Purge(l.ctx, "none"))
 	}},
 	{"delete/expire", "Expire deletes the jobs that ended more than age ago, and returns their number, or 0 if none are left.", func(l *log) {
 		for i := range 12 {

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,8 +27,8 @@ var dueCases = []testCase{
 				asked = time.Now()
 				return len(get(l.st.Due(l.ctx, 9, wait, nil))) > 0
 			})
-			if took := time.Since(begun); took < wait-5*time.Millisecond {
-				l.fail("a job was due after %v, want %v", took, wait)
+			if elapsed := time.Since(begun); elapsed < wait-5*time.Millisecond {
+				l.fail("a job was due after %v, want %v", elapsed, wait)
 			}
 			begun = asked
 		}
@@ -74,6 +75,20 @@ var dueCases = []testCase{
 			}
 		}
 		l.fail("50 calls of Due did not return the job that had been due longest")
+	}},
+	{"due/pending_last", "Due returns pending jobs only if no other job is due.", func(l *log) {
+		for i := range 6 {
+			l.put(fmt.Sprint("pending-", i), 1, store.Index{State: store.Pending})
+		}
+		l.put("held", 1, store.Index{State: store.Held})
+		l.put("new", 1, soon)
+		l.await("Due returns the other jobs first", func() bool {
+			page := get(l.st.Due(l.ctx, 3, 0, nil))
+			return len(page) == 3 && len(slices.DeleteFunc(page, func(e store.Entry) bool { return e.State == store.Pending })) == 2
+		})
+		l.put("held", 1, ended)
+		l.put("new", 1, ended)
+		l.due(4, dueNow)
 	}},
 	{"due/skipped_targets", "Due leaves out jobs whose target is in skip.", func(l *log) {
 		for i := range 12 {

@@ -17,6 +17,7 @@ var indexCases = []testCase{
 			{},
 			{State: store.Held, Worker: "w/1", Target: "bank", Reason: "no lookup", Since: since, Wait: store.Never},
 			{State: store.Waiting, Wait: 90 * time.Second},
+			{State: store.Pending, Target: "bank", Since: since, Wait: time.Hour},
 			ended, ended,
 			{Target: "late", Since: since, Wait: time.Minute},
 			{State: store.Held, Reason: "'quoted' \"é\"", Wait: 24 * time.Hour},
@@ -49,8 +50,9 @@ var indexCases = []testCase{
 	}},
 	{"list/filters", "List and Count select the entries that match all fields of Filter that are not zero.", func(l *log) {
 		names := []string{"a_b", "axb", "A_B", "team/a_b", "a.b", "a-b"}
+		states := []store.State{store.Active, store.Held, store.Waiting, store.Held, store.Pending, store.Active, store.Pending, store.Held, store.Waiting}
 		each(48, func(i int) {
-			index := store.Index{State: store.State(i % 3), Worker: fmt.Sprint("w", i%4), Target: fmt.Sprint("t", i%5), Reason: fmt.Sprint("r", i%7)}
+			index := store.Index{State: states[i%len(states)], Worker: fmt.Sprint("w", i%4), Target: fmt.Sprint("t", i%5), Reason: fmt.Sprint("r", i%7)}
 			if index.Wait = time.Hour; i%8 < 3 {
 				index.Wait = store.Never
 			}
@@ -59,6 +61,7 @@ var indexCases = []testCase{
 		for _, f := range []store.Filter{
 			{States: []store.State{store.Active}},
 			{States: []store.State{store.Held, store.Waiting}, Limit: 4},
+			{States: []store.State{store.Pending}},
 			{States: []store.State{store.Ended}},
 			{Target: "t1", Limit: 2},
 			{Reason: "r6"},
@@ -72,9 +75,13 @@ var indexCases = []testCase{
 			{States: []store.State{store.Held}, Target: "t0", Reason: "r4", Worker: "w1", Manual: true, Contains: "a"},
 		} {
 			l.checkEntries(l.list(f), l.expected(func(e store.Entry) bool {
-				return (f.States == nil || slices.Contains(f.States, e.State)) && (f.Target == "" || f.Target == e.Target) &&
-					(f.Reason == "" || f.Reason == e.Reason) && (f.Worker == "" || f.Worker == e.Worker) &&
-					(!f.Manual || e.Wait == store.Never) && strings.Contains(e.Job, f.Contains) && (f.Until.IsZero() || !e.Since.After(f.Until))
+				return (f.States == nil || slices.Contains(f.States, e.State)) &&
+					(f.Target == "" || f.Target == e.Target) &&
+					(f.Reason == "" || f.Reason == e.Reason) &&
+					(f.Worker == "" || f.Worker == e.Worker) &&
+					(!f.Manual || e.Wait == store.Never) &&
+					strings.Contains(e.Job, f.Contains) &&
+					(f.Until.IsZero() || !e.Since.After(f.Until))
 			}))
 			l.checkCount(f, l.list(f))
 		}

@@ -153,7 +153,11 @@ func (l *log) record(b *batch, now time.Time, err error) {
 // storedLocked records that a batch was stored with the commit time now.
 func (l *log) storedLocked(b *batch, now time.Time) {
 	j := l.jobLocked(b.job)
-	if b.outcome == stored && b.now.UnixMilli() != now.UnixMilli() {
+	slack := time.Duration(0)
+	if b.after.Events == 0 || b.index.State == store.Ended { // a lower bound will do
+		slack = time.Second
+	}
+	if b.outcome == stored && (time.Duration(b.now.UnixMilli()-now.UnixMilli())*time.Millisecond).Abs() > slack {
 		l.fail("an event of %s has two commit times, %v and %v", b.job, b.now, now)
 	}
 	if other := j.next[b.after]; other != nil && other != b {
@@ -196,7 +200,7 @@ func (l *log) load(st store.Store, name string) store.History {
 // of them complete, unchanged and at its position, and no other events. Batches in doubt that
 // it has count as stored from then on.
 func (l *log) checkHistory(h *store.History, name string, known *batch) {
-	if err := h.CheckWhole(); err != nil || h.Job != name || h.Now.IsZero() {
+	if err := h.CheckComplete(); err != nil || h.Job != name || h.Now.IsZero() {
 		l.fail("invalid history of %s: job %q, read at %v: %v", name, h.Job, h.Now, err)
 	}
 	l.mu.Lock()
@@ -237,11 +241,7 @@ func (l *log) handle(i int) store.Store {
 		return l.st
 	}
 	if l.other == nil {
-		st, err := l.harness.Another()
-		if errors.Is(err, store.ErrLocked) {
-			return l.st
-		}
-		l.other = get(st, err)
+		l.other = get(l.harness.Another())
 	}
 	return l.other
 }

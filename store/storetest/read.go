@@ -83,7 +83,8 @@ var readCases = []testCase{
 					}
 					return mine
 				})
-				if mine != nil && (err != mine || n != stop) || err == nil && n != jobs {
+				ignoredStop := mine != nil && (err != mine || n != stop)
+				if endedEarly := err == nil && n != jobs; ignoredStop || endedEarly {
 					l.fail("Scan, stopped at job %d of %d, continued to job %d and returned %v", stop, jobs, n, err)
 				}
 			}

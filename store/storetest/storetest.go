@@ -13,6 +13,7 @@
 //
 // The package accepts a slow store, failed appends, and the delays that the interface allows.
 // If a store's Delete returns errors.ErrUnsupported, the cases that delete jobs are skipped.
+// So is the case of [store.Purger] for a store that doesn't implement it.
 // If a store derives its index from the histories, it must use [Index] during the test.
 //
 // The package doesn't simulate power failures. A store needs its own tests to show that
@@ -40,8 +41,8 @@ type Harness struct {
 	// reopen the log.
 	Reopen func() (store.Store, error)
 
-	// Another opens a second handle while Store is open, like another process. If it is nil
-	// or returns [store.ErrLocked], the test uses only Store.
+	// Another opens a second handle while Store is open, like another process. If it is nil,
+	// the test uses only Store.
 	Another func() (store.Store, error)
 }
 

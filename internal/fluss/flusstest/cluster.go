@@ -1,3 +1,12 @@
+// Package flusstest provides real and fake Fluss clusters for tests and examples.
+//
+// A [Cluster] runs ZooKeeper, a coordinator and tablet servers in separate JVMs, on
+// free loopback ports. Maven downloads the jars once, to the user's cache directory.
+// Tests use [SharedCluster], or start their own with [NewCluster]. Both skip the
+// test if Java is missing; see package testenv. Other programs call [StartCluster].
+//
+// A [Fake] implements the same protocol in the test's process. A test can make it
+// corrupt, delay or drop responses.
 package flusstest
 
 import (
@@ -5,13 +14,17 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"testing"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/test/javatest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 // Version is the release of the Fluss servers that a [Cluster] runs.
@@ -23,7 +36,7 @@ var clusterPOM []byte
 var clusterJars = javatest.Bundle{Name: "fluss-server", POM: clusterPOM, Properties: []string{"fluss.version=" + Version}}
 
 var s3Jars = javatest.Bundle{
-	Name: "fluss-s3", POM: clusterPOM, Properties: clusterJars.Properties, Whole: []string{"org.apache.fluss:fluss-fs-s3:" + Version},
+	Name: "fluss-s3", POM: clusterPOM, Properties: clusterJars.Properties, Standalone: []string{"org.apache.fluss:fluss-fs-s3:" + Version},
 }
 
 // ClusterOptions says what kind of cluster to start. The zero value is one tablet
@@ -45,6 +58,8 @@ type ClusterOptions struct {
 	Lake bool
 	// S3 adds the servers' plugin for S3. Config must have remote.data.dir and its settings.
 	S3 bool
+	// Port is the port of the coordinator. Defaults to a free one.
+	Port int
 	// QuickStart limits the JVMs to the fast compiler, so they start sooner but run
 	// more slowly. Use it for tests, not for benchmarks.
 	QuickStart bool
@@ -115,6 +130,15 @@ func (c *Cluster) start(ctx context.Context, classPath string, o ClusterOptions)
 		return err
 	}
 	c.release = append(c.release, release)
+	if o.Port != 0 {
+		// Otherwise the start would find another cluster there, and take it for its own.
+		probe, err := net.Listen("tcp", address(o.Port))
+		if err != nil {
+			return err
+		}
+		_ = probe.Close()
+		ports[1] = o.Port
+	}
 	if err := c.layOut(classPath, ports, o); err != nil {
 		return err
 	}
@@ -207,4 +231,66 @@ func (c *Cluster) Close() {
 		c.release[i]()
 	}
 	c.release = nil
+}
+
+//go:embed cluster_lake_pom.xml
+var lakePOM []byte
+
+var lakeJars = javatest.Bundle{Name: "fluss-lake", POM: lakePOM, Standalone: []string{"org.apache.fluss:fluss-lake-paimon:" + Version}}
+
+// LakeDir returns the directory of the warehouse: see ClusterOptions.Lake.
+func (c *Cluster) LakeDir() string { return filepath.Join(c.dir, "lake") }
+
+// LakeConfig returns the settings that enable the lakehouse. The tiering job needs
+// the same settings.
+func (c *Cluster) LakeConfig() map[string]string {
+	return map[string]string{
+		"datalake.format": "paimon", "datalake.paimon.metastore": "filesystem", "datalake.paimon.warehouse": c.LakeDir(),
+	}
+}
+
+// NewCluster starts a cluster and closes it when the test ends. See [RequireCluster] for what
+// happens without Fluss.
+func NewCluster(tb testing.TB, o ClusterOptions) *Cluster {
+	tb.Helper()
+	RequireCluster(tb)
+	if o.Lake {
+		testenv.Feature(tb, testenv.Fluss, func() error { return lakeJars.Available(tb.Context()) })
+	}
+	c, err := StartCluster(tb.Context(), o)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(c.Close)
+	return c
+}
+
+// SharedCluster returns a cluster with one tablet server that all tests of a binary
+// share. The first call starts it. Tests must use unique database names and must not
+// kill its servers. The cluster is never closed; on Linux it exits with the test
+// binary.
+func SharedCluster(tb testing.TB) *Cluster {
+	tb.Helper()
+	RequireCluster(tb)
+	c, err := shared()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return c
+}
+
+// shared keeps the error too: a cluster that does not start fails all its tests quickly.
+var shared = sync.OnceValues(func() (*Cluster, error) {
+	return StartCluster(context.Background(), ClusterOptions{
+		QuickStart: true,
+		// No test kills these servers, so a long pause on a busy machine is not a failure.
+		Config: map[string]string{"zookeeper.client.session-timeout": "20s"},
+	})
+})
+
+// RequireCluster skips or fails the test if Java is missing or Maven can't download
+// the jars. The first download is 86 MB. With go test -short, nothing is downloaded.
+func RequireCluster(tb testing.TB) {
+	tb.Helper()
+	testenv.Feature(tb, testenv.Fluss, func() error { return clusterJars.Available(tb.Context()) })
 }

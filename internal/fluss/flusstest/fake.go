@@ -1,13 +1,18 @@
 package flusstest
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/fluss/msg"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
 // FakeOptions configure a Fake. The zero value is one coordinator and one tablet
@@ -26,21 +31,20 @@ type FakeOptions struct {
 // it is on a channel or a timer, so that it works in a testing/synctest bubble.
 // Close it before the test ends.
 type Fake struct {
-	o     FakeOptions
+	opts  FakeOptions
 	nodes []*node // the coordinator, then the tablet servers
 	done  chan struct{}
 	tasks sync.WaitGroup
 
 	mu      sync.Mutex
 	hook    func(Request) Action
-	count   map[msg.Key]int
-	serial  int
+	count   map[wire.API]int
 	conns   map[*fakeConn]struct{}
 	closed  bool
-	dbs     map[string]bool
-	tables  map[msg.TablePath]*fakeTable
+	tables  map[fluss.Path]*fakeTable
 	tableID int64
 	writer  int64
+	skew    time.Duration // of the servers' clocks
 }
 
 type node struct {
@@ -51,14 +55,14 @@ type node struct {
 	down     bool // guarded by Fake.mu
 }
 
-// NewFake starts a fake cluster with an empty database "fluss".
+// NewFake starts a fake cluster.
 func NewFake(o FakeOptions) (*Fake, error) {
 	if o.Tablets == 0 {
 		o.Tablets = 1
 	}
 	f := &Fake{
-		o: o, done: make(chan struct{}), count: map[msg.Key]int{}, conns: map[*fakeConn]struct{}{},
-		dbs: map[string]bool{"fluss": true}, tables: map[msg.TablePath]*fakeTable{},
+		opts: o, done: make(chan struct{}), count: map[wire.API]int{}, conns: map[*fakeConn]struct{}{},
+		tables: map[fluss.Path]*fakeTable{},
 	}
 	for i := range o.Tablets + 1 {
 		// The coordinator and the first tablet server are both number 0, as in a
@@ -87,7 +91,7 @@ func (f *Fake) Tablet(id int) string { return f.nodes[id+1].addr }
 // Dial connects to a server of the fake by its address; it fits the Dial option of a
 // client.
 func (f *Fake) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if f.o.TCP {
+	if f.opts.TCP {
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
 	}
 	for _, n := range f.nodes {
@@ -154,15 +158,15 @@ func (f *Fake) SetHook(hook func(Request) Action) {
 }
 
 // Count is how many requests of an API have arrived.
-func (f *Fake) Count(key msg.Key) int {
+func (f *Fake) Count(api wire.API) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.count[key]
+	return f.count[api]
 }
 
 // Move makes a tablet server the leader of a bucket. -1 leaves the bucket without a
 // leader.
-func (f *Fake) Move(path msg.TablePath, bucket, tablet int) {
+func (f *Fake) Move(path fluss.Path, bucket, tablet int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b := f.tables[path].buckets[bucket]
@@ -172,7 +176,7 @@ func (f *Fake) Move(path msg.TablePath, bucket, tablet int) {
 
 // Forget makes the coordinator miss that a table was created, so that no bucket of
 // it has a leader.
-func (f *Fake) Forget(path msg.TablePath) {
+func (f *Fake) Forget(path fluss.Path) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, b := range f.tables[path].buckets {
@@ -181,7 +185,7 @@ func (f *Fake) Forget(path msg.TablePath) {
 }
 
 // Trim deletes the log of a bucket below an offset, as retention does.
-func (f *Fake) Trim(path msg.TablePath, bucket int, below int64) {
+func (f *Fake) Trim(path fluss.Path, bucket int, below int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.tables[path].buckets[bucket].start = below
@@ -189,7 +193,7 @@ func (f *Fake) Trim(path msg.TablePath, bucket int, below int64) {
 
 // Truncate cuts the log of a bucket back to the batches that end at or below an
 // offset, as a failover can.
-func (f *Fake) Truncate(path msg.TablePath, bucket int, to int64) {
+func (f *Fake) Truncate(path fluss.Path, bucket int, to int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.tables[path].buckets[bucket].truncate(to)
@@ -197,33 +201,50 @@ func (f *Fake) Truncate(path msg.TablePath, bucket int, to int64) {
 
 // ForgetWriters makes a bucket forget all writers, as it does with those that were
 // idle for long.
-func (f *Fake) ForgetWriters(path msg.TablePath, bucket int) {
+func (f *Fake) ForgetWriters(path fluss.Path, bucket int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.tables[path].buckets[bucket].writers)
 }
 
-// SetSchema adds a schema to a table and makes it the current one.
-func (f *Fake) SetSchema(path msg.TablePath, id int32, schemaJSON string) {
+// SetSkew makes the clocks of the servers run ahead of the local one, or behind it.
+func (f *Fake) SetSkew(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.tables[path].setSchema(id, schemaJSON)
+	f.skew = d
+}
+
+// TableID returns the ID of a table, or -1 if there is none.
+func (f *Fake) TableID(path fluss.Path) int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if t := f.tables[path]; t != nil {
+		return t.id
+	}
+	return -1
+}
+
+// End returns the offset after the last record of a bucket.
+func (f *Fake) End(path fluss.Path, bucket int) int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.tables[path].buckets[bucket].end
 }
 
 // Batches returns copies of the batches in the log of a bucket.
-func (f *Fake) Batches(path msg.TablePath, bucket int) [][]byte {
+func (f *Fake) Batches(path fluss.Path, bucket int) [][]byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var out [][]byte
 	for _, b := range f.tables[path].buckets[bucket].log {
-		out = append(out, append([]byte(nil), b.bytes...))
+		out = append(out, slices.Clone(b.bytes))
 	}
 	return out
 }
 
 // AppendRaw appends unchecked bytes to a bucket, as a batch of n offsets that starts
 // at base.
-func (f *Fake) AppendRaw(path msg.TablePath, bucket int, base, n int64, bytes []byte) {
+func (f *Fake) AppendRaw(path fluss.Path, bucket int, base, n int64, bytes []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.tables[path].buckets[bucket].push(base, n, bytes)
@@ -249,30 +270,142 @@ func (f *Fake) serve(n *node, nc net.Conn) bool {
 		_ = nc.Close()
 		return false
 	}
-	c := &fakeConn{f: f, node: n, nc: nc, writing: make(chan struct{}, 1)}
-	c.writing <- struct{}{}
+	c := &fakeConn{fake: f, node: n, nc: nc, writing: make(chan struct{}, 1)}
 	f.conns[c] = struct{}{}
-	f.tasks.Go(c.loop)
+	f.tasks.Go(c.serve)
 	return true
 }
 
-// pause sleeps, and returns early if the fake is closed.
-func (f *Fake) pause(d time.Duration, until <-chan struct{}) bool {
-	if d > 0 {
-		t := time.NewTimer(d)
-		defer t.Stop()
+// Request is a request as a hook sees it.
+type Request struct {
+	Addr    string // of the server that received it
+	API     wire.API
+	Version int16
+	Message proto.Message
+}
+
+// Action says how the fake handles a request. With the zero Action, it responds like a real
+// server. The fields apply in order.
+type Action struct {
+	DropRequest bool                         // neither apply the request nor respond
+	Skip        bool                         // don't apply the request; a code determines the response
+	Duplicate   bool                         // apply the request twice
+	Edit        func(response proto.Message) // change the response
+	Code        wire.Code                    // refuse the request as a whole
+	BucketCode  wire.Code                    // refuse it for its bucket
+
+	// Delay and Until hold the response back, but not those to later requests.
+	Delay time.Duration
+	Until <-chan struct{}
+
+	DropResponse bool
+	Half         bool // write half of the response, and close the connection
+	Close        bool // close the connection instead of responding
+}
+
+// Refuse returns an Action that skips a request, and responds with a code for its bucket.
+func Refuse(code wire.Code) Action { return Action{Skip: true, BucketCode: code} }
+
+// EditFetch returns an Action that changes the result of a fetch.
+func EditFetch(edit func(*wire.FetchLogResponse_Result)) Action {
+	return Action{Edit: func(m proto.Message) {
+		if response, ok := m.(*wire.FetchLogResponse); ok {
+			edit(response.Tables[0].Results[0])
+		}
+	}}
+}
+
+// fakeConn is a connection to a server of the fake. Its requests take effect in order.
+type fakeConn struct {
+	fake          *Fake
+	node          *node
+	nc            net.Conn
+	writing       chan struct{} // a lock that synctest can wait for
+	authenticated bool
+}
+
+func (c *fakeConn) serve() {
+	r := bufio.NewReader(c.nc)
+	for {
+		frame, err := wire.ReadRequest(r)
+		if err != nil {
+			break
+		}
+		c.handle(frame)
+	}
+	_ = c.nc.Close()
+	c.fake.mu.Lock()
+	defer c.fake.mu.Unlock()
+	delete(c.fake.conns, c)
+}
+
+func (c *fakeConn) handle(frame wire.Request) {
+	f := c.fake
+	req := Request{Addr: c.node.addr, API: frame.API, Version: frame.Version, Message: newRequest(frame.API)}
+	if proto.Unmarshal(frame.Body, req.Message) != nil || !c.node.serves(req.API) {
+		return // a real server doesn't respond either
+	}
+	f.mu.Lock()
+	f.count[req.API]++
+	hook := f.hook
+	f.mu.Unlock()
+	var act Action
+	if hook != nil {
+		act = hook(req)
+	}
+	if act.DropRequest {
+		return
+	}
+	var response proto.Message
+	if !act.Skip {
+		response = c.apply(req, wire.Code_NONE)
+	}
+	if act.Duplicate {
+		c.apply(req, wire.Code_NONE)
+	}
+	if act.Edit != nil {
+		act.Edit(response)
+	}
+	if act.Code != wire.Code_NONE {
+		response = refusal(act.Code)
+	}
+	if act.BucketCode != wire.Code_NONE {
+		response = c.apply(req, act.BucketCode)
+	}
+	f.tasks.Go(func() { c.respond(frame.ID, response, act) })
+}
+
+func (c *fakeConn) respond(id int32, response proto.Message, act Action) {
+	if act.Delay > 0 {
 		select {
-		case <-t.C:
-		case <-f.done:
-			return false
+		case <-time.After(act.Delay):
+		case <-c.fake.done:
 		}
 	}
-	if until != nil {
+	if act.Until != nil {
 		select {
-		case <-until:
-		case <-f.done:
-			return false
+		case <-act.Until:
+		case <-c.fake.done:
 		}
 	}
-	return true
+	if act.Close || act.Half {
+		defer c.nc.Close()
+	}
+	if act.Close || act.DropResponse {
+		return
+	}
+	kind := wire.KindSuccess
+	if _, refused := response.(*wire.ErrorResponse); refused {
+		kind = wire.KindError
+	}
+	frame, err := wire.EncodeResponse(kind, id, response)
+	if err != nil {
+		panic(err) // the fake or a hook has left out a required field
+	}
+	if act.Half {
+		frame = frame[:len(frame)/2]
+	}
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
+	_, _ = c.nc.Write(frame) // the client may have left
 }

@@ -2,177 +2,205 @@ package record
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"math"
 )
 
-// A log batch, little-endian. In magic 2 a leader epoch of four bytes comes before
-// the checksum and moves what follows; magic 1 and 2 have statistics between header
-// and body.
+// The layout of a log batch with magic 0. Magic 2 has a leader epoch of four bytes before the
+// checksum. Magic 1 and 2 have statistics, with an int32 length, before the body.
 //
-//	 0  int64   base offset          set by the server, outside the checksum
-//	 8  int32   length               of what follows this field
+//	 0  int64   base offset          set by the server
+//	 8  int32   length               of what follows
 //	12  int8    magic
-//	13  int64   commit time, ms      set by the server, outside the checksum
-//	    int32   leader epoch         magic 2 only
-//	21  uint32  CRC-32C              of everything after it
+//	13  int64   commit time in ms    set by the server
+//	21  uint32  CRC-32C              of what follows
 //	25  int16   schema ID
 //	27  int8    attributes           bit 0: append only
 //	28  int32   last offset delta    count - 1, or 0 in an empty batch
-//	32  int64   writer ID            -1: none
-//	40  int32   sequence             -1: none
+//	32  int64   writer ID
+//	40  int32   sequence
 //	44  int32   count
-//	    int32   statistics length    magic 1 and 2 only
-//	48  ...     body
+//	48          body                 a change type for each row unless append only, then ARROW
 const (
-	lengthAt   = 8
-	magicAt    = 12
-	commitAt   = 13
-	crcAt      = 21
-	schemaAt   = 25
-	headerSize = 48
+	lengthAt     = 8
+	magicAt      = 12
+	commitAt     = 13
+	crcAt        = 21
+	schemaAt     = 25
+	attributesAt = 27
+	deltaAt      = 28
+	writerAt     = 32
+	sequenceAt   = 40
+	countAt      = 44
+	headerSize   = 48
 
-	lengthEnd  = lengthAt + 4
 	appendOnly = 1
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+var (
+	le         = binary.LittleEndian
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
 
-// A Batch is a view of one log batch whose checksum was verified. It aliases the
-// bytes it was scanned from.
-type Batch struct {
-	BaseOffset      int64
-	CommitMillis    int64 // when the leader appended it, Unix milliseconds; never goes back in a bucket
-	WriterID        int64 // -1: none
-	LastOffsetDelta int32
-	Sequence        int32 // -1: none
-	Count           int32 // records; an empty batch still takes one offset
-	Checksum        uint32
-	SchemaID        int16
-	Magic           uint8
-	Attributes      uint8
+// ErrCut reports that the input ends inside a batch. A server cuts a fetch by size, so this is
+// normal after the first batch of a response.
+var ErrCut = errors.New("batch is cut")
 
-	size int
-	body []byte
+// Header has the fields of a batch that its writer sets.
+type Header struct {
+	SchemaID int16
+	WriterID int64 // -1 if the server is not to detect duplicates
+	Sequence int32 // counts the batches of a writer in a bucket, from 0
 }
 
-// NextOffset is the offset after the batch: where the next batch of the log begins.
-func (b *Batch) NextOffset() int64 { return b.BaseOffset + int64(b.LastOffsetDelta) + 1 }
+// Batch is a log batch with a valid checksum.
+type Batch struct {
+	Header
+	Base, End int64 // the offsets [Base, End); an empty batch takes one
+	CommitMS  int64 // when the leader appended it, in Unix milliseconds
+	Count     int   // of rows
+	Checksum  uint32
 
-// AppendOnly reports whether all records are Append; otherwise the batch carries a
-// change for each.
-func (b *Batch) AppendOnly() bool { return b.Attributes&appendOnly != 0 }
+	body []byte // the ARROW message
+}
 
-// Dense reports whether the batch has a record for each of its offsets, as every
-// batch of a valid log table has. An empty batch is not dense.
-func (b *Batch) Dense() bool { return int64(b.Count) == int64(b.LastOffsetDelta)+1 }
+// Encode returns an uncompressed log batch of magic 0, which all servers and clients read. There
+// must be at least one row, and less than 2 GiB.
+func Encode(h Header, schema Schema, rows []Row) []byte {
+	size := headerSize + 128*(1+len(schema))
+	for _, row := range rows {
+		size += row.Size()
+	}
+	b := make([]byte, headerSize, size)
+	le.PutUint16(b[schemaAt:], uint16(h.SchemaID))
+	b[attributesAt] = appendOnly
+	le.PutUint32(b[deltaAt:], uint32(len(rows)-1))
+	le.PutUint64(b[writerAt:], uint64(h.WriterID))
+	le.PutUint32(b[sequenceAt:], uint32(h.Sequence))
+	le.PutUint32(b[countAt:], uint32(len(rows)))
+	b = appendArrow(b, schema, rows)
+	le.PutUint32(b[lengthAt:], uint32(len(b)-magicAt))
+	le.PutUint32(b[crcAt:], crc32.Checksum(b[schemaAt:], castagnoli))
+	return b
+}
 
-// Size is the number of bytes of the whole batch.
-func (b *Batch) Size() int { return b.size }
+// Checksum returns the checksum in a batch that [Encode] has returned.
+func Checksum(batch []byte) uint32 { return le.Uint32(batch[crcAt:]) }
 
-// A Scanner walks over the log batches of one fetch response. The first batch may
-// begin before the offset that was asked for; Decoder.Reset skips its early records.
-type Scanner struct {
+// Stamp sets the base offset and the commit time of a batch, as a server does.
+func Stamp(batch []byte, base, commitMS int64) {
+	le.PutUint64(batch, uint64(base))
+	le.PutUint64(batch[commitAt:], uint64(commitMS))
+}
+
+// Next returns the first batch of a slice of a log, and the rest of the slice. The batch shares
+// its memory. The error wraps [ErrCut], [ErrCorrupt] or [ErrUnsupported].
+func Next(log []byte) (b Batch, rest []byte, err error) {
+	if len(log) < magicAt {
+		return b, nil, ErrCut
+	}
+	length := int(int32(le.Uint32(log[lengthAt:])))
+	if length < headerSize-magicAt {
+		return b, nil, corruptf("length %d", length)
+	}
+	if length > len(log)-magicAt {
+		return b, nil, ErrCut
+	}
+	b, err = parse(log[:magicAt+length])
+	return b, log[magicAt+length:], err
+}
+
+func parse(p []byte) (Batch, error) {
+	b := Batch{Base: int64(le.Uint64(p)), CommitMS: int64(le.Uint64(p[commitAt:]))}
+	magic := p[magicAt]
+	if magic > 2 {
+		return b, fmt.Errorf("%w: magic %d", ErrUnsupported, magic)
+	}
+	if magic == 2 {
+		p = p[4:] // the fields from the checksum on are now where magic 0 has them
+	}
+	if len(p) < headerSize {
+		return b, corruptf("header is incomplete")
+	}
+	b.Checksum = le.Uint32(p[crcAt:])
+	if sum := crc32.Checksum(p[schemaAt:], castagnoli); sum != b.Checksum {
+		return b, corruptf("checksum is %08x, header says %08x", sum, b.Checksum)
+	}
+	b.Header = Header{int16(le.Uint16(p[schemaAt:])), int64(le.Uint64(p[writerAt:])), int32(le.Uint32(p[sequenceAt:]))}
+	b.Count = int(int32(le.Uint32(p[countAt:])))
+	offsets := int64(le.Uint32(p[deltaAt:])) + 1
+	if b.Count < 0 || offsets != int64(max(b.Count, 1)) {
+		return b, corruptf("%d rows at %d offsets", b.Count, offsets)
+	}
+	if b.Base < 0 || b.Base > math.MaxInt64-offsets {
+		return b, corruptf("base offset %d", b.Base)
+	}
+	b.End = b.Base + offsets
+
+	body := cursor{rest: p[headerSize:]}
+	if magic > 0 {
+		body.take(body.length()) // statistics
+	}
+	if p[attributesAt]&appendOnly == 0 {
+		body.take(b.Count) // change types
+	}
+	b.body = body.rest
+	return b, body.err
+}
+
+// Rows decodes the batch. Its texts are substrings of one string, so a value that is kept keeps
+// the whole batch in memory.
+func (b *Batch) Rows(schema Schema) ([]Row, error) {
+	if b.Count == 0 {
+		return nil, nil
+	}
+	return decodeArrow(b.body, schema, b.Count)
+}
+
+// cursor reads untrusted bytes from the front. After an error, all reads return zero.
+type cursor struct {
 	rest []byte
 	err  error
 }
 
-// NewScanner returns a scanner of the consecutive batches in records. It retains
-// records and does not modify it.
-func NewScanner(records []byte) *Scanner { return &Scanner{rest: records} }
+func (c *cursor) fail() { c.rest, c.err = nil, corruptf("a value exceeds its bytes") }
 
-// Next returns the next batch. It returns io.EOF at the end, ErrCut for a truncated
-// batch, and a *CorruptError or *UnsupportedError for an unreadable one. Later calls
-// return the same error.
-func (s *Scanner) Next() (Batch, error) {
-	if s.err != nil {
-		return Batch{}, s.err
+func (c *cursor) take(n int) []byte {
+	if n < 0 || n > len(c.rest) {
+		c.fail()
+		return nil
 	}
-	b, err := parse(s.rest)
-	if err != nil {
-		s.err = err
-		return Batch{}, err
-	}
-	s.rest = s.rest[b.size:]
-	return b, nil
+	b := c.rest[:n]
+	c.rest = c.rest[n:]
+	return b
 }
 
-// parse reads the batch at the front of p and verifies its checksum.
-func parse(p []byte) (Batch, error) {
-	if len(p) == 0 {
-		return Batch{}, io.EOF
-	}
-	if len(p) < lengthEnd {
-		return Batch{}, ErrCut
-	}
-	le := binary.LittleEndian
-	base := int64(le.Uint64(p))
-	corrupt := func(reason string, args ...any) (Batch, error) {
-		return Batch{}, &CorruptError{Offset: base, Reason: fmt.Sprintf(reason, args...)}
-	}
-	length := int64(int32(le.Uint32(p[lengthAt:])))
-	if base < 0 || base > math.MaxInt64-math.MaxInt32-1 {
-		return corrupt("base offset %d", base)
-	}
-	if length < headerSize-lengthEnd {
-		return corrupt("length %d", length)
-	}
-	if int64(len(p)-lengthEnd) < length {
-		return Batch{}, ErrCut
-	}
-	p = p[:lengthEnd+int(length)]
-	epoch, statistics := 0, 0
-	switch p[magicAt] {
-	case 0:
-	case 1:
-		statistics = 4
-	case 2:
-		epoch, statistics = 4, 4
-	default:
-		return Batch{}, &UnsupportedError{base, fmt.Sprintf("magic %d", p[magicAt])}
-	}
-	if len(p) < headerSize+epoch+statistics {
-		return corrupt("length %d", length)
-	}
-	h := p[epoch:] // in h, the fields after the epoch have their positions of magic 0
-	if sum := crc32.Checksum(h[schemaAt:], castagnoli); sum != le.Uint32(h[crcAt:]) {
-		return corrupt("checksum %08x, header says %08x", sum, le.Uint32(h[crcAt:]))
-	}
-	b := Batch{
-		BaseOffset:      base,
-		CommitMillis:    int64(le.Uint64(p[commitAt:])),
-		Checksum:        le.Uint32(h[crcAt:]),
-		SchemaID:        int16(le.Uint16(h[schemaAt:])),
-		Magic:           p[magicAt],
-		Attributes:      h[27],
-		LastOffsetDelta: int32(le.Uint32(h[28:])),
-		WriterID:        int64(le.Uint64(h[32:])),
-		Sequence:        int32(le.Uint32(h[40:])),
-		Count:           int32(le.Uint32(h[44:])),
-		size:            len(p),
-		body:            h[headerSize+statistics:],
-	}
-	if b.Count < 0 || b.LastOffsetDelta < 0 {
-		return corrupt("count %d, last offset delta %d", b.Count, b.LastOffsetDelta)
-	}
-	if statistics > 0 {
-		n := int64(int32(le.Uint32(h[headerSize:])))
-		if n < 0 || n > int64(len(b.body)) {
-			return corrupt("%d bytes of statistics in %d", n, len(b.body))
-		}
-		b.body = b.body[n:]
-	}
-	return b, nil
+// uint reads a number of size bytes.
+func (c *cursor) uint(size int) uint64 {
+	var b [8]byte
+	copy(b[:], c.take(size))
+	return le.Uint64(b[:])
 }
 
-// Checksum is the checksum in the header of a whole batch of magic 0.
-func Checksum(batch []byte) uint32 { return binary.LittleEndian.Uint32(batch[crcAt:]) }
+// length reads an int32.
+func (c *cursor) length() int { return int(int32(c.uint(4))) }
 
-// Stamp sets the base offset and commit time of a complete batch with magic 0, as a
-// server does on append.
-func Stamp(batch []byte, base, commitMillis int64) {
-	binary.LittleEndian.PutUint64(batch, uint64(base))
-	binary.LittleEndian.PutUint64(batch[commitAt:], uint64(commitMillis))
+func (c *cursor) uvarint() uint64 {
+	n, size := binary.Uvarint(c.rest)
+	if size <= 0 {
+		c.fail()
+		return 0
+	}
+	c.rest = c.rest[size:]
+	return n
+}
+
+// end returns an error unless exactly all bytes were read.
+func (c *cursor) end() error {
+	if len(c.rest) > 0 {
+		return corruptf("%d bytes too many", len(c.rest))
+	}
+	return c.err
 }

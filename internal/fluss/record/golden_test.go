@@ -3,73 +3,61 @@ package record
 import (
 	"encoding/hex"
 	"fmt"
-	"io"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/intentlog/intentlog/internal/fluss/row"
 )
 
-// The nine columns of an intent log.
-var nine = row.Schema{
-	{Name: "job_id", Kind: row.STRING, Nullable: true},
-	{Name: "event_id", Kind: row.STRING, Nullable: true},
-	{Name: "attempt", Kind: row.INT, Nullable: true},
-	{Name: "step", Kind: row.INT, Nullable: true},
-	{Name: "event_type", Kind: row.STRING, Nullable: true},
-	{Name: "action_id", Kind: row.STRING, Nullable: true},
-	{Name: "payload_digest", Kind: row.STRING, Nullable: true},
-	{Name: "emitted_at_ms", Kind: row.BIGINT, Nullable: true},
-	{Name: "detail", Kind: row.STRING, Nullable: true},
+// nine has the columns of an intent log.
+var nine = Schema{
+	{Name: "job_id", Kind: STRING},
+	{Name: "event_id", Kind: STRING},
+	{Name: "attempt", Kind: INT},
+	{Name: "step", Kind: INT},
+	{Name: "event_type", Kind: STRING},
+	{Name: "action_id", Kind: STRING},
+	{Name: "payload_digest", Kind: STRING},
+	{Name: "emitted_at_ms", Kind: BIGINT},
+	{Name: "detail", Kind: STRING},
 }
 
-var goldenMeta = Meta{SchemaID: 7, WriterID: 4242, Sequence: 11}
+var goldenHeader = Header{SchemaID: 7, WriterID: 4242, Sequence: 11}
 
-// sampleRow is the row i of interop/GoldenBatches.java.
-func sampleRow(i int, nulls bool) []row.Value {
-	action := ""
-	if i%2 == 1 {
-		action = fmt.Sprintf("action-%d", i)
-	}
-	v := []row.Value{
-		row.String(fmt.Sprintf("job-%d", i%4)), row.String(fmt.Sprintf("job-%d.owner/%d", i%4, i)),
-		row.Int(int32(1 + i)), row.Int(int32(-i)), row.String("ACTION_REQUESTED"), row.String(action),
-		row.String(strings.Repeat("9f86d081884c7d65", 4)), row.Bigint(1700000000000 + int64(i)),
-		row.String("é" + strings.Repeat("x", i%8*37)),
-	}
-	if nulls {
-		v[i%9] = row.Value{}
-	}
-	return v
-}
-
-func sampleRows(n int, nulls bool) []row.Value {
-	var rows []row.Value
+// sampleRows returns the first rows of interop/GoldenBatches.java.
+func sampleRows(n int, nulls bool) (rows []Row) {
 	for i := range n {
-		rows = append(rows, sampleRow(i, nulls)...)
+		action := ""
+		if i%2 == 1 {
+			action = fmt.Sprintf("action-%d", i)
+		}
+		row := Row{
+			String(fmt.Sprintf("job-%d", i%4)), String(fmt.Sprintf("job-%d.owner/%d", i%4, i)),
+			Int(int32(1 + i)), Int(int32(-i)), String("ACTION_REQUESTED"), String(action),
+			String(strings.Repeat("9f86d081884c7d65", 4)), Bigint(1700000000000 + int64(i)),
+			String("é" + strings.Repeat("x", i%8*37)),
+		}
+		if nulls {
+			row[i%9] = Value{}
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }
 
-type golden map[string][]byte
-
 // readGolden reads what interop/GoldenBatches.java printed.
-func readGolden(t testing.TB) golden {
-	text, err := os.ReadFile("../testdata/golden.txt")
+func readGolden(t testing.TB) map[string][]byte {
+	text, err := os.ReadFile("testdata/golden.txt")
 	require.NoError(t, err)
-	g := golden{}
+	golden := map[string][]byte{}
 	for line := range strings.Lines(string(text)) {
-		if strings.HasPrefix(line, "#") {
-			continue
+		if name, digits, _ := strings.Cut(strings.TrimSpace(line), " "); name != "#" {
+			golden[name] = unhex(t, digits)
 		}
-		name, digits, ok := strings.Cut(strings.TrimSpace(line), " ")
-		require.True(t, ok, line)
-		g[name] = unhex(t, digits)
 	}
-	return g
+	return golden
 }
 
 func unhex(t testing.TB, digits string) []byte {
@@ -78,144 +66,61 @@ func unhex(t testing.TB, digits string) []byte {
 	return b
 }
 
-// readAll decodes every record of all batches in b.
-func readAll(t require.TestingT, dec *Decoder, b []byte) (rows []row.Value, changes []Change) {
-	scan := NewScanner(b)
-	for {
-		batch, err := scan.Next()
-		if err == io.EOF {
-			return rows, changes
-		}
-		require.NoError(t, err)
-		require.NoError(t, dec.Reset(batch, 0))
-		for dec.Next() {
-			rows, changes = append(rows, dec.Row()...), append(changes, dec.Change())
-		}
-		require.NoError(t, dec.Err())
-	}
-}
-
-func newDecoder(t require.TestingT, f Format) *Decoder {
-	dec, err := NewDecoder(nine, f, nil)
-	require.NoError(t, err)
-	return dec
-}
-
-func TestDecodeGolden(t *testing.T) {
-	seen := 0
-	for name, batch := range readGolden(t) {
-		format, found := Arrow, strings.HasPrefix(name, "arrow-")
-		if strings.HasPrefix(name, "indexed-") {
-			format, found = Indexed, true
-		}
-		if !found {
+func TestGoldenBatches(t *testing.T) {
+	decoded, encoded := 0, 0
+	for name, golden := range readGolden(t) {
+		if !strings.HasPrefix(name, "arrow-") {
 			continue
 		}
-		seen++
-		t.Run(name, func(t *testing.T) {
-			var n int
-			_, err := fmt.Sscanf(name[strings.LastIndex(name, "-")+1:], "%d", &n)
-			require.NoError(t, err)
-			header, err := NewScanner(batch).Next()
-			require.NoError(t, err)
-			require.Equal(t, goldenMeta, Meta{header.SchemaID, header.WriterID, header.Sequence})
-			require.EqualValues(t, n, header.Count)
-			require.EqualValues(t, n, header.NextOffset())
-			require.True(t, header.Dense())
-			require.Equal(t, len(batch), header.Size())
-			rows, changes := readAll(t, newDecoder(t, format), batch)
-			require.Equal(t, sampleRows(n, strings.Contains(name, "nulls") || strings.Contains(name, "statistics")), rows)
-			require.Equal(t, !strings.Contains(name, "changes"), header.AppendOnly())
-			for i, c := range changes {
-				if header.AppendOnly() {
-					require.Equal(t, Append, c)
-				} else {
-					require.Equal(t, Change(1+i%4), c)
-				}
-			}
-		})
-	}
-	require.Equal(t, 19, seen)
-}
-
-func TestEncodeGolden(t *testing.T) {
-	g := readGolden(t)
-	for _, format := range []Format{Arrow, Indexed} {
-		enc, err := NewEncoder(nine, format)
+		n, err := strconv.Atoi(name[strings.LastIndex(name, "-")+1:])
 		require.NoError(t, err)
-		name := map[Format]string{Arrow: "arrow-none", Indexed: "indexed"}[format]
-		for _, n := range []int{1, 3, 64} {
-			for suffix, nulls := range map[string]bool{"": false, "-nulls": true} {
-				got, err := enc.Append(nil, goldenMeta, sampleRows(n, nulls))
-				require.NoError(t, err)
-				name := fmt.Sprintf("%s%s-%d", name, suffix, n)
-				require.Equal(t, hex.EncodeToString(g[name]), hex.EncodeToString(got), name)
-			}
+		want := sampleRows(n, strings.Contains(name, "nulls") || strings.Contains(name, "statistics"))
+		batch, rest, err := Next(golden)
+		require.NoError(t, err, name)
+		require.Empty(t, rest, name)
+		require.Equal(t, goldenHeader, batch.Header, name)
+		require.EqualValues(t, n, batch.End, name)
+		rows, err := batch.Rows(nine)
+		require.NoError(t, err, name)
+		require.Equal(t, want, rows, name)
+		decoded++
+		if strings.HasPrefix(name, "arrow-none") && n != 5 { // the others have what Encode doesn't write
+			require.Equal(t, golden, Encode(goldenHeader, nine, want), name)
+			encoded++
 		}
 	}
+	require.Equal(t, [2]int{13, 6}, [2]int{decoded, encoded})
 }
 
-// Batches that the Java client 0.9.1 wrote and a server stamped.
+// The Java client 0.9.1 wrote this batch, and a server stamped it.
 func TestStampGolden(t *testing.T) {
-	schema := row.Schema{
-		{Name: "job", Kind: row.STRING},
-		{Name: "seq", Kind: row.BIGINT},
-		{Name: "n", Kind: row.INT, Nullable: true},
-		{Name: "payload", Kind: row.BYTES, Nullable: true},
-	}
-	want := []row.Value{row.String("job-1"), row.Bigint(300), {}, row.Bytes("\x01\x02\x00")}
-	for format, digits := range map[Format]string{
-		Indexed: "00000000000000004200000000e5dd3a2ea20100006d1720f8010001000000000a0000000000000000000000010000001a000000000405000000030000006a6f622d312c01000000000000010200",
-		Arrow:   "0000000000000000b40100000013dd3a2ea2010000322f70ed010001000000000a000000000000000000000001000000ffffffff3801000014000000000000000c0016000e001500100004000c0000005000000000000000000004001000000000030a0018000c00080004000a00000014000000b80000000100000000000000000000000a00000000000000000000000100000000000000080000000000000008000000000000001000000000000000050000000000000018000000000000000100000000000000200000000000000008000000000000002800000000000000010000000000000030000000000000000400000000000000380000000000000001000000000000004000000000000000080000000000000048000000000000000300000000000000000000000400000001000000000000000000000000000000010000000000000000000000000000000100000000000000010000000000000001000000000000000000000000000000010000000000000000000000050000006a6f622d3100000001000000000000002c0100000000000000000000000000000000000000000000010000000000000000000000030000000102000000000000",
-	} {
-		b := unhex(t, digits)
-		dec, err := NewDecoder(schema, format, nil)
-		require.NoError(t, err)
-		rows, _ := readAll(t, dec, b)
-		require.Equal(t, want, rows)
-		header, err := NewScanner(b).Next()
-		require.NoError(t, err)
-		enc, err := NewEncoder(schema, format)
-		require.NoError(t, err)
-		again, err := enc.Append(nil, Meta{1, 10, 0}, want)
-		require.NoError(t, err)
-		Stamp(again, 0, header.CommitMillis)
-		require.Equal(t, digits, hex.EncodeToString(again))
-	}
+	golden := unhex(t, "0000000000000000b40100000013dd3a2ea2010000322f70ed010001000000000a000000000000000000000001000000ffffffff3801000014000000000000000c0016000e001500100004000c0000005000000000000000000004001000000000030a0018000c00080004000a00000014000000b80000000100000000000000000000000a00000000000000000000000100000000000000080000000000000008000000000000001000000000000000050000000000000018000000000000000100000000000000200000000000000008000000000000002800000000000000010000000000000030000000000000000400000000000000380000000000000001000000000000004000000000000000080000000000000048000000000000000300000000000000000000000400000001000000000000000000000000000000010000000000000000000000000000000100000000000000010000000000000001000000000000000000000000000000010000000000000000000000050000006a6f622d3100000001000000000000002c0100000000000000000000000000000000000000000000010000000000000000000000030000000102000000000000")
+	schema := Schema{{Kind: STRING}, {Kind: BIGINT}, {Kind: INT}, {Kind: BYTES}}
+	want := []Row{{String("job-1"), Bigint(300), {}, Bytes("\x01\x02\x00")}}
+	batch, _, err := Next(golden)
+	require.NoError(t, err)
+	rows, err := batch.Rows(schema)
+	require.NoError(t, err)
+	require.Equal(t, want, rows)
+	again := Encode(Header{1, 10, 0}, schema, want)
+	Stamp(again, 0, batch.CommitMS)
+	require.Equal(t, golden, again)
+	require.Equal(t, batch.Checksum, Checksum(again))
 }
 
-func TestKeyValueBatchesEqualJava(t *testing.T) {
-	g := readGolden(t)
-	key := func(i int) []byte {
-		b, err := nine.AppendKey(nil, sampleRow(i, false), 0, 2)
-		require.NoError(t, err)
-		return b
+func TestGoldenKeyValues(t *testing.T) {
+	golden, plain, nulls := readGolden(t), sampleRows(4, false), sampleRows(9, true)
+	for i, row := range nulls {
+		require.Equal(t, golden[fmt.Sprint("compacted-row-", i)], appendCompacted(nil, row))
 	}
-	compacted := func(i int, nulls bool) []byte {
-		b, err := nine.AppendCompacted(nil, sampleRow(i, nulls))
-		require.NoError(t, err)
-		return b
-	}
-	for i := range 9 {
-		require.Equal(t, g[fmt.Sprintf("compacted-row-%d", i)], compacted(i, true))
-	}
-	require.Equal(t, g["key-3"], key(3))
-	got, err := AppendPuts(nil, goldenMeta, []Put{{key(1), compacted(1, false)}, {Key: key(2)}, {key(3), compacted(3, false)}})
-	require.NoError(t, err)
-	require.Equal(t, hex.EncodeToString(g["kv-put-delete-put"]), hex.EncodeToString(got))
+	require.Equal(t, golden["key-3"], EncodeKey("job-3"))
+	changes := []Change{{"job-1", plain[1]}, {Key: "job-2"}, {"job-3", plain[3]}}
+	require.Equal(t, golden["kv-put-delete-put"], EncodeChanges(goldenHeader, changes))
 
-	id, value, err := LookupValue(string(g["value-1"]))
+	row, err := DecodeValue(golden["value-1"], 7, nine)
 	require.NoError(t, err)
-	require.EqualValues(t, 7, id)
-	require.Equal(t, string(compacted(1, false)), value)
-
-	scan := NewValueScanner(string(g["values-3"]))
-	for i := range 3 {
-		id, value, err := scan.Next()
-		require.NoError(t, err)
-		require.EqualValues(t, 7, id)
-		require.Equal(t, string(compacted(i, true)), value)
-	}
-	_, _, err = scan.Next()
-	require.Equal(t, io.EOF, err)
+	require.Equal(t, plain[1], row)
+	rows, err := DecodeValues(golden["values-3"], 7, nine)
+	require.NoError(t, err)
+	require.Equal(t, nulls[:3], rows)
 }

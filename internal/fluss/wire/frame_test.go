@@ -1,129 +1,137 @@
-package wire_test
+package wire
 
 import (
 	"bytes"
-	"encoding/binary"
+	"encoding/hex"
 	"io"
 	"math"
-	"runtime"
+	"strings"
 	"testing"
 	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/test/alloctest"
 )
 
 func TestResponseRoundTrip(t *testing.T) {
-	for _, kind := range []wire.Kind{wire.KindSuccess, wire.KindError, wire.KindFailure} {
-		frame := wire.AppendResponse(nil, kind, -7, []byte("body"))
-		r := iotest.OneByteReader(bytes.NewReader(frame)) // as from the slowest of servers
-		var scratch [9]byte
-		h, err := wire.ReadHeader(r, &scratch, 100)
+	for kind, id := range map[Kind]int32{KindSuccess: -7, KindError: 7, KindFailure: 0} {
+		frame, err := EncodeResponse(kind, id, &InitWriterResponse{WriterId: proto.Int64(5)})
 		require.NoError(t, err)
-		require.Equal(t, kind, h.Kind)
-		if kind != wire.KindFailure {
-			require.EqualValues(t, -7, h.ID)
-		}
-		body, err := wire.ReadBody(r, h.Body, nil)
+		r := iotest.OneByteReader(bytes.NewReader(frame))
+		got, err := ReadResponse(r)
 		require.NoError(t, err)
-		require.Equal(t, "body", string(body))
-		_, err = wire.ReadHeader(r, &scratch, 100)
+		require.Equal(t, Response{kind, id, []byte{8, 5}}, got)
+		_, err = ReadResponse(r)
 		require.Equal(t, io.EOF, err)
+		for n := 1; n < len(frame); n++ {
+			_, err := ReadResponse(bytes.NewReader(frame[:n]))
+			require.ErrorIs(t, err, io.ErrUnexpectedEOF, "%d bytes", n)
+		}
 	}
 }
 
 func TestRequestRoundTrip(t *testing.T) {
-	frame := append(wire.AppendRequest(nil, 1014, 1, 0, 4), "body"...)
-	wire.SetRequest(frame, math.MinInt32)
-	require.EqualValues(t, len(frame)-4, binary.BigEndian.Uint32(frame))
-	req, err := wire.ReadRequest(bytes.NewReader(frame), 100)
+	name := strings.Repeat("x", 5<<20)
+	frame, err := EncodeRequest(API_PRODUCE_LOG, 1, math.MinInt32, &Setting{Key: &name})
 	require.NoError(t, err)
-	require.Equal(t, wire.Request{Key: 1014, Version: 1, ID: math.MinInt32, Body: []byte("body")}, req)
+	require.Equal(t, "0050000d03f6000180000000", hex.EncodeToString(frame[:12]))
+	got, err := ReadRequest(bytes.NewReader(frame))
+	require.NoError(t, err)
+	require.Equal(t, Request{API_PRODUCE_LOG, 1, math.MinInt32, frame[12:]}, got)
 }
 
 func TestFrameLengthLimit(t *testing.T) {
-	for _, tt := range []struct {
-		name, frame, says string
-	}{
-		{"2 GiB", "\x7f\xff\xff\xff\x00", "2147483647"},
-		{"negative", "\xff\xff\xff\xff\x00", "-1"},
-		{"zero", "\x00\x00\x00\x00\x00", "0"},
-		{"one above the limit", "\x00\x00\x00\x65\x00", "101"},
-		{"no room for an id", "\x00\x00\x00\x04\x00", "correlation id"},
-		{"TLS alert", "\x15\x03\x01\x00\x02", "TLS"},
-		{"TLS handshake", "\x16\x03\x01\x00\x02", "TLS"},
-		{"HTTP response", "HTTP/1.1 400", "web server"},
+	for frame, says := range map[string]string{
+		"\x7f\xff\xff\xff\x00":                 "2147483647",
+		"\xff\xff\xff\xff\x00":                 "-1",
+		"\x00\x00\x00\x00\x00":                 "length 0",
+		"\x08\x00\x00\x01\x00":                 "134217729",
+		"\x00\x00\x00\x02\x00\x00":             "request ID",
+		"\x00\x00\x00\x05\x07\x00\x00\x00\x01": "kind 7",
+		"\x15\x03\x01\x00\x02":                 "TLS",
+		"\x16\x03\x01\x00\x02":                 "TLS",
+		"HTTP/1.1 400":                         "web server",
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			var scratch [9]byte
-			_, err := wire.ReadHeader(bytes.NewReader([]byte(tt.frame)), &scratch, 100)
-			require.ErrorIs(t, err, wire.ErrFrameSize)
-			require.ErrorContains(t, err, tt.says)
-		})
+		_, err := ReadResponse(strings.NewReader(frame))
+		require.ErrorIs(t, err, ErrFrame)
+		require.ErrorContains(t, err, says)
 	}
-	var scratch [9]byte
-	_, err := wire.ReadHeader(bytes.NewReader([]byte("\x00\x00\x00\x09\x07\x00\x00\x00\x01")), &scratch, 100)
-	require.ErrorIs(t, err, wire.ErrKind)
-	_, err = wire.ReadRequest(bytes.NewReader([]byte("GET / HTTP/1.1\r\n")), 100)
-	require.ErrorContains(t, err, "HTTP request")
-	_, err = wire.ReadRequest(bytes.NewReader([]byte{0, 0, 0, 7, 1, 2, 3, 4, 5, 6, 7}), 100)
-	require.ErrorIs(t, err, wire.ErrFrameSize)
-}
-
-func TestFrameTruncated(t *testing.T) {
-	frame := wire.AppendResponse(nil, wire.KindSuccess, 1, []byte("body"))
-	for n := 1; n < len(frame); n++ {
-		var scratch [9]byte
-		r := bytes.NewReader(frame[:n])
-		h, err := wire.ReadHeader(r, &scratch, 100)
-		if err == nil {
-			_, err = wire.ReadBody(r, h.Body, nil)
-		}
-		require.ErrorIs(t, err, io.ErrUnexpectedEOF, "%d bytes", n)
-	}
-}
-
-func TestFrameMissingBody(t *testing.T) {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	_, err := wire.ReadBody(io.LimitReader(zeros{}, 10), 1<<30, nil)
-	runtime.ReadMemStats(&after)
+	_, err := ReadRequest(bytes.NewReader([]byte{0, 0, 0, 7, 1, 2, 3, 4, 5, 6, 7}))
+	require.ErrorIs(t, err, ErrFrame)
+	alloctest.AtMost(t, 5<<20, func() {
+		_, err = ReadResponse(strings.NewReader("\x08\x00\x00\x00\x00 and little more"))
+	})
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(2<<20))
-	body, err := wire.ReadBody(zeros{}, 5<<20+1, nil)
-	require.NoError(t, err)
-	require.Len(t, body, 5<<20+1)
 }
 
-func TestFrameBufferReuse(t *testing.T) {
-	buf := make([]byte, 0, 16)
-	body, err := wire.ReadBody(bytes.NewReader([]byte("0123456789")), 10, buf)
-	require.NoError(t, err)
-	require.Same(t, &buf[:1][0], &body[0])
+// golden has requests in the bytes that servers accept. Required fields are sent even if they
+// are zero.
+var golden = map[string]proto.Message{
+	"08001000":     &FetchLogRequest_Table{TableId: proto.Int64(0), Projection: new(false)},
+	"100018002000": &FetchLogRequest_Bucket{Bucket: proto.Int32(0), Offset: proto.Int64(0), MaxBytes: proto.Int32(0)},
+	"08ffffffffffffffffff0110051809": &ProduceLogRequest{
+		Acks: proto.Int32(-1), TableId: proto.Int64(5), TimeoutMs: proto.Int32(9),
+	},
+	"0a040a00120012001800": &CreateTableRequest{
+		Path: &TablePath{Database: new(""), Table: new("")}, Json: []byte{}, IgnoreIfExists: new(false),
+	},
+	"100120002802": &LimitScanRequest{TableId: proto.Int64(1), Bucket: proto.Int32(0), Limit: proto.Int32(2)},
+	"08ffffffffffffffffff01100118032a0100": &ListOffsetsRequest{
+		FollowerId: proto.Int32(-1), Kind: ListOffsetsRequest_LATEST.Enum(), TableId: proto.Int64(3), Buckets: []int32{0},
+	},
+	"0a05504c41494e1200": &AuthenticateRequest{Mechanism: new("PLAIN"), Token: []byte{}},
 }
 
-type zeros struct{}
+func TestGoldenMessages(t *testing.T) {
+	for want, m := range golden {
+		got, err := proto.Marshal(m)
+		require.NoError(t, err)
+		require.Equal(t, want, hex.EncodeToString(got), "%T", m)
+	}
+}
 
-func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
+// An absent offset must not read as offset 0, nor an unknown code as success.
+func TestAbsentAndUnknownValues(t *testing.T) {
+	var result WriteResponse_Result
+	require.NoError(t, proto.Unmarshal([]byte{0x10, 0, 0x18, 99}, &result))
+	require.EqualValues(t, -1, result.GetBaseOffset())
+	require.EqualValues(t, 99, result.GetCode())
+	require.EqualValues(t, -1, new(FetchLogResponse_Result).GetHighWatermark())
+	require.EqualValues(t, -1, new(ListOffsetsResponse_Result).GetOffset())
+	require.Error(t, proto.Unmarshal(nil, &InitWriterResponse{}))
+}
 
 func FuzzFrames(f *testing.F) {
-	f.Add(wire.AppendResponse(nil, wire.KindSuccess, 1, []byte("body")))
-	f.Add(wire.AppendResponse(nil, wire.KindFailure, 1, []byte("body")))
+	f.Add([]byte("\x00\x00\x00\x09\x00\x00\x00\x00\x01body"))
+	f.Add([]byte("\x00\x00\x00\x05\x02body"))
 	f.Add([]byte("HTTP/1.1 200 OK"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var scratch [9]byte
-		r := bytes.NewReader(b)
-		for {
-			h, err := wire.ReadHeader(r, &scratch, 1<<16)
+		for r := bytes.NewReader(b); ; {
+			response, err := ReadResponse(r)
 			if err != nil {
 				return
 			}
-			if h.Body < 0 || h.Body > 1<<16 {
-				t.Fatalf("body of %d bytes", h.Body)
-			}
-			if _, err := wire.ReadBody(r, h.Body, nil); err != nil {
-				return
+			require.Less(t, len(response.Body), len(b))
+		}
+	})
+}
+
+// FuzzMessages decodes its input as each message. What decodes must encode again.
+func FuzzMessages(f *testing.F) {
+	for digits := range golden {
+		b, _ := hex.DecodeString(digits)
+		f.Add(b)
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		for i := range File_fluss_proto.Messages().Len() {
+			messageType, err := protoregistry.GlobalTypes.FindMessageByName(File_fluss_proto.Messages().Get(i).FullName())
+			require.NoError(t, err)
+			if m := messageType.New().Interface(); proto.Unmarshal(b, m) == nil {
+				_, err := EncodeResponse(KindSuccess, 1, m)
+				require.NoError(t, err)
 			}
 		}
 	})

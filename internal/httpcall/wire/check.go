@@ -38,8 +38,3 @@ func Check(req *http.Request) error {
 	}
 	return req.Context().Err()
 }
-
-// GetKey is the context key under which package httpcall passes its authenticated GET to
-// receipt.Request.Get. It is declared here because receipt can't import httpcall. Its value
-// is a func(context.Context, string) (receipt.Response, error).
-type GetKey struct{}

@@ -65,7 +65,7 @@ func connectFaults() []fault {
 		{name: "connect/DNS unreachable", want: notSent, why: "no address", run: func(w *world) (http.RoundTripper, *http.Request) {
 			return w.resolving(""), w.post("http://pay.invalid")
 		}},
-		{name: "connect/cancelled in dial", want: notSent, why: "the dial never ended", run: func(w *world) (http.RoundTripper, *http.Request) {
+		{name: "connect/canceled in dial", want: notSent, why: "the dial never ended", run: func(w *world) (http.RoundTripper, *http.Request) {
 			tr := w.transport()
 			tr.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 				w.cancel()
@@ -74,7 +74,7 @@ func connectFaults() []fault {
 			}
 			return tr, w.post("http://127.0.0.1:1")
 		}},
-		{name: "connect/cancelled in queue for a connection", want: notSent, why: "MaxConnsPerHost let nothing through", run: func(w *world) (http.RoundTripper, *http.Request) {
+		{name: "connect/canceled in queue for a connection", want: notSent, why: "MaxConnsPerHost let nothing through", run: func(w *world) (http.RoundTripper, *http.Request) {
 			addr := w.serve(nil, func(p *peer) { p.head(); p.write("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n"); p.hold() })
 			tr := w.transport()
 			tr.MaxConnsPerHost = 1
@@ -121,7 +121,7 @@ func connectFaults() []fault {
 			rt.(*http.Transport).TLSHandshakeTimeout = 30 * time.Millisecond
 			return rt, req
 		}},
-		{name: "tls/cancelled in handshake", want: notSent, why: "no handshake", run: handshake(func(p *peer) { p.w.cancel(); _, _ = io.Copy(io.Discard, p.Conn) })},
+		{name: "tls/canceled in handshake", want: notSent, why: "no handshake", run: handshake(func(p *peer) { p.w.cancel(); _, _ = io.Copy(io.Discard, p.Conn) })},
 		{name: "tls/client certificate missing, TLS 1.2", want: notSent, why: "refused inside the handshake", run: secured(
 			&tls.Config{Certificates: tlsConfig().Certificates, ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}, nil)},
 		{name: "tls/client certificate missing, TLS 1.3", want: unknown, why: "TLS 1.3 lets the client write before it receives the refusal", run: func(w *world) (http.RoundTripper, *http.Request) {

@@ -58,7 +58,7 @@ func http1Faults() []fault {
 		row("closed after the head", "the server may act on a head", 1, func(p *peer) { p.head() }),
 		row("closed after the request", "the response was lost", 1, (*peer).request),
 		row("reset after the request", "the response was lost", 1, func(p *peer) { p.request(); p.reset() }),
-		row("cancelled after the request", "cancelling proves nothing about the other side", 1, func(p *peer) { p.request(); p.w.cancel(); p.hold() }),
+		row("canceled after the request", "canceling proves nothing about the other side", 1, func(p *peer) { p.request(); p.w.cancel(); p.hold() }),
 		row("deadline after the request", "a deadline proves nothing about the other side", 1, func(p *peer) { p.request(); p.w.cancel(); p.hold() },
 			func(w *world, _ *http.Transport, req *http.Request) *http.Request {
 				ctx := deadline{context.WithoutCancel(w.ctx), make(chan struct{})}
@@ -97,7 +97,7 @@ func http1Faults() []fault {
 		}),
 		row("body ends with the connection", "a cut cannot be told from the end", 1, respond(headers+"\r\nid=1")),
 		row("gzip body of no bytes ends with the connection", "a cut cannot be told from the end", 1, respond(headers+"Content-Encoding: gzip\r\n\r\n")),
-		row("cancelled in the response body", "the complete response was not seen", 1, func(p *peer) {
+		row("canceled in the response body", "the complete response was not seen", 1, func(p *peer) {
 			p.request()
 			p.write(headers + "Content-Length: 100\r\n\r\nid=1")
 			p.w.cancel()

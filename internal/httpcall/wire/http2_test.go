@@ -195,7 +195,7 @@ func http2Faults() []fault {
 		row("closed after the request", unknown, 1, "the response was lost", func(p *peer2) { p.whole(); _ = p.Close() }),
 		row("reset after the head", unknown, 1, "the server may act on a head", func(p *peer2) { p.open(); p.reset() }),
 		row("frame too large", unknown, 1, "malformed", func(p *peer2) { p.whole(); _, _ = p.Write([]byte("\xff\xff\xff\x00\x00\x00\x00\x00\x01")) }),
-		row("cancelled after the request", unknown, 1, "cancelling proves nothing about the other side", func(p *peer2) { p.whole(); p.w.cancel() }),
+		row("canceled after the request", unknown, 1, "canceling proves nothing about the other side", func(p *peer2) { p.whole(); p.w.cancel() }),
 		{name: "http2/response header timeout", want: unknown, seen: 1, why: "a timeout proves nothing about the other side", run: func(w *world) (http.RoundTripper, *http.Request) {
 			tr := w.transport()
 			tr.ResponseHeaderTimeout = 30 * time.Millisecond

@@ -49,7 +49,8 @@ func (o *identity) begin() { o.over, o.elsewhere, o.keyed = make(chan struct{}),
 // field notes a header field that was written.
 func (o *identity) field(name string, values []string) {
 	o.keyed = o.keyed || strings.EqualFold(name, o.key)
-	o.elsewhere = o.elsewhere || name == ":path" && len(values) == 1 && values[0] != o.path
+	isOtherPath := name == ":path" && len(values) == 1 && values[0] != o.path
+	o.elsewhere = o.elsewhere || isOtherPath
 }
 
 // written records that a request was written completely.

@@ -48,6 +48,6 @@ func marked(resp *http.Response, n int64) bool {
 		// net/http checked the gzip trailer, unless the body was empty.
 		return n > 0
 	}
-	return resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified ||
-		resp.Request != nil && resp.Request.Method == http.MethodHead
+	isHead := resp.Request != nil && resp.Request.Method == http.MethodHead
+	return isHead || resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified
 }

@@ -14,13 +14,16 @@ import (
 // ErrResend reports that the transport was stopped from writing the request a second time.
 var ErrResend = errors.New("a second request on the wire was stopped")
 
+// ErrLate reports that the transport was not ready for the request in time: see [Sending.BeginBy].
+var ErrLate = errors.New("the request expired before it had a connection")
+
 // Sending watches one request from [Begin] to [Sending.End]. The transport may call its
 // hooks from any goroutine.
 type Sending struct {
 	guarded  *http.Request
 	cancel   context.CancelCauseFunc
-	safe     bool // the method is safe: net/http may send it again
 	identity identity
+	beginBy  time.Time // zero if there is no limit
 
 	mu        sync.Mutex
 	traced    bool // the transport reported GetConn, so it supports httptrace
@@ -28,9 +31,11 @@ type Sending struct {
 	begun     bool // the current connection saw the first header field
 	times     int  // connections that saw a first header field
 	responded bool // the peer began to respond
-	stopped   bool // a second request on the wire was stopped
+	stopped   bool // a second request on the wire was stopped, or a late one
+	late      bool // it was stopped for being late, and nothing of it was written
 
-	conn net.Conn // the current connection
+	conn   net.Conn // the current connection
+	closed bool     // it was closed to stop the request
 }
 
 // Begin prepares req to be sent once. Pass [Sending.Request] to the transport, and call
@@ -44,14 +49,15 @@ type Sending struct {
 // asks for a connection after it began to write, the context is canceled. HTTP/2 checks
 // it before writing a header. HTTP/1 doesn't, so its connection is closed as well.
 //
+// That applies to all methods: a GET that is an action has an effect.
+//
 // A transport may make requests of its own first, such as one for a token. They do not
 // count: see [identity].
 func Begin(req *http.Request) (*Sending, error) {
 	if err := Check(req); err != nil {
 		return nil, err
 	}
-	s := &Sending{}
-	s.identity.begin()
+	s := &Sending{identity: identityOf(req)}
 	ctx, cancel := context.WithCancelCause(req.Context())
 	s.cancel = cancel
 	s.guarded = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -62,17 +68,16 @@ func Begin(req *http.Request) (*Sending, error) {
 		// This includes informational responses: a peer that responds has processed something.
 		GotFirstResponseByte: func() { s.mu.Lock(); s.responded = true; s.mu.Unlock() },
 	}))
-	switch req.Method {
-	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		s.safe = true
-		return s, nil
-	}
-	s.guarded.GetBody, s.identity = nil, identityOf(req)
+	s.guarded.GetBody = nil
 	if req.Body == nil || req.Body == http.NoBody {
 		s.guarded.Header = hideKeys(req.Header)
 	}
 	return s, nil
 }
+
+// BeginBy stops the request if the transport asks for its connection, or gets it, after t. A
+// transport may spend long on a dial, in a queue or on a token. The zero time sets no limit.
+func (s *Sending) BeginBy(t time.Time) { s.beginBy = t }
 
 // Request returns the request to pass to the transport.
 func (s *Sending) Request() *http.Request { return s.guarded }
@@ -89,39 +94,46 @@ func (s *Sending) Times() int {
 }
 
 // Failed classifies the error of a transport that returned no response. unsent is true
-// if the request can have no effect: it never got a connection, or an HTTP/2 peer
-// guarantees that it did not process it.
+// if the request can have no effect: it never got a connection, it was stopped for being
+// late, or an HTTP/2 peer guarantees that it did not process it.
 func (s *Sending) Failed(err error) (unsent bool, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.skipForeign()
 	switch {
+	case s.late:
+		return true, ErrLate
 	case err == nil:
 		err = errors.New("the transport returned neither response nor error")
 	case s.stopped:
 		err = fmt.Errorf("%w: %w", ErrResend, err)
 	}
 	if s.got {
-		// Even when no header field was reported: HTTP/2 may return from a cancelled
+		// Even when no header field was reported: HTTP/2 may return from a canceled
 		// request while another goroutine still encodes it.
-		return s.times == 1 && !s.responded && !s.stopped && notProcessed(err), err
+		isOnlyAttempt := s.times == 1 && !s.stopped
+		return isOnlyAttempt && !s.responded && notProcessed(err), err
 	}
 	return s.traced, err
 }
 
 // connection records that the transport asked for a connection or got one, and stops it
-// when it has written before.
+// when it has written before, or is late.
 func (s *Sending) connection(got bool, conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.skipForeign()
 	s.traced = true
 	if got {
-		s.got, s.begun, s.conn = true, false, conn
+		s.got, s.begun, s.conn, s.closed = true, false, conn, false
 	}
-	if s.times > 0 && !s.safe {
+	switch {
+	case s.times > 0:
 		s.stopped = true
 		s.cancel(ErrResend)
+	case !s.beginBy.IsZero() && !time.Now().Before(s.beginBy):
+		s.stopped, s.late = true, true
+		s.cancel(ErrLate)
 	}
 }
 
@@ -162,7 +174,9 @@ func (s *Sending) wrote(name string, values []string) {
 	// Only HTTP/1 has this field, as its first. HTTP/2 shares its connection with other requests.
 	if s.stopped && name == "Host" && s.conn != nil {
 		_ = s.conn.Close() // the headers are incomplete, so the peer can't act on them
+		s.closed = true
 	}
+	s.late = s.late && s.closed // otherwise the transport has ignored its context
 	s.identity.field(name, values)
 }
 

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/google/uuid"
+
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
@@ -28,6 +30,7 @@ var payload = []byte(`{"order":"order-1729","amount":1799,"note":"` + strings.Re
 func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err error) {
 	rounds := fs.Int("rounds", 5, "number of rounds")
 	postgres := fs.Bool("postgres", false, "use PostgreSQL instead of SQLite")
+	random := fs.Bool("random", false, "use random job IDs instead of ascending ones")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -66,7 +69,7 @@ func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, st.Close()) }()
-	c := &caller{rt: &http.Transport{MaxIdleConnsPerHost: 128}, url: srv.URL}
+	c := &caller{rt: &http.Transport{MaxIdleConnsPerHost: 128}, url: srv.URL, random: *random}
 	if c.w, err = intentlog.Open(ctx, st, &intentlog.Options{WorkerID: "bench", Targets: intentlog.Targets{"svc": {
 		Base: srv.URL, Transport: c.rt, Contract: receipt.Contract{KeyTTL: receipt.Forever},
 	}}}); err != nil {
@@ -97,15 +100,20 @@ func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 
 // caller makes durable calls through a worker, and bare ones without it.
 type caller struct {
-	w    *intentlog.Worker
-	rt   *http.Transport
-	url  string
-	jobs atomic.Int64
+	w      *intentlog.Worker
+	rt     *http.Transport
+	url    string
+	jobs   atomic.Int64
+	random bool
 }
 
 // durable is one call of a job of its own.
 func (c *caller) durable(ctx context.Context) error {
-	_, err := c.w.Do(ctx, fmt.Sprintf("job-%010d", c.jobs.Add(1)), "post", intent.POST("svc", "/", payload))
+	job := fmt.Sprintf("job-%010d", c.jobs.Add(1))
+	if c.random {
+		job = uuid.NewString()
+	}
+	_, err := c.w.Do(ctx, job, "post", intent.POST("svc", "/", payload))
 	return err
 }
 

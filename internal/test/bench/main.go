@@ -41,7 +41,7 @@ var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []str
 	"calls": calls, "replicas": replicas, "start": start, "operator": operator,
 	"fluss-appends": flussAppends, "fluss-calls": flussCalls, "fluss-start": flussStart,
 	// Child processes of the commands above.
-	"call-one": callOne, "start-one": startOne, "fluss-call-one": flussCallOne, "fluss-start-one": flussStartOne,
+	"call-one": callOne, "start-one": startOne, "fluss-start-one": flussStartOne,
 	"operator-one": operatorOne,
 }
 

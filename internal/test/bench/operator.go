@@ -87,7 +87,7 @@ func (b *night) run(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	const confirm = "confirm -by ada -why statement"
+	const confirm = "confirm --by ada --why statement"
 	bulk := []string{confirm}
 	for i := range min(8000, n/5) {
 		bulk = append(bulk, fmt.Sprint("invoice-", 5*i))
@@ -100,7 +100,7 @@ func (b *night) run(ctx context.Context, n int) error {
 		{"list", 5, "list"},
 		{"trace", 5, "trace notice-1"},
 		{"page", 5, "/"},
-		{"page_group", 5, "/list?target=bank&reason=unsafe_retry&auto=0"},
+		{"page_group", 5, "/list?target=bank&reason=unsafe_retry&auto=false"},
 		{"page_age", 5, "/list?older=1h"},
 		{"page_id", 5, "/list?job=20817"},
 		// These three read every job.
@@ -118,7 +118,7 @@ func (b *night) run(ctx context.Context, n int) error {
 			if strings.HasPrefix(w.what, "/") {
 				c, err = b.page(ctx, w.what)
 			} else {
-				err = child(ctx, &c, append([]string{"operator-one", b.tool, "-log", b.log}, strings.Fields(w.what)...)...)
+				err = child(ctx, &c, append([]string{"operator-one", b.tool, "--log", b.log}, strings.Fields(w.what)...)...)
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", w.work, err)
@@ -133,7 +133,7 @@ func (b *night) run(ctx context.Context, n int) error {
 
 // page requests a page from a new intentctl serve.
 func (b *night) page(ctx context.Context, path string) (c cost, err error) {
-	cmd := exec.CommandContext(ctx, b.tool, "-log", b.log, "serve", "-by", "ada")
+	cmd := exec.CommandContext(ctx, b.tool, "--log", b.log, "serve", "--by", "ada")
 	out, err := cmd.StdoutPipe()
 	if err = cmp.Or(err, cmd.Start()); err != nil {
 		return c, err

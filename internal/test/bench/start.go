@@ -16,7 +16,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
@@ -100,7 +100,7 @@ func add(ctx context.Context, st store.Store, job string, over bool) error {
 	if !over {
 		last := &events[2]
 		last.Type = store.HoldUnknown
-		last.Detail, _ = detail.Encode(detail.NewHold(receipt.ReasonTransport, "connection reset", receipt.Response{}))
+		last.Detail, _ = history.Encode(history.Hold{Reason: receipt.ReasonTransport, Message: "connection reset"})
 		x = store.Index{State: store.Held, Worker: "bench", Target: "bank", Reason: string(receipt.ReasonTransport)}
 	}
 	_, err := st.Append(ctx, job, store.Head{}, events, x)
@@ -136,9 +136,9 @@ func callOf(job string) []store.Event {
 // sample has what all calls have in common. Encoding it is not the work of a store.
 var sample = func() (s struct{ call, claim, request, digest, beforeAction, afterAction string }) {
 	s.call, s.digest = uuid.NewString(), intent.Digest(payload)
-	s.claim, _ = detail.Encode(detail.Claim{Worker: "bench", Incarnation: s.call})
-	s.request, _ = detail.Request{Intent: intent.POST("bank", "/payments", payload)}.Encode()
-	s.beforeAction, s.afterAction, _ = strings.Cut(detail.EncodeReceipt("ACTION", s.digest, &receipt.Receipt{Reference: "tx"}), "ACTION")
+	s.claim, _ = history.Encode(history.Claim{Worker: "bench", Incarnation: s.call})
+	s.request, _ = history.Request{Intent: intent.POST("bank", "/payments", payload)}.Encode()
+	s.beforeAction, s.afterAction, _ = strings.Cut(history.EncodeReceipt("ACTION", s.digest, &receipt.Receipt{Reference: "tx"}), "ACTION")
 	return s
 }()
 

@@ -101,7 +101,7 @@ func TestPowerCutWithoutSync(t *testing.T) {
 func TestDiskFull(t *testing.T) {
 	testenv.Feature(t, testenv.Root, mountable)
 	full := 0
-	for size := 16 << 10; size <= 256<<10; size += 12 << 10 {
+	for size := 16 << 10; size <= 640<<10; size += 32 << 10 {
 		t.Run(fmt.Sprintf("size=%dKiB", size>>10), func(t *testing.T) {
 			s := newFixture(t)
 			mountTmpfs(t, s.dir, size)
@@ -109,6 +109,9 @@ func TestDiskFull(t *testing.T) {
 			r, err := readReport(s.report)
 			require.NoError(t, err)
 			require.Less(t, len(r.stored), 25, "the disk was full")
+			if text, _ := os.ReadFile(s.report); len(r.stored) > 0 {
+				require.Contains(t, string(text), "disk is full", "the error names the cause")
+			}
 			s.runWriter(t, 100, 2, nil) // still full: Open or Append may fail
 			require.NoError(t, unix.Mount("", s.dir, "", unix.MS_REMOUNT, "size=8m"))
 			r, err = readReport(s.report)

@@ -4,6 +4,7 @@ package diskfault
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -66,38 +67,33 @@ func TestOpenOtherUser(t *testing.T) {
 	require.NoError(t, r.verify(s.path))
 }
 
-// A second process opens the log, for writing and for reading, before each operation of
-// the writer.
+// A second process reads and writes after each commit of a writer, before the writer has noted
+// the log's position.
 func TestOpenSecondProcess(t *testing.T) {
 	testenv.Feature(t, testenv.Ptrace, traceable)
 	s := newFixture(t)
-	refused, readers := 0, 0
-	s.runWriter(t, 0, 3, func(op Op) Fault {
+	second := map[int]bool{}
+	s.runWriter(t, 0, 6, func(op Op) Fault {
 		r, err := readReport(s.report)
-		if err != nil || len(r.stored) == 0 || filepath.Base(op.Path) == "log.db-lock" && op.Call == "close" {
+		if err != nil || len(r.stored) == 0 || len(r.stored) == 6 || filepath.Base(op.Path) != "log.db-acked" {
 			return Fault{}
 		}
 		st, err := sqlitestore.Open(t.Context(), s.path, nil)
-		if err == nil {
-			_ = st.Close()
-		}
-		require.ErrorIs(t, err, store.ErrLocked, "before operation %d (%s of %s)", op.N, op.Call, op.Path)
-		refused++
-		if len(r.stored) == 3 {
-			return Fault{} // it is about to close, and a reader would wait for that
-		}
-		st, err = sqlitestore.Open(t.Context(), s.path, &sqlitestore.Options{ReadOnly: true})
-		require.NoError(t, err)
+		require.NoError(t, err, "before operation %d (%s of %s)", op.N, op.Call, op.Path)
 		defer st.Close()
 		events, err := read(st)
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, len(events), len(r.stored))
-		readers++
+		require.GreaterOrEqual(t, len(events), len(r.stored)+len(second)-len(r.deleted))
+		b := batch(100 + op.N)
+		_, err = st.Append(t.Context(), b[0].JobID, store.Head{}, b, store.Index{State: store.Ended})
+		require.NoError(t, err)
+		second[100+op.N] = true
 		return Fault{}
 	})
 	r, err := readReport(s.report)
 	require.NoError(t, err)
+	require.Len(t, r.stored, 6)
+	require.NotEmpty(t, second)
+	maps.Copy(r.stored, second)
 	require.NoError(t, r.verify(s.path))
-	require.Positive(t, readers)
-	t.Log("second writers refused:", refused)
 }

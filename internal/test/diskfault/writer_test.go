@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -22,6 +23,9 @@ import (
 // With writeVariable set, this test binary is the program under test. It appends
 // batches to a log, deletes two of every three, and prints each result.
 const writeVariable = "DISKFAULT_WRITE" // "first batches path", or "probe"
+
+// With waitVariable set, it waits for the outcome of a failed append.
+const waitVariable = "DISKFAULT_WAIT"
 
 func TestMain(m *testing.M) {
 	job := os.Getenv(writeVariable)
@@ -64,6 +68,10 @@ func write(job string) {
 		_, err := st.Append(ctx, b[0].JobID, store.Head{}, b, store.Index{State: store.Ended})
 		if err != nil {
 			h, lost := st.Load(ctx, b[0].JobID)
+			for tries := 0; os.Getenv(waitVariable) != "" && lost != nil && tries < 1000; tries++ {
+				<-time.After(10 * time.Millisecond)
+				h, lost = st.Load(ctx, b[0].JobID)
+			}
 			switch {
 			case lost != nil:
 				fmt.Printf("unknown %d %q %q\n", n, err.Error(), lost.Error())
@@ -87,8 +95,7 @@ func write(job string) {
 	fmt.Printf("end %q\n", fmt.Sprint(st.Close()))
 }
 
-// batch returns two events. Every third batch is large enough for chains of overflow pages,
-// and to make the store move the rows of all jobs to its tables.
+// batch returns two events. Every third batch is large enough for chains of overflow pages.
 func batch(n int) []store.Event {
 	size := 200
 	if n%3 == 2 {

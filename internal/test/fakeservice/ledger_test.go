@@ -55,19 +55,21 @@ func (w *world) post(body string) (int, string, error) {
 }
 
 // find looks the action up as a worker does.
-func (w *world) find() decide.LookupResult {
+func (w *world) find() *decide.Result {
 	contract := receipt.Protocol("/receipts/", receipt.Forever)
-	s := &httpcall.Service{Base: w.url, HTTP: contract.HTTP}
+	s := &httpcall.Service{Base: w.url, Contract: contract}
 	require.NoError(w.t, s.Check())
 	in := intent.POST("desk", "/followups", []byte(payload))
 	in.Action = key
 	r := receipt.Request{Key: key, Intent: in}
-	return decide.Ask(s.LookupContext(w.t.Context(), r), contract.Lookup, r)
+	r.Get = func(ctx context.Context, path string) (receipt.Response, error) { return s.Get(ctx, r, nil, path) }
+	got, err := contract.Lookup(w.t.Context(), r)
+	return decide.OfLookup(contract, r, got, err)
 }
 
 func TestEffectRepeatedKey(t *testing.T) {
 	w := newWorld(t)
-	require.Equal(t, decide.Absent, w.find().Kind)
+	require.Equal(t, decide.Absent, w.find().Proof)
 	status, first, err := w.post(payload)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusCreated, status)
@@ -107,11 +109,11 @@ func TestSetFault(t *testing.T) {
 	} {
 		w.SetFault(fault)
 		f := w.find()
-		require.Equal(t, decide.Unknown, f.Kind, "%s", fault)
+		require.Equal(t, decide.Unknown, f.Proof, "%s", fault)
 		require.Equal(t, reason, f.Reason, "%s: %v", fault, f.Err)
 	}
 	w.SetFault(fakeservice.Healthy)
-	require.Equal(t, decide.Committed, w.find().Kind)
+	require.Equal(t, decide.Confirmed, w.find().Proof)
 }
 
 func TestDropNext(t *testing.T) {
@@ -119,7 +121,7 @@ func TestDropNext(t *testing.T) {
 	w.DropNext()
 	_, _, err := w.post(payload)
 	require.Error(t, err)
-	require.Equal(t, decide.Committed, w.find().Kind)
+	require.Equal(t, decide.Confirmed, w.find().Proof)
 	snap, err := w.Snapshot(t.Context())
 	require.NoError(t, err)
 	require.Zero(t, snap.Sends()[0].Status, "no response was given")
@@ -134,7 +136,7 @@ func TestCatch(t *testing.T) {
 		response <- text
 	}()
 	require.NoError(t, caught.Reached(t.Context()))
-	require.Equal(t, decide.Absent, w.find().Kind)
+	require.Equal(t, decide.Absent, w.find().Proof)
 	status, first, err := w.post(payload)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusCreated, status)

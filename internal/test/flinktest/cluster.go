@@ -51,7 +51,7 @@ func (v Version) String() string {
 
 func (v Version) bundle() javatest.Bundle {
 	flink, connector := v.release()
-	return javatest.Bundle{Name: "flink-" + v.String(), POM: pom, Properties: []string{"flink.version=" + flink}, Whole: connector}
+	return javatest.Bundle{Name: "flink-" + v.String(), POM: pom, Properties: []string{"flink.version=" + flink}, Standalone: connector}
 }
 
 // The file by which Flink finds a connector. The parts of the 1.0 connector have none.

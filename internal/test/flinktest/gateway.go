@@ -56,7 +56,7 @@ func (s *Session) property(ctx context.Context, name string) (string, error) {
 
 // Exec runs one statement, without semicolon, to its end and returns all rows of its
 // result. It fails when the statement does, and when there are more than a million
-// rows. A query without an end is cancelled, and is an error, when ctx ends: use Stream
+// rows. A query without an end is canceled, and is an error, when ctx ends: use Stream
 // for those.
 func (s *Session) Exec(ctx context.Context, statement string) (*Result, error) {
 	const maxRows = 1_000_000
@@ -78,7 +78,7 @@ func (s *Session) Exec(ctx context.Context, statement string) (*Result, error) {
 // Stream runs one statement and hands over its rows as they come, until more returns
 // false: then the statement is closed, which cancels its job, and the result says
 // Stopped. A statement that ends by itself gives a result that was not stopped.
-// Result.Rows stays empty. The job is perhaps still being cancelled when Stream
+// Result.Rows stays empty. The job is perhaps still being canceled when Stream
 // returns; see [Cluster.AwaitJob].
 func (s *Session) Stream(ctx context.Context, statement string, more func(Row) bool) (r *Result, err error) {
 	var reply struct {

@@ -19,7 +19,7 @@ var lakePOM []byte
 const tieringJar = "fluss-flink-tiering-0.9.1-incubating.jar"
 
 // lakeJars are for Flink 1.20 only.
-var lakeJars = javatest.Bundle{Name: "flink-lake", POM: lakePOM, Whole: []string{
+var lakeJars = javatest.Bundle{Name: "flink-lake", POM: lakePOM, Standalone: []string{
 	"org.apache.fluss:fluss-lake-paimon:0.9.1-incubating",
 	"org.apache.fluss:fluss-flink-tiering:0.9.1-incubating",
 	"org.apache.paimon:paimon-flink-1.20:1.3.1",

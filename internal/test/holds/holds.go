@@ -1,17 +1,16 @@
-// Package holds fills logs with held requests of five services, as an outage leaves
-// them. They are appended as they are, which takes seconds where calls would take an
-// hour.
+// Package holds fills logs with held and pending requests. It appends their events directly,
+// which takes seconds where calls would take an hour.
 package holds
 
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
@@ -22,8 +21,8 @@ import (
 type kind struct {
 	job, name, target, path string
 	body                    func(i int) any
-	terms                   detail.Terms
-	hold                    detail.Hold
+	terms                   history.Terms
+	hold                    history.Hold // zero if the request is pending
 }
 
 var names = []string{"Nordwind Logistik", "Atelier Ferrand", "Okafor & Sons", "Søndergaard ApS", "Kaya Tekstil", "Marlow Books"}
@@ -33,32 +32,56 @@ var kinds = []kind{
 		"invoice", "payout", "bank", "/v2/payouts", func(i int) any {
 			return map[string]string{"amount": fmt.Sprintf("%d.%02d", 40+i*37%4000, i*13%100), "beneficiary": names[i%len(names)], "reference": fmt.Sprint("INV-", i)}
 		},
-		detail.Terms{KeyHeader: "-"},
-		detail.Hold{Reason: string(receipt.ReasonUnsafeRetry), From: "lookup", Unsent: true},
+		history.Terms{KeyHeader: "-"},
+		history.Hold{Reason: receipt.ReasonUnsafeRetry, Message: "no record", From: "lookup", Unsent: true},
 	}, {
 		"notice", "mail", "mail", "/messages", func(i int) any {
 			return map[string]string{"template": "invoice-ready", "to": fmt.Sprintf("m%d@example.com", i)}
 		},
-		detail.Terms{},
-		detail.Hold{Reason: string(receipt.ReasonTransport), Message: "the connection was reset", Manual: true, KeyHeader: "Idempotency-Key"},
+		history.Terms{},
+		history.Hold{Reason: receipt.ReasonTransport, Message: "the connection was reset", Manual: true, KeyHeader: "Idempotency-Key"},
 	}, {
 		"order", "charge", "payments", "/charges", func(i int) any { return map[string]any{"amount": 1799 + i, "customer": names[i%len(names)]} },
-		detail.Terms{KeyTTL: 24 * time.Hour},
-		detail.Hold{Reason: string(receipt.ReasonTransport), Message: "status 503", From: "lookup", Unsent: true, KeyHeader: "Idempotency-Key", ResponseDoc: detail.ResponseDoc{Code: 503}},
+		history.Terms{KeyTTL: 24 * time.Hour},
+		history.Hold{Reason: receipt.ReasonTransport, Message: "status 503", From: "lookup", Unsent: true, KeyHeader: "Idempotency-Key", ResponseDoc: history.ResponseDoc{Code: 503}},
 	}, {
 		"parcel", "label", "shipping", "/labels", func(i int) any { return map[string]any{"parcel": i, "weight": 2.4} },
-		detail.Terms{KeyTTL: time.Hour},
-		detail.Hold{Reason: string(receipt.ReasonAuth), Message: "status 401", Unsent: true, KeyHeader: "Idempotency-Key"},
+		history.Terms{KeyTTL: time.Hour},
+		history.Hold{Reason: receipt.ReasonAuth, Message: "status 401", Unsent: true, KeyHeader: "Idempotency-Key"},
 	}, {
 		"entry", "book", "ledger", "/entries", func(i int) any { return map[string]any{"account": "payouts", "amount": 12 + i} },
-		detail.Terms{KeyTTL: time.Minute},
-		detail.Hold{Reason: string(receipt.ReasonKeyExpired), From: "lookup", Unsent: true, KeyHeader: "Idempotency-Key"},
+		history.Terms{KeyTTL: time.Minute},
+		history.Hold{Reason: receipt.ReasonKeyExpired, Message: "no record", From: "lookup", Unsent: true, KeyHeader: "Idempotency-Key"},
 	},
 }
 
 // Fill appends n jobs, a fifth for each service. Job i is JOB-i, such as invoice-0,
 // notice-1, order-2, parcel-3 and entry-4. Their intents are up to three days old.
 func Fill(ctx context.Context, log store.Store, n int) error {
+	return fill(ctx, log, n, func(i int) kind { return kinds[i%len(kinds)] })
+}
+
+// Outage appends the jobs payout-0 to payout-(n-1), which are held because the bank can't be
+// reached. Their targets are those of 1,000 tenants: bank/tenant-0000, bank/tenant-0001 and so on.
+func Outage(ctx context.Context, log store.Store, n int) error {
+	return fill(ctx, log, n, func(i int) kind {
+		return ofTenant("payout", i, history.Hold{Reason: receipt.ReasonUnreachable, Message: "connection refused", Unsent: true})
+	})
+}
+
+// Pending appends the jobs transfer-0 to transfer-(n-1), whose requests the bank has accepted with
+// the references po_0 and so on. Their targets are as for [Outage].
+func Pending(ctx context.Context, log store.Store, n int) error {
+	return fill(ctx, log, n, func(i int) kind { return ofTenant("transfer", i, history.Hold{}) })
+}
+
+func ofTenant(job string, i int, hold history.Hold) kind {
+	k := kinds[0]
+	k.job, k.target, k.hold = job, fmt.Sprintf("bank/tenant-%04d", i%1000), hold
+	return k
+}
+
+func fill(ctx context.Context, log store.Store, n int, kindOf func(i int) kind) error {
 	const writers = 256 // stores commit together what comes together
 	var next atomic.Int64
 	errs := make(chan error, writers)
@@ -66,7 +89,7 @@ func Fill(ctx context.Context, log store.Store, n int) error {
 	for range writers {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if err := add(ctx, log, i, n); err != nil {
+				if err := add(ctx, log, kindOf(i), i, n); err != nil {
 					errs <- err
 					return
 				}
@@ -78,17 +101,16 @@ func Fill(ctx context.Context, log store.Store, n int) error {
 	return <-errs
 }
 
-func add(ctx context.Context, log store.Store, i, n int) error {
-	k := &kinds[i%len(kinds)]
+func add(ctx context.Context, log store.Store, k kind, i, n int) error {
 	job := fmt.Sprintf("%s-%d", k.job, i)
 	in := intent.POST(k.target, k.path, k.body(i))
 	in.Action = ids.Action(job, k.name)
-	request, err := detail.Request{Intent: in, Terms: k.terms}.Encode()
+	request, err := history.Request{Intent: in, Terms: k.terms}.Encode()
 	if err != nil {
 		return err
 	}
-	claim, _ := detail.Encode(detail.Claim{Worker: "billing-0", Incarnation: "6f2c"})
-	hold, _ := detail.Encode(k.hold)
+	claim, _ := history.Encode(history.Claim{Worker: "billing-0", Incarnation: "6f2c"})
+	hold, _ := history.Encode(k.hold)
 	digest := intent.Digest(in.Payload)
 	events := []store.Event{
 		{Type: store.Started, Detail: claim},
@@ -96,13 +118,23 @@ func add(ctx context.Context, log store.Store, i, n int) error {
 		{Type: store.Started, Detail: claim}, // the process was started anew
 		{Type: store.HoldUnknown, ActionID: in.Action, PayloadDigest: digest, Detail: hold},
 	}
+	switch k.hold.Reason {
+	case "":
+		terms := history.PendingTerms{LimitMS: (7 * 24 * time.Hour).Milliseconds()}
+		events[3].Type, events[3].Detail = store.ActionPending, history.EncodePending(in.Action, digest, &receipt.Receipt{Reference: fmt.Sprint("po_", i)}, terms)
+		fallthrough
+	case receipt.ReasonAuth, receipt.ReasonUnreachable: // the first process has recorded it
+		events = slices.Delete(events, 2, 3)
+	}
 	since := time.Now().Add(-time.Duration(n-i) * (72 * time.Hour / time.Duration(n))).Truncate(time.Millisecond)
 	j := history.Job{}
 	for s := range events {
-		attempt := int32(1 + s/2)
-		e := &events[s]
+		e, attempt := &events[s], j.Attempt
+		if e.Type == store.Started {
+			attempt++
+		}
 		e.JobID, e.Attempt, e.Step, e.EmittedAtMS = job, attempt, int32(s)+1, since.UnixMilli()
-		e.EventID = ids.Event(job, attempt, fmt.Sprintf("00000000-0000-4000-8000-%012x", 2*i+s/2), e.Step)
+		e.EventID = ids.Event(job, attempt, fmt.Sprintf("00000000-0000-4000-8000-%012x", 2*i+int(attempt)), e.Step)
 		if err := j.Apply(&store.Record{CommitMS: since.UnixMilli(), Event: *e}); err != nil {
 			return err
 		}

@@ -112,7 +112,7 @@ func TestDoKilledMidRequest(t *testing.T) {
 			require.Len(t, decisions, 1)
 			require.NoError(t, decisions[0].Err)
 			require.Equal(t, recovery.Retry, decisions[0].Kind)
-			require.Equal(t, 1, decisions[0].Sends)
+			require.True(t, decisions[0].MayHaveArrived)
 			require.Equal(t, 1, w.effects())
 			w.verify()
 		})

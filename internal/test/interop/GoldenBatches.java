@@ -1,6 +1,6 @@
 // Prints golden batches, one "NAME HEX" a line, made by the official client's own classes and without a cluster.
-//   java --add-opens=java.base/java.nio=ALL-UNNAMED -cp 'DIR/*' GoldenBatches.java >../testdata/golden.txt
-// The rows are those of sampleRow in the Go tests; both must change together.
+//   java --add-opens=java.base/java.nio=ALL-UNNAMED -cp 'DIR/*' GoldenBatches.java >../../fluss/record/testdata/golden.txt
+// The rows are those of sampleRows in the Go tests; both must change together.
 
 import java.util.ArrayList;
 import java.util.List;
@@ -13,7 +13,6 @@ import org.apache.fluss.record.DefaultValueRecordBatch;
 import org.apache.fluss.record.KvRecordBatchBuilder;
 import org.apache.fluss.record.LogRecordBatchStatisticsCollector;
 import org.apache.fluss.record.MemoryLogRecordsArrowBuilder;
-import org.apache.fluss.record.MemoryLogRecordsIndexedBuilder;
 import org.apache.fluss.record.bytesview.BytesView;
 import org.apache.fluss.row.BinaryString;
 import org.apache.fluss.row.GenericRow;
@@ -23,9 +22,7 @@ import org.apache.fluss.row.arrow.ArrowWriterPool;
 import org.apache.fluss.row.compacted.CompactedRow;
 import org.apache.fluss.row.encode.CompactedKeyEncoder;
 import org.apache.fluss.row.encode.CompactedRowEncoder;
-import org.apache.fluss.row.encode.IndexedRowEncoder;
 import org.apache.fluss.row.encode.ValueEncoder;
-import org.apache.fluss.row.indexed.IndexedRow;
 import org.apache.fluss.shaded.arrow.org.apache.arrow.memory.RootAllocator;
 import org.apache.fluss.types.DataType;
 import org.apache.fluss.types.DataTypes;
@@ -72,7 +69,6 @@ public class GoldenBatches {
     return out;
   }
 
-
   static void arrow(ArrowWriterPool pool, String name, ArrowCompressionInfo codec, int rows, boolean nulls, boolean appendOnly, boolean statistics)
       throws Exception {
     ArrowWriter writer = pool.getOrCreateWriter(1, SCHEMA, 1 << 20, TYPE, codec);
@@ -92,22 +88,6 @@ public class GoldenBatches {
     return all[i % 4];
   }
 
-  static IndexedRow indexed(InternalRow row) {
-    IndexedRowEncoder e = new IndexedRowEncoder(TYPES);
-    e.startNewRow();
-    for (int i = 0; i < TYPES.length; i++) e.encodeField(i, InternalRow.createFieldGetter(TYPES[i], i).getFieldOrNull(row));
-    return e.finishRow();
-  }
-
-  static void indexed(String name, int rows, boolean nulls) throws Exception {
-    MemoryLogRecordsIndexedBuilder b =
-        MemoryLogRecordsIndexedBuilder.builder(SCHEMA, Integer.MAX_VALUE, new UnmanagedPagedOutputView(1 << 20), true);
-    for (int i = 0; i < rows; i++) b.append(ChangeType.APPEND_ONLY, indexed(row(i, nulls)));
-    b.setWriterState(WRITER, SEQUENCE);
-    b.close();
-    print(name, bytes(b.build()));
-  }
-
   static CompactedRow compacted(InternalRow row) {
     CompactedRowEncoder e = new CompactedRowEncoder(TYPES);
     e.startNewRow();
@@ -116,7 +96,7 @@ public class GoldenBatches {
   }
 
   static byte[] key(int i) {
-    return CompactedKeyEncoder.createKeyEncoder(TYPE, List.of("job_id", "attempt")).encodeKey(row(i, false));
+    return CompactedKeyEncoder.createKeyEncoder(TYPE, List.of("job_id")).encodeKey(row(i, false));
   }
 
   public static void main(String[] args) throws Exception {
@@ -137,10 +117,6 @@ public class GoldenBatches {
       arrow(pool, "arrow-lz4-nulls-64", lz4, 64, true, true, false);
       arrow(pool, "arrow-zstd-1", zstd, 1, false, true, false);
       arrow(pool, "arrow-zstd-nulls-64", zstd, 64, true, true, false);
-    }
-    for (int rows : new int[] {1, 3, 64}) {
-      indexed("indexed-" + rows, rows, false);
-      indexed("indexed-nulls-" + rows, rows, true);
     }
     for (int i = 0; i < 9; i++) {
       CompactedRow r = compacted(row(i, true));

@@ -13,4 +13,4 @@ var pom []byte
 
 // Java are the jars of the Java client. Its POM names a parent that is not published,
 // but the jar holds all that the client needs.
-var Java = javatest.Bundle{Name: "fluss-client", POM: pom, Whole: []string{"org.apache.fluss:fluss-client:1.0.0"}}
+var Java = javatest.Bundle{Name: "fluss-client", POM: pom, Standalone: []string{"org.apache.fluss:fluss-client:1.0.0"}}

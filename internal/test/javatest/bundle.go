@@ -24,9 +24,9 @@ type Bundle struct {
 	// Properties are further definitions for Maven, each of the form name=value, that
 	// the POM uses as ${name}. They are part of the bundle's identity.
 	Properties []string
-	// Whole names more jars, each as group:artifact:version. Maven takes them as they are
+	// Standalone names more jars, each as group:artifact:version. Maven takes them as they are
 	// and does not read their POMs, which may be broken.
-	Whole []string
+	Standalone []string
 }
 
 // ErrNotFetched reports that a bundle's jars are not in the cache.
@@ -116,7 +116,7 @@ func (b Bundle) Fetch(ctx context.Context) (string, error) {
 		return "", err
 	}
 	goals := [][]string{{"dependency:copy-dependencies", "-DincludeScope=runtime"}}
-	for i, jar := range b.Whole { // a run of Maven takes one
+	for i, jar := range b.Standalone { // a run of Maven takes one
 		if i > 0 {
 			goals = append(goals, nil)
 		}
@@ -151,7 +151,7 @@ func (b Bundle) dir() (string, error) {
 	h := sha256.New()
 	h.Write(b.POM)
 	h.Write([]byte("\x00" + strings.Join(b.Properties, "\x00")))
-	for _, jar := range b.Whole {
+	for _, jar := range b.Standalone {
 		h.Write([]byte("\x00\x00" + jar))
 	}
 	return filepath.Join(cache, "intentlog", b.Name+"-"+hex.EncodeToString(h.Sum(nil)[:8])), nil

@@ -170,7 +170,7 @@ func TestBundle(t *testing.T) {
 		for _, other := range []Bundle{
 			{Name: b.Name, POM: []byte("<project />"), Properties: b.Properties},
 			{Name: b.Name, POM: b.POM, Properties: []string{"version=2"}},
-			{Name: b.Name, POM: b.POM, Properties: b.Properties, Whole: []string{"a:b:1"}},
+			{Name: b.Name, POM: b.POM, Properties: b.Properties, Standalone: []string{"a:b:1"}},
 		} {
 			d, err := other.dir()
 			require.NoError(t, err)

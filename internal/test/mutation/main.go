@@ -1,8 +1,9 @@
 // Command mutation shows that the tests can fail. It applies known bugs to the library,
 // one at a time, and runs the test that must catch each.
 //
-//	go run ./internal/test/mutation             # all, about two minutes
+//	go run ./internal/test/mutation             # all, about five minutes
 //	go run ./internal/test/mutation -run 404    # those whose description matches
+//	go run ./internal/test/mutation -v          # also how each test fails
 //
 // The mutations are in testdata. They reach the compiler as an overlay, so the sources
 // don't change, and an environment variable activates one of them. A mutation is caught
@@ -40,6 +41,7 @@ func main() {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("mutation", flag.ContinueOnError)
 	only := flags.String("run", "", "only the mutations whose description matches this `pattern`")
+	verbose := flags.Bool("v", false, "print how each test fails")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -68,7 +70,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	caught, all := 0, 0
 	for _, p := range mutations {
 		start := time.Now()
-		err := b.check(ctx, &p)
+		failure, err := b.check(ctx, &p)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -85,6 +87,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		fmt.Fprintf(out, "%-7s %4.1f s  %s (%s %s)\n", word, time.Since(start).Seconds(), p.what, p.pkg, p.test)
 		if err != nil {
 			fmt.Fprintf(out, "        %v\n", err)
+		} else if *verbose {
+			fmt.Fprintln(out, failure)
 		}
 	}
 	fmt.Fprintf(out, "%d of %d caught\n", caught, all)
@@ -139,35 +143,37 @@ func (b *runner) build(ctx context.Context, pkg string) error {
 	return nil
 }
 
-// check returns nil if the mutation is caught.
-func (b *runner) check(ctx context.Context, p *mutation) error {
+// check returns the output of the failed test if the mutation is caught, and otherwise an error.
+func (b *runner) check(ctx context.Context, p *mutation) (failure string, _ error) {
 	if err := b.build(ctx, p.pkg); err != nil {
-		return err
+		return "", err
 	}
 	if name := p.pkg + " " + p.test; !b.clean[name] {
 		switch text, err := b.test(ctx, p, ""); {
 		case err != nil:
-			return fmt.Errorf("the test fails without the mutation: %w\n%s", err, tail(text))
+			return "", fmt.Errorf("the test fails without the mutation: %w\n%s", err, tail(text))
 		case strings.Contains("\n"+text, "\n--- SKIP: "):
-			return errSkips
+			return "", errSkips
 		case !strings.Contains(text, "--- PASS: "):
-			return errors.New("there is no such test")
+			return "", errors.New("there is no such test")
 		}
 		b.clean[name] = true
 	}
 	text, err := b.test(ctx, p, p.what, p.flags...)
 	switch {
 	case err == nil:
-		return errors.New("the test passes with the mutation")
+		return "", errors.New("the test passes with the mutation")
+	case strings.Contains(text, "panic: test timed out"): // a busy machine would catch every mutation
+		return "", errors.New("the test timed out, which proves nothing")
 	case !strings.Contains(text, "--- FAIL: ") && !strings.Contains(text, "panic: "):
-		return fmt.Errorf("the test did not run, which proves nothing: %w\n%s", err, tail(text))
+		return "", fmt.Errorf("the test did not run, which proves nothing: %w\n%s", err, tail(text))
 	}
-	return nil
+	return text, nil
 }
 
 // test runs the test of p with the mutation that has the given description, or with none.
 func (b *runner) test(ctx context.Context, p *mutation, what string, args ...string) (string, error) {
-	args = append([]string{"-test.failfast", "-test.timeout=60s", "-test.v", "-test.run=" + p.test}, args...)
+	args = append([]string{"-test.failfast", "-test.timeout=3m", "-test.v", "-test.run=" + p.test}, args...)
 	cmd := exec.CommandContext(ctx, b.built[p.pkg], args...)
 	cmd.Dir = filepath.Join(b.root, p.pkg)
 	cmd.Env = append(cmd.Environ(), variable+"="+what, testenv.Variable+"="+os.Getenv(testenv.Variable)+","+string(testenv.Time))

@@ -1,3 +1,3 @@
-// Package repocheck tests the repository itself: that packages are documented and imported
-// in order, that documents are true, and that users can get the module. It has tests only.
+// Package repocheck tests what no linter does: that the documents agree with the code, that users
+// can get the module and copy its examples, and that no exported type prints a payload.
 package repocheck

@@ -3,7 +3,6 @@ package repocheck
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,6 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 )
+
+// root is the repository's folder, seen from this package.
+const root = "../../.."
 
 // files returns the repository's files with the given suffixes.
 func files(t *testing.T, endings ...string) (names []string) {
@@ -119,37 +121,69 @@ func squeeze(text string) string {
 	return b.String()
 }
 
-// unwelcome are words about how or where the work was done, and claims that are false.
-var unwelcome = []string{
-	"TO" + "DO", "FIX" + "ME", "XX" + "X:", "/ro" + "ot/", "/wo" + "rk/", "../sha" + "red", "DESIGN" + ".md", "FAULTS" + ".md",
-	"exactly-" + "once", "proxy.gol" + "ang.org", "repo.mav" + "en", "repo1.mav" + "en", "py" + "pi.org",
-}
+var testName = regexp.MustCompile("`((?:Test|Fuzz)[A-Z][A-Za-z0-9_]+)`")
 
-func TestUnwelcomeWords(t *testing.T) {
-	for _, name := range files(t, ".go", ".md", ".txt", ".java", ".xml", ".sql", ".yml", "run") {
+// Every test that a document names exists.
+func TestDocsTestNames(t *testing.T) {
+	var sources strings.Builder
+	for _, name := range files(t, "_test.go") {
 		text, err := os.ReadFile(name)
 		require.NoError(t, err)
-		for _, word := range unwelcome {
-			if strings.Contains(string(text), word) {
-				t.Errorf("%s: %q does not belong here", name, word)
+		sources.Write(text)
+	}
+	all := sources.String()
+	for _, name := range files(t, ".md") {
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		for _, m := range testName.FindAllStringSubmatch(string(text), -1) {
+			if !strings.Contains(all, "func "+m[1]+"(") {
+				t.Errorf("%s: no test is called %s", name, m[1])
 			}
 		}
 	}
 }
 
-func TestNoBuildArtifacts(t *testing.T) {
-	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
-		t.Skip("not a git checkout")
-	}
-	cmd := exec.Command("git", "ls-files")
-	cmd.Dir = root
-	out, err := cmd.Output()
+var reason = regexp.MustCompile(`Reason = "([a-z_]+)"`)
+
+// docs/operations.md has a row for every reason of a hold.
+func TestDocsReasons(t *testing.T) {
+	source, err := os.ReadFile(filepath.Join(root, "receipt", "reason.go"))
 	require.NoError(t, err)
-	for line := range strings.Lines(string(out)) {
-		name := strings.TrimSpace(line)
-		for _, ending := range []string{".jar", ".class", ".db", ".test", ".exe", ".out", ".pyc"} {
-			if strings.HasSuffix(name, ending) {
-				t.Errorf("%s is committed", name)
+	page, err := os.ReadFile(filepath.Join(root, "docs", "operations.md"))
+	require.NoError(t, err)
+	reasons := reason.FindAllStringSubmatch(string(source), -1)
+	require.NotEmpty(t, reasons)
+	for _, m := range reasons {
+		require.Contains(t, string(page), "\n| `"+m[1]+"` |")
+	}
+}
+
+var apiName = regexp.MustCompile(`\b(?:Worker|Job|Options|Target|Contract|HTTP|intentlog|intent|receipt|pgstore|sqlitestore|flussstore)\.([A-Z]\w+)`)
+
+// Every name of the API that a document or llms.txt uses is declared in a public package.
+func TestDocsAPINames(t *testing.T) {
+	var sources strings.Builder
+	for _, name := range files(t, ".go") {
+		if strings.HasSuffix(name, "_test.go") || strings.Contains(filepath.ToSlash(name), "/internal/") {
+			continue
+		}
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		sources.Write(text)
+	}
+	declared := map[string]bool{}
+	declaration := regexp.MustCompile(`(?m)^(?:\t|type |var |const |func (?:\(.*?\) )?)([A-Z]\w*(?:, \w+)*)`)
+	for _, m := range declaration.FindAllStringSubmatch(sources.String(), -1) {
+		for name := range strings.SplitSeq(m[1], ", ") {
+			declared[name] = true
+		}
+	}
+	for _, name := range append(files(t, ".md"), filepath.Join(root, "llms.txt")) {
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		for _, m := range apiName.FindAllStringSubmatch(string(text), -1) {
+			if !declared[m[1]] {
+				t.Errorf("%s: %s is not declared", name, m[0])
 			}
 		}
 	}

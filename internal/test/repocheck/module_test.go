@@ -15,7 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-const version = "v0.0.1"
+const module, version = "github.com/intentlog/intentlog", "v0.0.1"
 
 // userEnv returns an environment in which the go command gets this checkout as a
 // module, from a local file proxy. Other modules come from the module cache.
@@ -63,10 +63,10 @@ func main() {
 
 // internalExamples are the examples that start servers and processes of this repository. Every
 // other one is there to be copied.
-var internalExamples = []string{"crash", "flink"}
+var internalExamples = []string{"crash", "flink", "flusscluster"}
 
 // An empty module can import the library and build copies of the examples. Examples
-// that are modules of their own are built by .ci/run.
+// that are modules of their own are built by make test.
 func TestGoGet(t *testing.T) {
 	testenv.Long(t)
 	env := userEnv(t)
@@ -176,4 +176,20 @@ func run(t *testing.T, dir string, env []string, name string, args ...string) st
 	out, err := cmd.Output()
 	require.NoError(t, err, "%s %s: %s", name, strings.Join(args, " "), errs.String())
 	return string(out)
+}
+
+// A replace directive would break go run MODULE/...@latest.
+func TestModuleFiles(t *testing.T) {
+	for _, name := range files(t, "go.mod") {
+		sources, err := filepath.Glob(filepath.Join(filepath.Dir(name), "*.go"))
+		require.NoError(t, err)
+		testsOnly := !slices.ContainsFunc(sources, func(name string) bool { return !strings.HasSuffix(name, "_test.go") })
+		if testsOnly || strings.Contains(filepath.ToSlash(name), "/internal/") {
+			continue // users cannot import it
+		}
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		require.NotContains(t, string(text), "replace", "%s: put it into a go.work beside the module", name)
+		require.NotContains(t, string(text), "toolchain", name)
+	}
 }

@@ -32,9 +32,11 @@ func TestPayloadsRedacted(t *testing.T) {
 		reflect.TypeFor[intent.Intent](),
 		reflect.TypeFor[receipt.Receipt](), reflect.TypeFor[receipt.Response](), reflect.TypeFor[receipt.Request](),
 		reflect.TypeFor[receipt.Contract](), reflect.TypeFor[receipt.HTTP](), reflect.TypeFor[receipt.Lookup](), reflect.TypeFor[receipt.Reason](),
+		reflect.TypeFor[receipt.Endpoint](), reflect.TypeFor[receipt.ResponseError](),
 		reflect.TypeFor[store.Event](), reflect.TypeFor[store.Record](), reflect.TypeFor[store.History](), reflect.TypeFor[store.Head](),
 		reflect.TypeFor[store.Index](), reflect.TypeFor[store.Entry](), reflect.TypeFor[store.State](), reflect.TypeFor[store.Filter](),
 		reflect.TypeFor[store.Group](), reflect.TypeFor[store.Incarnation](),
+		reflect.TypeFor[store.Outcome](), reflect.TypeFor[store.OutcomeState](), reflect.TypeFor[store.Owed](),
 	} {
 		v := reflect.New(typ).Elem()
 		fill(v, payload)
@@ -54,13 +56,9 @@ func TestPayloadsRedacted(t *testing.T) {
 				}
 				var out bytes.Buffer
 				slog.New(slog.NewTextHandler(&out, nil)).Info("m", "v", v)
-				if how == "itself" || !slices.Contains(keptByJSON, name) {
-					slog.New(slog.NewJSONHandler(&out, nil)).Info("m", "v", v)
-				}
-				if !slices.Contains(keptByJSON, name) {
-					text, _ := json.Marshal(v) // a type with functions has no JSON
-					out.Write(text)
-				}
+				slog.New(slog.NewJSONHandler(&out, nil)).Info("m", "v", v)
+				text, _ := json.Marshal(v) // a type with functions has no JSON
+				out.Write(text)
 				require.NotContains(t, out.String(), payload, how)
 				// JSON has bytes in base64.
 				require.NotContains(t, out.String(), "NDExMS0xMTEx", how)
@@ -68,10 +66,6 @@ func TestPayloadsRedacted(t *testing.T) {
 		})
 	}
 }
-
-// keptByJSON are types that programs store as JSON. So a JSON log shows them inside of other
-// values.
-var keptByJSON = []string{"receipt.Receipt", "receipt.Response"}
 
 // fill puts the payload wherever a value has room for one.
 func fill(v reflect.Value, payload string) {

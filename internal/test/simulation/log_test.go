@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/detail"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -74,8 +74,8 @@ func (l *log) append(job string, after store.Head, events []store.Event, x store
 		return now, err
 	}
 	for i := range events {
-		var r detail.Resolution
-		if events[i].Type == store.HoldResolved && json.Unmarshal([]byte(events[i].Detail), &r) == nil && r.Decision == detail.Retry && r.By != detail.ByLookup {
+		var r history.Resolution
+		if events[i].Type == store.HoldResolved && json.Unmarshal([]byte(events[i].Detail), &r) == nil && r.Decision == history.Retry && r.By != history.ByLookup {
 			l.allowed[events[i].ActionID]++
 		}
 	}
@@ -113,7 +113,7 @@ type handle struct {
 	dies  bool          // the process crashes at a random step
 	mu    sync.Mutex
 	dead  bool
-	looks map[string]jobView
+	views map[string]jobView
 }
 
 // jobView is a process's latest complete view of a job.
@@ -124,7 +124,7 @@ type jobView struct {
 }
 
 func newHandle(l *log, over chan struct{}, dies bool) *handle {
-	return &handle{Store: l.truth.Reopen(), log: l, over: over, dies: dies, looks: map[string]jobView{}}
+	return &handle{Store: l.truth.Reopen(), log: l, over: over, dies: dies, views: map[string]jobView{}}
 }
 
 // step may freeze the process, for a while or forever.
@@ -141,14 +141,14 @@ func (h *handle) step() error {
 	return nil
 }
 
-func (h *handle) saw(job string, head store.Head, whole bool) {
+func (h *handle) saw(job string, head store.Head, complete bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	l := h.looks[job]
-	if l.shown = max(l.shown, head.Events); whole {
+	l := h.views[job]
+	if l.shown = max(l.shown, head.Events); complete {
 		l.head, l.at = head, time.Now()
 	}
-	h.looks[job] = l
+	h.views[job] = l
 }
 
 func (h *handle) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (now time.Time, err error) {
@@ -181,6 +181,13 @@ func (h *handle) Append(ctx context.Context, job string, after store.Head, event
 	return now, err
 }
 
+func (h *handle) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	if err := h.step(); err != nil {
+		return err
+	}
+	return errors.Join(h.Store.Scan(ctx, all, fn), h.step())
+}
+
 func (h *handle) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	if err := h.step(); err != nil {
 		return nil, err
@@ -208,7 +215,7 @@ func (h *handle) View(ctx context.Context, job string) (store.History, error) {
 	return h.read(ctx, job, false)
 }
 
-func (h *handle) read(ctx context.Context, job string, whole bool) (got store.History, err error) {
+func (h *handle) read(ctx context.Context, job string, complete bool) (got store.History, err error) {
 	if err := h.step(); err != nil {
 		return got, err
 	}
@@ -220,9 +227,9 @@ func (h *handle) read(ctx context.Context, job string, whole bool) (got store.Hi
 		return got, err
 	}
 	h.mu.Lock()
-	shown := h.looks[job].shown
+	shown := h.views[job].shown
 	h.mu.Unlock()
-	if !whole && got.Events > shown && h.log.chance(2) {
+	if !complete && got.Events > shown && h.log.chance(2) {
 		got.Events = shown + int32(h.log.intN(int(got.Events-shown)))
 		if got.Records, got.Last = got.Records[:got.Events], ""; got.Events > 0 {
 			got.Last = got.Records[got.Events-1].EventID
@@ -231,7 +238,7 @@ func (h *handle) read(ctx context.Context, job string, whole bool) (got store.Hi
 	if err := h.step(); err != nil {
 		return got, err
 	}
-	h.saw(job, got.Head, whole)
+	h.saw(job, got.Head, complete)
 	return got, nil
 }
 

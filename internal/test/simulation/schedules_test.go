@@ -2,32 +2,35 @@ package simulation
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// These tests cover schedules that the random runs rarely reach. The service has
-// neither keys nor a lookup.
+// These tests cover schedules that the random runs rarely reach.
 
 // worker returns an engine that considers all other workers expired.
-func worker(log store.Store, name string, find func(), send func() decide.Response) *engine.Engine {
-	svc := &remote.Service{Send: func(context.Context, receipt.Request) decide.Response { return send() }}
-	return engine.New(log, engine.Options{Worker: name, Incarnation: name, Services: func(context.Context, string) (*remote.Service, error) {
+func worker(log store.Store, name string, contract receipt.Contract, find func(), send func() (*receipt.Receipt, error)) *engine.Engine {
+	svc := &engine.Service{
+		Contract: contract, SendTimeout: time.Hour, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return send() },
+	}
+	return engine.New(log, engine.Options{Worker: name, Incarnation: name, Alone: true, Services: func(context.Context, string) (*engine.Service, error) {
 		find()
 		return svc, nil
 	}})
 }
+
+var charge = engine.Request{Name: "charge", Request: history.Request{Intent: intent.POST("bank", "/charges", nil)}}
 
 func nothing() {}
 
@@ -36,56 +39,73 @@ func nothing() {}
 func TestJobDeletedDuringPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, effects := memstore.New(), 0
-		send := func() decide.Response {
+		send := func() (*receipt.Receipt, error) {
 			effects++
-			return decide.Response{Result: decide.Accepted, Receipt: &receipt.Receipt{Reference: "charge-1"}}
+			return &receipt.Receipt{Reference: "charge-1"}, nil
 		}
-		quick := worker(log, "quick", nothing, send)
-		slow := worker(log, "slow", func() {
+		quick := worker(log, "quick", receipt.Contract{}, nothing, send)
+		slow := worker(log, "slow", receipt.Contract{}, func() {
 			time.Sleep(time.Second)
-			_, err := quick.Do(t.Context(), "order-1", request("charge"))
+			_, err := quick.Do(t.Context(), "order-1", charge)
 			require.NoError(t, err)
 			time.Sleep(2 * store.Landing)
 			require.NoError(t, quick.Delete(t.Context(), "order-1"))
 		}, send)
-		_, err := slow.Do(t.Context(), "order-1", request("charge"))
+		_, err := slow.Do(t.Context(), "order-1", charge)
 		require.ErrorIs(t, err, engine.ErrJobDeleted)
 		require.Equal(t, 1, effects)
 	})
 }
 
-// A call records that it sent nothing, and that append is in doubt. The call continues,
-// sends the request and crashes. Then the append is stored.
+// A call records that it sent nothing, and that append is in doubt. The call continues, sends the
+// request and crashes. Then the append is stored. The lookup lags, so only the log can keep the next
+// worker from sending.
 func TestLateUnsentAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		late, effects, sends, over := false, 0, 0, make(chan struct{})
+		var lookupFails, late bool
+		effects, over := 0, make(chan struct{})
 		defer close(over)
-		log := memstore.NewWith(&memstore.Options{Fault: func(_, _ string, events []store.Event) (before, after error) {
-			if late || len(events) == 0 || events[0].Type != store.HoldUnknown {
-				return nil, nil
+		log := memstore.NewWith(&memstore.Options{Fault: func(op, _ string, events []store.Event) (before, after error) {
+			switch {
+			case late || op != "Append":
+			case len(events) == 0: // the check before the retry: the call must ask the service again
+				lookupFails = true
+				return errReset, nil
+			case lookupFails && strings.Contains(events[len(events)-1].Detail, `"unsent":true`):
+				late, lookupFails = true, false
+				return memstore.Late(5 * time.Second), nil
 			}
-			late = true
-			return memstore.Late(5 * time.Second), nil
+			return nil, nil
 		}})
-		first := worker(log, "first", nothing, func() decide.Response {
-			if sends++; sends == 1 {
-				return decide.Response{Result: decide.Unsent, Reason: receipt.ReasonUnreachable, After: time.Hour}
+		contract := receipt.Contract{SettlesWithin: time.Hour, Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			if lookupFails {
+				return nil, errReset
+			}
+			return nil, receipt.ErrAbsent
+		}}
+		failures := []error{errReset, receipt.ErrUnprocessed}
+		first := worker(log, "first", contract, nothing, func() (_ *receipt.Receipt, err error) {
+			if len(failures) > 0 {
+				err, failures = failures[0], failures[1:]
+				return nil, err
 			}
 			effects++
 			<-over
-			return decide.Response{}
+			return nil, errReset
 		})
-		go first.Do(t.Context(), "order-1", request("charge"))
+		_, _ = first.Do(t.Context(), "order-1", charge)
+		time.Sleep(2 * time.Hour)
+		go first.Do(t.Context(), "order-1", charge)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		second := worker(log, "second", nothing, func() decide.Response {
+		require.True(t, late)
+		second := worker(log, "second", contract, nothing, func() (*receipt.Receipt, error) {
 			effects++
-			return decide.Response{Result: decide.Accepted, Receipt: &receipt.Receipt{Reference: "charge-2"}}
+			return &receipt.Receipt{Reference: "charge-2"}, nil
 		})
-		out, err := second.Do(t.Context(), "order-1", request("charge"))
+		out, err := second.Do(t.Context(), "order-1", charge)
 		require.NoError(t, err)
-		require.Equal(t, history.Held, out.Action.Status)
-		require.Equal(t, 2, sends)
 		require.Equal(t, 1, effects)
+		require.Equal(t, history.Held, out.Status)
 	})
 }

@@ -4,29 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/detail"
-	"github.com/intentlog/intentlog/internal/remote"
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// contract is a contract that the service honors.
-type contract struct {
+// promises is what a simulated service promises, and keeps.
+type promises struct {
 	name       string
 	keyTTL     time.Duration
 	replays    bool
 	repeatable bool
 	lookup     bool
 	settles    time.Duration
-	inDoubt    remote.InDoubt
+	inDoubt    intentlog.InDoubt
 }
 
-// contracts has one contract for each reason to retry.
-var contracts = []contract{
+// allPromises has one service for each reason to retry.
+var allPromises = []promises{
 	{name: "nothing"},
 	{name: "lookup", lookup: true},
 	{name: "keys", keyTTL: receipt.Forever},
@@ -35,135 +37,190 @@ var contracts = []contract{
 	{name: "keys_and_lookup", keyTTL: 10 * time.Minute, lookup: true},
 	{name: "settles", lookup: true, settles: 20 * time.Second},
 	{name: "repeatable", repeatable: true},
-	{name: "at_least_once", inDoubt: remote.AtLeastOnce},
-	{name: "at_most_once", inDoubt: remote.AtMostOnce},
+	{name: "at_least_once", inDoubt: intentlog.AtLeastOnce},
+	{name: "at_least_once_and_lookup", inDoubt: intentlog.AtLeastOnce, lookup: true},
+	{name: "at_most_once", inDoubt: intentlog.AtMostOnce},
 }
 
-// autoResolves reports whether every action eventually ends without an operator. The
-// refusal of a retry proves nothing about the first request, unless the service replays
-// responses.
-func (c contract) autoResolves() bool {
-	return c.replays || c.settles > 0 || c.inDoubt != remote.AskPerson
+// needsPerson reports whether a hold may remain after the faults have ended.
+func (p promises) needsPerson(reason receipt.Reason) bool {
+	if slices.Contains([]receipt.Reason{receipt.ReasonExpired, receipt.ReasonRetryRejected, receipt.ReasonOverdue}, reason) {
+		return true
+	}
+	return p.keyTTL != receipt.Forever && !p.repeatable && p.settles == 0 && p.inDoubt == 0
 }
 
-// service is the simulated service. Its ledger counts the effects.
+const bankURL = "https://bank.example"
+
+// contract returns the contract that declares the promises.
+func (p promises) contract() receipt.Contract {
+	c := receipt.Contract{
+		KeyTTL: p.keyTTL, Replays: p.replays, Repeatable: p.repeatable, SettlesWithin: p.settles,
+		Reference: "id", PendingLimit: 3 * time.Minute,
+		ParseObject: receipt.ByField("state", map[string]error{"paid": nil, "processing": receipt.ErrPending, "failed": receipt.ErrRejected}),
+		HTTP: receipt.HTTP{
+			Base: bankURL, FinalStatuses: []int{400, 402, 404},
+			FromService: func(resp receipt.Response) bool { return resp.Header.Get("Content-Type") == "application/json" },
+			Stored:      func(resp receipt.Response) bool { return resp.Code != 400 },
+		},
+	}
+	if p.lookup {
+		c.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			resp, err := r.Get(ctx, "/payouts?key="+r.Key)
+			if resp.Code == http.StatusNotFound {
+				return nil, receipt.ErrAbsent
+			}
+			return &receipt.Receipt{Response: resp}, err
+		}
+	}
+	return c
+}
+
+// service is the simulated bank, with a gateway and a network in front of it.
 type service struct {
-	contract
+	promises
 	*rng
+	webhook func(key string, p *payout) // called in a goroutine of its own when a payout is made, and when it ends
 
 	mu     sync.Mutex
-	ledger map[string]*entry // by key
+	ledger map[string][]*payout // by key, in order
 }
 
-type entry struct {
-	effects int
-	since   time.Time // when the service first saw the key
-	refused bool      // permanently
+// payout is an object of the service. Its fate is sealed when it is made.
+type payout struct {
+	id         string
+	made, ends time.Time
+	fails      bool
+	first      string // the body of the first response
+	status     int
 }
 
-func (s *service) entry(key string) *entry {
-	if s.ledger[key] == nil {
-		s.ledger[key] = &entry{}
+func (p *payout) state() string {
+	switch {
+	case time.Now().Before(p.ends):
+		return "processing"
+	case p.fails:
+		return "failed"
 	}
-	return s.ledger[key]
+	return "paid"
 }
 
-func (s *service) effects(key string) int {
+func (p *payout) json() string { return fmt.Sprintf(`{"id":%q,"state":%q}`, p.id, p.state()) }
+
+// payouts returns the payouts with a key.
+func (s *service) payouts(key string) []*payout {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.entry(key).effects
+	return slices.Clone(s.ledger[key])
 }
 
-// allEffects returns the number of effects by key.
-func (s *service) allEffects() map[string]int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := map[string]int{}
-	for key, e := range s.ledger {
-		all[key] = e.effects
+// effects returns how many payouts with a key are paid, and how many are or will be.
+func (s *service) effects(key string) (now, ever int) {
+	for _, p := range s.payouts(key) {
+		if p.state() == "paid" {
+			now++
+		}
+		if !p.fails {
+			ever++
+		}
 	}
-	return all
+	return now, ever
+}
+
+func respond(status int, contentType, body string, header ...string) *http.Response {
+	h := http.Header{"Content-Type": {contentType}}
+	if len(header) > 0 {
+		h.Set(header[0], header[1])
+	}
+	return &http.Response{StatusCode: status, ProtoMajor: 2, Header: h, Body: io.NopCloser(strings.NewReader(body))}
 }
 
 // arrive handles a request that has reached the service.
-func (s *service) arrive(key string) decide.Response {
-	refuse := s.chance(8)
+func (s *service) arrive(key string) *http.Response {
+	if s.chance(15) { // before it looks at the key, so this is not stored
+		return respond(400, "application/json", `{"message":"the account is being migrated"}`)
+	}
+	p := &payout{made: time.Now(), ends: time.Now(), fails: s.chance(6), status: 201}
+	if s.chance(3) {
+		p.ends = p.made.Add(s.upTo(4 * time.Minute))
+	} else if p.fails && s.chance(2) {
+		p.status = 402
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.entry(key)
-	kept := s.keyTTL > 0 && !e.since.IsZero() && time.Since(e.since) < s.keyTTL
-	switch {
-	case e.refused, refuse && !(kept && s.replays):
-		// With a lookup or replays, a refusal is permanent.
-		e.refused = e.effects == 0 && (s.lookup || s.replays)
-		return decide.Response{Result: decide.Refused, Reason: receipt.ReasonUnclearRefusal, Err: errors.New("card declined")}
-	case e.effects == 0 || !kept && !s.repeatable:
-		e.effects++
-		e.since = time.Now()
+	if all := s.ledger[key]; len(all) > 0 {
+		last := all[len(all)-1]
+		switch known := time.Since(last.made) < s.keyTTL; {
+		case known && s.replays:
+			return respond(last.status, "application/json", last.first)
+		case known, s.repeatable && last.state() != "failed":
+			return respond(200, "application/json", last.json())
+		}
 	}
-	return decide.Response{Result: decide.Accepted, Receipt: &receipt.Receipt{Reference: fmt.Sprint("charge-", e.effects)}}
+	p.id = fmt.Sprint("po_", len(s.ledger[key])+1)
+	p.first, s.ledger[key] = p.json(), append(s.ledger[key], p)
+	go func() {
+		s.webhook(key, p)
+		time.Sleep(time.Until(p.ends))
+		s.webhook(key, p)
+	}()
+	return respond(p.status, "application/json", p.first)
 }
 
-// send sends one request over a faulty network.
-func (s *service) send(_ context.Context, r receipt.Request) decide.Response {
-	lost := decide.Response{Reason: receipt.ReasonTransport, Err: errors.New("connection reset")}
+// find answers a lookup with the best payout that has the key.
+func (s *service) find(key string) *http.Response {
+	for _, state := range []string{"paid", "processing", "failed"} {
+		for _, p := range s.payouts(key) {
+			if p.state() == state {
+				return respond(200, "application/json", p.json())
+			}
+		}
+	}
+	return respond(404, "application/json", "{}")
+}
+
+// gateway returns a response that the service did not write.
+func (s *service) gateway() *http.Response {
+	status := []int{200, 400, 404, 502, 503}[s.intN(5)]
+	return respond(status, "text/html", "<html>", "Retry-After", fmt.Sprint(s.intN(2)))
+}
+
+var errReset = errors.New("connection reset")
+
+// RoundTrip sends one request over the faulty network.
+func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
+	key := r.Header.Get("Idempotency-Key")
+	handle := func() *http.Response { return s.arrive(key) }
+	if r.Method == http.MethodGet {
+		handle = func() *http.Response { return s.find(r.URL.Query().Get("key")) }
+	}
+	s.pause(time.Second)
+	switch trace := httptrace.ContextClientTrace(r.Context()); {
+	case trace != nil && s.chance(8):
+		trace.GetConn("bank.example:443") // and no connection follows
+		return nil, errors.New("connection refused")
+	case s.chance(12):
+		return respond(429, "text/html", "", "Retry-After", fmt.Sprint(s.intN(30))), nil
+	case s.chance(20):
+		return respond(401, "text/html", ""), nil
+	case s.chance(12):
+		return nil, errReset
+	case s.chance(12):
+		return s.gateway(), nil
+	case s.chance(10): // it arrives late
+		time.AfterFunc(s.upTo(10*time.Second), func() { handle() })
+		if s.chance(2) {
+			return s.gateway(), nil
+		}
+		return nil, errReset
+	}
+	resp := handle()
 	s.pause(time.Second)
 	switch {
 	case s.chance(8):
-		return decide.Response{Result: decide.Unsent, Reason: receipt.ReasonUnreachable, Err: errors.New("connection refused")}
-	case s.chance(12):
-		return decide.Response{Result: decide.Unprocessed, Reason: receipt.ReasonThrottled, After: s.upTo(5 * time.Second)}
-	case s.chance(10):
-		return lost
-	case s.chance(10): // it arrives late
-		late := s.upTo(10 * time.Second)
-		go func() {
-			time.Sleep(late)
-			s.arrive(r.Key)
-		}()
-		if s.chance(2) {
-			return decide.Response{Result: decide.InFlight, Reason: receipt.ReasonInFlight}
-		}
-		return lost
+		return nil, errReset
+	case s.chance(8):
+		return s.gateway(), nil
 	}
-	got := s.arrive(r.Key)
-	s.pause(time.Second)
-	if s.chance(5) {
-		return lost
-	}
-	return got
-}
-
-func (s *service) find(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
-	s.pause(time.Second)
-	if s.chance(8) {
-		return nil, errors.New("status 503")
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch e := s.entry(r.Key); {
-	case e.effects > 0:
-		return &receipt.Receipt{Reference: "charge-1"}, nil
-	case e.refused:
-		return nil, receipt.ErrRejected
-	}
-	return nil, receipt.ErrAbsent
-}
-
-// target returns the service's configuration for the engine.
-func (s *service) target(depart func(receipt.Request)) *remote.Service {
-	svc := &remote.Service{
-		Terms: detail.Terms{KeyTTL: s.keyTTL, Replays: s.replays, Settles: s.settles}, InDoubt: s.inDoubt,
-		Send: func(ctx context.Context, r receipt.Request) decide.Response {
-			depart(r)
-			return s.send(ctx, r)
-		},
-	}
-	if s.lookup {
-		svc.Lookup = s.find
-	}
-	if s.repeatable {
-		svc.Repeatable = func(intent.Intent) bool { return true }
-	}
-	return svc
+	return resp, nil
 }

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"runtime/debug"
@@ -9,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/stretchr/testify/require"
 )
 
 func TestMain(m *testing.M) {
@@ -19,30 +18,27 @@ func TestMain(m *testing.M) {
 
 var runs = flag.Int("runs", 60, "number of runs for each contract, of which a quick run makes a fifth")
 
-// TestEngine simulates each contract against the engine (guarantees 4, 6 and 9).
-func TestEngine(t *testing.T) {
-	simulate(t, testenv.Sample(t, *runs), func(w *world) {
-		w.run(func(i int) func(job string) { return w.process(fmt.Sprint("worker-", i%3), w.intN(3) == 0).call })
-		w.recoverAll()
-	})
-}
-
 func simulate(t *testing.T, runs int, run func(*world)) {
-	for _, c := range contracts {
-		t.Run(c.name, func(t *testing.T) {
+	for _, p := range allPromises {
+		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
-			sends, windows := 0, 0
+			seen := map[string]int{}
 			for seed := range uint64(runs) {
 				synctest.Test(t, func(t *testing.T) {
-					w := newWorld(t, c, seed)
+					w := newWorld(t, p, seed)
 					defer w.end()
 					run(w)
 					w.verify()
-					s, n := w.counts()
-					sends, windows = sends+s, windows+n
+					w.mu.Lock()
+					defer w.mu.Unlock()
+					for what, n := range w.seen {
+						seen[what] += n
+					}
 				})
 			}
-			t.Logf("%d requests, %d actions with one in the open window", sends, windows)
+			t.Log(seen)
+			require.Positive(t, seen[done])
+			require.Positive(t, seen[noEffect])
 		})
 	}
 }
@@ -67,27 +63,4 @@ func (w *world) run(process func(i int) (call func(job string))) {
 	time.Sleep(runTime)
 	w.stopFaults()
 	time.Sleep(10 * time.Minute)
-}
-
-// call makes one random call.
-func (p *process) call(job string) {
-	ctx, leave := context.WithTimeout(p.Context(), p.upTo(time.Minute))
-	defer leave()
-	if p.isDeleted(job) {
-		return
-	}
-	switch p.intN(10) {
-	case 0:
-		p.deleteJob(job)
-	case 1, 2:
-		_ = p.decide(job)
-	case 3, 4:
-		p.program(ctx, job)
-	case 5, 6:
-		if out, ok, err := settle(ctx, p.Engine, job, false); ok && err == nil {
-			p.checkOutcome(out)
-		}
-	default:
-		p.do(ctx, job, []string{"charge", "mail"}[p.intN(2)])
-	}
 }

@@ -1,36 +1,41 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 )
 
-// TestWorkers simulates each contract through the public API, with Run, takeovers and
-// retention.
+// TestWorkers simulates each contract through the public API: workers with Run, takeovers and
+// retention, beside programs with their own loop.
 func TestWorkers(t *testing.T) {
 	simulate(t, testenv.Sample(t, max(1, *runs/3)), func(w *world) {
-		var all []*incarnation
 		w.run(func(i int) func(job string) {
-			all = append(all, w.worker(fmt.Sprint("worker-", i), w.intN(3) == 0))
-			return all[i].call
+			if w.intN(3) == 0 {
+				return (&ownLoop{network{w, newHandle(w.log, w.over, w.intN(3) == 0)}}).call
+			}
+			return w.worker(fmt.Sprint("worker-", i), w.intN(3) == 0).call
 		})
-		all = append(all, w.worker("last", false))
+		last := w.worker("last", false)
 		for round := 0; len(w.open()) > 0; round++ {
 			require.Less(w, round, 100, "still open: %v", w.open())
-			for _, f := range all {
-				w.callers.Go(func() { f.finish(w.autoResolves()) })
+			if w.inDoubt != 0 { // a program with its own loop has no such setting, and asks a person
+				_, _ = last.Recover(w.Context())
 			}
+			last.finish()
 			time.Sleep(5 * time.Minute)
 		}
 	})
@@ -44,25 +49,11 @@ type incarnation struct {
 
 func (w *world) worker(name string, dies bool) *incarnation {
 	log := newHandle(w.log, w.over, false)
-	p := &process{world: w, log: log}
-	target := intentlog.Target{
-		Contract: receipt.Contract{KeyTTL: w.keyTTL, Replays: w.replays, SettlesWithin: w.settles},
-		InDoubt:  intentlog.InDoubt(w.inDoubt),
-		Send: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			p.checkSend(r)
-			return sendResult(w.send(ctx, r))
-		},
-	}
-	if w.lookup {
-		target.Contract.Lookup = w.find
-	}
-	if w.repeatable {
-		target.Contract.Repeatable = func(intent.Intent) bool { return true }
-	}
+	target := intentlog.Target{Contract: w.contract(), InDoubt: w.inDoubt, Transport: network{w, log}}
 	var worker *intentlog.Worker
 	for err := errors.New("not yet"); err != nil; { // the log may fail
 		worker, err = intentlog.Open(w.Context(), log, &intentlog.Options{
-			WorkerID: name, TakeoverAfter: 20 * time.Second, Retention: 6 * time.Minute, Targets: intentlog.Targets{"payments": target},
+			WorkerID: name, TakeoverAfter: 20 * time.Second, Retention: 6 * time.Minute, Targets: intentlog.Targets{"bank": target},
 		})
 	}
 	log.mu.Lock()
@@ -78,51 +69,57 @@ func (w *world) worker(name string, dies bool) *incarnation {
 	return &incarnation{worker, w}
 }
 
-// sendResult converts a response to the results of Target.Send.
-func sendResult(r decide.Response) (*receipt.Receipt, error) {
-	switch r.Result {
-	case decide.Accepted:
-		return r.Receipt, nil
-	case decide.Refused:
-		return nil, receipt.ErrRejected
-	case decide.Unsent, decide.Unprocessed:
-		return nil, receipt.ErrUnprocessed
-	case decide.InFlight:
-		return nil, receipt.ErrInFlight
-	}
-	return nil, r.Err
-}
-
+// call makes one random call.
 func (f *incarnation) call(job string) {
 	ctx, leave := context.WithTimeout(f.Context(), f.upTo(time.Minute))
 	defer leave()
-	switch f.intN(8) {
+	name := f.anyName()
+	action, in := ids.Action(job, name), f.request(name)
+	switch f.intN(12) {
 	case 0:
-		f.finish(false)
+		f.finish()
 	case 1, 2:
 		f.program(ctx, job)
 	case 3:
 		_, _ = f.Recover(ctx, job)
+	case 4:
+		_ = f.Enqueue(ctx, job, name, in)
+	case 5:
+		if f.Cancel(ctx, job, name, "", "") == nil {
+			f.check(action, noEffect)
+		}
+	case 6:
+		_, err := f.Receipt(ctx, job, name)
+		f.checkResult(action, err)
+	case 7, 8:
+		body := in.Payload
+		in.Payload = nil
+		f.checkResult(action, f.Call(ctx, job, name, in, func(ctx context.Context) error { return f.sdk(ctx, in.Path, body) }))
 	default:
-		f.do(ctx, job, []string{"charge", "mail"}[f.intN(2)])
+		_, err := f.Do(ctx, job, name, in)
+		f.checkResult(action, err)
 	}
 }
 
-// do makes one call and checks its result against the ledger.
-func (f *incarnation) do(ctx context.Context, job, name string) error {
-	_, err := f.Do(ctx, job, name, request(name).Intent)
-	made := f.effects(job + "/" + name)
-	switch {
-	case err == nil && made == 0:
-		f.Errorf("%s/%s is done, and the service has not done it", job, name)
-	case errors.Is(err, intentlog.ErrNoEffect) && made > 0:
-		f.Errorf("%s/%s had no effect, and the service has done it", job, name)
-	case errors.Is(err, intentlog.ErrNoEffect):
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.rejected[job+"/"+name] = true
+// sdk is an SDK that retries whatever fails, and hides its errors.
+func (f *incarnation) sdk(ctx context.Context, path string, body []byte) error {
+	for range 3 {
+		resp, err := f.ClientFor(ctx).Post(bankURL+path, "application/json", bytes.NewReader(body))
+		if err == nil && resp.Body.Close() == nil && resp.StatusCode < 300 {
+			break
+		}
+		f.pause(time.Second)
 	}
-	return err
+	return nil
+}
+
+// checkResult checks an error of a worker against the ledger.
+func (f *incarnation) checkResult(action string, err error) {
+	if err == nil {
+		f.check(action, done)
+	} else if errors.Is(err, intentlog.ErrNoEffect) {
+		f.check(action, noEffect)
+	}
 }
 
 func (f *incarnation) program(ctx context.Context, job string) {
@@ -130,7 +127,8 @@ func (f *incarnation) program(ctx context.Context, job string) {
 		_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { f.pause(time.Second); return f.intN(1000), nil })
 		for _, name := range []string{"charge", "mail"} {
 			if err == nil {
-				_, err = j.Do(ctx, name, request(name).Intent)
+				_, err = j.Do(ctx, name, f.request(name))
+				f.checkResult(ids.Action(job, name), err)
 			}
 		}
 		return err
@@ -138,15 +136,59 @@ func (f *incarnation) program(ctx context.Context, job string) {
 }
 
 // finish resolves holds as an operator, and runs the unfinished jobs.
-func (f *incarnation) finish(alone bool) {
+func (f *incarnation) finish() {
 	holds, _ := f.Holds(f.Context())
 	for _, h := range holds {
-		if !alone && h.ID != "" {
-			_ = f.Resolve(f.Context(), h.ID, intentlog.Retry, "ada", "asked")
+		if decision, ok := f.judge(h.Request, h.Reason); ok && h.ID != "" {
+			_ = f.Resolve(f.Context(), h.ID, intentlog.Resolution{Verdict: intentlog.Verdict(decision), By: "ada", Reason: "asked"})
 		}
 	}
 	jobs, _ := f.Unfinished(f.Context())
 	for _, job := range jobs {
 		f.program(f.Context(), job)
 	}
+}
+
+// ownLoop is a program that uses only the three parts.
+type ownLoop struct{ network }
+
+// call makes one random call.
+func (p *ownLoop) call(job string) {
+	ctx, leave := context.WithTimeout(p.Context(), p.upTo(time.Minute))
+	defer leave()
+	opts := &recovery.Options{
+		Lease: 20 * time.Second, Alone: p.chance(4), // that is a lie, and must not matter
+		Targets: map[string]recovery.Target{"bank": {Contract: p.contract(), Transport: p.network}},
+	}
+	if name := p.anyName(); p.intN(2) == 0 {
+		in := p.request(name).WithAction(job, name)
+		claim, err := recovery.Record(ctx, p.log, in, p.contract(), opts)
+		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
+			p.checkError(in.Action, before.Err)
+		} else if err == nil {
+			p.send(ctx, claim)
+		}
+		return
+	}
+	decisions, _ := recovery.Recover(ctx, p.log, nil, opts)
+	for _, d := range decisions {
+		p.pause(time.Minute)
+		if claim, err := d.Apply(ctx); err == nil && d.Kind == recovery.Retry {
+			p.count("own retries")
+			p.send(ctx, claim)
+		}
+	}
+}
+
+func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) {
+	req, err := http.NewRequest(claim.Intent.Method, bankURL+claim.Intent.Path, bytes.NewReader(claim.Intent.Payload))
+	require.NoError(p, err)
+	req.Header.Set("Idempotency-Key", claim.Key)
+	var r *receipt.Receipt
+	resp, err := p.RoundTrip(req)
+	if err == nil {
+		body, _ := io.ReadAll(resp.Body)
+		r, err = p.contract().Judge(claim.Request, receipt.Response{Code: resp.StatusCode, Header: resp.Header, Body: body})
+	}
+	p.checkError(claim.Intent.Action, claim.Finish(ctx, r, err))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -13,12 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/detail"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/remote"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -29,207 +29,171 @@ type world struct {
 	*rng
 	*service
 	log     *log
+	clock   func() time.Time // of the log
 	seed    uint64
 	callers sync.WaitGroup
 	over    chan struct{} // closed at the end
 
 	mu       sync.Mutex
-	windows  map[string]int // requests of a process that froze after its last read
-	rejected map[string]bool
+	windows  map[string]int    // requests of a process that froze after its last read, by action
+	verdicts map[string]string // what callers were told, by action
 	results  map[string]string // of computations, by job
 	deleted  map[string]bool   // jobs that must not be called again
-	sends    int
+	seen     map[string]int    // how often something has happened, to show that the run has covered it
 }
 
-func newWorld(t *testing.T, c contract, seed uint64) *world {
+func newWorld(t *testing.T, p promises, seed uint64) *world {
 	r := &rng{rand: rand.New(rand.NewPCG(seed, 1))}
 	ahead := []time.Duration{0, 0, time.Hour, -5 * time.Minute, 8766 * time.Hour, -8766 * time.Hour}[r.intN(6)]
 	clock := func() time.Time { return time.Now().Add(ahead) }
-	return &world{
-		T: t, seed: seed, rng: r, service: &service{contract: c, rng: r, ledger: map[string]*entry{}},
+	w := &world{
+		T: t, seed: seed, rng: r, clock: clock, over: make(chan struct{}),
 		log:     &log{rng: r, truth: memstore.NewWith(&memstore.Options{Now: clock}), partial: r.intN(2) == 0, allowed: map[string]int{}},
-		over:    make(chan struct{}),
-		windows: map[string]int{}, rejected: map[string]bool{}, results: map[string]string{}, deleted: map[string]bool{},
+		windows: map[string]int{}, verdicts: map[string]string{}, results: map[string]string{}, deleted: map[string]bool{}, seen: map[string]int{},
+	}
+	w.service = &service{promises: p, rng: r, ledger: map[string][]*payout{}, webhook: w.webhook}
+	return w
+}
+
+func (w *world) count(what string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.seen[what]++
+}
+
+// request returns the intent of an action. Some expire soon.
+func (w *world) request(name string) intent.Intent {
+	in := intent.POST("bank", "/"+name, map[string]int{"amount": 1})
+	if w.chance(4) {
+		in.Expires = w.clock().Add(w.upTo(40*time.Second) - 5*time.Second)
+	}
+	return in
+}
+
+func (w *world) anyName() string { return []string{"charge", "mail"}[w.intN(2)] }
+
+// truth returns the state of a job in the log, without faults.
+func (w *world) truth(job string) *history.Job {
+	h, err := w.log.truth.Load(context.Background(), job)
+	require.NoError(w, err)
+	j, err := history.Read(&h)
+	require.NoError(w, err)
+	return j
+}
+
+// webhook tells the program about a payout, perhaps late, twice or never.
+func (w *world) webhook(action string, p *payout) {
+	job, name := ids.Split(action)
+	for range w.intN(3) {
+		object := p.json()
+		w.pause(30 * time.Second)
+		if w.isCalm() { // so that the lookups and the operator have something to do
+			return
+		}
+		_ = recovery.Report(context.Background(), newHandle(w.log, w.over, false), job, name, w.contract(), []byte(object))
 	}
 }
 
-// process is one incarnation of a worker.
-type process struct {
-	*engine.Engine
+// network is one process's way to the service.
+type network struct {
 	*world
 	log *handle
 }
 
-func (w *world) process(worker string, dies bool) *process {
-	id, err := ids.NewOwner()
-	require.NoError(w, err)
-	p := &process{world: w, log: newHandle(w.log, w.over, dies)}
-	svc := w.target(p.checkSend)
-	p.Engine = engine.New(p.log, engine.Options{
-		Worker: worker, Incarnation: id, Closing: w.over,
-		Services: func(context.Context, string) (*remote.Service, error) {
-			if w.chance(20) { // the process freezes before it has read the job
-				time.Sleep(w.upTo(5 * time.Minute))
+// RoundTrip checks a request before it is sent. The process may have frozen after its last read of
+// the log, and no log can close that window. Any other stale view is an error.
+func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
+	if action := r.Header.Get("Idempotency-Key"); action != "" {
+		n.count("requests")
+		job, _ := ids.Split(action)
+		j := n.truth(job)
+		n.log.mu.Lock()
+		last := n.log.views[job]
+		n.log.mu.Unlock()
+		switch {
+		case j.Head == last.head:
+		case last.at.Equal(time.Now()):
+			n.mu.Lock()
+			n.windows[action]++
+			n.mu.Unlock()
+		default:
+			n.Errorf("%s was sent %s after the last read, and the job has changed since", action, time.Since(last.at))
+		}
+		if a := j.Action(action); a != nil {
+			if req, _ := a.Request(); !req.Expires.IsZero() && !n.clock().Before(req.Expires) {
+				n.Errorf("%s was sent %s after its expiry", action, n.clock().Sub(req.Expires))
 			}
-			return svc, nil
-		},
-		Ended: func(detail.Claim) bool { return w.isCalm() || w.intN(4) == 0 }, // it is often wrong
-	})
-	return p
+		}
+	}
+	return n.service.RoundTrip(r)
 }
 
-// checkSend checks a request before it is sent. The process may have frozen after its last
-// read of the log, and no log can close that window. Any other stale view is an error.
-func (p *process) checkSend(r receipt.Request) {
-	now, err := p.world.log.truth.Load(context.Background(), r.Job)
-	require.NoError(p, err)
-	p.log.mu.Lock()
-	last := p.log.looks[r.Job]
-	p.log.mu.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.sends++
+// The verdicts that a caller relies on.
+const (
+	done     = "done"
+	noEffect = "no effect"
+	unsent   = "never sent" // canceled, or expired although no lookup can prove anything
+)
+
+// check compares what a caller was told with the ledger, and with what others were told.
+func (w *world) check(action, verdict string) {
+	w.count(verdict)
+	paid, _ := w.effects(action)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := w.verdicts[action]
 	switch {
-	case now.Head == last.head:
-	case last.at.Equal(time.Now()):
-		p.windows[r.Key]++
-	default:
-		p.Errorf("%s was sent %s after the last read, and the job has changed since", r.Key, time.Since(last.at))
+	case verdict == done && paid == 0:
+		w.Errorf("%s is done, and the service has not done it", action)
+	case before != "" && (before == done) != (verdict == done) && w.windows[action] == 0:
+		w.Errorf("%s was %s, and is %s", action, before, verdict)
+	}
+	if before != unsent {
+		w.verdicts[action] = verdict // verify compares it with the final ledger
 	}
 }
 
-// checkOutcome checks an outcome against the ledger.
+// checkOutcome checks an outcome of the engine.
 func (w *world) checkOutcome(out engine.Outcome) engine.Outcome {
-	a := &out.Action
-	made := w.effects(a.ID)
-	switch {
-	case a.By != "":
-	case a.Status == history.Confirmed && made == 0:
-		w.Errorf("%s is confirmed, and the service has not done it", a.ID)
-	case a.Status == history.Rejected && made > 0:
-		w.Errorf("%s is rejected, and the service has done it", a.ID)
-	case a.Status == history.Rejected:
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.rejected[a.ID] = true
+	switch action := out.Request.Intent.Action; {
+	case out.Status == history.Confirmed:
+		w.check(action, done)
+	case out.Status == history.Rejected && !out.Request.MayHaveArrived:
+		w.count(string(out.Reason))
+		w.check(action, unsent)
+	case out.Status == history.Rejected:
+		w.check(action, noEffect)
+	case out.Status == history.Pending:
+		w.count("pending")
 	}
 	return out
 }
 
-func request(name string) engine.Request {
-	return engine.Request{Name: name, Intent: intent.POST("payments", "/"+name, map[string]int{"amount": 1})}
-}
-
-// do makes one call.
-func (p *process) do(ctx context.Context, job, name string) {
-	if out, err := p.Do(ctx, job, request(name)); err == nil {
-		p.checkOutcome(out)
+// checkError checks an error of package recovery.
+func (w *world) checkError(action string, err error) {
+	if err == nil {
+		w.check(action, done)
+	} else if errors.Is(err, receipt.ErrRejected) {
+		w.check(action, noEffect)
 	}
 }
 
-// program runs a job's function and reports whether it has finished.
-func (p *process) program(ctx context.Context, job string) (finished bool) {
-	ctx, run, err := p.Begin(ctx, job)
-	if err != nil {
-		return false
+// judge returns what an operator decides about a hold, after a look at the ledger. ok is false if
+// it is too early to tell. While there are faults, the operator is rash: a retry needs no proof.
+func (w *world) judge(r receipt.Request, reason receipt.Reason) (decision string, ok bool) {
+	paid, ever := w.effects(r.Intent.Action)
+	mayRetry := r.Pending == nil && reason != receipt.ReasonExpired
+	switch {
+	case w.isCalm() && !w.needsPerson(reason):
+		return "", false
+	case paid > 0 && (w.isCalm() || w.intN(2) == 0):
+		return history.Confirm, true
+	case !w.isCalm():
+		return history.Retry, true // the engine must refuse it where it is never allowed
+	case mayRetry && w.intN(2) == 0:
+		return history.Retry, true
 	}
-	defer run.End(ctx)
-	if _, over, err := run.Ended(); over || err != nil {
-		return over
-	}
-	for _, name := range []string{"charge", "mail"} {
-		out, err := run.Do(ctx, request(name))
-		if err != nil || p.checkOutcome(out).Action.Status.Open() {
-			return false
-		}
-		result, known, err := run.Computed(ctx, name)
-		if err == nil && !known {
-			p.pause(time.Second)
-			result, err = run.Record(ctx, name, fmt.Appendf(nil, "%d", p.intN(1000)))
-		}
-		if err != nil {
-			return false
-		}
-		p.mu.Lock()
-		before, again := p.results[job+name]
-		p.results[job+name] = string(result)
-		p.mu.Unlock()
-		if again && before != string(result) {
-			p.Errorf("computation %s of %s had the result %s, and has %s", name, job, before, result)
-		}
-	}
-	return run.Finish(ctx, "") == nil
-}
-
-// decide resolves a hold, as an operator would.
-func (p *process) decide(job string) error {
-	h, err := p.log.View(context.Background(), job)
-	if err != nil {
-		return err
-	}
-	j, err := history.Read(&h)
-	if err != nil || j.Open() == nil || j.Open().Status != history.Held {
-		return err
-	}
-	decision := detail.Retry
-	if p.effects(j.Open().ID) > 0 && p.intN(2) == 0 {
-		decision = detail.Confirm
-	}
-	return p.Resolve(context.Background(), j.Open().Hold, decision, "ada", "asked")
-}
-
-// deleteJob deletes an ended job, possibly during calls. No new calls start, because they
-// would create a new job with the same ID.
-func (p *process) deleteJob(job string) {
-	over := func() bool {
-		h, err := p.world.log.truth.Load(context.Background(), job)
-		require.NoError(p, err)
-		j, err := history.Read(&h)
-		return err == nil && j.Over()
-	}
-	if !over() {
-		return
-	}
-	p.mu.Lock()
-	p.deleted[job] = true
-	p.mu.Unlock()
-	time.Sleep(store.Landing + 30*time.Second)
-	if over() {
-		_ = p.Delete(context.Background(), job)
-	}
-}
-
-func (w *world) isDeleted(job string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.deleted[job]
-}
-
-// recoverAll recovers all actions after the faults have ended.
-func (w *world) recoverAll() {
-	p := w.process("last", false)
-	for round := 0; ; round++ {
-		open := w.open()
-		if len(open) == 0 {
-			return
-		}
-		if round == 10 {
-			w.Errorf("still open after %d rounds: %v", round, open)
-			return
-		}
-		for _, e := range open {
-			out, ok, err := settle(w.Context(), p.Engine, e.Job, true)
-			require.NoError(w, err)
-			switch {
-			case !ok:
-				require.Equal(w, store.Waiting, e.State)
-				p.program(w.Context(), e.Job)
-			case p.checkOutcome(out).Action.Status == history.Held && !w.autoResolves():
-				require.NoError(w, p.decide(e.Job))
-			}
-		}
-		time.Sleep(time.Minute)
-	}
+	return history.Reject, ever == 0
 }
 
 // open returns the open jobs, except those that no operator can resolve.
@@ -239,33 +203,33 @@ func (w *world) open() []store.Entry {
 	return slices.DeleteFunc(open, func(e store.Entry) bool { return e.Reason == string(receipt.ReasonDuplicateEffect) })
 }
 
-// verify compares the ledger with the log. Each action may have one effect, plus one
-// for each retry that was allowed.
+// verify compares the ledger with the log. Each action may have one effect, plus one for each retry
+// that was allowed.
 func (w *world) verify() {
 	require.NoError(w, w.log.truth.Scan(w.Context(), true, func(h store.History) error {
 		j, err := history.Read(&h)
-		if err = errors.Join(err, h.CheckWhole()); err == nil && !j.Over() && j.Conflicted() == nil {
+		if err = errors.Join(err, h.CheckComplete()); err == nil && !j.Over() && j.Conflicted() == nil {
 			err = fmt.Errorf("%s has not ended", j)
+		}
+		for i := range j.Actions {
+			w.checkOutcome(engine.Recorded(j, &j.Actions[i]))
 		}
 		return err
 	}))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for key, effects := range w.allEffects() {
-		if limit := 1 + w.log.retries(key) + w.windows[key]; effects > limit {
-			w.Errorf("%s was done %d times, and allowed %d times", key, effects, limit)
+	for action, payouts := range w.ledger {
+		_, effects := w.effects(action)
+		if limit := 1 + w.log.retries(action) + w.windows[action]; effects > limit {
+			w.Errorf("%s was done %d times, and allowed %d times", action, effects, limit)
 		}
-		if w.rejected[key] && effects > w.windows[key] {
-			w.Errorf("%s was done after a caller was told that it was rejected", key)
+		if w.verdicts[action] == noEffect && effects > w.windows[action] {
+			w.Errorf("%s was done, and a caller was told that it had no effect", action)
+		}
+		if w.verdicts[action] == unsent {
+			w.Errorf("%s made %d payouts, and a caller was told that it was never sent", action, len(payouts))
 		}
 	}
-}
-
-// counts returns the number of requests, and of actions with a request in the open window.
-func (w *world) counts() (sends, windows int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.sends, len(w.windows)
 }
 
 // end unblocks the crashed processes, because synctest waits for all goroutines.
@@ -273,7 +237,7 @@ func (w *world) end() {
 	w.stopFaults()
 	close(w.over)
 	w.callers.Wait()
-	time.Sleep(store.Landing)
+	time.Sleep(10 * time.Minute)
 	if w.Failed() {
 		w.logHistories()
 	}
@@ -289,14 +253,4 @@ func (w *world) logHistories() {
 		}
 		return nil
 	})
-}
-
-// settle resolves a job's first open action.
-func settle(ctx context.Context, e *engine.Engine, job string, waits bool) (out engine.Outcome, ok bool, err error) {
-	ctx, open, err := e.Open(ctx, job, waits)
-	if err != nil {
-		return out, false, err
-	}
-	defer open.End()
-	return open.Settle(ctx)
 }

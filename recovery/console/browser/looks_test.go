@@ -3,15 +3,24 @@
 //
 //	cd recovery/console/browser && go test -artifacts -outputdir /tmp .
 //
-// keeps a picture of each page under _artifacts in that folder.
+// keeps a picture of each page under _artifacts in that folder. With -update, the test
+// writes docs/console.png.
 package browser
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"flag"
 	"fmt"
-	"io"
+	"image"
+	"image/color"
+	"image/draw"
+	"image/png"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -55,6 +64,14 @@ const contrasts = `(() => {
   return seen ? faint : ["no text at all"];
 })()`
 
+// brokenNames lists the names of ordinary length that take more than one line.
+const brokenNames = `[...document.querySelectorAll(".id, .service > *")].filter(e => {
+  const text = document.createRange();
+  text.selectNodeContents(e);
+  const parts = [...text.getClientRects()];
+  return e.textContent.length < 24 && parts.some(part => part.top >= parts[0].bottom - 2);
+}).map(e => e.textContent)`
+
 // serve shows the page of a log, and returns its URL.
 func serve(t *testing.T, log store.Store, opts *intentlog.Options) (*intentlog.Worker, string) {
 	w, err := intentlog.Open(t.Context(), log, opts)
@@ -80,6 +97,7 @@ func TestLooks(t *testing.T) {
 				do(t, ctx, chromedp.EmulateViewport(width, 900))
 				require.LessOrEqual(t, eval[int64](t, ctx, `document.documentElement.scrollWidth`), width, "%s scrolls sideways at %d", name, width)
 				require.Empty(t, eval[[]string](t, ctx, contrasts), "%s is too faint in %s at %d", name, colors, width)
+				require.Empty(t, eval[[]string](t, ctx, brokenNames), "%s breaks names at %d", name, width)
 				picture(t, ctx, fmt.Sprintf("%s-%s-%d", name, colors, width))
 			}
 		}
@@ -92,7 +110,7 @@ func TestLooks(t *testing.T) {
 		_, page := serve(t, log, nil)
 		look(fmt.Sprintf("overview-%d", n), page)
 		if n >= 300 {
-			look(fmt.Sprintf("list-%d", n), page+"list?target=bank&reason=unsafe_retry&auto=0")
+			look(fmt.Sprintf("list-%d", n), page+"list?target=bank&reason=unsafe_retry&auto=false")
 		}
 		if n == 300 {
 			look("job", page+"job?id=invoice-5")
@@ -103,12 +121,27 @@ func TestLooks(t *testing.T) {
 		}
 	}
 
+	tenants := memstore.New()
+	require.NoError(t, errors.Join(holds.Outage(t.Context(), tenants, 3000), holds.Pending(t.Context(), tenants, 5000), holds.Fill(t.Context(), tenants, 2)))
+	w, page := serve(t, tenants, &intentlog.Options{Targets: intentlog.Targets{"clearinghouse/tenant-0017": {Send: lose}}})
+	in := intent.POST("clearinghouse/tenant-0017", "/v2/payouts", map[string]string{"amount": "92.50", "beneficiary": "Atelier Ferrand"})
+	for job, left := range map[string]time.Duration{"late": -time.Hour, "lost": time.Hour} {
+		in.Expires = time.Now().Add(left)
+		require.NoError(t, w.Enqueue(t.Context(), job, "payout", in))
+	}
+	_, err := w.Recover(t.Context(), "late", "lost")
+	require.NoError(t, err)
+	require.NoError(t, w.Enqueue(t.Context(), "queued", "payout", in))
+	for name, path := range map[string]string{
+		"overview": "", "list": "list?target=bank/tenant-001*", "pending-list": "list?state=pending&target=bank/tenant-0017", "expired-list": "find?where=expired",
+		"unsent": "job?id=payout-17", "pending": "job?id=transfer-17", "expired": "job?id=late", "lost": "job?id=lost", "queued": "job?id=queued",
+	} {
+		look("tenants-"+name, page+path)
+	}
+
 	// Nothing that a body says can run, or hide.
-	hostile := memstore.New()
-	w, page := serve(t, hostile, &intentlog.Options{Targets: intentlog.Targets{"mail": {
-		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
-	}}})
-	_, err := w.Do(t.Context(), "text", "mail", intent.POST("mail", "/messages", map[string]string{
+	w, page = serve(t, memstore.New(), &intentlog.Options{Targets: intentlog.Targets{"mail": {Send: lose}}})
+	_, err = w.Do(t.Context(), "text", "mail", intent.POST("mail", "/messages", map[string]string{
 		"subject": `</pre><script>document.title="owned"</script><img src=x onerror="document.title='owned'">`, "to": "a\u202egro.elpmaxe@b", "zz": strings.Repeat("long", 200),
 	}))
 	require.Error(t, err)
@@ -123,4 +156,47 @@ func TestLooks(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return slices.ContainsFunc(said.take(), func(s string) bool { return strings.Contains(s, "Content Security Policy") })
 	}, time.Minute, 50*time.Millisecond)
+}
+
+func lose(context.Context, receipt.Request) (*receipt.Receipt, error) {
+	return nil, errors.New("connection reset by peer")
+}
+
+var update = flag.Bool("update", false, "write docs/console.png")
+
+// The picture in the README shows a held payout with all its decisions.
+func TestScreenshot(t *testing.T) {
+	ctx := open(t)
+	w, page := serve(t, memstore.New(), &intentlog.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Send: lose}}})
+	_, err := w.Do(t.Context(), "invoice-20817", "payout", intent.POST("bank", "/v2/payouts", map[string]string{
+		"amount": "92.50", "currency": "EUR", "beneficiary": "Atelier Ferrand", "reference": "INV-20817",
+	}))
+	require.Error(t, err)
+	theme(t, ctx, "light")
+	do(t, ctx, chromedp.EmulateViewport(1152, 1040), chromedp.Navigate(page+"job?id=invoice-20817"))
+	require.Equal(t, 3, eval[int](t, ctx, `document.querySelectorAll(".choice").length`))
+	require.True(t, eval[bool](t, ctx, `document.querySelector(".decide").getBoundingClientRect().bottom < innerHeight`))
+	if *update {
+		screenshot, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile("../../../docs/console.png", withFewColors(t, screenshot), 0o644))
+	}
+}
+
+// withFewColors shrinks a PNG file by keeping only its most frequent colors.
+func withFewColors(t *testing.T, file []byte) []byte {
+	full, err := png.Decode(bytes.NewReader(file))
+	require.NoError(t, err)
+	pixels := map[color.Color]int{}
+	for y := range full.Bounds().Dy() {
+		for x := range full.Bounds().Dx() {
+			pixels[full.At(x, y)]++
+		}
+	}
+	colors := slices.SortedFunc(maps.Keys(pixels), func(a, b color.Color) int { return pixels[b] - pixels[a] })
+	small := image.NewPaletted(full.Bounds(), colors[:min(len(colors), 256)])
+	draw.Draw(small, small.Rect, full, image.Point{}, draw.Src)
+	var out bytes.Buffer
+	require.NoError(t, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, small))
+	return out.Bytes()
 }

@@ -146,6 +146,7 @@ func TestNight(t *testing.T) {
 				{"similar_groups", (*world).testGroups},
 				{"list_changed", (*world).testStale},
 				{"find", (*world).testFind},
+				{"cancel", (*world).testCancel},
 				{"keyboard", (*world).testKeyboard},
 				{"password", (*world).testPassword},
 				{"no_all_clear", (*world).testAllClear},
@@ -168,8 +169,8 @@ func (w *world) testClues(t *testing.T) {
 	do(t, w.ctx, chromedp.Navigate(w.page+"job?id=c1"))
 	require.NotContains(t, w.text(t), "c1/pay", "Cash has never seen it")
 	require.Contains(t, w.text(t), "The cash book of c1")
-	require.Contains(t, w.text(t), "Then it was sent.")
-	require.Contains(t, w.text(t), "It can happen twice. Cash does not detect duplicates")
+	require.Contains(t, w.text(t), "It may have arrived.")
+	require.Contains(t, w.text(t), "It can happen twice. Cash is not known to detect duplicates")
 	require.Contains(t, w.text(t), "If it happens twice, undo one of the two at Cash.")
 }
 
@@ -181,7 +182,9 @@ func (w *world) testNews(t *testing.T) {
 		chromedp.SendKeys(chromedp.CSS("[name=reference]"), "tx_7"))
 	all, err := w.worker.Holds(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, w.worker.Resolve(t.Context(), all[0].ID, intentlog.Retry, "bob", "not there")) // it is lost again
+	require.NoError(t, w.worker.Resolve(t.Context(), all[0].ID, intentlog.Resolution{Verdict: intentlog.Retry, By: "bob", Reason: "not there"}))
+	_, err = w.worker.Recover(t.Context(), "b1") // it is lost again
+	require.NoError(t, err)
 	require.EqualValues(t, http.StatusConflict, submit(t, w.ctx, "[data-save]"))
 	require.Equal(t, "seen in the statement", eval[string](t, w.ctx, `document.querySelector("textarea").value`))
 	require.Contains(t, w.text(t), "bob decided that it did not happen, and allowed one more request")
@@ -204,28 +207,30 @@ func (w *world) testTabs(t *testing.T) {
 	}
 	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[data-save]"))
 	require.EqualValues(t, http.StatusConflict, submit(t, two, "[data-save]"))
-	require.Contains(t, eval[string](t, two, `document.querySelector("main").innerText`), "Nothing was done: this is no longer on hold.")
+	require.Contains(t, eval[string](t, two, `document.querySelector("main").innerText`), "Nothing was done. The hold has changed")
 }
 
-// testCheck does what a check has shown, although more could be done by then.
 func (w *world) testCheck(t *testing.T) {
 	w.set("b2")
-	w.group(t, "Bank", "no record")
-	do(t, w.ctx, chromedp.Click(chromedp.CSS("[value=all]")))
-	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[formaction=plan]"))
-	require.Contains(t, w.text(t), "3 requests checked")
-	require.Contains(t, w.text(t), "Nothing was sent and nothing was changed.")
-	require.Contains(t, w.held(t), "b2")
-	picture(t, w.ctx, "checked")
-	w.set("b3")
-	submit(t, w.ctx, ".main-button")
-	require.Contains(t, w.text(t), "1 of 1 request resolved")
+	do(t, w.ctx, chromedp.Navigate(w.page+"job?id=b2"))
+	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, ".check button"))
+	require.Contains(t, w.text(t), "Bank has a record of it.")
 	require.NotContains(t, w.held(t), "b2")
-	require.Contains(t, w.held(t), "b3")
+	w.set("b3")
 
 	do(t, w.ctx, chromedp.Navigate(w.page+"list?target=mail"), chromedp.Click(chromedp.CSS("[data-all]")))
-	submit(t, w.ctx, "[formaction=plan]")
-	require.Regexp(t, `2\s+Still unclear[^0-9]+2\s+Not asked`, w.text(t))
+	submit(t, w.ctx, "[formaction=check]")
+	require.Contains(t, w.text(t), "2 checks requested, 2 not")
+	picture(t, w.ctx, "checked")
+}
+
+func (w *world) testCancel(t *testing.T) {
+	require.NoError(t, w.worker.Enqueue(t.Context(), "q1", "pay", intent.POST("bank", "/pay", nil)))
+	do(t, w.ctx, chromedp.Navigate(w.page+"job?id=q1"), chromedp.Click(chromedp.CSS(`[value="cancel/pay"]`)), chromedp.SendKeys(chromedp.CSS("textarea"), "withdrawn"))
+	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[data-save]"))
+	require.Contains(t, w.text(t), "ada canceled it: “withdrawn”")
+	_, err := w.worker.Receipt(t.Context(), "q1", "pay")
+	require.ErrorIs(t, err, intentlog.ErrNoEffect)
 }
 
 // testGroups decides about one of two groups of the same service and reason.
@@ -304,7 +309,7 @@ func (w *world) testPassword(t *testing.T) {
 // testAllClear misspells a service, and looks for a request that no worker can send.
 func (w *world) testAllClear(t *testing.T) {
 	do(t, w.ctx, chromedp.Navigate(w.page+"list?target=bnak"))
-	require.Contains(t, w.text(t), `did you mean "bank"?`)
+	require.Contains(t, w.text(t), `unknown target "bnak"`)
 
 	other, err := intentlog.Open(t.Context(), w.worker.Log(), &intentlog.Options{Targets: intentlog.Targets{"fax": {Base: "https://fax.example"}}})
 	require.NoError(t, err)
@@ -313,5 +318,5 @@ func (w *world) testAllClear(t *testing.T) {
 	require.NoError(t, err)
 	do(t, w.ctx, chromedp.Navigate(w.page))
 	require.Contains(t, w.text(t), "2 requests need a decision")
-	require.Contains(t, w.text(t), "Fax is not configured in the program.")
+	require.Contains(t, w.text(t), "A target of Fax is not configured in the program.")
 }

@@ -4,7 +4,8 @@ CREATE TABLE intentlog.log (
   log_id uuid NOT NULL DEFAULT gen_random_uuid(),
   version int NOT NULL,                 -- the last migration that was applied
   min_version int NOT NULL,             -- a program written for an earlier one cannot use the log
-  deleted_ms bigint NOT NULL DEFAULT 0  -- the latest event of any deleted job
+  deleted_ms bigint NOT NULL DEFAULT 0, -- the latest event of any deleted job
+  on_outcome boolean NOT NULL DEFAULT false -- a program has opened the log with OnOutcome
 );
 INSERT INTO intentlog.log (version, min_version) VALUES (2, 2);
 
@@ -37,12 +38,13 @@ CREATE TABLE intentlog.open_jobs (
   commit_ms bigint NOT NULL,            -- of the last event
   since_ms bigint NOT NULL,             -- commit time of the open action's request
   due_ms bigint,                        -- when a worker should look at the job; NULL: never
-  state text COLLATE "C" NOT NULL,      -- active, held or waiting
+  state text COLLATE "C" NOT NULL,      -- active, held, waiting or pending
   worker text COLLATE "C" NOT NULL,
   target text COLLATE "C" NOT NULL,
   reason text COLLATE "C" NOT NULL
 ) WITH (fillfactor = 70);
-CREATE INDEX open_jobs_due ON intentlog.open_jobs (due_ms, job_id) WHERE due_ms IS NOT NULL;
+CREATE INDEX open_jobs_due ON intentlog.open_jobs (due_ms, job_id) WHERE due_ms IS NOT NULL AND state <> 'pending';
+CREATE INDEX open_jobs_pending ON intentlog.open_jobs (due_ms, job_id) WHERE due_ms IS NOT NULL AND state = 'pending';
 -- The condition is always true. It keeps searches by job_id off this index: a plan made while
 -- no job is open would read all of it for each append.
 CREATE INDEX open_jobs_since ON intentlog.open_jobs (since_ms, job_id) WHERE since_ms IS NOT NULL;
@@ -54,6 +56,33 @@ CREATE TABLE intentlog.workers (
   seen_ms bigint NOT NULL,              -- the last heartbeat
   note text NOT NULL                    -- what the worker tells the others
 ) WITH (fillfactor = 50);
+
+-- The events for which OnOutcome has not succeeded yet.
+CREATE TABLE intentlog.owed_outcomes (
+  job_id text COLLATE "C" NOT NULL,
+  step int NOT NULL,
+  action text COLLATE "C" NOT NULL,
+  since_ms bigint NOT NULL,             -- commit time of the event
+  due_ms bigint NOT NULL DEFAULT 0,     -- when to call OnOutcome again
+  failures int NOT NULL DEFAULT 0,
+  last_error text NOT NULL DEFAULT '',
+  PRIMARY KEY (job_id, step)
+);
+CREATE INDEX owed_outcomes_due ON intentlog.owed_outcomes (failures, due_ms, since_ms);
+
+-- +goose StatementBegin
+CREATE FUNCTION intentlog.owe_outcome() RETURNS trigger LANGUAGE plpgsql AS $plpgsql$
+BEGIN
+  IF (SELECT on_outcome FROM intentlog.log) THEN
+    INSERT INTO intentlog.owed_outcomes (job_id, step, action, since_ms)
+    VALUES (NEW.job_id, NEW.step, substr(NEW.action_id, length(NEW.job_id) + 2), NEW.commit_ms);
+  END IF;
+  RETURN NULL;
+END
+$plpgsql$;
+-- +goose StatementEnd
+CREATE TRIGGER owe_outcome AFTER INSERT ON intentlog.job_events FOR EACH ROW
+WHEN (NEW.event_type IN ('ACTION_CONFIRMED', 'ACTION_REJECTED', 'HOLD_RESOLVED')) EXECUTE FUNCTION intentlog.owe_outcome();
 
 -- One row for each job, to be joined with tables of others. It has an index for job_id;
 -- for the open jobs alone read open_jobs.
@@ -72,23 +101,28 @@ CROSS JOIN LATERAL (
 ) l
 WHERE e.step = 1;
 
--- One row for each action, with its outcome: pending, held, confirmed, rejected or abandoned.
--- A receipt counts whatever else was recorded.
+-- One row for each action. Its outcome is requested, held or pending while it is open, and then
+-- confirmed, rejected or abandoned. A receipt counts whatever else was recorded.
 CREATE VIEW intentlog.actions AS
 SELECT r.job_id,
   substr(r.action_id, length(r.job_id) + 2) AS action,
+  r.step, -- of the request; a job's actions are performed in this order
   CASE
     WHEN l.event_type = 'ACTION_CONFIRMED' THEN 'confirmed'
     WHEN l.event_type = 'ACTION_REJECTED' THEN 'rejected'
+    WHEN l.event_type = 'ACTION_PENDING' THEN 'pending'
     WHEN l.event_type = 'HOLD_UNKNOWN' THEN 'held'
-    WHEN position('{"decision":"confirm"'::bytea IN l.detail) = 1 THEN 'confirmed'
-    WHEN position('{"decision":"reject"'::bytea IN l.detail) = 1 THEN 'rejected'
-    WHEN position('{"decision":"give_up"'::bytea IN l.detail) = 1 THEN 'abandoned'
-    ELSE 'pending'
+    WHEN starts_with(l.detail, '{"decision":"confirm"') THEN 'confirmed'
+    WHEN starts_with(l.detail, '{"decision":"reject"') THEN 'rejected'
+    WHEN starts_with(l.detail, '{"decision":"give_up"') THEN 'abandoned'
+    ELSE 'requested'
   END AS outcome,
-  convert_from(l.detail, 'UTF8') AS detail -- the receipt, refusal, hold or resolution
+  -- Of a hold, or of a rejection: rejected, expired or canceled. A cast to json would fail on \u0000.
+  coalesce(substring(l.detail FROM '^[{]"reason":"([a-z_]+)"'), CASE WHEN starts_with(l.detail, '{"decision":"reject"') THEN 'rejected' END) AS reason,
+  l.detail -- the receipt, rejection, hold or resolution
 FROM intentlog.job_events r LEFT JOIN LATERAL (
-  SELECT event_type, detail FROM intentlog.job_events WHERE job_id = r.job_id AND step > r.step AND action_id = r.action_id
+  SELECT event_type, convert_from(detail, 'UTF8') AS detail FROM intentlog.job_events
+  WHERE job_id = r.job_id AND step > r.step AND action_id = r.action_id
   ORDER BY event_type = 'ACTION_CONFIRMED' DESC, step DESC LIMIT 1
 ) l ON true
 WHERE r.event_type = 'ACTION_REQUESTED';

@@ -1,6 +1,6 @@
 -- +goose Up
--- Functions that add an intent to the log in the caller's own transaction. They run with the
--- rights of their owner, so a role that may call intentlog.enqueue needs no others.
+-- Functions that add or cancel an intent in the caller's own transaction. They run with the
+-- rights of their owner, so a role that may call them needs no others.
 
 -- An action is requested once. The first request of most jobs has step 2, and is found by the
 -- primary key.
@@ -46,7 +46,7 @@ DECLARE
   known record;
 BEGIN
   IF job || target !~ '^[A-Za-z0-9._:/-]*$' OR action !~ '^[A-Za-z0-9._:-]*$'
-    OR greatest(length(job), length(target), 2 * length(action)) > 200 OR '' IN (job, target, action) THEN
+    OR greatest(length(job), length(target), 2 * length(action)) > 200 OR '' IN (job, target, action) OR target = '-' THEN
     RAISE 'job %, action %, target %: want letters, digits and . _ : -, and at most 100 of them for an action', job, action, target USING ERRCODE = 'invalid_parameter_value';
   ELSIF octet_length(request) > 1572864 THEN
     RAISE 'action %: the request has % bytes', id, octet_length(request) USING ERRCODE = 'program_limit_exceeded';
@@ -128,56 +128,164 @@ END
 $plpgsql$;
 -- +goose StatementEnd
 
--- enqueue adds an intent to a job: the action that it names is performed once the caller's
--- transaction has committed. It returns false if the log has the action already.
+-- unescape undoes a URL's escapes of visible ASCII characters.
 -- +goose StatementBegin
-CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body text DEFAULT '', headers jsonb DEFAULT '{}')
+CREATE FUNCTION intentlog.unescape(escaped text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $plpgsql$
+BEGIN
+  RETURN (SELECT coalesce(string_agg(CASE WHEN m[1] IS NULL THEN m[2] ELSE chr(get_byte(decode(m[1], 'hex'), 0)) END, '' ORDER BY n), '')
+    FROM regexp_matches(escaped, '%([2-7][0-9A-Fa-f])|([^%]+|%)', 'g') WITH ORDINALITY AS part (m, n));
+END
+$plpgsql$;
+-- +goose StatementEnd
+
+-- enqueue adds an intent to a job: the action that it names is performed once the caller's
+-- transaction has committed, but no request is begun after expires. It returns false if the log
+-- has the action already. It can't know a contract's SecretFields: the body is recorded whole.
+-- +goose StatementBegin
+CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body text DEFAULT '', headers jsonb DEFAULT '{}',
+  expires timestamptz DEFAULT NULL)
 RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $plpgsql$
 DECLARE
-  request text := 'intent' || 'log/1 ' || method || ' ' || target || ' ' || coalesce(nullif(path, ''), '-') || E'\n';
+  lines text := ''; -- of the headers
+  plain_path text := split_part(path, '?', 1);
+  query text := substr(path, length(plain_path) + 2);
   digest text := encode(sha256(convert_to(body, 'UTF8')), 'hex');
   name text;
   value text;
+  -- What Go's reader counts as white space. \s and [[:cntrl:]] depend on the locale.
+  space constant text := '[ \u00a0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]';
 BEGIN
   IF num_nulls(job, action, target, method, path, body, headers) > 0 THEN
     RAISE 'job %, action %: an argument is NULL', job, action USING ERRCODE = 'null_value_not_allowed';
-  ELSIF method !~ '^[A-Z]+$' OR method IN ('CONNECT', 'TRACE') THEN
+  ELSIF method !~ '^(?!CONNECT$|TRACE$)[A-Z]*$' OR (method = '' AND path <> '') THEN -- both are empty without HTTP
     RAISE 'method %', method USING ERRCODE = 'invalid_parameter_value';
-  ELSIF path !~ '^(/([^/?].*)?)?(\?.*)?$' OR path !~ $re$^([]A-Za-z0-9._~:/?[@!$&'()*+,;="<>\\^`{|}-]|%[0-9A-Fa-f]{2})*$$re$ OR split_part(path, '?', 1) ~* '/(\.|%2e){1,2}(/|$)' THEN
-    RAISE 'path %: want one slash first, and escapes as in a URL', path USING ERRCODE = 'invalid_parameter_value';
+  ELSIF plain_path ~ $re$^[^/]|^//|[^]A-Za-z0-9._~:/[@!$&'()*+,;=%-]|%(?![0-9A-Fa-f]{2})$re$ OR query ~ '[^!-~]|#' THEN
+    RAISE 'path %: want one slash first, and escapes as in a URL', plain_path USING ERRCODE = 'invalid_parameter_value';
+  ELSIF intentlog.unescape(plain_path) ~ '[/\\;]\.\.?([/\\;]|$)' THEN
+    RAISE 'path % has a dot segment', plain_path USING ERRCODE = 'invalid_parameter_value';
+  ELSIF expires < '1970-01-01Z' OR expires >= '10000-01-01Z' THEN
+    RAISE 'expires %: want a year from 1970 to 9999, or NULL', expires USING ERRCODE = 'invalid_parameter_value';
   ELSIF octet_length(body) > 1048576 THEN
     RAISE 'a body of % bytes', octet_length(body) USING ERRCODE = 'program_limit_exceeded';
   END IF;
-  FOR name, value IN SELECT split_part(p, '=', 1), substring(p FROM '=(.*)') FROM regexp_split_to_table(substring(path FROM '[?](.*)'), '[&;]') p LOOP
-    -- An escaped letter would hide the name.
-    IF intentlog.may_be_secret(name) OR name ~* '%([46][1-9a-f]|[57][0-9a])' OR lower(name) = 'code' AND length(value) >= 40 THEN
+  FOR name, value IN SELECT intentlog.unescape(split_part(p, '=', 1)), substring(p FROM '=(.*)') FROM regexp_split_to_table(query, '[&;]') p LOOP
+    IF intentlog.may_be_secret(name) OR lower(name) = 'code' AND length(value) >= 40 THEN
       RAISE 'query parameter % may carry a credential: the target''s Auth must add it', name USING ERRCODE = 'invalid_parameter_value';
     END IF;
   END LOOP;
-  IF body <> '' AND NOT EXISTS (SELECT FROM jsonb_object_keys(headers) k WHERE lower(k) = 'content-type') THEN
+  IF method <> '' AND body <> '' AND NOT EXISTS (SELECT FROM jsonb_object_keys(headers) k WHERE lower(k) = 'content-type') THEN
     headers := headers || '{"Content-Type": "application/json"}';
   END IF;
   FOR name, value IN SELECT initcap(h.key), h.value FROM jsonb_each_text(headers) h ORDER BY 1 LOOP
-    IF name !~ '^[A-Za-z0-9._-]+$' OR value IS NULL OR value ~ '[[:cntrl:]]|^\s|\s$' OR name ~* ('^intent' || 'log-')
+    IF name !~ '^[A-Za-z0-9._-]+$' OR value IS NULL OR value ~ ('[\u0001-\u001f\u007f-\u009f]|^' || space || '|' || space || '$') OR name ~* ('^intent' || 'log-')
       OR name ~* '^(connection|content-length|expect|host|http2-settings|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade)$' THEN
       RAISE 'header %', name USING ERRCODE = 'invalid_parameter_value';
     ELSIF intentlog.may_be_secret(name) THEN
       RAISE 'header % may carry a credential: the target''s Auth must add it', name USING ERRCODE = 'invalid_parameter_value';
     END IF;
-    request := request || name || ': ' || value || E'\n';
+    lines := lines || name || ': ' || value || E'\n';
   END LOOP;
-  IF octet_length(request) > 65536 THEN
-    RAISE 'method, path and headers have % bytes', octet_length(request) USING ERRCODE = 'program_limit_exceeded';
+  IF octet_length(method || path || lines) > 65536 THEN
+    RAISE 'method, path and headers have % bytes', octet_length(method || path || lines) USING ERRCODE = 'program_limit_exceeded';
   END IF;
-  RETURN intentlog.enqueue_request(job, action, target, digest, request || E'\n' || body);
+  IF expires IS NOT NULL THEN
+    lines := lines || 'intent' || 'log-expires: ' || floor(extract(epoch FROM expires) * 1000) || E'\n';
+  END IF;
+  RETURN intentlog.enqueue_request(job, action, target, digest,
+    format(E'%s %s %s %s\n%s\n%s', 'intent' || 'log/1', coalesce(nullif(method, ''), '-'), target, coalesce(nullif(path, ''), '-'), lines, body));
 END
 $plpgsql$;
 
 -- The same for a body that is JSON in the database.
-CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body jsonb, headers jsonb DEFAULT '{}')
+CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body jsonb, headers jsonb DEFAULT '{}',
+  expires timestamptz DEFAULT NULL)
 RETURNS boolean LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $sql$
-  SELECT intentlog.enqueue($1, $2, $3, $4, $5, $6::text, $7)
+  SELECT intentlog.enqueue($1, $2, $3, $4, $5, $6::text, $7, $8)
 $sql$;
+-- +goose StatementEnd
+
+-- cancel withdraws an action of which no request was processed. It returns:
+--   canceled  the action has no effect and never will, also if it was rejected before
+--   too_late  a request may have arrived
+--   busy      the log doesn't show either yet, as while a request is in flight; try again
+--   absent    the log doesn't have the action; nothing prevents a later enqueue
+-- Only the first result changes the log.
+-- +goose StatementBegin
+CREATE FUNCTION intentlog.cancel(job text, action text, by text DEFAULT '', why text DEFAULT '')
+RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $plpgsql$
+#variable_conflict use_variable
+DECLARE
+  call uuid := gen_random_uuid();
+  now_ms bigint := (extract(epoch FROM clock_timestamp()) * 1000)::bigint;
+  entry record;
+  a record;       -- the action
+  request record; -- its ACTION_REQUESTED
+  other record;   -- the first open action besides it
+  last record;
+  first boolean;  -- it is the action's turn
+BEGIN
+  IF num_nulls(job, action, by, why) > 0 THEN
+    RAISE 'job %, action %: an argument is NULL', job, action USING ERRCODE = 'null_value_not_allowed';
+  ELSIF by <> '' AND (by !~ '[[:alnum:]]' OR by ~ '[\u0001-\u001f\u007f-\u009f]' OR trim(by) IN ('lookup', 'setting')) THEN
+    RAISE 'by %: want the printable name of an operator', by USING ERRCODE = 'invalid_parameter_value';
+  ELSIF greatest(octet_length(by), octet_length(why)) > 256 THEN
+    RAISE 'by and why may have 256 bytes each' USING ERRCODE = 'program_limit_exceeded';
+  ELSIF EXISTS (SELECT FROM intentlog.job_events e WHERE e.job_id = job AND e.step = 1 AND substr(e.detail, 1, 1) <> '{'::bytea) THEN
+    -- What can't be read below would count as a proof.
+    RAISE 'job %: its events are sealed; use Worker.Cancel', job USING ERRCODE = 'feature_not_supported';
+  END IF;
+  -- The job is locked until this transaction ends.
+  SELECT e.state, e.worker, e.reason INTO entry FROM intentlog.open_jobs e WHERE e.job_id = job FOR UPDATE;
+  SELECT v.step, v.outcome, v.detail INTO a FROM intentlog.actions v WHERE v.job_id = job AND v.action = action;
+  IF NOT FOUND THEN
+    RETURN 'absent';
+  ELSIF a.outcome = 'rejected' THEN
+    RETURN 'canceled';
+  ELSIF a.outcome NOT IN ('requested', 'held') OR a.outcome = 'held' AND strpos(a.detail, '"may_have_arrived":true') > 0 THEN
+    RETURN 'too_late';
+  ELSIF entry.state IS NULL OR entry.state = 'active' AND entry.worker <> '' OR entry.reason = 'duplicate_effect' THEN
+    RETURN 'busy';
+  END IF;
+
+  SELECT e.event_id, e.action_id, e.payload_digest INTO STRICT request FROM intentlog.job_events e WHERE e.job_id = job AND e.step = a.step;
+  SELECT v.step, v.outcome, e.commit_ms, split_part(convert_from(e.detail, 'UTF8'), ' ', 3) AS target INTO other
+  FROM intentlog.actions v JOIN intentlog.job_events e USING (job_id, step)
+  WHERE v.job_id = job AND v.step <> a.step AND v.outcome IN ('requested', 'held', 'pending') ORDER BY v.step LIMIT 1;
+  first := other.step IS NULL OR other.step > a.step;
+  -- A hold says whether a request may have arrived. Without one, the proof is that the action's
+  -- turn has not come, or that no worker has had the job since the action was enqueued.
+  IF first AND a.outcome = 'requested' AND (a.detail IS NOT NULL OR EXISTS (
+    SELECT FROM intentlog.job_events e
+    WHERE e.job_id = job AND e.event_type = 'STARTED' AND position('"worker":'::bytea IN e.detail) > 0
+      AND (e.step > a.step OR starts_with(request.event_id, regexp_replace(e.event_id, '[0-9]+$', '')))
+  )) OR first AND other.outcome <> 'requested' THEN
+    RETURN 'busy';
+  END IF;
+
+  SELECT e.step, e.attempt, e.commit_ms INTO STRICT last FROM intentlog.job_events e WHERE e.job_id = job ORDER BY e.step DESC LIMIT 1;
+  now_ms := greatest(now_ms, last.commit_ms);
+  IF NOT intentlog.add_event(job, call, last.attempt + 1, last.step + 1, 'STARTED', '', '', '{}', now_ms) THEN
+    RAISE 'job % has changed since this transaction began', job USING ERRCODE = 'serialization_failure';
+  END IF;
+  PERFORM intentlog.add_event(job, call, last.attempt + 1, last.step + 2, 'ACTION_REJECTED', request.action_id, request.payload_digest,
+    format('{"reason":"canceled","message":%s,"by":%s}', to_json(why), to_json(by)), now_ms);
+
+  IF NOT first THEN
+    UPDATE intentlog.open_jobs e SET tag = 0, worker = '' WHERE e.job_id = job;
+  ELSIF other.step IS NOT NULL THEN
+    UPDATE intentlog.open_jobs e SET tag = 0, state = 'active', worker = '', target = other.target, reason = '', since_ms = other.commit_ms, due_ms = now_ms
+    WHERE e.job_id = job;
+  ELSIF EXISTS (SELECT FROM intentlog.job_events e WHERE e.job_id = job AND e.event_type = 'STARTED' AND position('"program":true'::bytea IN e.detail) > 0)
+    AND NOT EXISTS (SELECT FROM intentlog.job_events e WHERE e.job_id = job AND e.event_type = 'COMPLETED') THEN -- a Worker.Job has more to do
+    UPDATE intentlog.open_jobs e SET tag = 0, state = 'waiting', worker = '', target = '', reason = '', due_ms = NULL,
+      since_ms = (SELECT f.commit_ms FROM intentlog.job_events f WHERE f.job_id = job AND f.step = 1)
+    WHERE e.job_id = job;
+  ELSE
+    DELETE FROM intentlog.open_jobs e WHERE e.job_id = job;
+  END IF;
+  RETURN 'canceled';
+END
+$plpgsql$;
 -- +goose StatementEnd
 
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA intentlog FROM PUBLIC;

@@ -1,0 +1,148 @@
+version: "2"
+
+run:
+  relative-path-mode: cfg
+
+formatters:
+  enable: [gofumpt, goimports]
+  settings:
+    goimports:
+      local-prefixes: [github.com/intentlog]
+
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+
+linters:
+  default: standard
+  enable: [depguard, misspell, revive, unconvert]
+  exclusions:
+    presets: [std-error-handling]
+    rules:
+      # These return an error only when there is nothing left to do about it.
+      - linters: [errcheck]
+        source: '^\s*(defer|go) '
+      - linters: [errcheck]
+        path: _test\.go$
+      # Services spell their statuses as they like.
+      - linters: [misspell]
+        path: ^receipt/provider/
+  settings:
+    staticcheck:
+      # QF are suggestions for editors. An error may begin with the name of a field.
+      checks: [all, -QF*, -ST1005]
+    misspell:
+      locale: US
+    revive:
+      rules:
+        - name: context-as-argument
+          arguments: [{ allowTypesBefore: "*testing.T,testing.TB" }]
+        - name: exported
+        - name: package-comments
+        - name: var-naming
+
+    # Imports run one way. Each rule is a layer, from the ground up. To give the library another
+    # dependency, argue for it here; whatever needs many becomes a module of its own.
+    depguard:
+      rules:
+        # Small helpers know nothing of intents.
+        helpers:
+          list-mode: strict
+          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/headers
+            - github.com/intentlog/intentlog/internal/ids
+            - golang.org/x/net/http/httpguts
+        # Neither does the Fluss client.
+        fluss:
+          list-mode: strict
+          files: ["${base-path}/internal/fluss/*.go", "${base-path}/internal/fluss/record/*.go", "${base-path}/internal/fluss/wire/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/fluss
+            - github.com/klauspost/compress # batches of other writers
+            - github.com/pierrec/lz4/v4
+            - google.golang.org/protobuf
+        # What to send, what came back, and where both are kept.
+        vocabulary:
+          list-mode: strict
+          files: ["${base-path}/intent/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/headers
+            - github.com/intentlog/intentlog/internal/httpbody
+            - github.com/intentlog/intentlog/internal/ids
+            - github.com/intentlog/intentlog/internal/pattern
+            - github.com/intentlog/intentlog/intent$
+            - github.com/intentlog/intentlog/receipt$
+            - github.com/google/uuid
+            - github.com/gowebpki/jcs # RFC 8785
+        # What the events add up to, and the next step. Neither does I/O.
+        rules:
+          list-mode: strict
+          files: ["${base-path}/internal/history/*.go", "${base-path}/internal/decide/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/headers
+            - github.com/intentlog/intentlog/internal/httpbody
+            - github.com/intentlog/intentlog/internal/ids
+            - github.com/intentlog/intentlog/intent$
+            - github.com/intentlog/intentlog/receipt$
+            - github.com/intentlog/intentlog/store$
+            - github.com/intentlog/intentlog/internal/history
+        # A store never decides or sends.
+        stores:
+          list-mode: strict
+          files: ["${base-path}/store/*/*.go", "${base-path}/internal/sqlstore/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/backoff
+            - github.com/intentlog/intentlog/internal/ids
+            - github.com/intentlog/intentlog/intent$
+            - github.com/intentlog/intentlog/receipt$
+            - github.com/intentlog/intentlog/store$
+            - github.com/intentlog/intentlog/internal/history
+            - github.com/intentlog/intentlog/internal/sqlstore
+            - github.com/intentlog/intentlog/internal/fluss$
+            - github.com/intentlog/intentlog/internal/fluss/record
+            - github.com/intentlog/intentlog/internal/fluss/wire
+            - github.com/gofrs/flock # which workers of a SQLite log are alive
+            - github.com/google/uuid
+            - github.com/jackc/pgx/v5
+            - modernc.org/sqlite
+        # What performs the steps.
+        engine:
+          list-mode: strict
+          files: ["${base-path}/internal/httpcall/*.go", "${base-path}/internal/engine/*.go", "${base-path}/internal/runner/*.go", "${base-path}/internal/sdkcall/*.go", "${base-path}/recovery/*.go", "${base-path}/receipt/receipttest/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/backoff
+            - github.com/intentlog/intentlog/internal/headers
+            - github.com/intentlog/intentlog/internal/httpbody
+            - github.com/intentlog/intentlog/internal/ids
+            - github.com/intentlog/intentlog/internal/pattern
+            - github.com/intentlog/intentlog/intent$
+            - github.com/intentlog/intentlog/receipt$
+            - github.com/intentlog/intentlog/store$
+            - github.com/intentlog/intentlog/internal/history
+            - github.com/intentlog/intentlog/internal/decide
+            - github.com/intentlog/intentlog/internal/httpcall
+            - github.com/intentlog/intentlog/internal/engine
+            - github.com/google/uuid
+            - golang.org/x/sync
+            - golang.org/x/time/rate
+        # The root package works with any store, and links none.
+        root:
+          list-mode: lax
+          files: ["${base-path}/*.go", "!$test"]
+          deny:
+            - { pkg: github.com/intentlog/intentlog/store/, desc: the program chooses its store }
+        # Only tests, examples and test tools may use the test tools.
+        shipped:
+          list-mode: lax
+          files: ["$all", "!${base-path}/internal/test/**", "!${base-path}/internal/fluss/flusstest/**", "!${base-path}/examples/**", "!$test"]
+          deny:
+            - { pkg: github.com/intentlog/intentlog/internal/test, desc: it is for tests }
+            - { pkg: github.com/intentlog/intentlog/internal/fluss/flusstest, desc: it is for tests }
+            - { pkg: github.com/stretchr/testify, desc: it is for tests }

@@ -1,0 +1,76 @@
+# No target needs root or installs anything. A test that needs something that the machine lacks
+# skips and says why, unless INTENTLOG_REQUIRE names it: see docs/testing.md.
+
+GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+FUZZTIME ?= 20000x
+NEWEST_GO ?= go1.27.3
+# The bin directories of other versions of PostgreSQL, for make nightly.
+OTHER_POSTGRES ?=
+
+# These are modules of their own, so that users of the library don't get their dependencies.
+modules := examples/mcp recovery/console/browser recovery/otelintentlog
+slow_modules := $(addprefix internal/test/,arrowgo bench/peers drivertest ormtest sdktest)
+
+# each runs a command in each of some modules.
+each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)); done
+
+.PHONY: test lint generate bench nightly sweeps soak mutations fuzz slow-modules versions platforms
+.NOTPARALLEL:
+
+test:
+	go test -race -timeout 45m ./...
+	@$(call each,$(modules),go test ./...)
+
+lint:
+	@$(call each,. $(modules),$(GOLANGCI_LINT) run)
+	go mod tidy -diff
+
+generate:
+	go generate ./...
+	$(GOLANGCI_LINT) fmt
+
+# docs/benchmarks.md has more.
+bench:
+	go run ./internal/test/bench calls
+	go run ./internal/test/bench start
+
+# What is slow and seldom breaks. Each part is a target too.
+nightly: sweeps soak mutations fuzz slow-modules versions platforms
+
+# All seeds of the random tests, a fault at every system call, more kills, every release line of Flink.
+sweeps:
+	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m . ./store/sealed ./examples/payouts
+	INTENTLOG_REQUIRE=time go test -timeout 30m ./internal/test/simulation -runs 1500
+	go test -timeout 60m -p 1 ./internal/test/diskfault ./store/sqlitestore ./examples/orders ./examples/flink ./internal/test/flinktest -long
+
+soak:
+	go test -timeout 30m ./store/flussstore -run '^TestSoak$$' -soak 3
+
+mutations:
+	go run ./internal/test/mutation
+
+# A number of inputs, not a duration: go test fails now and then if its time ends during an input.
+fuzz:
+	@git grep -oE '^func Fuzz\w+' -- '*_test.go' | while IFS=': ' read -r file _ target; do \
+		echo "# $$target"; \
+		go -C "$$(dirname $$file)" test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit; \
+	done
+
+# The tag leaves out the parts of Google's SDK that the tests don't use.
+slow-modules:
+	@$(call each,$(slow_modules),go test -tags disable_grpc_modules -timeout 30m ./...)
+
+# The packages for the newest Go are those that depend most on net/http and the runtime.
+versions:
+	GOTOOLCHAIN=$(NEWEST_GO) go test . ./intent/... ./receipt/... ./recovery ./internal/httpcall/... ./internal/test/httpfault
+	@test -n "$(OTHER_POSTGRES)" || echo "# skipped: OTHER_POSTGRES names no other version of PostgreSQL"
+	@set -e; for bin in $(OTHER_POSTGRES); do \
+		echo "# $$bin"; \
+		INTENTLOG_POSTGRES=$$bin go test ./store/pgstore -run '^Test(Conformance$$|Migrat|Enqueue|Cancel|Outcomes)'; \
+	done
+
+platforms:
+	@set -e; for platform in darwin/arm64 windows/amd64 freebsd/amd64 linux/386; do \
+		echo "# $$platform"; \
+		GOOS=$${platform%/*} GOARCH=$${platform#*/} go vet ./...; \
+	done

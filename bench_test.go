@@ -1,0 +1,150 @@
+package intentlog_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+// BenchmarkCall compares a POST of 400 bytes through a plain http.Client with one
+// through the worker's client, with 1 and 16 concurrent callers. cpu-us/op is the CPU
+// time of the process, including the server and the garbage collector.
+//
+// store=none shows the cost of the client alone. store=memory adds a growing heap, and
+// store=sqlite adds two synced appends. With -cpu 1, no time goes to waking idle
+// processors.
+//
+//	go test -run '^$' -bench Call -cpu 1,2 -count 6 .
+func BenchmarkCall(b *testing.B) {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_, _ = io.WriteString(w, `{"id":"ch_1"}`)
+	}))
+	defer srv.Close()
+	for _, many := range []int{1, 16} {
+		name := fmt.Sprintf("at-once=%d/by=", many)
+		b.Run(name+"client", func(b *testing.B) { benchClient(b, srv.URL, &http.Client{Transport: pooledTransport()}, nil, many) })
+		b.Run(name+"transport/store=none", func(b *testing.B) { benchWorker(b, srv.URL, &discardStore{Store: memstore.New()}, many) })
+		b.Run(name+"transport/store=memory", func(b *testing.B) { benchWorker(b, srv.URL, memstore.New(), many) })
+		b.Run(name+"transport/store=sqlite", func(b *testing.B) {
+			st, err := sqlitestore.Open(b.Context(), filepath.Join(b.TempDir(), "intents.db"), nil)
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer st.Close()
+			benchWorker(b, srv.URL, st, many)
+		})
+	}
+}
+
+// pooledTransport returns a transport with one idle connection for each concurrent caller.
+func pooledTransport() http.RoundTripper { return &http.Transport{MaxIdleConnsPerHost: 16} }
+
+// discardStore acknowledges appends and stores nothing.
+type discardStore struct{ store.Store }
+
+func (n *discardStore) Append(context.Context, string, store.Head, []store.Event, store.Index) (time.Time, error) {
+	return time.Now(), nil
+}
+
+func benchWorker(b *testing.B, url string, st store.Store, many int) {
+	w, err := intentlog.Open(b.Context(), st, &intentlog.Options{
+		WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Base: url, Transport: pooledTransport()}},
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer w.Close()
+	benchClient(b, url, w.Client(), w, many)
+}
+
+func benchClient(b *testing.B, url string, client *http.Client, w *intentlog.Worker, many int) {
+	body := `{"amount":1799,"note":"` + strings.Repeat("x", 400) + `"}`
+	var n atomic.Int64
+	sdk := func(ctx context.Context) error {
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/charges", strings.NewReader(body))
+		if err != nil {
+			return err
+		}
+		req.Header.Set("Content-Type", "application/json")
+		resp, err := client.Do(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		_, err = io.Copy(io.Discard, resp.Body)
+		return err
+	}
+	post := func() {
+		var err error
+		if id := fmt.Sprintf("order-%d", n.Add(1)); w != nil {
+			err = w.Call(context.Background(), id, "charge", anyPOST, sdk)
+		} else {
+			err = sdk(context.Background())
+		}
+		if err != nil {
+			b.Error(err)
+		}
+	}
+	post() // opens a connection
+	b.ReportAllocs()
+	b.ResetTimer()
+	before := cpuTime(b)
+	b.SetParallelism((many + runtime.GOMAXPROCS(0) - 1) / runtime.GOMAXPROCS(0))
+	if many == 1 {
+		for range b.N {
+			post()
+		}
+	} else {
+		b.RunParallel(func(pb *testing.PB) {
+			for pb.Next() {
+				post()
+			}
+		})
+	}
+	b.ReportMetric(float64((cpuTime(b)-before).Nanoseconds())/1e3/float64(b.N), "cpu-us/op")
+}
+
+// cpuTime returns the CPU time that the process has used.
+func cpuTime(tb testing.TB) time.Duration {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		tb.Fatal(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+func TestDoManyActions(t *testing.T) {
+	svc, st := &fakeService{}, memstore.New()
+	w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
+	n, begun := testenv.Sample(t, 20_000), cpuTime(t)
+	for i := range n {
+		_, err := w.Do(t.Context(), "order", fmt.Sprint("charge-", i), pay(i))
+		require.NoError(t, err)
+	}
+	took := cpuTime(t) - begun // wall time would depend on the machine's load
+	t.Logf("%d actions took %s", n, took)
+	require.Less(t, took, 20*time.Second)
+	next := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
+	actions, err := next.Actions(t.Context(), "order")
+	require.NoError(t, err)
+	require.Len(t, actions, n)
+}

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/recovery/console"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+// shellWords splits a command line as a shell would, if it has no escapes.
+func shellWords(line string) (words []string) {
+	for _, word := range regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(line, -1) {
+		words = append(words, strings.Trim(word, `"'`))
+	}
+	return words
+}
+
+// TestOperationsDoc runs the commands in the blocks of docs/operations.md, and compares their
+// output with the document. Where Ada decides, it submits the page's form.
+func TestOperationsDoc(t *testing.T) {
+	text, err := os.ReadFile("../../docs/operations.md")
+	require.NoError(t, err)
+	t.Chdir(t.TempDir())
+	t.Setenv("INTENTLOG_LOG", "payouts.db")
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		log, err := sqlitestore.Open(ctx, "payouts.db", nil)
+		require.NoError(t, err)
+		defer log.Close()
+		w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"bank/acme": {
+			Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				require.Contains(t, []string{"invoice-20820", "invoice-20821"}, r.Job, "no other request may be sent")
+				return &receipt.Receipt{Reference: strings.Replace(r.Job, "invoice-", "po_", 1)}, receipt.ErrPending
+			},
+		}}})
+		require.NoError(t, err)
+		defer w.Close()
+		payout := intent.POST("bank/acme", "/payouts", map[string]string{"amount": "92.50"})
+		crash := func(job string) { // a process records a request, and is never heard of again
+			in := payout
+			in.Action = job + "/payout"
+			_, err := recovery.Record(ctx, log, in, receipt.Contract{}, &recovery.Options{Lease: time.Second})
+			require.NoError(t, err)
+			_, err = w.Recover(ctx, job)
+			require.NoError(t, err)
+		}
+		crash("invoice-20817")
+
+		var printed bytes.Buffer
+		for part := range strings.SplitSeq(string(text), "\n```") {
+			switch kind, block, _ := strings.Cut(part, "\n"); {
+			case kind == "sh":
+				printed.Reset()
+				for line := range strings.Lines(strings.TrimPrefix(block, "export INTENTLOG_LOG=payouts.db\n")) {
+					want := exitOK
+					if line == "intentctl list" {
+						want = exitAttention
+					}
+					require.Equal(t, want, run(ctx, shellWords(line)[1:], &printed, &printed), "%s\n%s", line, &printed)
+				}
+			case kind == "text":
+				for line := range strings.Lines(block) {
+					require.Contains(t, printed.String(), strings.TrimSpace(line))
+				}
+			case strings.Contains(block, "**Ada opens the page.**"):
+				confirmOnPage(t, w)
+			case strings.Contains(block, "## What to run"):
+				crash("invoice-20818")
+				for _, job := range []string{"invoice-20820", "invoice-20821"} {
+					_, err := w.Do(ctx, job, "payout", payout)
+					require.ErrorIs(t, err, receipt.ErrPending)
+					_, err = w.Recover(ctx, job)
+					require.NoError(t, err)
+				}
+				require.NoError(t, w.Enqueue(ctx, "invoice-20822", "payout", payout))
+			case strings.Contains(block, "## Damage"):
+				damaged := store.Event{JobID: "invoice-20819", EventID: "invoice-20819/1", Attempt: 1, Step: 1, Type: store.Started}
+				_, err := log.Append(ctx, damaged.JobID, store.Head{}, []store.Event{damaged}, store.Index{})
+				require.NoError(t, err)
+			}
+		}
+		require.Contains(t, printed.String(), "invoice-20819  The job is no longer in the log.")
+	})
+}
+
+// confirmOnPage confirms the only hold.
+func confirmOnPage(t *testing.T, w *intentlog.Worker) {
+	holds, err := w.Holds(t.Context())
+	require.NoError(t, err)
+	form := url.Values{"id": {holds[0].Job}, "hold": {holds[0].ID}, "decision": {"confirm"}, "why": {"on the statement"}}
+	res := httptest.NewRecorder()
+	console.Handler(w, &console.Options{User: func(*http.Request) string { return "ada" }}).
+		ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/decide?"+form.Encode(), nil))
+	require.Equal(t, http.StatusSeeOther, res.Code)
+}
+
+// The tool has every command and flag that a document uses.
+func TestDocsCommandLines(t *testing.T) {
+	commandLine := regexp.MustCompile("(?m)(?:^(?:\\S*/)?|`)intentctl ([^`\n>|&]+)")
+	repo, checked := os.DirFS("../.."), 0
+	require.NoError(t, fs.WalkDir(repo, ".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".md") && path != "llms.txt" {
+			return err
+		}
+		text, err := fs.ReadFile(repo, path)
+		for _, m := range commandLine.FindAllStringSubmatch(string(text), -1) {
+			root := (&tool{stdout: io.Discard, stderr: io.Discard}).root()
+			root.InitDefaultHelpCmd()
+			root.InitDefaultCompletionCmd()
+			cmd, flags, err := root.Find(shellWords(m[1]))
+			require.NoError(t, err, "%s: %s", path, m[0])
+			require.NoError(t, cmd.ParseFlags(flags), "%s: %s", path, m[0])
+			checked++
+		}
+		return err
+	}))
+	require.NotZero(t, checked)
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/store/sealed"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+// access is what a command may do to a log in a file. Servers have their own permissions.
+type access uint8
+
+const (
+	readOnly access = iota
+	readWrite
+	create // like readWrite, but creates the file if it is missing
+)
+
+func writeIf(write bool) access {
+	if write {
+		return readWrite
+	}
+	return readOnly
+}
+
+// logFlags says where the log is, and how to read it.
+type logFlags struct{ flag, keys, schema string }
+
+func (l *logFlags) register(flags *pflag.FlagSet) {
+	// The variable is not the flag's default, which the help would print with its password.
+	flags.StringVar(&l.flag, "log", "", "the log: a file, postgres://… or fluss://HOST:PORT/DATABASE.TABLE; defaults to INTENTLOG_LOG")
+	flags.StringVar(&l.keys, "keys", "", "the file with the keys of a sealed log")
+	flags.StringVar(&l.schema, "schema", "", "the schema of a log in PostgreSQL; defaults to intentlog")
+}
+
+func (l *logFlags) address() string { return cmp.Or(l.flag, os.Getenv("INTENTLOG_LOG")) }
+
+// isPostgres reports whether the address is a PostgreSQL URL, or key=value pairs such as service=shop.
+func (l *logFlags) isPostgres() bool {
+	if scheme, _, isURL := strings.Cut(l.address(), "://"); isURL {
+		return scheme == "postgres" || scheme == "postgresql"
+	}
+	_, err := os.Stat(l.address())
+	return strings.Contains(l.address(), "=") && err != nil
+}
+
+func (l *logFlags) isFluss() bool { return strings.HasPrefix(l.address(), "fluss://") }
+
+func (l *logFlags) isFile() bool {
+	return l.address() != "" && !strings.Contains(l.address(), "://") && !l.isPostgres()
+}
+
+// open opens the log, with its keys if there are any.
+func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err error) {
+	switch {
+	case l.address() == "":
+		return nil, usageErrorf("no log: set INTENTLOG_LOG, or use --log")
+	case l.isPostgres():
+		log, err = pgstore.Open(ctx, l.address(), &pgstore.Options{Schema: l.schema})
+	case l.isFile():
+		log, err = l.openFile(ctx, mode)
+	case l.isFluss():
+		log, err = l.openFluss(ctx, flussstore.Options{})
+	default:
+		scheme, _, _ := strings.Cut(l.address(), "://")
+		return nil, usageErrorf("unknown kind of log %.20q: use a file, postgres://… or fluss://…", scheme)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l.unseal(log)
+}
+
+func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {
+	return sqlitestore.Open(ctx, l.address(), &sqlitestore.Options{MustExist: mode != create, ReadOnly: mode == readOnly})
+}
+
+// openFluss opens the log at fluss://HOST:PORT/DATABASE.TABLE?remote=DIR.
+func (l *logFlags) openFluss(ctx context.Context, o flussstore.Options) (*flussstore.Store, error) {
+	rest, dir, _ := strings.Cut(strings.TrimPrefix(l.address(), "fluss://"), "?remote=")
+	host, table, _ := strings.Cut(rest, "/")
+	if table != "" && !strings.Contains(table, ".") {
+		return nil, usageErrorf("invalid address: use fluss://HOST:PORT/DATABASE.TABLE")
+	}
+	o.Database, o.Table, _ = strings.Cut(table, ".")
+	o.Logger = slog.New(slog.DiscardHandler) // the command reports its own errors
+	o.ReadRemote = flussstore.RemoteDir(dir)
+	if dir == "" { // checkpoints have the open jobs
+		o.ReadRemote = func(context.Context, flussstore.RemoteFile, []byte, int64) (int, error) {
+			return 0, errors.New("if the remote storage is a directory, add ?remote=DIR to the log's address")
+		}
+	}
+	return flussstore.Open(ctx, host, &o)
+}
+
+// keyFile is the format of the file that --keys names.
+type keyFile struct {
+	Log  string            `json:"log"`  // the log's name, as passed to sealed.New
+	Use  string            `json:"use"`  // the ID of the current key
+	Keys map[string][]byte `json:"keys"` // in base64
+}
+
+// unseal wraps a log with its keys, if there are any. After an error, the log is closed.
+func (l *logFlags) unseal(log store.Store) (store.Store, error) {
+	if l.keys == "" {
+		return log, nil
+	}
+	text, err := os.ReadFile(l.keys)
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	var f keyFile
+	if err := json.Unmarshal(text, &f); err != nil {
+		return nil, errors.Join(fmt.Errorf(`%s: want {"log": NAME, "use": ID, "keys": {ID: BASE64}}: %w`, l.keys, err), log.Close())
+	}
+	unsealed, err := sealed.New(log, f.Log, sealed.Keys{Use: f.Use, ByID: f.Keys}, nil)
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	return unsealed, nil
+}
+
+// displayName returns the address without user, password or query.
+func (l *logFlags) displayName() string {
+	if u, err := url.Parse(l.address()); err == nil && u.Host != "" {
+		return u.Host + u.Path
+	}
+	if l.isPostgres() {
+		return "PostgreSQL"
+	}
+	return filepath.Base(l.address())
+}
+
+var passwordParameter = regexp.MustCompile(`(?i)((?:^|[?&\s])(?:ssl)?password\s*=\s*)('(?:[^'\\]|\\.)*'|[^\s&]*)`)
+
+// redact removes the passwords in the log's address from a text.
+func (l *logFlags) redact(text string) string {
+	address := l.address()
+	var secrets []string
+	if u, err := url.Parse(address); err == nil && (u.Host == "" || !strings.Contains(u.Path+u.Fragment, "@")) {
+		if secret, ok := u.User.Password(); ok {
+			secrets = append(secrets, secret, url.QueryEscape(secret), url.PathEscape(secret))
+		}
+	} else if at := strings.LastIndexByte(address, '@'); at > 0 { // a delimiter in the password is not escaped
+		_, secret, _ := strings.Cut(address[:at], "://")
+		_, secret, _ = strings.Cut(secret, ":")
+		// A parser's error may quote the password up to or after a delimiter.
+		secrets = append(append(secrets, secret), strings.FieldsFunc(secret, func(r rune) bool { return strings.ContainsRune("/?#@:", r) })...)
+	}
+	for _, found := range passwordParameter.FindAllStringSubmatch(address, -1) {
+		raw := strings.Trim(found[2], "'")
+		decoded, _ := url.QueryUnescape(raw)
+		secrets = append(secrets, raw, decoded)
+	}
+	for _, secret := range secrets {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, "xxxxx")
+		}
+	}
+	return text
+}

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store/pgstore"
+)
+
+// Workers see what the tool writes to their log.
+func TestPostgres(t *testing.T) {
+	url := pgtest.Run(t, nil).URL("postgres")
+	ctl := func(want exitStatus, args ...string) string {
+		t.Helper()
+		var out, errs bytes.Buffer
+		status := run(t.Context(), append([]string{"--log", url}, args...), &out, &errs)
+		require.Equal(t, want, status, "%v: %s%s", args, out.String(), errs.String())
+		return out.String() + errs.String()
+	}
+	ctl(exitOK, "migrate")
+	st, err := pgstore.Open(t.Context(), url, nil)
+	require.NoError(t, err)
+	defer st.Close()
+	var known atomic.Bool
+	var sent atomic.Int32
+	ended := make(chan string, 10)
+	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{WorkerID: "shop-0", TakeoverAfter: time.Second, Targets: intentlog.Targets{"bank": {
+		MaxSends: 1,
+		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if sent.Add(1); r.Attempt > 2 {
+				ended <- r.Job
+				return &receipt.Receipt{Reference: "second"}, nil
+			}
+			return nil, errors.New("response lost")
+		},
+		Contract: receipt.Contract{Lookup: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if known.Load() && r.Job == "one" {
+				ended <- r.Job
+				return &receipt.Receipt{Reference: "found"}, nil
+			}
+			return nil, receipt.ErrAbsent
+		}},
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+	for _, job := range []string{"one", "two", "three"} {
+		_, err := w.Do(t.Context(), job, "pay", intent.POST("bank", "/", map[string]int{"amount": 5}))
+		require.ErrorAs(t, err, new(*intentlog.HeldError))
+	}
+
+	// What only looks leaves no trace.
+	conn, err := pgx.Connect(t.Context(), url)
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	all := func() (text string) {
+		require.NoError(t, conn.QueryRow(t.Context(), `SELECT (SELECT string_agg(j::text, ' ' ORDER BY job_id) FROM intentlog.open_jobs j)
+			|| (SELECT count(*) FROM intentlog.job_events) || (SELECT count(*) FROM intentlog.workers)`).Scan(&text))
+		return text
+	}
+	before := all()
+	require.Contains(t, ctl(exitAttention, "list"), "3 requests need a decision")
+	ctl(exitOK, "trace", "one")
+	ctl(exitOK, "verify")
+	require.Contains(t, ctl(exitOK, "recover", "--target", "bank"), "Nothing was done")
+	require.Equal(t, before, all())
+
+	known.Store(true)
+	ctl(exitOK, "recover", "one") // a worker that runs may have found it by itself before
+	go w.Run(t.Context())
+	require.Equal(t, "one", <-ended)
+	ctl(exitOK, "retry", "two", "--by", "ada", "--why", "the bank has nothing")
+	require.Equal(t, "two", <-ended)
+	ctl(exitOK, "reject", "three", "--by", "ada", "--why", "not wanted any more")
+	_, err = w.Receipt(t.Context(), "three", "pay")
+	require.ErrorIs(t, err, intentlog.ErrNoEffect)
+	require.EqualValues(t, 4, sent.Load(), "three first requests, and the one that a person allowed")
+	require.Eventually(t, func() bool { return strings.Contains(ctl(exitOK, "trace", "two"), "two: Done") }, time.Minute, 50*time.Millisecond)
+	require.Contains(t, ctl(exitOK, "find", "--decided", "1h"), "Retry allowed by ada")
+	require.Contains(t, ctl(exitOK, "delete", "two", "--yes"), "The job is no longer in the log.")
+	ctl(exitOK, "verify")
+	testInterventions(t, st, ctl)
+
+	// From here on the server wants a password. It stands in no command.
+	var hba string
+	require.NoError(t, conn.QueryRow(t.Context(), `SHOW hba_file`).Scan(&hba))
+	for _, sql := range []string{
+		`CREATE ROLE ada LOGIN SUPERUSER PASSWORD 'swordfish'`, `COPY (SELECT 'host all all all scram-sha-256') TO '` + hba + `'`, `SELECT pg_reload_conf()`,
+	} {
+		_, err := conn.Exec(t.Context(), sql)
+		require.NoError(t, err)
+	}
+	c := conn.Config()
+	services := filepath.Join(t.TempDir(), "pg_service.conf")
+	require.NoError(t, os.WriteFile(services, fmt.Appendf(nil, "[shop]\nhost=%s\nport=%d\ndbname=%s\nuser=ada\n", c.Host, c.Port, c.Database), 0o600))
+	t.Setenv("PGSERVICEFILE", services)
+	url = "service=shop"
+	require.Eventually(t, func() bool { // the server reads its file when it gets to it
+		return run(t.Context(), []string{"--log", url, "list"}, io.Discard, io.Discard) == exitFailure
+	}, time.Minute, 50*time.Millisecond)
+	passwords := filepath.Join(t.TempDir(), "pgpass")
+	require.NoError(t, os.WriteFile(passwords, []byte("*:*:*:ada:swordfish\n"), 0o600))
+	t.Setenv("PGPASSFILE", passwords)
+	ctl(exitOK, "list")
+	require.NoError(t, os.Remove(passwords))
+	t.Setenv("PGPASSWORD", "swordfish")
+	ctl(exitOK, "list")
+}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// contract has what the bank documents. Declare only what yours does.
+var contract = receipt.Contract{
+	KeyTTL:        24 * time.Hour,  // it deduplicates by Idempotency-Key for a day
+	SettlesWithin: 5 * time.Second, // it drops a request that it has not booked by then
+	Lookup:        lookup,
+	Reference:     "id",
+	// One function judges a payout, whether it comes in a response, from the lookup or in a webhook.
+	ParseObject: receipt.ByField("status", map[string]error{
+		"paid":       nil,
+		"processing": receipt.ErrPending,
+		"failed":     receipt.ErrRejected,
+	}),
+	PendingLimit: 3 * 24 * time.Hour, // after that, a person should ask the bank
+	HTTP: receipt.HTTP{
+		FinalStatuses: []int{http.StatusUnprocessableEntity},
+		// Without this, a gateway's 404 would say that a payout doesn't exist.
+		FromService: func(resp receipt.Response) bool { return resp.Header.Get("Bank-Request-Id") != "" },
+	},
+}
+
+// lookup finds a payout by the idempotency key of its request.
+func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/payouts?key="+url.QueryEscape(r.Key))
+	if resp.Code == http.StatusNotFound {
+		return nil, receipt.ErrAbsent
+	}
+	return &receipt.Receipt{Response: resp}, err
+}
+
+// bank makes a target for each tenant.
+type bank struct {
+	db     *sql.DB
+	url    string
+	tokens sync.Map // a *token for each tenant
+}
+
+func newBank(db *sql.DB, url string) *bank { return &bank{db: db, url: url} }
+
+// findTarget returns the target bank/TENANT. The log has only this name, and no credentials.
+func (b *bank) findTarget(ctx context.Context, name string) (intentlog.Target, error) {
+	tenant, isBank := strings.CutPrefix(name, "bank/")
+	var secret string
+	err := b.db.QueryRowContext(ctx, "SELECT client_secret FROM tenants WHERE name = ?", tenant).Scan(&secret)
+	if !isBank || errors.Is(err, sql.ErrNoRows) {
+		return intentlog.Target{}, fmt.Errorf("%w: %q", intentlog.ErrUnknownTarget, name)
+	}
+	cached, _ := b.tokens.LoadOrStore(tenant, new(token))
+	auth := func(r *http.Request) error {
+		value, err := cached.(*token).get(r.Context(), b.url+"/token", tenant, secret)
+		r.Header.Set("Authorization", "Bearer "+value)
+		return err // after an error the request is not sent, and the log says so
+	}
+	return intentlog.Target{Base: b.url, Contract: contract, Auth: auth}, err
+}
+
+// token caches an OAuth 2.0 access token. With golang.org/x/oauth2, use [intentlog.TokenSource]
+// instead.
+type token struct {
+	mu      sync.Mutex
+	value   string
+	renewAt time.Time
+}
+
+func (t *token) get(ctx context.Context, tokenURL, client, secret string) (string, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Now().Before(t.renewAt) {
+		return t.value, nil
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, tokenURL, strings.NewReader("grant_type=client_credentials"))
+	if err != nil {
+		return "", err
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.SetBasicAuth(client, secret)
+	asked := time.Now()
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("get a token for %s: %s", client, resp.Status)
+	}
+	var granted struct {
+		Token   string `json:"access_token"`
+		Seconds int    `json:"expires_in"`
+	}
+	if err := json.NewDecoder(resp.Body).Decode(&granted); err != nil {
+		return "", fmt.Errorf("get a token for %s: %w", client, err)
+	}
+	t.value, t.renewAt = granted.Token, asked.Add(time.Duration(granted.Seconds)*time.Second*9/10)
+	return t.value, nil
+}

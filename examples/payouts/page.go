@@ -1,0 +1,120 @@
+package main
+
+import (
+	"errors"
+	"html/template"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery/console"
+)
+
+// user stands for your authentication. Everything but the webhook needs it.
+func user(*http.Request) string { return "ada" }
+
+func (s *service) handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", s.showPayouts)
+	mux.HandleFunc("POST /payouts", s.postPayout)
+	mux.HandleFunc("POST /cancel", s.postCancel)
+	mux.HandleFunc("POST /webhooks/{tenant}", s.webhook)
+	// The operator's page, for payouts whose outcome nobody can know.
+	mux.Handle("/holds/", http.StripPrefix("/holds", console.Handler(s.worker, &console.Options{Name: "Payouts", User: user})))
+	return http.NewCrossOriginProtection().Handler(mux)
+}
+
+func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
+	cents, centsErr := strconv.ParseInt(r.FormValue("cents"), 10, 64)
+	cutOff, cutOffErr := time.Parse(time.RFC3339, r.FormValue("cutoff"))
+	if err := errors.Join(centsErr, cutOffErr); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	p := payout{Tenant: r.FormValue("tenant"), ID: r.FormValue("id"), IBAN: r.FormValue("iban"), Cents: cents, CutOff: cutOff}
+	switch err := s.create(r.Context(), p); {
+	case errors.Is(err, intent.ErrInvalid), errors.Is(err, errNoTenant):
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	case errors.Is(err, errIDTaken):
+		http.Error(w, err.Error(), http.StatusConflict)
+	case err != nil:
+		fail(w, r, err)
+	default:
+		http.Redirect(w, r, "/", http.StatusSeeOther)
+	}
+}
+
+func (s *service) postCancel(w http.ResponseWriter, r *http.Request) {
+	switch err := s.worker.Cancel(r.Context(), r.FormValue("job"), action, user(r), "the cancel button"); {
+	case errors.Is(err, intentlog.ErrTooLate):
+		http.Error(w, "Too late: the bank may have this payout.", http.StatusConflict)
+	case errors.Is(err, receipt.ErrAbsent):
+		http.NotFound(w, r)
+	case err != nil:
+		fail(w, r, err)
+	default: // it is never paid
+		http.Redirect(w, r, "/", http.StatusSeeOther)
+	}
+}
+
+func (s *service) showPayouts(w http.ResponseWriter, r *http.Request) {
+	rows, err := s.db.QueryContext(r.Context(), "SELECT job, iban, cents, status, note FROM payouts ORDER BY rowid DESC LIMIT 50")
+	if err != nil {
+		fail(w, r, err)
+		return
+	}
+	defer rows.Close()
+	type row struct{ Job, IBAN, Cents, Status, Note string }
+	var payouts []row
+	for rows.Next() {
+		var p row
+		if err := rows.Scan(&p.Job, &p.IBAN, &p.Cents, &p.Status, &p.Note); err != nil {
+			fail(w, r, err)
+			return
+		}
+		if p.Status == "open" { // the log knows how far it has come
+			_, err := s.worker.Receipt(r.Context(), p.Job, action)
+			if pending, ok := errors.AsType[*intentlog.PendingError](err); ok {
+				p.Status, p.Note = "at the bank", pending.Receipt.Reference
+			}
+		}
+		payouts = append(payouts, p)
+	}
+	if err := rows.Err(); err != nil {
+		fail(w, r, err)
+		return
+	}
+	now := time.Now()
+	_ = page.Execute(w, map[string]any{"Payouts": payouts, "ID": now.Format("20060102-150405"), "CutOff": now.Add(time.Minute).Format(time.RFC3339)})
+}
+
+// fail answers that the request may be repeated.
+func fail(w http.ResponseWriter, r *http.Request, err error) {
+	slog.ErrorContext(r.Context(), "request failed", "path", r.URL.Path, "error", err)
+	http.Error(w, err.Error(), http.StatusInternalServerError)
+}
+
+var page = template.Must(template.New("").Parse(`<!doctype html>
+<title>Payouts</title>
+<style>body { font-family: sans-serif } td, th { padding: .2em 1em .2em 0; text-align: left }</style>
+<h1>Payouts</h1>
+<p>The fake bank fails a payout to the IBAN CLOSED. It refuses one to BUSY for now, so that you can
+cancel it or let it expire. Reload the page to follow them, or open the <a href="/holds/">operator's page</a>.
+<form method="post" action="/payouts">
+  <label>Tenant <select name="tenant"><option>acme<option>globex</select></label>
+  <label>ID <input name="id" value="{{.ID}}"></label>
+  <label>IBAN <input name="iban" value="DE02120300000000202051"></label>
+  <label>Cents <input name="cents" value="9250" size="6"></label>
+  <label>Cut-off <input name="cutoff" value="{{.CutOff}}"></label>
+  <button>Pay</button>
+</form>
+<table>
+<tr><th>Payout<th>IBAN<th>Cents<th>Status<th>
+{{range .Payouts}}<tr><td>{{.Job}}<td>{{.IBAN}}<td>{{.Cents}}<td>{{.Status}}<td>{{.Note}}
+{{if eq .Status "open"}}<form method="post" action="/cancel"><button name="job" value="{{.Job}}">Cancel</button></form>{{end}}
+{{end}}</table>
+`))

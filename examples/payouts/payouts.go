@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"time"
+
+	_ "modernc.org/sqlite"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+const schema = `
+CREATE TABLE IF NOT EXISTS tenants (
+  name TEXT PRIMARY KEY,
+  client_secret TEXT NOT NULL, -- in production, the name of a secret in a vault
+  webhook_secret TEXT NOT NULL
+);
+INSERT OR IGNORE INTO tenants VALUES ('acme', 'acme-client', 'acme-webhook'), ('globex', 'globex-client', 'globex-webhook');
+
+CREATE TABLE IF NOT EXISTS payouts (
+  job TEXT PRIMARY KEY,                -- TENANT/ID
+  iban TEXT NOT NULL,
+  cents INTEGER NOT NULL,
+  status TEXT NOT NULL DEFAULT 'open', -- later paid, failed, expired or canceled
+  note TEXT NOT NULL DEFAULT ''        -- the bank's ID for it, or why it was not paid
+);`
+
+// action is the name of the only action of a payout's job.
+const action = "payout"
+
+// A payout is an order of a tenant to pay somebody.
+type payout struct {
+	Tenant string    `json:"-"`
+	ID     string    `json:"reference"` // chosen by the tenant
+	IBAN   string    `json:"iban"`
+	Cents  int64     `json:"cents"`
+	CutOff time.Time `json:"-"` // no request is begun after it
+}
+
+func jobOf(tenant, id string) string { return tenant + "/" + id }
+
+type service struct {
+	db     *sql.DB
+	log    *sqlitestore.Store
+	worker *intentlog.Worker
+}
+
+func openService(ctx context.Context, file, bankURL string) (*service, error) {
+	const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+	db, err := sql.Open("sqlite", "file:"+file+settings)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := db.ExecContext(ctx, schema); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: setStatus, Logger: slog.Default()})
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	worker, err := intentlog.Open(ctx, log, &intentlog.Options{
+		FindTarget: newBank(db, bankURL).findTarget,
+		Logger:     slog.Default(), // reports holds; to alert somebody, set OnHold as examples/alert does
+	})
+	if err != nil {
+		return nil, errors.Join(err, log.Close(), db.Close())
+	}
+	return &service{db, log, worker}, nil
+}
+
+func (s *service) close() error { return errors.Join(s.worker.Close(), s.log.Close(), s.db.Close()) }
+
+var (
+	errNoTenant = errors.New("no such tenant")
+	errIDTaken  = errors.New("another payout has this ID")
+)
+
+// create stores a payout and its request in one transaction, so neither exists without the other.
+// A client may repeat it.
+func (s *service) create(ctx context.Context, p payout) error {
+	job := jobOf(p.Tenant, p.ID)
+	in := intent.POST("bank/"+p.Tenant, "/payouts", p)
+	in.Expires = p.CutOff
+	enqueue, args, err := sqlitestore.Enqueue(job, action, in)
+	if err != nil {
+		return err
+	}
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	var isSame bool
+	err = tx.QueryRowContext(ctx, `INSERT INTO payouts (job, iban, cents) SELECT ?1, ?2, ?3 FROM tenants WHERE name = ?4
+		ON CONFLICT DO UPDATE SET job = job RETURNING iban = ?2 AND cents = ?3`, job, p.IBAN, p.Cents, p.Tenant).Scan(&isSame)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return errNoTenant
+	case err != nil:
+		return err
+	case !isSame:
+		return errIDTaken
+	}
+	if _, err := tx.ExecContext(ctx, enqueue, args...); err != nil {
+		return err
+	}
+	defer s.worker.Wake()
+	return tx.Commit()
+}
+
+// setStatus is the only writer of the status column. The store calls it for each outcome, whether
+// that came from a response, a lookup, a webhook, the cut-off, the cancel button or an operator.
+func setStatus(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+	var status, note string
+	switch {
+	case o.State == store.OutcomeConfirmed:
+		status, note = "paid", o.Receipt.Reference
+	case o.State != store.OutcomeRejected:
+		return errors.New("a payout is never abandoned: its target has no InDoubt")
+	case o.Reason == receipt.ReasonExpired:
+		status = "expired"
+	case o.Reason == receipt.ReasonCanceled:
+		status, note = "canceled", "by "+o.By
+	case o.By != "":
+		status, note = "failed", o.By+": "+o.Why
+	default:
+		status, note = "failed", o.Message
+	}
+	_, err := tx.ExecContext(ctx, "UPDATE payouts SET status = ?, note = ? WHERE job = ?", status, note, o.Job)
+	return err
+}

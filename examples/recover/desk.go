@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// helpDesk plays the service. It deduplicates by idempotency key, and finds a ticket by its key.
+type helpDesk struct {
+	mu      sync.Mutex
+	tickets []string // their keys
+}
+
+func (d *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	key, isLookup := strings.CutPrefix(r.URL.Path, "/tickets/")
+	if !isLookup {
+		if key = r.Header.Get("Idempotency-Key"); !slices.Contains(d.tickets, key) {
+			d.tickets = append(d.tickets, key)
+		}
+	}
+	if n := slices.Index(d.tickets, key); n >= 0 {
+		fmt.Fprintf(w, `{"id":"T-%d"}`, n+1)
+	} else {
+		http.NotFound(w, r)
+	}
+}
+
+// withFailingGateway puts a gateway in front of a service. It loses the response for case-1, the
+// first request for case-2, and everything for case-3.
+func withFailingGateway(service http.Handler) http.Handler {
+	var seen sync.Map
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key := r.Header.Get("Idempotency-Key")
+		switch _, again := seen.LoadOrStore(key, true); {
+		case again && key != "case-3/ticket":
+			service.ServeHTTP(w, r)
+			return
+		case key == "case-1/ticket":
+			service.ServeHTTP(httptest.NewRecorder(), r)
+		}
+		w.WriteHeader(http.StatusGatewayTimeout)
+	})
+}

@@ -1,0 +1,69 @@
+// Command recover is a worker made of the three parts alone: an Intent, a Store, and Recover with
+// a ReceiptLookup. It keeps its own loop and its own HTTP code. tickets.go is the part to copy.
+//
+//	go run ./examples/recover
+//	go run ./examples/recover -fluss 127.0.0.1:9123
+//
+// It creates three tickets at a help desk whose gateway fails, each time in another way. The
+// recovery then makes one of each decision: Reconcile, Retry and HoldUnknown.
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"io"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+func main() {
+	if err := run(context.Background(), os.Args[1:], os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "recover:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string, out io.Writer) error {
+	flags := flag.NewFlagSet("recover", flag.ContinueOnError)
+	file := flags.String("log", "", "the log's SQLite `file`; defaults to a temporary one")
+	fluss := flags.String("fluss", "", "`host:port` of a Fluss cluster, to keep the log in a new table there")
+	url := flags.String("desk", "", "`URL` of the help desk; defaults to one in this process")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "recover")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+
+	var log store.Store
+	if *fluss != "" {
+		log, err = flussstore.Open(ctx, *fluss, &flussstore.Options{Table: "recover_" + strings.ToLower(rand.Text()[:8]), Create: true})
+	} else {
+		log, err = sqlitestore.Open(ctx, cmp.Or(*file, filepath.Join(dir, "intents.db")), nil)
+	}
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	if *url == "" {
+		server := httptest.NewServer(withFailingGateway(&helpDesk{}))
+		defer server.Close()
+		*url = server.URL
+	}
+
+	for _, job := range []string{"case-1", "case-2", "case-3"} {
+		fmt.Fprintln(out, job, "- error:", desk(*url).create(ctx, log, job, "The printer is on fire"))
+	}
+	return desk(*url).recover(ctx, log, out)
+}

@@ -1,0 +1,230 @@
+package decide
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// Proof is what a [Result] proves. The zero Proof is Unknown.
+type Proof uint8
+
+// The proofs. Each corresponds to an error of package receipt.
+const (
+	Unknown     Proof = iota // nothing: a request may have arrived, or a lookup has failed
+	Unprocessed              // the request was not sent, or not processed
+	Confirmed                // the request took effect
+	Pending                  // the service has accepted the request; the result comes later
+	Rejected                 // one request was rejected permanently, without an effect
+	Conflict                 // the service has the key with a different request
+	InFlight                 // the service is still handling a request with the key
+	Absent                   // the lookup finds no effect now; a request may still arrive
+)
+
+var proofNames = [...]string{"unknown", "unprocessed", "confirmed", "pending", "rejected", "conflict", "in flight", "absent"}
+
+func (p Proof) String() string { return proofNames[p] }
+
+// Result is the result of one request, lookup or report. The zero Result is Unknown.
+type Result struct {
+	Proof   Proof
+	Receipt *receipt.Receipt // for Confirmed and Pending; for Rejected, it may name the failed object
+	Reason  receipt.Reason   // why the outcome is still open, if it is
+	Err     error            // nil only for Confirmed
+
+	Response   receipt.Response // the service's response; zero if there was none
+	RetryAfter time.Duration    // the pause that the service asked for
+	Stored     bool             // for Rejected: the service stores this response under the key, if it replays any
+}
+
+// Message returns the text of Err, safe for the log. It is empty if Err only names a reason.
+func (r *Result) Message() string {
+	if r == nil || r.Err == nil || r.Err == r.Reason {
+		return ""
+	}
+	return Clip(headers.Redact(r.Err.Error()))
+}
+
+// Is reports whether r has the given proof. r may be nil.
+func (r *Result) Is(p Proof) bool { return r != nil && r.Proof == p }
+
+// NotSent returns the result of a request that never left.
+func NotSent(reason receipt.Reason, err error) *Result {
+	return &Result{Proof: Unprocessed, Reason: reason, Err: Mark(err, receipt.ErrUnprocessed)}
+}
+
+// Mark returns an error with the text of err that also matches kind.
+func Mark(err, kind error) error { return marked{err, kind} }
+
+type marked struct {
+	error
+	kind error
+}
+
+func (e marked) Unwrap() []error { return []error{e.error, e.kind} }
+
+// OfSend interprets what [receipt.Contract.Judge] or a Target's Send has returned for a request.
+func OfSend(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err error) *Result {
+	if got == nil && err == nil {
+		got = &receipt.Receipt{}
+	}
+	result := interpret(c, r, got, err)
+	if result.Proof == Absent {
+		result.Proof = Unknown // it makes no sense as a response
+	}
+	return result
+}
+
+// OfLookup interprets what a [receipt.Lookup] has returned.
+func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err error) *Result {
+	if got == nil && err == nil {
+		return unexpected(errors.New("lookup returned neither a receipt nor an error"))
+	}
+	result := interpret(c, r, got, err)
+	switch {
+	case result.Proof == Unprocessed: // that is about the lookup's own request
+		result.Proof = Unknown
+	case result.Proof == Confirmed && result.Receipt.Reference == "" && got.Key == "":
+		return unexpected(errors.New("lookup returned a receipt without a reference or a key")) // it may be an empty list
+	}
+	return result
+}
+
+// OfReport interprets the object in a service's report.
+func OfReport(c receipt.Contract, r receipt.Request, object receipt.Response) *Result {
+	got, err := c.JudgeObject(r, receipt.Receipt{Response: object})
+	return interpret(receipt.Contract{}, r, got, err) // it has been judged
+}
+
+func interpret(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err error) *Result {
+	if err == nil && len(got.Body) > 0 {
+		got, err = c.JudgeObject(r, *got)
+	}
+	result := &Result{Proof: proofOf(err), Reason: reasonOf(err), Err: err, Stored: c.HTTP.Stored == nil}
+	if got != nil {
+		result.Response = got.Response
+	}
+	if judged, ok := errors.AsType[*receipt.ResponseError](err); ok {
+		result.Response, result.RetryAfter, result.Stored = judged.Response, judged.RetryAfter, judged.Stored
+	}
+	switch result.Proof {
+	case Absent, Unprocessed:
+		if got != nil && got.Reference != "" {
+			return unexpected(fmt.Errorf("a receipt came with the error: %v", err))
+		}
+	case Confirmed, Pending, Rejected:
+		if result.Receipt, err = checked(got, r); err != nil {
+			return unexpected(err)
+		}
+	}
+	return result
+}
+
+func unexpected(err error) *Result {
+	return &Result{Reason: receipt.ReasonUnexpectedResponse, Err: Mark(err, receipt.ReasonUnexpectedResponse)}
+}
+
+// proofOf returns what an error proves. If it wraps several outcomes, the one that promises
+// least counts.
+func proofOf(err error) Proof {
+	switch {
+	case err == nil:
+		return Confirmed
+	case errors.Is(err, receipt.ErrConflict):
+		return Conflict
+	case errors.Is(err, receipt.ErrPending):
+		return Pending
+	case errors.Is(err, receipt.ErrInFlight):
+		return InFlight
+	case errors.Is(err, receipt.ErrRejected):
+		return Rejected
+	case errors.Is(err, receipt.ErrUnprocessed):
+		return Unprocessed
+	case errors.Is(err, receipt.ErrAbsent):
+		return Absent
+	}
+	return Unknown
+}
+
+// reasonOf returns the reason of a hold that an error would cause.
+func reasonOf(err error) receipt.Reason {
+	fallback := receipt.ReasonTransport
+	switch proofOf(err) {
+	case Confirmed, Pending:
+		return ""
+	case Conflict:
+		return receipt.ReasonConflict
+	case InFlight:
+		return receipt.ReasonInFlight
+	case Rejected:
+		return receipt.ReasonRetryRejected // otherwise there is no hold
+	case Unprocessed:
+		fallback = receipt.ReasonThrottled
+	}
+	switch reason, ok := errors.AsType[receipt.Reason](err); {
+	case !ok:
+		return fallback
+	case reasons[reason].fromCallers:
+		return reason
+	}
+	return receipt.ReasonUnexpectedResponse
+}
+
+// checked returns a copy of a receipt with its Key and Digest set, or an error if the receipt is
+// that of another request. got may be nil.
+func checked(got *receipt.Receipt, r receipt.Request) (*receipt.Receipt, error) {
+	const maxReference = 1024
+	own, digest := *cmp.Or(got, &receipt.Receipt{}), intent.Digest(r.Intent.Payload)
+	switch {
+	case own.Key != "" && own.Key != r.Key:
+		return nil, fmt.Errorf("receipt has key %.80q, want %q", own.Key, r.Key)
+	case own.Digest != "" && own.Digest != digest:
+		return nil, fmt.Errorf("receipt has payload digest %.80q, want %q", own.Digest, digest)
+	case len(own.Reference) > maxReference:
+		return nil, fmt.Errorf("receipt has a reference of %d bytes, at most %d", len(own.Reference), maxReference)
+	}
+	// The log stores text. A reference that it would change could never equal the recorded one.
+	own.Key, own.Digest, own.Reference, own.By = r.Key, digest, strings.ToValidUTF8(own.Reference, "\uFFFD"), Clip(own.By)
+	return &own, nil
+}
+
+// volatile matches the words that differ between two errors of one kind: those with digits,
+// such as ports and request IDs.
+var volatile = regexp.MustCompile(`\S*\d\S*`)
+
+// sameKind reports whether two messages describe the same kind of error.
+func sameKind(a, b string) bool {
+	keepStatus := func(word string) string {
+		if word = strings.Trim(word, ":,.()"); len(word) == 3 {
+			return word
+		}
+		return ""
+	}
+	return volatile.ReplaceAllStringFunc(a, keepStatus) == volatile.ReplaceAllStringFunc(b, keepStatus)
+}
+
+// Clip makes text from outside safe for logs and terminals. It returns at most 256 bytes, and
+// replaces characters that are not printable.
+func Clip(s string) string {
+	const most = 256
+	var out []byte
+	for _, c := range s {
+		if !unicode.IsPrint(c) || c == utf8.RuneError {
+			c = '?'
+		}
+		if len(out)+utf8.RuneLen(c) > most {
+			break
+		}
+		out = utf8.AppendRune(out, c)
+	}
+	return string(out)
+}

@@ -1,0 +1,107 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"sync"
+)
+
+// jobLocks makes the calls for one job run one at a time within a process, and detects deadlocks
+// between jobs. It only saves work: between processes, the store resolves conflicts. The zero
+// value is ready to use.
+type jobLocks struct {
+	mu   sync.Mutex
+	held map[string]*lock
+	// nested has the waiting locks whose callers hold another one, with the names they wait for.
+	nested map[*lock]string
+}
+
+// lock is the lock of one job. Calls with a context from [jobLocks.Lock] are nested in it.
+type lock struct {
+	name string
+	in   *lock         // the lock that its caller holds, or nil
+	free chan struct{} // closed when the lock is released
+}
+
+// lockKey is the context key of the innermost lock. It must travel through the user's functions.
+type lockKey struct{}
+
+// inside reports whether l is other, or nested in it.
+func (l *lock) inside(other *lock) bool {
+	for ; l != nil; l = l.in {
+		if l == other {
+			return true
+		}
+	}
+	return false
+}
+
+// Lock waits for the lock with the given name. The caller must use the returned context, and
+// call unlock.
+func (s *jobLocks) Lock(ctx context.Context, name string) (_ context.Context, unlock func(), err error) {
+	outer, _ := ctx.Value(lockKey{}).(*lock)
+	own := &lock{name: name, in: outer, free: make(chan struct{})}
+	for {
+		s.mu.Lock()
+		other := s.held[name]
+		if other == nil {
+			if s.held == nil {
+				s.held, s.nested = map[string]*lock{}, map[*lock]string{}
+			}
+			s.held[name] = own
+			s.mu.Unlock()
+			return context.WithValue(ctx, lockKey{}, own), func() { s.unlock(own) }, nil
+		}
+		if outer != nil {
+			if s.waitsFor(other, outer, map[*lock]bool{}) {
+				s.mu.Unlock()
+				return ctx, nil, fmt.Errorf("job %q: %w", name, ErrJobCycle)
+			}
+			s.nested[own] = name
+		}
+		s.mu.Unlock()
+		select {
+		case <-other.free:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if outer != nil {
+			s.mu.Lock()
+			delete(s.nested, own)
+			s.mu.Unlock()
+		}
+		if err != nil {
+			return ctx, nil, err
+		}
+	}
+}
+
+// waitsFor reports whether held can be released only after mine.
+func (s *jobLocks) waitsFor(held, mine *lock, seen map[*lock]bool) bool {
+	if held == nil || seen[held] {
+		return false
+	}
+	if seen[held] = true; mine.inside(held) {
+		return true
+	}
+	for waiting, name := range s.nested {
+		if waiting.in.inside(held) && s.waitsFor(s.held[name], mine, seen) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *jobLocks) unlock(l *lock) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.held, l.name)
+	close(l.free)
+}
+
+// Held reports whether the lock is held.
+func (s *jobLocks) Held(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.held[name] != nil
+}

@@ -1,0 +1,423 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
+)
+
+// journal is one call's view of one job, and its way of appending to it. It is not safe for
+// concurrent use.
+type journal struct {
+	*Engine
+	job     string
+	program bool // the call runs the function of a Worker.Job
+	begun   time.Time
+
+	// id is part of the IDs of the call's events. After an append in doubt the call takes a new
+	// one, so that its later events can't be confused with those that may still be stored.
+	id        string
+	formerIDs []string
+	usedGrant int32 // the last grant under which a request of this call may have been processed
+
+	state     *history.Job // including the call's own appends; nil if it must be read
+	certainty certainty
+	seen      store.Head // the end of the last history that was read or written
+	clock     clock
+
+	appended   bool      // an append may have been stored
+	firstDoubt time.Time // of the current run of appends in doubt; zero if there is none
+	lastDoubt  time.Time
+	doubts     int // appends in that run
+}
+
+// certainty is how well a journal knows its job.
+type certainty uint8
+
+const (
+	assumed  certainty = iota // empty or from a cache; the first append tells whether that is right
+	recent                    // may lack the latest events of other processes
+	complete                  // had all acknowledged events when it was read
+	current                   // and no time has passed since: a request may be sent
+)
+
+func (e *Engine) newJournal(job string) *journal {
+	return &journal{Engine: e, job: job, id: uuid.NewString(), begun: time.Now()}
+}
+
+// assume starts with a cached or an empty job. A call without trouble then reads nothing.
+func (j *journal) assume(k *cache) { j.state, j.clock = k.take(j.job) }
+
+// forget makes the next read ask the store.
+func (j *journal) forget() { j.state, j.certainty = nil, assumed }
+
+// timePasses notes that the call waits, or does I/O of its own.
+func (j *journal) timePasses() { j.certainty = min(j.certainty, complete) }
+
+// hasClaim reports whether the current claim has the call's current ID.
+func (j *journal) hasClaim() bool { return j.state.Call == j.id }
+
+// madeClaim reports whether this call made the current claim, under any of its IDs.
+func (j *journal) madeClaim() bool { return j.hasClaim() || slices.Contains(j.formerIDs, j.state.Call) }
+
+// hasUnusedGrant reports whether this call has the grant of an action, and no request under it was processed.
+func (j *journal) hasUnusedGrant(a *history.Action) bool {
+	hasGrant := a != nil && a.Grant != 0 && j.madeClaim()
+	return hasGrant && a.Grant != j.usedGrant
+}
+
+// free reports whether no other process is working on the job. That only chooses when to look at
+// it. Whether a request is safe never depends on it.
+func (j *journal) free() bool {
+	claim := j.state.Claim
+	switch {
+	case j.state.Idle() || j.madeClaim() || j.Alone:
+		return true
+	case claim.Incarnation == "" || j.Ended == nil:
+		return j.clock.earliest().Sub(time.UnixMilli(j.state.LastMS)) >= claim.Lease()
+	}
+	return claim.Incarnation == j.Incarnation || j.Ended(claim)
+}
+
+// read makes sure that the job's state is known with the given certainty, at most complete.
+func (j *journal) read(ctx context.Context, need certainty) error {
+	if j.state != nil && j.certainty >= need {
+		return nil
+	}
+	if j.appended { // a view may lack the events that caused a conflict
+		need = complete
+	}
+	h, asked, err := j.fetch(ctx, need)
+	if err == nil && need < complete && j.lostEvents(&h) { // only a complete history can show that
+		need = complete
+		h, asked, err = j.fetch(ctx, need)
+	}
+	if err != nil {
+		return fmt.Errorf("read job %q: %w", j.job, err)
+	}
+	if need < complete {
+		return j.adopt(&h, recent, asked)
+	}
+	return j.adopt(&h, current, asked)
+}
+
+func (j *journal) fetch(ctx context.Context, need certainty) (h store.History, asked time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxStoreCall)
+	defer cancel()
+	load := j.store.View
+	if need >= complete {
+		load = j.store.Load
+	}
+	asked = time.Now()
+	err = Protect("the store", func() (err error) {
+		h, err = load(ctx, j.job)
+		return err
+	})
+	return h, asked, err
+}
+
+// adopt makes a history the job's state. asked is when its read began.
+func (j *journal) adopt(h *store.History, c certainty, asked time.Time) error {
+	j.forget()
+	state, err := history.Read(h)
+	if err != nil {
+		return fmt.Errorf("read history: %w", err)
+	}
+	if j.lostEvents(h) {
+		return fmt.Errorf("job %q: %w", j.job, ErrJobDeleted)
+	}
+	j.state, j.certainty, j.seen = state, c, state.Head
+	j.clock.set(h.Now, asked)
+	j.clock.setBack = j.clock.setBack || state.SetBack(h.Now)
+	return nil
+}
+
+// lostEvents reports whether a history may lack events that were there during this call. They are lost
+// by a deletion, or if an older copy of the log is restored.
+func (j *journal) lostEvents(h *store.History) bool {
+	if n := int(j.seen.Events); n > 0 {
+		return n > len(h.Records) || h.Records[n-1].EventID != j.seen.Last
+	}
+	// While a slow call has seen nothing, another may have performed the job, and it may be gone.
+	age := elapsed(j.begun)
+	return h.Events == 0 && age > store.Landing && !h.Deleted.Before(h.Now.Add(-age))
+}
+
+// await waits until the job has changed, or can be taken over from another worker.
+func (j *journal) await(ctx context.Context) error {
+	head, begun := j.state.Head, time.Now()
+	for pause := minBackoff / 5; elapsed(begun) < maxElsewhere; pause = min(2*pause, maxBackoff/2) {
+		if err := backoff.Sleep(ctx, backoff.Jitter(pause)); err != nil {
+			return err
+		}
+		j.forget()
+		if err := j.read(ctx, recent); err != nil || j.state.Head != head || j.free() {
+			return err
+		}
+	}
+	return j.busyError()
+}
+
+func (j *journal) busyError() error {
+	return fmt.Errorf("%w: worker %s is processing %q", ErrJobBusy, j.state.Claim.Worker, j.job)
+}
+
+// event is an event to append, without its position.
+type event struct {
+	typ            string
+	action, digest string
+	detail         string
+}
+
+// eventAbout returns an event about an action. detail is encoded as JSON, unless it is a string.
+func eventAbout(a *history.Action, typ string, detail any) event {
+	return event{typ: typ, action: a.ID, digest: a.Digest, detail: encode(detail)}
+}
+
+func encode(detail any) string {
+	text, ok := detail.(string)
+	if !ok {
+		text, _ = history.Encode(detail) // strings and numbers always encode
+	}
+	return text
+}
+
+// workerClaim returns the claim under which the call may send requests.
+func (j *journal) workerClaim() history.Claim {
+	claim := history.Claim{Worker: j.Worker, Incarnation: j.Incarnation, Program: j.program}
+	if j.Lease != history.DefaultLease {
+		claim.LeaseMS = max(j.Lease.Milliseconds(), 1)
+	}
+	return claim
+}
+
+// append stores events of this call. It puts the claim before them if the call doesn't have the
+// job's claim, or if there are no events.
+//
+// After an ErrConflict, the caller must read the job and decide again. append also returns it if
+// the store failed and the events are not in the log, although they may still be stored. After a
+// nil error the state may already have later events of others.
+func (j *journal) append(ctx context.Context, claim history.Claim, events ...event) error {
+	if !j.hasClaim() || len(events) == 0 {
+		claim.Unsent = j.hasUnusedGrant(j.state.Open())
+		events = slices.Insert(events, 0, event{typ: store.Started, detail: encode(claim)})
+	}
+	return j.appendAsIs(ctx, events)
+}
+
+// appendAsIs is like append, but adds no claim.
+func (j *journal) appendAsIs(ctx context.Context, events []event) error {
+	after := j.state.Head
+	if after.Events == 0 && j.certainty == assumed && elapsed(j.begun) > store.Landing {
+		j.forget() // see [journal.lostEvents]
+		return store.ErrConflict
+	}
+	batch, err := j.apply(events)
+	if err != nil {
+		return err
+	}
+	ctx, end := j.Trace(ctx, Span{Kind: "append", Events: len(batch)})
+	j.appended = true
+	err = j.write(ctx, after, batch, j.state.IndexAt(j.clock.earliest().UnixMilli()))
+	if end(err); err != nil {
+		return j.investigate(ctx, batch[0].EventID, err)
+	}
+	j.seen = j.state.Head
+	if j.Appended != nil {
+		j.Appended(j.job, j.state.Last, j.clock.reading)
+	}
+	return nil
+}
+
+// verify asks the store whether the history is still the one that the call knows. Its errors are
+// those of append.
+func (j *journal) verify(ctx context.Context) error {
+	if err := j.write(ctx, j.state.Head, nil, store.Index{}); err != nil {
+		return j.investigate(ctx, "", err)
+	}
+	return nil
+}
+
+// apply gives the events their positions, and applies them to the state of the job.
+func (j *journal) apply(events []event) ([]store.Event, error) {
+	batch := make([]store.Event, len(events))
+	for i, ev := range events {
+		attempt, step := j.state.Attempt, j.state.Events+1
+		if ev.typ == store.Started {
+			attempt++
+		}
+		batch[i] = store.Event{
+			JobID: j.job, EventID: ids.Event(j.job, attempt, j.id, step), Attempt: attempt, Step: step, Type: ev.typ,
+			ActionID: ev.action, PayloadDigest: ev.digest, EmittedAtMS: time.Now().UnixMilli(), Detail: ev.detail,
+		}
+		if err := j.state.Apply(&store.Record{CommitMS: history.Unstamped, Event: batch[i]}); err != nil {
+			j.forget()
+			return nil, err // the event would make the history unreadable
+		}
+	}
+	return batch, nil
+}
+
+// nextID returns the ID that the first event of the next append gets, after any claim.
+func (j *journal) nextID() string {
+	attempt, step := j.state.Attempt, j.state.Events+1
+	if !j.hasClaim() {
+		attempt, step = attempt+1, step+1
+	}
+	return ids.Event(j.job, attempt, j.id, step)
+}
+
+// write calls the store's Append.
+func (j *journal) write(ctx context.Context, after store.Head, batch []store.Event, index store.Index) error {
+	ctx, cancel := context.WithTimeout(ctx, maxStoreCall)
+	defer cancel()
+	asked := time.Now()
+	return Protect("the store", func() error {
+		now, err := j.store.Append(ctx, j.job, after, batch, index)
+		if err == nil {
+			j.state.Stamp(now.UnixMilli())
+			j.clock.set(now, asked)
+			j.certainty, j.firstDoubt, j.doubts = current, time.Time{}, 0
+		}
+		if err == nil && len(batch) > 0 {
+			j.noteAppend(ctx, nil)
+		}
+		return err
+	})
+}
+
+// investigate finds out whether a failed append has stored its first event, and returns nil if so.
+func (j *journal) investigate(ctx context.Context, first string, failure error) error {
+	j.forget()
+	if errors.Is(failure, store.ErrConflict) {
+		j.appended = true
+		return failure
+	}
+	failure = fmt.Errorf("append not acknowledged: %w", failure)
+	if j.doubts, j.lastDoubt = j.doubts+1, time.Now(); j.doubts == 1 {
+		j.firstDoubt = j.lastDoubt
+	}
+	if isTransient(failure) && ctx.Err() == nil {
+		j.noteAppend(ctx, failure)
+	}
+	for pause := minBackoff / 10; isTransient(failure) && !j.givesUp(); pause = min(2*pause, time.Second) {
+		h, asked, err := j.fetch(ctx, complete)
+		if err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first }) {
+			j.firstDoubt, j.doubts = time.Time{}, 0
+			j.noteAppend(ctx, nil)
+			return j.adopt(&h, current, asked)
+		}
+		if err == nil {
+			_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, j.doubts))
+			failure = store.ErrConflict
+		} else if !isTransient(err) {
+			failure = err
+		}
+		if !isTransient(err) || backoff.Sleep(ctx, backoff.Jitter(pause)) != nil {
+			break
+		}
+	}
+	j.formerIDs, j.id = append(j.formerIDs, j.id), uuid.NewString()
+	return failure
+}
+
+// givesUp reports whether appends have failed for so long that the caller should hear of it.
+func (j *journal) givesUp() bool {
+	const whileClosing = 10 // appends
+	return time.Since(j.firstDoubt) > maxStoreCall || j.isClosing() && j.doubts > whileClosing
+}
+
+// isTransient reports whether err is an error of the log that a retry may overcome.
+func isTransient(err error) bool {
+	return err != nil && !slices.ContainsFunc([]error{
+		store.ErrClosed, store.ErrReadOnly, store.ErrTooLarge, store.ErrCorrupt, store.ErrLogRegressed, store.ErrForeign, store.ErrVersion,
+		ErrJobDeleted, history.ErrMalformed, history.ErrUnsupported,
+	}, func(final error) bool { return errors.Is(err, final) })
+}
+
+// update reads the job and calls change, again and again while that returns ErrConflict.
+func (j *journal) update(ctx context.Context, need certainty, change func() error) error {
+	for {
+		if err := j.read(ctx, need); err != nil {
+			return err
+		}
+		if err := change(); !errors.Is(err, store.ErrConflict) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return j.withAppendError(ctx.Err())
+		}
+	}
+}
+
+// withAppendError adds to the error of a context why the call has not got further.
+func (j *journal) withAppendError(err error) error {
+	if cause := j.AppendError(); err != nil && cause != nil && j.doubts > 0 {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return err
+}
+
+// release replaces the call's claim by one without a worker, if it keeps others from the job.
+func (j *journal) release(ctx context.Context, claim history.Claim) error {
+	return j.update(ctx, recent, func() error {
+		if !j.madeClaim() || j.state.Idle() {
+			return nil
+		}
+		return j.append(ctx, claim)
+	})
+}
+
+// close ends the call. If its claim may outlive it, the journal goes to [Engine.Release].
+func (j *journal) close() {
+	isUnsure := j.state == nil || j.doubts > 0
+	mayHaveClaim := isUnsure || j.madeClaim() && !j.state.Idle()
+	if j.appended && mayHaveClaim {
+		j.forget()
+		j.strand()
+	}
+}
+
+func (j *journal) strand() {
+	select {
+	case j.stranded <- j:
+	default:
+	}
+}
+
+// clock estimates the store's time from its last reading.
+type clock struct {
+	reading time.Time // the store's time in its last response
+	got     time.Time // when that response arrived
+	// The store's time was at most bound when the local time was boundAt. A store may report the
+	// time of a job's first append too early, so the latest bound of all responses counts.
+	bound, boundAt time.Time
+	setBack        bool // the store's clock was set back
+}
+
+func (k *clock) set(now, asked time.Time) {
+	if k.reading, k.got = now, time.Now(); k.bound.IsZero() || now.Add(elapsed(asked)).After(k.latest()) {
+		k.bound, k.boundAt = now, asked
+	}
+}
+
+// latest is an estimate that is never too early, for a limit that must not have passed.
+func (k *clock) latest() time.Time { return k.bound.Add(elapsed(k.boundAt)) }
+
+// earliest is an estimate that is never too late, for a wait that must be over.
+func (k *clock) earliest() time.Time { return k.reading.Add(time.Since(k.got)) }
+
+// elapsed returns the time since t. The wall clock includes the time in which the machine was
+// suspended; the monotonic clock may not.
+func elapsed(t time.Time) time.Duration {
+	return max(time.Since(t), time.Now().Round(0).Sub(t.Round(0)), 0)
+}

@@ -1,0 +1,231 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// Service is the engine's view of a target. Its methods call the user's functions.
+type Service struct {
+	Contract receipt.Contract
+	// TrustLog declares that the Contract's promises are not known. The recorded ones count.
+	TrustLog bool
+
+	// One of HTTP and Send sends the requests. If both are nil, the caller does.
+	HTTP        *httpcall.Service
+	Send        func(context.Context, receipt.Request) (*receipt.Receipt, error)
+	SendTimeout time.Duration // defaults to 30 seconds
+
+	InDoubt    decide.InDoubt
+	MaxSends   int                                 // for one action in one call; defaults to 3
+	Equivalent func(saved, now intent.Intent) bool // compares requests with different bytes; may be nil
+	Limiter    Limiter                             // may be nil
+}
+
+// Limiter admits the requests to one service.
+type Limiter interface {
+	// Enter waits until a request may be sent. waited reports whether that took time. If the
+	// service is paused, Enter returns a [PausedError]. isRetry is true for an SDK that has
+	// received the service's last response and follows its delay itself.
+	//
+	// The engine calls leave with the result of the request, or with nil if it has learned
+	// nothing about the service.
+	Enter(ctx context.Context, isRetry bool) (leave func(*decide.Result), waited bool, err error)
+	// ReserveLookup returns how long the next lookup must wait.
+	ReserveLookup() time.Duration
+}
+
+// PausedError reports that no requests are sent to a service for a while.
+type PausedError struct {
+	Reason receipt.Reason
+	Left   time.Duration
+}
+
+func (e *PausedError) Error() string {
+	return fmt.Sprintf("requests to the service are paused for %s", e.Left.Round(time.Millisecond))
+}
+
+// Service returns the service of a target.
+func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err error) {
+	if e.Services == nil {
+		return nil, fmt.Errorf("%w: %q", ErrUnknownTarget, target)
+	}
+	err = Protect("FindTarget", func() (err error) {
+		svc, err = e.Services(context.WithoutCancel(ctx), target)
+		return err
+	})
+	if _, panicked := errors.AsType[*panicError](err); panicked {
+		err = fmt.Errorf("%w: %q: %w", ErrUnknownTarget, target, err)
+	}
+	return svc, err
+}
+
+// promise sets the terms of a request that was not sent yet. It returns an error if the service
+// would reject the request.
+func (s *Service) promise(req *history.Request) error {
+	req.Terms = history.TermsOf(s.Contract, *req)
+	return Protect("HTTP.Key or HTTP.Check", func() error {
+		key := s.Contract.Key(req.Action)
+		if err := history.CheckKey(key); err != nil {
+			return err
+		}
+		if key != req.Action {
+			req.Terms.Key = key
+		}
+		if check := s.Contract.HTTP.Check; check != nil {
+			return check(requestOf(*req))
+		}
+		return nil
+	})
+}
+
+// admit is like promise, for a request that is not in the log yet. An error wraps
+// [intent.ErrInvalid].
+func (s *Service) admit(req *history.Request) error {
+	for _, name := range s.Contract.HTTP.SecretFields {
+		if httpbody.MayHaveField(req.AsSent().Header, req.Payload, name) {
+			return fmt.Errorf("%w %q: the body may have the secret field %q, which can't be recorded: let the target's Auth add it",
+				intent.ErrInvalid, req.Action, name)
+		}
+	}
+	if err := s.promise(req); err != nil {
+		return fmt.Errorf("%w %q: %w", intent.ErrInvalid, req.Action, err)
+	}
+	return nil
+}
+
+// terms returns the promises that hold for a recorded request now. s may be nil.
+func (s *Service) terms(a *history.Action, req history.Request) history.Terms {
+	if s == nil || s.TrustLog {
+		return a.KnownTerms()
+	}
+	return req.Terms.Weaker(history.TermsOf(s.Contract, req))
+}
+
+// checkSame returns an [ErrMismatch] with the first difference unless a request is the same as
+// the recorded one. s may be nil.
+func (s *Service) checkSame(a *history.Action, want *Request) error {
+	if want.Invalid != nil {
+		return fmt.Errorf("action %q: %w, which is %s; the new request is invalid: %v", a.ID, ErrMismatch, a.Status, want.Invalid)
+	}
+	saved, err := a.Request()
+	if err != nil {
+		return err
+	}
+	difference := history.Diff(saved.Intent, want.Intent)
+	if difference != "" && s != nil && s.Equivalent != nil {
+		_ = Protect("Equivalent", func() error { // after a panic the requests differ
+			if s.Equivalent(saved.Intent, want.Intent) {
+				difference = ""
+			}
+			return nil
+		})
+	}
+	if difference == "" {
+		return nil
+	}
+	return fmt.Errorf("action %q: %w: %s differs; the recorded request is %s", a.ID, ErrMismatch, difference, a.Status)
+}
+
+// prepare builds an HTTP request. If it can't, it returns why.
+func (s *Service) prepare(ctx context.Context, out httpcall.Outgoing) (p *httpcall.Prepared, failure *decide.Result) {
+	err := Protect("Target.Auth", func() (err error) {
+		p, err = s.HTTP.Prepare(ctx, out)
+		return err
+	})
+	if err != nil {
+		reason, _ := errors.AsType[receipt.Reason](err)
+		return nil, decide.NotSent(cmp.Or(reason, receipt.ReasonAuth), err)
+	}
+	return p, nil
+}
+
+// send sends one request: p if the service uses HTTP. See [httpcall.Service.Send].
+func (s *Service) send(ctx context.Context, p *httpcall.Prepared, r receipt.Request) (result *decide.Result, location *url.URL) {
+	if s.HTTP == nil {
+		r.Intent.Payload, r.Intent.Header = bytes.Clone(r.Intent.Payload), r.Intent.Header.Clone() // a retry needs them unchanged
+		return within(ctx, cmp.Or(max(s.SendTimeout, 0), 30*time.Second), "Target.Send", func(ctx context.Context) *decide.Result {
+			got, err := s.Send(ctx, r)
+			return decide.OfSend(s.Contract, r, got, err)
+		}), nil
+	}
+	result = protectResult("the transport or a function of the contract", func() (result *decide.Result) {
+		result, location = s.HTTP.Send(ctx, p, r)
+		return result
+	})
+	return result, location
+}
+
+// lookUp calls the contract's lookup. missing names the secrets that the request had.
+func (s *Service) lookUp(ctx context.Context, r receipt.Request, missing []string, timeout time.Duration) *decide.Result {
+	r.Get = func(ctx context.Context, path string) (receipt.Response, error) {
+		if s.HTTP == nil {
+			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get: target %q has no Base", r.Intent.Target), receipt.ReasonUnknownTarget)
+		}
+		return s.HTTP.Get(ctx, r, missing, path)
+	}
+	return within(ctx, timeout, "the lookup", func(ctx context.Context) *decide.Result {
+		got, err := s.Contract.Lookup(ctx, r)
+		return decide.OfLookup(s.Contract, r, got, err)
+	})
+}
+
+// where returns the result of the contract's Where, unless it is too long for the log.
+func (s *Service) where(r receipt.Request) (text string) {
+	const maxLength = 1000
+	if s.Contract.Where != nil {
+		_ = Protect("Where", func() error { text = s.Contract.Where(r); return nil }) // a hold needs no hint
+	}
+	if len(text) > maxLength {
+		return ""
+	}
+	return text
+}
+
+// within calls fn with a timeout. It returns soon after that even if fn doesn't, as with clients
+// that take no context, and drops a later result.
+func within(ctx context.Context, timeout time.Duration, who string, fn func(context.Context) *decide.Result) *decide.Result {
+	const grace = 100 * time.Millisecond // for a result that arrives at the deadline
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	done := make(chan *decide.Result, 1)
+	go func() { done <- protectResult(who, func() *decide.Result { return fn(ctx) }) }()
+	select {
+	case result := <-done:
+		return result
+	case <-ctx.Done():
+	}
+	select {
+	case result := <-done:
+		return result
+	case <-time.After(grace):
+		return &decide.Result{Reason: receipt.ReasonTransport, Err: ctx.Err()}
+	}
+}
+
+// protectResult is like [Protect]. A panic proves nothing.
+func protectResult(who string, fn func() *decide.Result) (result *decide.Result) {
+	if err := Protect(who, func() error { result = fn(); return nil }); err != nil {
+		return &decide.Result{Reason: receipt.ReasonUnexpectedResponse, Err: decide.Mark(err, receipt.ReasonUnexpectedResponse)}
+	}
+	return result
+}
+
+// requestOf converts a recorded request for the user's functions.
+func requestOf(req history.Request) receipt.Request {
+	job, name := ids.Split(req.Action)
+	return receipt.Request{Job: job, Name: name, Key: cmp.Or(req.Terms.Key, req.Action), Intent: req.AsSent()}
+}

@@ -1,0 +1,193 @@
+package explain_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// Each case is checked an hour after its request, and described as the worker has left it.
+func TestCase(t *testing.T) {
+	const day = 24 * time.Hour
+	all := []string{"confirm", "reject", "retry"}
+	refused := errors.Join(receipt.ErrUnprocessed, receipt.ReasonAuth)
+	accept := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+		return &receipt.Receipt{Reference: "po_1"}, receipt.ErrPending
+	}
+	for name, c := range map[string]struct {
+		send     send
+		contract receipt.Contract
+		expires  time.Duration
+		reason   receipt.Reason
+		says     []string
+		offers   []string
+	}{
+		"never_sent": {
+			send: failing(refused), reason: receipt.ReasonAuth, offers: all[:1],
+			says: []string{"Bank has not processed it.", "within a minute", "The worker tries to send it.", "That is safe: no request was processed."},
+		},
+		"lost": {
+			send: lose, reason: receipt.ReasonTransport, offers: all,
+			says: []string{"It may have arrived.", "Detail: unexpected EOF.", "It cannot be asked", "not known to detect duplicates"},
+		},
+		"lost_then_401": {
+			send: failing(io.EOF, refused), contract: receipt.Contract{KeyTTL: day}, reason: receipt.ReasonAuth, offers: all,
+			says: []string{"It may have arrived."},
+		},
+		"no_record": {
+			send: lose, contract: receipt.Contract{Lookup: absent}, reason: receipt.ReasonUnsafeRetry, offers: all,
+			says: []string{"Asked Bank: no record.", "not known to detect duplicates", "Otherwise it stays on hold"},
+		},
+		"key": {
+			send: lose, contract: receipt.Contract{KeyTTL: 10 * time.Hour}, reason: receipt.ReasonTransport, offers: all,
+			says: []string{"up to 2 times", "That is safe until 09:00 UTC: the idempotency key is still valid.", "Otherwise it is sent again"},
+		},
+		"key_expired": {
+			send: lose, contract: receipt.Contract{KeyTTL: time.Hour}, reason: receipt.ReasonKeyExpired, offers: all,
+			says: []string{"Bank detects duplicates for 1 h only"},
+		},
+		"repeatable": {
+			send: lose, contract: receipt.Contract{KeyTTL: day, Repeatable: true}, reason: receipt.ReasonTransport, offers: all,
+			says: []string{"That is safe: the contract declares the request repeatable."},
+		},
+		"settles": {
+			send: lose, contract: receipt.Contract{Lookup: absent, SettlesWithin: day}, reason: receipt.ReasonInFlight, offers: all,
+			says: []string{"Asked Bank: no record.", "once the last request can no longer arrive", "may still arrive"},
+		},
+		"rejected_retry": {
+			send: failing(io.EOF, receipt.ErrRejected), contract: receipt.Contract{KeyTTL: day}, reason: receipt.ReasonRetryRejected, offers: all,
+			says: []string{"the first request may have arrived"},
+		},
+		"forbidden": {
+			send: failing(receipt.ReasonAuth), reason: receipt.ReasonForbidden, offers: all, says: []string{"may have processed the request"},
+		},
+		"expired": {
+			send: lose, contract: receipt.Contract{KeyTTL: day}, expires: time.Minute, reason: receipt.ReasonExpired, offers: all[:2],
+			says: []string{"has expired, but may have arrived"},
+		},
+		"overdue": {
+			send: accept, contract: receipt.Contract{KeyTTL: day, PendingLimit: time.Minute}, reason: receipt.ReasonOverdue, offers: all[:2],
+			says: []string{"Bank has accepted it.", "its result is overdue"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, in := open(t, memstore.New(), intentlog.Target{Send: c.send, Contract: c.contract}), intent.POST("bank", "/", nil)
+				if c.expires > 0 {
+					in.Expires = time.Now().Add(c.expires)
+				}
+				_, err := w.Do(t.Context(), "j", "pay", in)
+				require.Error(t, err)
+				time.Sleep(time.Hour)
+				timeline := recovered(t, w)
+				got := explain.CaseOf(timeline)
+				require.Equal(t, c.reason, got.Reason)
+				require.Equal(t, c.offers, offered(got))
+				for _, want := range c.says {
+					require.Contains(t, fmt.Sprint(got.Title, got.Known, got.Next, got.Check, got.Safe, got.Risk), want)
+				}
+
+				held, err := w.Holds(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, held[0].MayHaveArrived, got.MayHaveArrived)
+				require.Equal(t, held[0].MayHaveArrived, len(timeline.Cancelable()) == 0)
+				err = w.Resolve(t.Context(), got.ID, intentlog.Resolution{Verdict: intentlog.Retry, By: "ada", Reason: "test"})
+				require.Equal(t, err == nil, got.Allows("retry"))
+			})
+		})
+	}
+}
+
+// The key's lifetime counts from the first request that may have arrived, not from the record.
+func TestCaseSafeUntil(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, memstore.New(), intentlog.Target{Send: lose, Contract: receipt.Contract{KeyTTL: 10 * time.Hour}})
+		require.NoError(t, w.Enqueue(t.Context(), "j", "pay", intent.POST("bank", "/", nil)))
+		time.Sleep(5 * time.Hour)
+		require.Contains(t, explain.CaseOf(recovered(t, w)).Safe, "until 14:00 UTC")
+		time.Sleep(9 * time.Hour)
+		c := explain.CaseOf(read(t, w))
+		require.Empty(t, c.Safe)
+		require.Contains(t, c.Risk, "may have forgotten")
+	})
+}
+
+// The advice for refused credentials is what the worker does.
+func TestAuthAdvice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var renewed atomic.Bool
+		w := open(t, memstore.New(), intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			if !renewed.Load() {
+				return nil, errors.Join(receipt.ErrUnprocessed, receipt.ReasonAuth)
+			}
+			return &receipt.Receipt{}, nil
+		}})
+		for i := range 50 {
+			require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint("j", i), "pay", intent.POST("bank", "/", nil)))
+		}
+		go w.Run(t.Context())
+		time.Sleep(time.Hour)
+		o, err := explain.ReadOverview(t.Context(), w.Log())
+		require.NoError(t, err)
+		require.Contains(t, o.Groups(explain.Query{})[0].Next(), "After status 401, all requests then go out within a minute")
+		renewed.Store(true)
+		time.Sleep(time.Minute)
+		o, err = explain.ReadOverview(t.Context(), w.Log())
+		require.NoError(t, err)
+		require.Empty(t, o.Services(), "no job is open")
+	})
+}
+
+func TestCaseLastLookup(t *testing.T) {
+	w := open(t, memstore.New(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: lose}})
+	hold(t, w, "pay", nil)
+	for _, message := range []string{"status 500", "connection reset"} {
+		require.NoError(t, w.Close())
+		w = open(t, w.Log(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: failing(errors.New(message))}})
+		require.Contains(t, explain.CaseOf(recovered(t, w)).Known[1], "Asked Bank: "+message)
+	}
+}
+
+func TestCasePasswordInError(t *testing.T) {
+	w := open(t, memstore.New(), intentlog.Target{
+		Send: failing(&url.Error{Op: "Post", URL: "https://bank.example/pay?id=7&password=swordfish&api_key=swordfish", Err: io.EOF}),
+	})
+	hold(t, w, "pay", nil)
+	require.Contains(t, strings.Join(explain.CaseOf(read(t, w)).Known, " "), `?id=7&password=xxxxx&api_key=xxxxx": EOF`)
+}
+
+func TestCaseKeyAddedLater(t *testing.T) {
+	bank := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer bank.Close()
+	w := open(t, memstore.New(), intentlog.Target{Base: bank.URL, Contract: receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "-"}}})
+	hold(t, w, "pay", nil)
+	require.NoError(t, w.Close())
+	w = open(t, w.Log(), intentlog.Target{Base: bank.URL, Contract: receipt.Contract{Lookup: lose}})
+	require.Empty(t, explain.CaseOf(recovered(t, w)).Clues.Key, "the request was sent without a key")
+}
+
+func TestCaseContractWeakened(t *testing.T) {
+	w := open(t, memstore.New(), intentlog.Target{Send: lose, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}})
+	hold(t, w, "pay", nil)
+	require.Empty(t, explain.CaseOf(read(t, w)).Risk)
+	require.NoError(t, w.Close())
+	w = open(t, w.Log(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: absent}})
+	require.NotEmpty(t, explain.CaseOf(recovered(t, w)).Risk)
+}

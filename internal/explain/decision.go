@@ -1,0 +1,47 @@
+package explain
+
+import (
+	"time"
+
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Decision is what an operator has decided about a hold.
+type Decision struct {
+	history.Resolution
+	At     time.Time
+	action string
+}
+
+// decisionOf returns the operator's decision that r records, or nil.
+func decisionOf(r *store.Record) *Decision {
+	if r.Type != store.HoldResolved {
+		return nil
+	}
+	d := &Decision{At: time.UnixMilli(r.CommitMS).UTC(), action: r.ActionID}
+	if history.Decode(r.Detail, &d.Resolution) != nil || d.By == history.ByLookup || d.By == history.BySetting {
+		return nil
+	}
+	return d
+}
+
+// String says who decided what, when and why.
+func (d *Decision) String() string {
+	verb := map[string]string{history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed"}[d.Decision]
+	return verb + " by " + Line(d.By, 100) + ", " + d.At.Format("2 January 15:04 UTC") + ": “" + Line(d.Reason, 200) + "”"
+}
+
+// IfWrong says how to repair the decision.
+func (d *Decision) IfWrong() string { return IfWrong(d.Decision, "the service") }
+
+// IfWrong says how to repair a wrong decision.
+func IfWrong(decision, service string) string {
+	switch decision {
+	case history.Confirm:
+		return "If it did not happen after all, do it by hand at " + service + ": it is never sent again."
+	case history.Reject:
+		return "If it happened after all, undo it at " + service + "."
+	}
+	return "If it happens twice, undo one of the two at " + service + "."
+}

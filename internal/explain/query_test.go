@@ -1,0 +1,95 @@
+package explain_test
+
+import (
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+func TestQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New()
+		require.NoError(t, holds.Fill(t.Context(), log, 3000))
+		require.NoError(t, holds.Pending(t.Context(), log, 2000))
+		for _, q := range []struct {
+			explain.Query
+			want int
+		}{
+			{explain.Query{}, 3000},
+			{explain.Query{Target: "bank"}, 600},
+			{explain.Query{Target: "ban"}, 0},
+			{explain.Query{Auto: new(true)}, 1200},
+			{explain.Query{Auto: new(false)}, 1800},
+			{explain.Query{Reason: "transport"}, 1200},
+			{explain.Query{Reason: "transport", Auto: new(false)}, 600},
+			{explain.Query{Before: time.Now().Add(-36 * time.Hour)}, 1501},
+			{explain.Query{Job: "invoice-1"}, 222},
+			{explain.Query{State: "waiting"}, 0},
+			{explain.Query{State: "pending", Target: "bank"}, 2000},
+			{explain.Query{State: "pending", Target: "bank/"}, 2000},
+			{explain.Query{State: "pending", Target: "bank/tenant-0017"}, 2},
+			{explain.Query{State: "pending", Target: "bank/tenant-001"}, 0},
+			{explain.Query{State: "pending", Target: "bank/tenant-001*"}, 20},
+		} {
+			entries, err := q.Entries(t.Context(), log, 1<<20)
+			require.NoError(t, err)
+			require.Equal(t, q.want, len(entries), "%+v", q.Query)
+			n := 0
+			require.NoError(t, q.Each(t.Context(), log, func(*explain.Timeline) error { n++; return nil }))
+			require.Equal(t, q.want, n)
+			n, err = q.Count(t.Context(), log)
+			require.NoError(t, err)
+			require.Equal(t, q.want, n)
+		}
+		top, err := explain.Query{Target: "bank"}.Largest(t.Context(), log, 3, func(int) {})
+		require.NoError(t, err)
+		var amounts []string
+		for _, timeline := range top {
+			amounts = append(amounts, explain.RowOf(timeline, false).Amount)
+		}
+		require.Equal(t, []string{"4030.10", "4025.65", "4020.20"}, amounts)
+	})
+}
+
+func TestGroupsByService(t *testing.T) {
+	bank := intentlog.Target{Send: lose}
+	w, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{Targets: intentlog.Targets{"bank": bank, "bank:a": bank, "bank/b": bank, "banking/c": bank}})
+	require.NoError(t, err)
+	defer w.Close()
+	for _, target := range []string{"bank", "bank:a", "bank/b", "banking/c"} {
+		_, err := w.Do(t.Context(), target, "pay", intent.POST(target, "/", nil))
+		require.Error(t, err)
+	}
+	o, err := explain.ReadOverview(t.Context(), w.Log())
+	require.NoError(t, err)
+	got := map[string]string{}
+	for _, g := range o.Groups(explain.Query{}) {
+		got[g.Name()] = g.Targets()
+		require.Equal(t, g.Jobs, o.Jobs(g.Query("")))
+	}
+	require.Equal(t, map[string]string{"Bank": "3 targets", "Banking": "banking/c"}, got)
+}
+
+// unavailable is a log whose jobs can't be read.
+type unavailable struct{ store.Store }
+
+func (unavailable) View(context.Context, string) (store.History, error) {
+	return store.History{}, io.ErrClosedPipe
+}
+
+func TestEachLogUnavailable(t *testing.T) {
+	log := memstore.New()
+	require.NoError(t, holds.Fill(t.Context(), log, 1))
+	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(*explain.Timeline) error { return nil }), io.ErrClosedPipe)
+}

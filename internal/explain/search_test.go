@@ -1,0 +1,94 @@
+package explain_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+func search(t *testing.T, log store.Store, s explain.Search) *explain.Found {
+	t.Helper()
+	found, err := s.Run(t.Context(), log, 10, func(int, []*explain.Timeline) {})
+	require.NoError(t, err)
+	require.LessOrEqual(t, len(found.Jobs), 10)
+	return found
+}
+
+func TestSearch(t *testing.T) {
+	log := memstore.New()
+	require.NoError(t, holds.Fill(t.Context(), log, 600))
+	require.Equal(t, 40, search(t, log, explain.Search{Text: "SØNDERGAARD"}).Matches)
+	require.Equal(t, 1, search(t, log, explain.Search{Text: "INV-595"}).Matches)
+	require.Equal(t, 0, search(t, log, explain.Search{Text: "INV-595", Hide: true}).Matches)
+	require.Equal(t, 1, search(t, log, explain.Search{Text: "voice-595", Hide: true}).Matches)
+}
+
+func TestSearchTimeLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New()
+		require.NoError(t, holds.Fill(t.Context(), log, 2100))
+		found, err := explain.Search{Text: "ferrand"}.Run(t.Context(), log, 10, func(int, []*explain.Timeline) { time.Sleep(time.Hour) })
+		require.NoError(t, err)
+		require.Contains(t, found.Summary(), "stopped after 2,000 jobs")
+	})
+}
+
+func TestSearchSpellings(t *testing.T) {
+	for name, c := range map[string]struct {
+		body, text string
+		want       int
+	}{
+		"json_ampersand": {`{"to":"Okafor \u0026 Sons"}`, "Okafor & Sons", 1},
+		"json_capital":   {`{"to":"\u00d8rsted A\/S"}`, "Ørsted A/S", 1},
+		"form":           {`to=%C3%98rsted%20Wind+Power`, "Ørsted Wind Power", 1},
+		"xml":            {`<to>Okafor &amp; Sons</to>`, "Okafor & Sons", 1},
+		"binary":         {"\x00\xffNordwind", "nordwind", 1},
+		"log_format":     {`{}`, "carnation", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := open(t, memstore.New(), intentlog.Target{Send: lose})
+			hold(t, w, "pay", []byte(c.body))
+			require.Equal(t, c.want, search(t, w.Log(), explain.Search{Text: c.text}).Matches)
+		})
+	}
+}
+
+// A customer's later jobs must not push the held one off the page.
+func TestSearchHoldsFirst(t *testing.T) {
+	log := memstore.New()
+	require.NoError(t, holds.Fill(t.Context(), log, 1))
+	w := open(t, log, intentlog.Target{Send: lose})
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", []byte("Nordwind")), intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "there"}))
+	found := search(t, log, explain.Search{Text: "nordwind"})
+	require.Equal(t, 2, found.Matches)
+	require.Equal(t, "invoice-0", found.Jobs[0].ID)
+}
+
+// Each decision is exported with the request that it was about.
+func TestExportDecisions(t *testing.T) {
+	w := open(t, memstore.New(), intentlog.Target{Send: lose})
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", map[string]int{"amount": 900}), intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Reason: "not there"}))
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "fee", map[string]int{"amount": 5}), intentlog.Resolution{Verdict: intentlog.Confirm, By: "bob", Reason: "there", Reference: "tx_7"}))
+	var out bytes.Buffer
+	require.NoError(t, explain.Export(&out, true, false, func(fn func(*explain.Timeline) error) error {
+		return explain.Search{Decided: time.Now().Add(-time.Hour)}.Each(t.Context(), w.Log(), fn)
+	}))
+	var rows []map[string]string
+	require.NoError(t, json.Unmarshal(out.Bytes(), &rows))
+	var got []string
+	for _, row := range rows {
+		got = append(got, strings.Join([]string{row["decided_by"], row["amount"], row["state"], row["reference"]}, ","))
+	}
+	require.Equal(t, []string{"ada,900,Rejected,", "bob,5,Done,tx_7"}, got)
+}

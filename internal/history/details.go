@@ -1,0 +1,233 @@
+package history
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// This file has the details of the events that are small JSON documents.
+
+// DefaultLease is the lease of a claim that names none.
+const DefaultLease = time.Minute
+
+// Claim is the detail of STARTED.
+type Claim struct {
+	// Worker is the ID of the worker that processes the job. It is empty if the event only
+	// opens the way for a bystander's event, such as an operator's decision, or releases the
+	// job. No request is sent under such a claim.
+	Worker string `json:"worker,omitempty"`
+	// Incarnation identifies the worker's process. It is empty for a program without a
+	// heartbeat, whose claim others respect for its lease.
+	Incarnation string `json:"incarnation,omitempty"`
+	// LeaseMS is the time after the claim's last event at which others check on the job. Zero
+	// means DefaultLease.
+	LeaseMS int64 `json:"lease_ms,omitempty"`
+	// Program reports whether the claim is that of a Worker.Job, which ends with COMPLETED.
+	Program bool `json:"program,omitempty"`
+	// Unsent reports that the same call made the previous claim, and that no request under
+	// that claim was processed.
+	Unsent bool `json:"unsent,omitempty"`
+	// Terms are the service's promises for the job's open action, if Enqueue recorded the
+	// action without them.
+	Terms *Terms `json:"terms,omitempty"`
+}
+
+// Lease returns LeaseMS, or its default.
+func (c Claim) Lease() time.Duration { return cmp.Or(millis(c.LeaseMS), DefaultLease) }
+
+// millis converts a duration from the log. It keeps a damaged value from overflowing.
+func millis(ms int64) time.Duration {
+	const century = 100 * 365 * 24 * time.Hour
+	return time.Duration(min(max(ms, 0), century.Milliseconds())) * time.Millisecond
+}
+
+// Computation is the detail of COMPUTE_STARTED and COMPUTE_FINISHED.
+type Computation struct {
+	Name   string `json:"name"`
+	Result string `json:"result,omitempty"` // the result, if it is text
+	Base64 string `json:"base64,omitempty"` // the result, otherwise
+}
+
+// Hold is the detail of HOLD_UNKNOWN and of ACTION_REJECTED.
+type Hold struct {
+	Reason  receipt.Reason `json:"reason"`
+	Message string         `json:"message,omitempty"` // at most 256 bytes
+	From    string         `json:"from,omitempty"`    // [FromLookup] or [FromReport]; empty if the message is about a request
+	// Unsent reports that no request under this claim was processed.
+	Unsent bool `json:"unsent,omitempty"`
+	// MayHaveArrived is a copy of [Action.MayHaveArrived] after this event, for those who read
+	// the log with SQL. This package derives the value from the events.
+	MayHaveArrived bool `json:"may_have_arrived,omitempty"`
+
+	// Manual reports whether the hold needs an operator's decision. Otherwise a worker checks
+	// it again after WaitMS.
+	Manual bool  `json:"manual,omitempty"`
+	WaitMS int64 `json:"wait_ms,omitempty"`
+	// Terms are the promises by which the worker decided, if its contract had fewer than the
+	// recorded ones. Readers without a contract use them.
+	Terms *Terms `json:"terms,omitempty"`
+	// Where is the result of [receipt.Contract].Where. KeyHeader is the request header with the
+	// idempotency key; empty if there is none.
+	Where     string `json:"where,omitempty"`
+	KeyHeader string `json:"key_header,omitempty"`
+
+	By        string `json:"by,omitempty"`        // who canceled the action, or reported its failure
+	Reference string `json:"reference,omitempty"` // the service's ID for the object that failed
+	ResponseDoc
+}
+
+// The values of Hold.From.
+const (
+	FromLookup = "lookup"
+	FromReport = "report"
+)
+
+// SetResponse adds the service's response, for callers that repeat the request later.
+func (h *Hold) SetResponse(resp receipt.Response) {
+	const maxBody = 64 << 10
+	if len(resp.Body) > maxBody {
+		resp.Body, resp.BodyOmitted = nil, true
+	}
+	h.ResponseDoc = docOf(resp)
+}
+
+// End is the detail of COMPLETED; it may be empty.
+type End struct {
+	Action string `json:"action,omitempty"` // the rejected or abandoned action that the job's function ended with
+}
+
+// Resolution is the detail of HOLD_RESOLVED.
+type Resolution struct {
+	Decision string `json:"decision"`
+	By       string `json:"by"`     // an operator's name, [ByLookup] or [BySetting]
+	Reason   string `json:"reason"` // in words
+	Hold     string `json:"hold"`   // event ID of the hold
+	// Reference is the service's ID for the effect, if an operator gave one with [Confirm].
+	Reference string `json:"reference,omitempty"`
+}
+
+// Check returns an error if an operator may not record the resolution.
+func (r Resolution) Check() error {
+	if !slices.Contains([]string{Confirm, Reject, Retry}, r.Decision) {
+		return fmt.Errorf("unknown decision %.40q: use %q, %q or %q", r.Decision, Confirm, Reject, Retry)
+	}
+	if strings.TrimSpace(r.Reason) == "" {
+		return errors.New("a decision requires a reason")
+	}
+	if r.Reference != "" && r.Decision != Confirm {
+		return fmt.Errorf("only the decision %q takes a reference", Confirm)
+	}
+	return cmp.Or(CheckOperator(r.By), CheckReference(r.Reference))
+}
+
+// CheckOperator returns an error unless name is valid as the name of an operator. Readers of the
+// log must be able to tell who decided.
+func CheckOperator(name string) error {
+	isVisible := func(c rune) bool {
+		return unicode.In(c, unicode.Letter, unicode.Digit) && !unicode.Is(unicode.Other_Default_Ignorable_Code_Point, c)
+	}
+	switch trimmed := strings.TrimSpace(name); {
+	case !isLine(name) || !strings.ContainsFunc(name, isVisible):
+		return fmt.Errorf("operator's name %.40q: want a letter or a digit, and at most 256 printable bytes", name)
+	case trimmed == ByLookup || trimmed == BySetting:
+		return fmt.Errorf("operator's name %q is reserved", name)
+	}
+	return nil
+}
+
+// CheckReference returns an error unless an operator may give s as the service's ID for an effect.
+func CheckReference(s string) error {
+	if !isLine(s) {
+		return errors.New("a reference must be one printable line of at most 256 bytes")
+	}
+	return nil
+}
+
+func isLine(s string) bool {
+	return len(s) <= 256 && utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) })
+}
+
+// The values of Resolution.Decision.
+const (
+	Retry   = "retry"   // the next attempt may send the same request once more
+	Confirm = "confirm" // the request took effect
+	Reject  = "reject"  // the request did not take effect, and must not be sent again
+	GiveUp  = "give_up" // the outcome stays unknown, and no more requests are sent
+)
+
+// The values of Resolution.By that are not operators.
+const (
+	ByLookup  = "lookup"  // new evidence of a worker
+	BySetting = "setting" // the target's InDoubt
+)
+
+// NewComputation returns the detail for a finished computation.
+func NewComputation(name string, result []byte) Computation {
+	if readable(result) {
+		c := Computation{Name: name, Result: string(result)}
+		// Escaped text may be longer than base64.
+		if text, err := Encode(c); err == nil && len(text) <= store.MaxDetail {
+			return c
+		}
+	}
+	return Computation{Name: name, Base64: base64.StdEncoding.EncodeToString(result)}
+}
+
+// Bytes returns the decoded result.
+func (c Computation) Bytes() ([]byte, error) {
+	switch {
+	case c.Base64 == "":
+		return []byte(c.Result), nil
+	case c.Result != "":
+		return nil, fmt.Errorf("%w: computation %q has both result and base64", ErrMalformed, c.Name)
+	}
+	return base64.StdEncoding.Strict().DecodeString(c.Base64)
+}
+
+// Encode encodes a record as the detail of an event. It doesn't escape HTML characters.
+func Encode(record any) (string, error) {
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(record); err != nil {
+		return "", fmt.Errorf("encode detail: %w", err)
+	}
+	return strings.TrimSuffix(b.String(), "\n"), nil
+}
+
+// Decode decodes the detail of an event.
+func Decode(detail string, record any) error {
+	if !strings.HasPrefix(detail, "{") { // Unmarshal would accept null
+		return fmt.Errorf("%w: the detail is not a JSON object", ErrMalformed)
+	}
+	if err := json.Unmarshal([]byte(detail), record); err != nil {
+		return fmt.Errorf("%w: detail: %w", ErrMalformed, err)
+	}
+	return nil
+}
+
+// ParseClaim decodes the detail of STARTED.
+func ParseClaim(detail string) (c Claim, err error) {
+	if err := Decode(detail, &c); err != nil {
+		return c, err
+	}
+	if c.Worker == "" {
+		return c, nil
+	}
+	if err := ids.Check("worker", c.Worker, ids.Max); err != nil {
+		return c, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	return c, nil
+}

@@ -1,0 +1,330 @@
+package history
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Request is a recorded intent, the detail of ACTION_REQUESTED.
+//
+// If there is no target and there are no terms, a payload that is text is recorded as is.
+// Everything else is recorded as a document:
+//
+//	intentlog/1 POST payments /v1/charges
+//	Content-Type: application/json
+//	~Accept: application/json
+//	intentlog-key-ttl: 24h0m0s
+//
+//	{"amount":1299}
+//
+// The first line has the format version, the method, the target and the path. An empty value
+// is written as "-". The next lines are headers. Those with a "~" are sent, but ignored when
+// two requests are compared. The lines that start with "intentlog-" have the [Terms] and the
+// other fields. The body follows after an empty line. It is unchanged if it is UTF-8 without NUL.
+// Otherwise it is in standard base64, and there is a line "intentlog-body: base64".
+type Request struct {
+	intent.Intent
+	Terms Terms
+	Also  http.Header // headers that are sent, but ignored when requests are compared
+	Trace string      // W3C traceparent of the call that recorded the action; Encode drops an invalid one
+
+	// Missing names the secrets that the caller's request had, and that are not recorded: NAME
+	// for a header, ?NAME for a query parameter, and body:NAME for a field of the body.
+	Missing []string
+}
+
+var (
+	// ErrMalformed reports an event that has an invalid format, or is not valid at its
+	// position in the history.
+	ErrMalformed = errors.New("malformed event")
+	// ErrUnsupported reports an event of an unknown type or format version. A later
+	// version of the library wrote it, and can continue the job.
+	ErrUnsupported = errors.New("unsupported event")
+)
+
+const (
+	docMagic   = "intentlog/"
+	docVersion = "1"
+	docField   = "intentlog-"
+	docTrace   = "trace"
+	docMissing = "missing"
+	docExpires = "expires" // in Unix milliseconds
+	also       = "~"
+)
+
+// Encode encodes the request as the detail of ACTION_REQUESTED.
+func (r Request) Encode() (string, error) {
+	fields := r.Terms.fields()
+	if len(r.Missing) > 0 {
+		fields = append(fields, [2]string{docMissing, strings.Join(r.Missing, " ")})
+	}
+	if !r.Expires.IsZero() {
+		fields = append(fields, [2]string{docExpires, strconv.FormatInt(r.Expires.UnixMilli(), 10)})
+	}
+	if traceparent.MatchString(r.Trace) {
+		fields = append(fields, [2]string{docTrace, r.Trace})
+	}
+	if err := r.check(fields); err != nil {
+		return "", err
+	}
+	plain := readable(r.Payload)
+	needsHead := r.Target != "" || len(fields) > 0 || bytes.HasPrefix(r.Payload, []byte(docMagic))
+	if plain && !needsHead {
+		return string(r.Payload), nil
+	}
+	var b strings.Builder
+	b.Grow(len(r.Payload) + 256)
+	for i, word := range []string{docMagic + docVersion, r.Method, r.Target, r.Path} {
+		if i > 0 {
+			b.WriteByte(' ')
+		}
+		if word == "" {
+			word = "-"
+		}
+		b.WriteString(word)
+	}
+	b.WriteByte('\n')
+	writeHeader(&b, "", r.Header)
+	writeHeader(&b, also, r.Also)
+	for _, f := range fields {
+		b.WriteString(docField + f[0] + ": " + f[1] + "\n")
+	}
+	if plain {
+		b.WriteByte('\n')
+		b.Write(r.Payload)
+	} else {
+		b.WriteString(docField + "body: base64\n\n")
+		b.WriteString(base64.StdEncoding.EncodeToString(r.Payload))
+	}
+	if b.Len() > store.MaxDetail {
+		return "", fmt.Errorf("%w %q: request has %d bytes when recorded, at most %d", intent.ErrInvalid, r.Action, b.Len(), store.MaxDetail)
+	}
+	return b.String(), nil
+}
+
+// check validates everything that Encode writes: the intent, the other headers, and the
+// terms.
+func (r Request) check(fields [][2]string) error {
+	err := r.Intent.Check()
+	if err == nil && len(r.Also) > 0 {
+		err = r.AsSent().Check()
+	}
+	if err != nil {
+		return err
+	}
+	for _, f := range fields {
+		err := new(Terms).parse(f[0], f[1])
+		if err == nil && strings.ContainsFunc(f[1], unicode.IsControl) {
+			err = errors.New("value has a control character")
+		}
+		if err != nil {
+			return fmt.Errorf("%w %q: %s%s: %w", intent.ErrInvalid, r.Action, docField, f[0], err)
+		}
+	}
+	return nil
+}
+
+// AsSent returns the intent with all its headers, significant or not.
+func (r Request) AsSent() intent.Intent {
+	in := r.Intent
+	if len(r.Also) > 0 {
+		in.Header = r.Also.Clone()
+		maps.Copy(in.Header, r.Header)
+	}
+	return in
+}
+
+func writeHeader(b *strings.Builder, prefix string, h http.Header) {
+	if len(h) == 0 {
+		return
+	}
+	h = canonical(h)
+	for _, name := range names(h) {
+		for _, value := range h[name] {
+			b.WriteString(prefix)
+			b.WriteString(name)
+			b.WriteString(": ")
+			b.WriteString(value)
+			b.WriteByte('\n')
+		}
+	}
+}
+
+// readable reports whether a payload can be recorded as text.
+func readable(payload []byte) bool {
+	return utf8.Valid(payload) && bytes.IndexByte(payload, 0) < 0
+}
+
+// ParseRequest decodes the result of [Request.Encode]. The payload is a copy.
+func ParseRequest(action, detail string) (Request, error) {
+	r, body, err := parseRequest(detail)
+	r.Action, r.Payload = action, []byte(body)
+	// Intent.Check would apply the current rules for credentials to an old request.
+	for _, h := range []http.Header{r.Header, r.Also} {
+		if err == nil {
+			err = headers.Check(r.Method, r.Path, h)
+		}
+	}
+	switch {
+	case err != nil:
+	case len(body) > intent.MaxPayload:
+		err = fmt.Errorf("payload has %d bytes, at most %d", len(body), intent.MaxPayload)
+	case r.Target != "":
+		err = ids.Check("target", r.Target, ids.Max)
+	case r.Method != "" || r.Path != "" || len(r.Header) > 0:
+		err = errors.New("target is empty")
+	}
+	if err != nil {
+		return Request{}, fmt.Errorf("%w: request of action %q: %w", ErrMalformed, action, err)
+	}
+	return r, nil
+}
+
+// targetOf returns the target of a recorded request, without decoding the rest.
+func targetOf(detail string) string {
+	line, ok := strings.CutPrefix(detail, docMagic+docVersion+" ")
+	if !ok {
+		return ""
+	}
+	_, line, _ = strings.Cut(line, " ")
+	target, _, _ := strings.Cut(line, " ")
+	if target == "-" {
+		return ""
+	}
+	return target
+}
+
+// parseRequest decodes a request. The body is a substring of detail if possible.
+func parseRequest(detail string) (r Request, body string, err error) {
+	rest, ok := strings.CutPrefix(detail, docMagic)
+	if !ok {
+		return r, detail, nil
+	}
+	line, rest, ok := strings.Cut(rest, "\n")
+	words := strings.SplitN(line, " ", 4)
+	if words[0] != docVersion {
+		return r, "", fmt.Errorf("%w: document version %.20q", ErrUnsupported, words[0])
+	}
+	if !ok || len(words) != 4 {
+		return r, "", fmt.Errorf("invalid first line %.80q", line)
+	}
+	for i, to := range []*string{&r.Method, &r.Target, &r.Path} {
+		if words[i+1] != "-" {
+			*to = words[i+1]
+		}
+	}
+	encoded := false
+	for {
+		line, rest, ok = strings.Cut(rest, "\n")
+		if !ok {
+			return r, "", errors.New("empty line before the body is missing")
+		}
+		if line == "" {
+			break
+		}
+		name, value, ok := strings.Cut(line, ": ")
+		if !ok {
+			return r, "", fmt.Errorf("invalid header line %.80q", line)
+		}
+		switch {
+		case name == docField+"body" && value == "base64":
+			encoded = true
+		case name == docField+"body":
+			return r, "", fmt.Errorf("%w: body encoding %.20q", ErrUnsupported, value)
+		case name == docField+docTrace:
+			if traceparent.MatchString(value) {
+				r.Trace = value
+			}
+		case name == docField+docMissing:
+			r.Missing = strings.Fields(value)
+		case name == docField+docExpires:
+			ms, err := strconv.ParseInt(value, 10, 64)
+			if err != nil || ms < 0 {
+				return r, "", fmt.Errorf("%s: invalid time %.40q", name, value)
+			}
+			r.Expires = time.UnixMilli(ms)
+		case strings.HasPrefix(name, docField):
+			if err := r.Terms.parse(name[len(docField):], value); err != nil {
+				return r, "", err
+			}
+		case strings.HasPrefix(name, also):
+			r.Also = add(r.Also, name[len(also):], value)
+		default:
+			r.Header = add(r.Header, name, value)
+		}
+	}
+	if !encoded {
+		return r, rest, nil
+	}
+	raw, err := base64.StdEncoding.Strict().DecodeString(rest)
+	return r, string(raw), err
+}
+
+// traceparent matches version 00 of W3C Trace Context.
+var traceparent = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
+
+// Diff compares two intents. It returns an empty string if they are the same request, or else
+// the name of the first part that differs, for an error message. Expires takes no part.
+func Diff(saved, now intent.Intent) string {
+	switch {
+	case saved.Target != now.Target:
+		return "the target"
+	case saved.Method != now.Method:
+		return "the method"
+	case saved.Path != now.Path:
+		return "the path"
+	}
+	a, b := canonical(saved.Header), canonical(now.Header)
+	if !bytes.Equal(saved.Payload, now.Payload) {
+		if !httpbody.Equal(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload) {
+			if field := httpbody.DifferentField(saved.Payload, now.Payload); field != "" {
+				return fmt.Sprintf("the body's %q", field)
+			}
+			return "the body"
+		}
+		b["Content-Type"] = a["Content-Type"] // the boundary of a multipart body may differ
+	}
+	for _, name := range slices.Concat(names(a), names(b)) {
+		if !slices.Equal(a[name], b[name]) {
+			return "the header " + name
+		}
+	}
+	return ""
+}
+
+func names(h http.Header) []string { return slices.Sorted(maps.Keys(h)) }
+
+// canonical returns a copy of the header with canonical names.
+func canonical(h http.Header) http.Header {
+	out := make(http.Header, len(h))
+	for _, name := range names(h) {
+		key := http.CanonicalHeaderKey(name)
+		out[key] = append(out[key], h[name]...)
+	}
+	return out
+}
+
+func add(h http.Header, name, value string) http.Header {
+	if h == nil {
+		h = http.Header{}
+	}
+	h[name] = append(h[name], value)
+	return h
+}

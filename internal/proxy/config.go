@@ -1,0 +1,279 @@
+package proxy
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/receipt/provider"
+)
+
+// config is a configuration file that has been checked.
+type config struct {
+	token     string
+	retention time.Duration
+	targets   intentlog.Targets
+	services  map[string]*httpcall.Service // the same targets, for requests that are no actions
+}
+
+func readConfig(path string) (*config, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	c, err := parseConfig(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return c, nil
+}
+
+func parseConfig(text []byte) (*config, error) {
+	var file struct {
+		Token     string                `json:"token"`
+		Retention duration              `json:"retention"`
+		Targets   map[string]targetJSON `json:"targets"`
+	}
+	if err := decodeStrictly(text, &file); err != nil {
+		return nil, err
+	}
+	token, err := expand(file.Token)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("token: %w", err)
+	case token == "":
+		return nil, errors.New(`no token: want "token": "${PROXY_TOKEN}", a secret that each client must send`)
+	case len(file.Targets) == 0:
+		return nil, errors.New(`no targets: want "targets": {"payments": {"contract": "Stripe"}}`)
+	}
+	c := &config{token: token, retention: time.Duration(file.Retention), targets: intentlog.Targets{}, services: map[string]*httpcall.Service{}}
+	for name, t := range file.Targets {
+		if name == "" || name == "-" {
+			return nil, fmt.Errorf("target name %q is reserved", name)
+		}
+		target, err := t.target()
+		c.targets[name] = target
+		c.services[name] = &httpcall.Service{Contract: target.Contract, Base: target.Base, Auth: target.Auth}
+		if err == nil {
+			err = errors.Join(target.Contract.Check(), c.services[name].Check())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("target %q: %w", name, err)
+		}
+	}
+	return c, nil
+}
+
+// targetJSON describes an [intentlog.Target].
+type targetJSON struct {
+	Contract  json.RawMessage `json:"contract"` // the name of a ready one, or a contractJSON
+	Base      string          `json:"base"`
+	InDoubt   string          `json:"in_doubt"`
+	Parallel  int             `json:"parallel"`
+	PerSecond float64         `json:"per_second"`
+
+	// The credentials.
+	Headers    map[string]string `json:"headers"`
+	Basic      string            `json:"basic"` // USER:PASSWORD
+	BodyFields map[string]string `json:"body_fields"`
+}
+
+func (t targetJSON) target() (target intentlog.Target, err error) {
+	target = intentlog.Target{Auth: t.auth, Parallel: t.Parallel, PerSecond: t.PerSecond}
+	if target.Base, err = expand(t.Base); err != nil {
+		return target, err
+	}
+	if target.Contract, err = parseContract(t.Contract); err != nil {
+		return target, fmt.Errorf("contract: %w", err)
+	}
+	target.Contract.HTTP.SecretFields = slices.AppendSeq(target.Contract.HTTP.SecretFields, maps.Keys(t.BodyFields))
+	switch t.InDoubt {
+	case "":
+	case "at_least_once":
+		target.InDoubt = intentlog.AtLeastOnce
+	case "at_most_once":
+		target.InDoubt = intentlog.AtMostOnce
+	default:
+		return target, fmt.Errorf("in_doubt is %q, want at_least_once or at_most_once", t.InDoubt)
+	}
+	if len(t.Headers)+len(t.BodyFields) == 0 && t.Basic == "" {
+		target.Auth = nil // a 401 is then about one client's credentials, and doesn't pause the target
+	}
+	return target, t.auth(&http.Request{Header: http.Header{}}) // a missing credential shows at the start
+}
+
+// auth adds the credentials. It reads their files each time, so that a new one needs no restart.
+func (t targetJSON) auth(r *http.Request) error {
+	for name, value := range t.Headers {
+		value, err := expand(value)
+		if err != nil {
+			return err
+		}
+		r.Header.Set(name, value)
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.BodyFields)) { // each request gets the same bytes
+		value, err := expand(t.BodyFields[name])
+		if err == nil {
+			err = httpcall.SetField(r, name, value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	basic, err := expand(t.Basic)
+	if err == nil && basic != "" {
+		user, password, _ := strings.Cut(basic, ":")
+		r.SetBasicAuth(user, password)
+	}
+	return err
+}
+
+// readyContracts has the contracts of package provider.
+var readyContracts = map[string]func() receipt.Contract{
+	"Adyen": provider.Adyen, "Anthropic": provider.Anthropic, "FIFO": provider.FIFO, "GitHub": provider.GitHub, "OpenAI": provider.OpenAI,
+	"PagerDuty": provider.PagerDuty, "PayPal": provider.PayPal, "Resend": provider.Resend, "S3": provider.S3, "SES": provider.SES,
+	"SQS": provider.SQS, "SendGrid": provider.SendGrid, "Slack": provider.Slack, "Stripe": provider.Stripe, "Twilio": provider.Twilio,
+}
+
+func parseContract(text json.RawMessage) (receipt.Contract, error) {
+	if text == nil {
+		return receipt.Contract{}, nil
+	}
+	var name string
+	if json.Unmarshal(text, &name) != nil {
+		var own contractJSON
+		if err := decodeStrictly(text, &own); err != nil {
+			return receipt.Contract{}, err
+		}
+		return own.contract()
+	}
+	if ready := readyContracts[name]; ready != nil {
+		return ready(), nil
+	}
+	return receipt.Contract{}, fmt.Errorf("unknown name %q, want one of %s", name, strings.Join(slices.Sorted(maps.Keys(readyContracts)), ", "))
+}
+
+// contractJSON describes a [receipt.Contract].
+type contractJSON struct {
+	promisesJSON
+	Endpoints []struct {
+		Patterns []string `json:"patterns"`
+		promisesJSON
+	} `json:"endpoints"`
+
+	KeyHeader          string   `json:"key_header"`
+	SignificantHeaders []string `json:"significant_headers"`
+	NoEffect           []string `json:"no_effect"`
+
+	RetryStatuses []int  `json:"retry_statuses"`
+	FinalStatuses []int  `json:"final_statuses"`
+	ServiceHeader string `json:"service_header"` // only the service's own responses have it
+
+	Reference    string            `json:"reference"`
+	StatusField  string            `json:"status_field"`
+	Outcomes     map[string]string `json:"outcomes"` // by the value of StatusField
+	PendingLimit duration          `json:"pending_limit"`
+}
+
+type promisesJSON struct {
+	KeyTTL     duration `json:"key_ttl"`
+	Replays    bool     `json:"replays"`
+	Repeatable bool     `json:"repeatable"`
+}
+
+func (j contractJSON) contract() (receipt.Contract, error) {
+	c := receipt.Contract{
+		KeyTTL: time.Duration(j.KeyTTL), Replays: j.Replays, Repeatable: j.Repeatable, Reference: j.Reference, PendingLimit: time.Duration(j.PendingLimit),
+		HTTP: receipt.HTTP{
+			KeyHeader: j.KeyHeader, SignificantHeaders: j.SignificantHeaders, NoEffect: j.NoEffect,
+			RetryStatuses: j.RetryStatuses, FinalStatuses: j.FinalStatuses,
+		},
+	}
+	for _, e := range j.Endpoints {
+		c.Endpoints = append(c.Endpoints, receipt.Endpoint{Patterns: e.Patterns, KeyTTL: time.Duration(e.KeyTTL), Replays: e.Replays, Repeatable: e.Repeatable})
+	}
+	if j.ServiceHeader != "" {
+		if !httpguts.ValidHeaderFieldName(j.ServiceHeader) {
+			return c, fmt.Errorf("service_header %q is not the name of a header", j.ServiceHeader)
+		}
+		c.HTTP.FromService = func(resp receipt.Response) bool { return resp.Header.Get(j.ServiceHeader) != "" }
+	}
+	if (j.StatusField == "") != (len(j.Outcomes) == 0) {
+		return c, errors.New("status_field and outcomes need each other")
+	}
+	outcomes := map[string]error{}
+	for value, name := range j.Outcomes {
+		outcome, ok := map[string]error{"confirmed": nil, "pending": receipt.ErrPending, "rejected": receipt.ErrRejected}[name]
+		if !ok {
+			return c, fmt.Errorf("the outcome of %q is %q, want confirmed, pending or rejected", value, name)
+		}
+		outcomes[value] = outcome
+	}
+	if j.StatusField != "" {
+		c.ParseObject = receipt.ByField(j.StatusField, outcomes)
+	}
+	return c, nil
+}
+
+// duration is a [time.Duration] that may be given in days.
+type duration time.Duration
+
+func (d *duration) UnmarshalText(text []byte) error {
+	number, unit := string(text), time.Duration(1)
+	if days, ok := strings.CutSuffix(number, "d"); ok {
+		number, unit = days+"h", 24
+	}
+	parsed, err := time.ParseDuration(number)
+	if err != nil || parsed < 0 || parsed > math.MaxInt64/unit {
+		return fmt.Errorf("invalid duration %q, want one such as 90m, 24h or 30d", text)
+	}
+	*d = duration(parsed * unit)
+	return nil
+}
+
+// decodeStrictly is like [json.Unmarshal], but an unknown field is an error.
+func decodeStrictly(text []byte, v any) error {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(v); err != nil {
+		return err
+	}
+	if _, err := decoder.Token(); err != io.EOF {
+		return errors.New("text follows the JSON value")
+	}
+	return nil
+}
+
+var variable = regexp.MustCompile(`\$\{[^}]*\}`)
+
+// expand replaces ${NAME} with an environment variable, and ${/a/file} with a file's contents.
+func expand(value string) (text string, err error) {
+	text = variable.ReplaceAllStringFunc(value, func(match string) string {
+		name := match[len("${") : len(match)-len("}")]
+		if strings.HasPrefix(name, "/") {
+			contents, readErr := os.ReadFile(name)
+			err = errors.Join(err, readErr)
+			return strings.TrimSpace(string(contents))
+		}
+		if os.Getenv(name) == "" {
+			err = errors.Join(err, fmt.Errorf("the environment has no %s", name))
+		}
+		return os.Getenv(name)
+	})
+	return text, err
+}

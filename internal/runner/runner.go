@@ -1,0 +1,277 @@
+// Package runner is what Worker.Run does: it finds the jobs that are due and hands them to the
+// engine, limits the requests to each target, tells operators of holds, and deletes old jobs.
+//
+// Nothing here decides whether a request is safe. A mistake in this package delays a job or
+// repeats a notice.
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Options configures a [Runner]. Only Retention and OnHold are optional.
+type Options struct {
+	Log       store.Store
+	Engine    *engine.Engine
+	Heartbeat *engine.Heartbeat
+	Limits    *Limits
+	Logger    *slog.Logger
+
+	Retention time.Duration
+	OnHold    func(context.Context, []engine.Outcome)
+	// Trace is called when the recovery of a job's open action begins.
+	Trace func(ctx context.Context, job string) (_ context.Context, end func(engine.Outcome, error))
+}
+
+// Runner recovers the jobs of one worker. It is safe for concurrent use.
+type Runner struct {
+	Options
+	notices notices
+	woken   chan struct{} // receives a value when there is something to do
+}
+
+// New returns a Runner.
+func New(opts Options) *Runner { return &Runner{Options: opts, woken: make(chan struct{}, 1)} }
+
+// Wake makes Run look for due jobs now.
+func (r *Runner) Wake() { wake(r.woken) }
+
+// Run recovers jobs until ctx ends or the engine is closing. It returns when its calls have.
+func (r *Runner) Run(ctx context.Context) {
+	var background sync.WaitGroup
+	defer background.Wait()
+	chores, stop := context.WithCancel(ctx)
+	defer stop()
+	if r.OnHold != nil {
+		background.Go(func() { r.notify(chores) })
+	}
+	if r.Retention > 0 {
+		background.Go(func() { r.expire(chores) })
+	}
+	background.Go(func() { r.resume(chores) })
+	newScheduler(r).run(ctx)
+}
+
+// resume recovers the jobs that the worker's previous process left active. They are not due yet
+// by the index.
+func (r *Runner) resume(ctx context.Context) {
+	var jobs errgroup.Group
+	jobs.SetLimit(perTarget)
+	// After an error they wait for their lease.
+	_ = r.list(ctx, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Worker}, func(e store.Entry) {
+		jobs.Go(func() error {
+			if ctx.Err() == nil {
+				r.recoverJob(ctx, e.Job, false, func(Result, string) bool { return true })
+			}
+			return nil
+		})
+	})
+	_ = jobs.Wait()
+}
+
+// expire deletes the jobs that are older than Retention, in small steps. It uses about 5% of the
+// time, so that it barely slows appends, unless it has fallen behind.
+func (r *Runner) expire(ctx context.Context) {
+	const restFactor = 20 // pause after a step, as a multiple of its duration
+	interval := min(max(r.Retention/20, time.Second), 10*time.Minute)
+	maxLag := max(r.Retention/8, 5*time.Second)
+	for pause, caughtUp := interval, time.Now(); backoff.Sleep(ctx, backoff.Jitter(pause)) == nil; {
+		begun := time.Now()
+		deleted, err := r.Log.Expire(ctx, r.Retention)
+		switch {
+		case errors.Is(err, errors.ErrUnsupported):
+			r.Logger.WarnContext(ctx, "log does not support deletion", "error", err)
+			return
+		case err != nil && ctx.Err() == nil:
+			r.Logger.WarnContext(ctx, "expired jobs not deleted", "error", err)
+			pause = interval
+		case deleted == 0:
+			pause, caughtUp = interval, time.Now()
+		case time.Since(caughtUp) > maxLag:
+			pause = time.Millisecond
+		default:
+			pause = min(max(restFactor*time.Since(begun), time.Millisecond), interval)
+		}
+	}
+}
+
+// Result is what a recovery or a plan has found for one action, or for a job that it can't read.
+type Result struct {
+	engine.Outcome
+	Err error // why the outcome could not be determined or recorded
+}
+
+// Recover settles the open actions of the given jobs, and waits for services and other workers.
+// Without jobs, it settles those of all jobs that nobody is processing. It calls found
+// concurrently.
+func (r *Runner) Recover(ctx context.Context, jobs []string, found func(Result)) error {
+	return r.each(ctx, jobs, func(job string) {
+		r.recoverJob(ctx, job, len(jobs) > 0, func(result Result, _ string) bool {
+			found(result)
+			return true
+		})
+	})
+}
+
+// Plan is like Recover, but only decides.
+func (r *Runner) Plan(ctx context.Context, jobs []string, found func(Result)) error {
+	return r.each(ctx, jobs, func(job string) {
+		plans, err := r.Engine.PlansOf(ctx, job)
+		if err != nil {
+			found(r.unreadable(ctx, job, err))
+		}
+		for _, p := range plans {
+			p.Decide(context.WithoutCancel(ctx), 0) // a canceled lookup would look like a failed one
+			found(Result{Outcome: p.Outcome})
+		}
+	})
+}
+
+// each calls fn concurrently for the given jobs, or for all jobs with an open action.
+func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) error {
+	const atOnce = 64
+	var calls errgroup.Group
+	calls.SetLimit(atOnce)
+	defer calls.Wait()
+	begin := func(job string) {
+		calls.Go(func() error {
+			if ctx.Err() == nil {
+				fn(job)
+			}
+			return nil
+		})
+	}
+	if len(jobs) == 0 {
+		return r.list(ctx, store.Filter{States: []store.State{store.Active, store.Held, store.Pending}}, func(e store.Entry) { begin(e.Job) })
+	}
+	for _, job := range jobs {
+		begin(job)
+	}
+	return nil
+}
+
+// recoverJob settles the job's open actions in order, until one stays open. It calls found with
+// the result for each, and with the target of the next if there is one. It stops if that returns
+// false. If waits is false, it skips a job that is in use, and reports whether that is by a call of
+// this worker.
+func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found func(_ Result, nextTarget string) bool) (isBusy bool) {
+	ctx, recovery, err := r.Engine.Recover(ctx, job, waits)
+	if err != nil {
+		if isBusy = errors.Is(err, engine.ErrJobBusy); !isBusy {
+			found(r.unreadable(ctx, job, err), "")
+		}
+		return isBusy
+	}
+	defer recovery.End()
+	for more := true; more; more = more && ctx.Err() == nil && !isClosed(r.Engine.Closing) {
+		traced, end := r.Trace(ctx, job)
+		out, err := recovery.Settle(traced)
+		switch {
+		case errors.Is(err, engine.ErrJobBusy), err == nil && out.Status == history.Unrequested:
+			end(engine.Outcome{}, nil)
+			return false
+		case out.Status == history.Unrequested:
+			end(out, err)
+			found(r.unreadable(ctx, job, err), "")
+			return false
+		}
+		end(out, err)
+		r.Note(ctx, out)
+		r.logRecovery(ctx, out, err)
+		var target string
+		if more = err == nil && !out.Status.Open(); more {
+			target, more = recovery.Next()
+		}
+		more = found(Result{out, err}, target) && more
+	}
+	return false
+}
+
+func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error) {
+	attrs := []any{"action", out.Request.Intent.Action, "decision", out.Decision.String(), "outcome", out.Status.String()}
+	if out.Reason != "" {
+		attrs = append(attrs, "reason", string(out.Reason))
+	}
+	if err = cmp.Or(err, out.Err()); err != nil {
+		attrs = append(attrs, "error", err)
+	}
+	level := slog.LevelInfo
+	if out.Status == history.Pending { // polling is routine
+		level = slog.LevelDebug
+	}
+	r.Logger.Log(ctx, level, "recovery attempt finished", attrs...)
+}
+
+// unreadable returns the result for a job whose events can't be read. If they are damaged, it
+// queues the job for OnHold. Events of a later version of this library are not damaged.
+func (r *Runner) unreadable(ctx context.Context, job string, err error) Result {
+	result := Result{Err: err}
+	result.Request = receipt.Request{Job: job, MayHaveArrived: true}
+	if errors.Is(err, history.ErrMalformed) || errors.Is(err, store.ErrCorrupt) {
+		result.Status, result.Reason, result.Message = history.Held, receipt.ReasonCorruptHistory, decide.Clip(err.Error())
+		if r.notices.addDamaged(result.Outcome) {
+			r.Logger.ErrorContext(ctx, "corrupt history", "job", job, "error", err)
+		}
+	}
+	return result
+}
+
+// Unfinished returns the sorted IDs of the jobs that wait for their function. It leaves out those
+// that a running worker is processing. After an error, jobs may be missing.
+func (r *Runner) Unfinished(ctx context.Context) (jobs []string, err error) {
+	var unread error
+	err = r.list(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
+		if r.Engine.Running(e.Job) {
+			return
+		}
+		taken, err := r.elsewhere(ctx, e)
+		if unread = cmp.Or(unread, err); !taken {
+			jobs = append(jobs, e.Job)
+		}
+	})
+	slices.Sort(jobs)
+	return jobs, cmp.Or(err, unread)
+}
+
+// elsewhere reports whether another running worker has the job. With an error it reports true.
+func (r *Runner) elsewhere(ctx context.Context, e store.Entry) (bool, error) {
+	alive := e.Worker != "" && r.Heartbeat.Alive(e.Worker)
+	if !alive || e.Worker != r.Engine.Worker {
+		return alive, nil
+	}
+	// Processes on one host share the default ID. Only the claim tells them apart.
+	j, err := r.Engine.View(ctx, e.Job)
+	if err != nil {
+		return true, err
+	}
+	return j.Claim.Incarnation != r.Engine.Incarnation && !r.Heartbeat.Ended(j.Claim), nil
+}
+
+// list calls fn for every entry of the index that matches the filter.
+func (r *Runner) list(ctx context.Context, f store.Filter, fn func(store.Entry)) error {
+	for {
+		page, err := r.Log.List(ctx, f)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, entry := range page {
+			fn(entry)
+		}
+		f.After = page[len(page)-1]
+	}
+}

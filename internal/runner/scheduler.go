@@ -1,0 +1,199 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+const (
+	pollInterval = time.Second
+	maxJobs      = 128 // in progress at once
+	perTarget    = 32  // of one target, so that a slow service doesn't block the others
+
+	yieldFor = 3 * pollInterval // see [scheduler.yield]
+)
+
+// scheduler asks the log for the jobs that are due, as many as there is room for.
+type scheduler struct {
+	*Runner
+	jobs  sync.WaitGroup
+	freed chan struct{} // receives a value when a job is done
+
+	mu       sync.Mutex
+	running  int                  // jobs in progress
+	byTarget map[string]int       // jobs in progress
+	unknown  map[string]avoidance // targets that this worker lacks
+	yields   map[string]time.Time // by target: see [scheduler.yield]
+}
+
+// avoidance is how long the worker leaves the jobs of an unknown target to others.
+type avoidance struct {
+	until  time.Time
+	length time.Duration
+	wanted bool // it begins once no more jobs are due, so that all of them are held and reported
+}
+
+// longer doubles the time, from one minute up to ten.
+func (a avoidance) longer() avoidance {
+	length := min(max(2*a.length, time.Minute), 10*time.Minute)
+	return avoidance{until: time.Now().Add(length), length: length}
+}
+
+func newScheduler(r *Runner) *scheduler {
+	return &scheduler{
+		Runner: r, freed: make(chan struct{}, 1),
+		byTarget: map[string]int{}, unknown: map[string]avoidance{}, yields: map[string]time.Time{},
+	}
+}
+
+func (s *scheduler) run(ctx context.Context) {
+	defer s.jobs.Wait()
+	for ctx.Err() == nil && !isClosed(s.Engine.Closing) {
+		if s.round(ctx) {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.Engine.Closing:
+		case <-s.woken:
+		case <-s.freed:
+			time.Sleep(time.Millisecond) // many jobs may end at once: poll for all of them together
+		case <-time.After(backoff.Jitter(pollInterval)):
+		}
+	}
+}
+
+// round starts recovering the jobs that are due, and reports whether there may be more at once.
+func (s *scheduler) round(ctx context.Context) (more bool) {
+	limit, skip := s.room()
+	if limit <= 0 {
+		return false
+	}
+	due, err := s.Log.Due(ctx, limit, s.Engine.Lease, skip)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrClosed) {
+		s.Logger.WarnContext(ctx, "due jobs not read", "error", err)
+	}
+	for _, entry := range due {
+		s.begin(ctx, entry)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for target, a := range s.unknown {
+		if a.wanted && len(due) < limit && !slices.Contains(skip, target) {
+			s.unknown[target] = a.longer()
+		}
+	}
+	return len(due) == limit
+}
+
+// room returns how many more jobs may begin, and the targets whose jobs may not.
+func (s *scheduler) room() (jobs int, skip []string) {
+	skip = s.Limits.brieflyPaused()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for target, n := range s.byTarget {
+		if n >= s.targetShare() {
+			skip = append(skip, target)
+		}
+	}
+	for target, a := range s.unknown {
+		if time.Now().Before(a.until) {
+			skip = append(skip, target)
+		}
+	}
+	for target, from := range s.yields {
+		if since := time.Since(from); since >= 0 && since < yieldFor {
+			skip = append(skip, target)
+		}
+	}
+	return min(maxJobs-s.running, s.targetShare()), skip
+}
+
+// targetShare returns how many jobs of one target may be in progress. The caller holds mu.
+func (s *scheduler) targetShare() int {
+	if s.running >= maxJobs/2 { // several services are slow: leave room for the others
+		return perTarget / 4
+	}
+	return perTarget
+}
+
+// begin recovers a job in the background.
+func (s *scheduler) begin(ctx context.Context, entry store.Entry) {
+	s.mu.Lock()
+	s.running++
+	s.byTarget[entry.Target]++
+	s.mu.Unlock()
+	s.jobs.Go(func() {
+		defer func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.running--
+			s.uncount(entry.Target)
+			wake(s.freed)
+		}()
+		isBusy := s.recoverJob(ctx, entry.Job, false, func(result Result, nextTarget string) bool {
+			switch {
+			case errors.Is(result.Err, history.ErrUnsupported) && len(s.Heartbeat.Running()) > 0:
+				s.yield(ctx, entry)
+			case result.Reason == receipt.ReasonUnknownTarget:
+				s.avoid(ctx, result.Request.Intent.Target)
+			}
+			return s.move(&entry, nextTarget)
+		})
+		// The call that uses the job has no claim, so it may end without an append that ends the lease.
+		if isBusy && entry.State == store.Active && entry.Worker == "" {
+			_ = s.Log.Postpone(ctx, entry.Job, entry.Events, pollInterval) // or else the lease ends
+		}
+	})
+}
+
+// avoid leaves the jobs of a target that this worker lacks to others.
+func (s *scheduler) avoid(ctx context.Context, target string) {
+	if _, err := s.Engine.Service(ctx, target); err == nil {
+		return // only one request is unusable
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.unknown[target]
+	a.wanted = time.Now().After(a.until)
+	s.unknown[target] = a
+}
+
+// yield leaves a job of a later version to the workers that can read it. A busy worker
+// would otherwise lease it again each time that it is due. The job becomes due at the
+// start of a minute, and all workers that can't read it then skip its target briefly.
+func (s *scheduler) yield(ctx context.Context, entry store.Entry) {
+	from := time.Now().Add(time.Minute - yieldFor).Truncate(time.Minute)
+	s.mu.Lock()
+	s.yields[entry.Target] = from
+	s.mu.Unlock()
+	_ = s.Log.Postpone(ctx, entry.Job, entry.Events, max(time.Until(from), 0)) // or else the lease ends
+}
+
+// move counts a job for the target of its next action, and reports whether that has room.
+func (s *scheduler) move(entry *store.Entry, target string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if target != entry.Target && s.byTarget[target] >= s.targetShare() {
+		return false
+	}
+	s.byTarget[target]++
+	s.uncount(entry.Target)
+	entry.Target = target
+	return true
+}
+
+// uncount removes a job from those in progress for a target. The caller holds mu.
+func (s *scheduler) uncount(target string) {
+	if s.byTarget[target]--; s.byTarget[target] == 0 {
+		delete(s.byTarget, target)
+	}
+}

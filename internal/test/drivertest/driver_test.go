@@ -1,0 +1,16 @@
+// Package drivertest tests sqlitestore with a second driver. It is a separate module, so that
+// users don't depend on that driver.
+package drivertest
+
+import (
+	"testing"
+
+	_ "github.com/ncruces/go-sqlite3/driver"
+
+	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
+)
+
+func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
+
+func TestNew(t *testing.T) { sqltest.RunSQLite(t, "sqlite3") }

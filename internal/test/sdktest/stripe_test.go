@@ -1,0 +1,143 @@
+package sdktest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	stripe "github.com/stripe/stripe-go/v85"
+	"github.com/stripe/stripe-mock/embedded"
+	"github.com/stripe/stripe-mock/server"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/intent/intenttest"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/receipt/provider"
+)
+
+// charge is what the README shows of an SDK.
+func charge(ctx context.Context, w *intentlog.Worker, key string, params *stripe.PaymentIntentCreateParams) (pi *stripe.PaymentIntent, err error) {
+	sc := stripe.NewClient(key, stripe.WithBackends(stripe.NewBackends(w.Client())))
+	err = w.Call(ctx, "order-1729", "charge", intent.POST("stripe", "/v1/payment_intents", nil), func(ctx context.Context) (err error) {
+		pi, err = sc.V1PaymentIntents.Create(ctx, params)
+		return err
+	})
+	return pi, err
+}
+
+// stripe-mock validates requests against Stripe's OpenAPI file, and responds with Stripe's sample
+// objects. It keeps no state, so it shows nothing about keys.
+func TestStripeMock(t *testing.T) {
+	fixtures, err := server.LoadFixtures(embedded.OpenAPIFixtures, "")
+	require.NoError(t, err)
+	spec, err := server.LoadSpec(embedded.OpenAPISpec, "")
+	require.NoError(t, err)
+	mock, err := server.NewStubServer(fixtures, spec, false, false)
+	require.NoError(t, err)
+
+	const key = "sk_test_1"
+	var seen []string
+	open := func() *intentlog.Worker {
+		seen = nil
+		targets := intentlog.Targets{"stripe": {Contract: provider.Stripe(), Auth: intentlog.Bearer(key)}}
+		target := targets["stripe"]
+		target.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+			w := httptest.NewRecorder()
+			if r.Body == nil {
+				r.Body = http.NoBody
+			}
+			mock.HandleRequest(w, r)
+			seen = append(seen, strings.TrimSpace(fmt.Sprint(w.Code, " ", r.Method, " ", r.URL.Path, " ", r.Header.Get("Idempotency-Key"))))
+			resp := w.Result()
+			resp.ContentLength = int64(w.Body.Len())
+			return resp, nil
+		})
+		return intenttest.Open(t, intentlog.Targets{"stripe": target})
+	}
+	ctx, amount, eur := t.Context(), stripe.Int64(1799), stripe.String("eur")
+
+	t.Run("create", func(t *testing.T) {
+		w := open()
+		for range 2 { // the second response is the log's
+			pi, err := charge(ctx, w, key, &stripe.PaymentIntentCreateParams{Amount: amount, Currency: eur})
+			require.NoError(t, err)
+			require.Equal(t, *amount, pi.Amount)
+		}
+		require.Equal(t, []string{"200 POST /v1/payment_intents order-1729/charge"}, seen)
+	})
+	t.Run("invalid", func(t *testing.T) {
+		_, err := charge(ctx, open(), key, &stripe.PaymentIntentCreateParams{Amount: amount})
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
+		require.ErrorAs(t, err, new(*stripe.Error))
+	})
+	t.Run("not paid", func(t *testing.T) { // the sample requires a payment method, and has a last_payment_error
+		_, err := charge(ctx, open(), key, &stripe.PaymentIntentCreateParams{Amount: amount, Currency: eur, Confirm: stripe.Bool(true)})
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
+	})
+	t.Run("payout", func(t *testing.T) { // the sample is in transit
+		w := open()
+		var payout *stripe.Payout
+		err := w.Call(ctx, job, name, intent.POST("stripe", "/v1/payouts", nil), func(ctx context.Context) (err error) {
+			sc := stripe.NewClient(key, stripe.WithBackends(stripe.NewBackends(w.Client())))
+			payout, err = sc.V1Payouts.Create(ctx, &stripe.PayoutCreateParams{Amount: amount, Currency: eur})
+			return err
+		})
+		require.ErrorIs(t, err, receipt.ErrPending)
+		_, err = w.Recover(ctx, job)
+		require.NoError(t, err)
+		require.Equal(t, []string{"200 POST /v1/payouts order-1/effect", "200 GET /v1/payouts/" + payout.ID}, seen)
+
+		paid := strings.Replace(string(payout.LastResponse.RawJSON), "in_transit", "paid", 1)
+		require.NoError(t, w.Report(ctx, job, name, []byte(paid)))
+		got, err := w.Receipt(ctx, job, name)
+		require.NoError(t, err)
+		require.Equal(t, payout.ID, got.Reference)
+	})
+	t.Run("search", func(t *testing.T) {
+		for _, kind := range []string{"charges", "customers", "invoices", "payment_intents", "prices", "products", "subscriptions"} {
+			r := receipt.Request{Intent: intent.POST("stripe", "/v1/"+kind, []byte("metadata[action]=a/b")).WithAction("a", "b")}
+			asked := false
+			r.Get = func(_ context.Context, path string) (receipt.Response, error) {
+				w, req := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
+				req.Header.Set("Authorization", "Bearer "+key)
+				mock.HandleRequest(w, req)
+				asked = true
+				require.Equal(t, http.StatusOK, w.Code, w.Body.String())
+				return receipt.Response{Code: w.Code, Body: w.Body.Bytes()}, nil
+			}
+			_, err := provider.Stripe().Lookup(ctx, r)
+			require.True(t, asked, kind)
+			require.ErrorIs(t, err, receipt.ReasonNoLookup, "the sample is not the request's object")
+		}
+	})
+}
+
+// For each request with an effect in Stripe's OpenAPI file, the contract accepts the kinds of objects
+// that the file names as its response.
+func TestStripeKinds(t *testing.T) {
+	var spec struct {
+		Paths map[string]map[string]struct{ Responses map[string]json.RawMessage }
+	}
+	require.NoError(t, json.Unmarshal(embedded.OpenAPISpec, &spec))
+	schema, parameter := regexp.MustCompile(`schemas/(?:deleted_)?([\w.]+)`), regexp.MustCompile(`\{\w+\}`)
+	checked := 0
+	for path, methods := range spec.Paths {
+		for _, method := range []string{"post", "delete"} {
+			r := receipt.Request{Intent: intent.Intent{Method: strings.ToUpper(method), Path: parameter.ReplaceAllString(path, "x")}}
+			for _, kind := range schema.FindAllSubmatch(methods[method].Responses["200"], -1) {
+				_, err := provider.Stripe().ParseObject(r, fmt.Appendf(nil, `{"object":%q,"id":"x"}`, kind[1]))
+				if checked++; err != nil && strings.Contains(err.Error(), "kind") {
+					t.Errorf("%s %s: %v", method, path, err)
+				}
+			}
+		}
+	}
+	require.Greater(t, checked, 300)
+}

@@ -1,0 +1,277 @@
+package sqltest
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/store/storetest"
+)
+
+// Settings are those that the comment of sqlitestore.New names.
+const Settings = "_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+
+// driver is the name of a SQLite driver.
+type driver string
+
+// RunSQLite tests sqlitestore.New with a driver.
+func RunSQLite(t *testing.T, name string) {
+	d := driver(name)
+	for name, test := range map[string]func(*testing.T){
+		"conformance": d.conformance, "outcomes": d.outcomes, "unsafe_settings": d.unsafeSettings, "own_tables": d.ownTables,
+		"long_transaction": d.longTransaction, "deferred_transaction": d.deferredTransaction, "busy_log": d.busyLog,
+		"full_disk": d.fullDisk, "commit_refused": d.commitRefused,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t)
+		})
+	}
+}
+
+func tempFile(t *testing.T) string { return filepath.Join(t.TempDir(), "shop.db") }
+
+// open opens a program's database, with at most the given number of connections.
+func (d driver) open(t *testing.T, path, settings string, connections int) *sql.DB {
+	db, err := sql.Open(string(d), "file:"+filepath.ToSlash(path)+"?"+settings)
+	require.NoError(t, err)
+	db.SetMaxOpenConns(connections)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	return db
+}
+
+func newStore(t *testing.T, db *sql.DB, opts *sqlitestore.Options) *sqlitestore.Store {
+	t.Helper()
+	st, err := sqlitestore.New(context.Background(), db, opts) // t.Context has ended in a cleanup
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = st.Close() })
+	return st
+}
+
+// execer is a database or a transaction.
+type execer interface {
+	ExecContext(context.Context, string, ...any) (sql.Result, error)
+}
+
+func exec(t *testing.T, db execer, query string) {
+	t.Helper()
+	_, err := db.ExecContext(t.Context(), query)
+	require.NoError(t, err)
+}
+
+func enqueue(ctx context.Context, db execer, job, action string, in intent.Intent) error {
+	query, args, err := sqlitestore.Enqueue(job, action, in)
+	if err == nil {
+		_, err = db.ExecContext(ctx, query, args...)
+	}
+	return err
+}
+
+// begin appends the first event of a job.
+func begin(ctx context.Context, log store.Store, job, detail string) error {
+	_, err := log.Append(ctx, job, store.Head{}, []store.Event{{JobID: job, EventID: job, Step: 1, Detail: detail}}, store.Index{})
+	return err
+}
+
+func (d driver) conformance(t *testing.T) {
+	for _, connections := range []int{1, 8} {
+		t.Run(fmt.Sprint("connections=", connections), func(t *testing.T) {
+			storetest.Run(t, func(t *testing.T) storetest.Harness {
+				path := tempFile(t)
+				open := func() (store.Store, error) {
+					return sqlitestore.New(t.Context(), d.open(t, path, Settings, connections), nil)
+				}
+				st, err := open()
+				require.NoError(t, err)
+				return storetest.Harness{Store: st, Reopen: open, Another: open}
+			})
+		})
+	}
+}
+
+func (d driver) outcomes(t *testing.T) {
+	Run(t, func(t *testing.T) Log {
+		path := tempFile(t)
+		db := d.open(t, path, Settings, 1)
+		exec(t, db, "CREATE TABLE orders (id TEXT)")
+		t.Cleanup(func() { require.NoError(t, newStore(t, db, nil).Verify(context.Background())) })
+		return Log{
+			Open: func(onOutcome OnOutcome, logger *slog.Logger) Store {
+				opts := &sqlitestore.Options{Logger: logger}
+				if onOutcome != nil {
+					opts.OnOutcome = func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+						return onOutcome(ctx, func(row string) error {
+							_, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES (?)", row)
+							return err
+						}, o)
+					}
+				}
+				return newStore(t, d.open(t, path, Settings, 1), opts)
+			},
+			Rows: func() []string {
+				var all string
+				require.NoError(t, db.QueryRow("SELECT coalesce(group_concat(id, ' '), '') FROM (SELECT id FROM orders ORDER BY rowid)").Scan(&all))
+				return strings.Fields(all)
+			},
+			Enqueue: func(job, action string, in intent.Intent) error { return enqueue(t.Context(), db, job, action, in) },
+		}
+	})
+}
+
+func (d driver) unsafeSettings(t *testing.T) {
+	for settings, want := range map[string]string{
+		strings.Replace(Settings, "FULL", "NORMAL", 1): "synchronous is 1",
+		strings.Replace(Settings, "FULL", "OFF", 1):    "synchronous is 0",
+		strings.Replace(Settings, "WAL", "DELETE", 1):  "journal_mode is delete",
+		strings.Replace(Settings, "5000", "0", 1):      "busy_timeout is 0",
+		Settings + "&mode=memory":                      "not in a file",
+	} {
+		_, err := sqlitestore.New(t.Context(), d.open(t, tempFile(t), settings, 1), nil)
+		require.ErrorContains(t, err, want)
+	}
+	db := d.open(t, tempFile(t), Settings, 1)
+	st := newStore(t, db, nil)
+	require.NoError(t, begin(t.Context(), st, "before", ""))
+	exec(t, db, "PRAGMA synchronous = OFF") // as for a bulk import
+	require.ErrorIs(t, begin(t.Context(), st, "job", ""), store.ErrNotDurableEnough)
+	exec(t, db, "PRAGMA synchronous = FULL")
+	require.NoError(t, begin(t.Context(), st, "job", ""))
+}
+
+func (d driver) ownTables(t *testing.T) {
+	path := tempFile(t)
+	db := d.open(t, path, Settings, 2)
+	exec(t, db, "CREATE TABLE job_events (id TEXT); INSERT INTO job_events VALUES ('mine'); PRAGMA user_version = 7")
+	_, err := sqlitestore.New(t.Context(), db, &sqlitestore.Options{MustExist: true})
+	require.ErrorIs(t, err, store.ErrNotFound)
+	st := newStore(t, db, nil)
+	require.NoError(t, begin(t.Context(), st, "job", ""))
+	copied := tempFile(t)
+	require.NoError(t, st.Backup(t.Context(), copied))
+	require.NoError(t, st.Close())
+	for _, db := range []*sql.DB{db, d.open(t, copied, Settings, 1)} {
+		var mine string
+		require.NoError(t, db.QueryRow("SELECT id || user_version FROM job_events, pragma_user_version").Scan(&mine))
+		require.Equal(t, "mine7", mine)
+		require.ErrorIs(t, begin(t.Context(), newStore(t, db, nil), "job", ""), store.ErrConflict)
+	}
+
+	// A volume has lost the database, and the program has made a new one.
+	lost := tempFile(t)
+	acked, err := os.ReadFile(path + "-acked")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(lost+"-acked", acked, 0o600))
+	_, err = sqlitestore.New(t.Context(), d.open(t, lost, Settings, 1), nil)
+	require.ErrorIs(t, err, store.ErrNotFound)
+}
+
+// An append names the transaction that it waits for, and succeeds once that has ended.
+func (d driver) longTransaction(t *testing.T) {
+	for connections, want := range map[int]string{1: "all connections of the sql.DB were in use", 4: "another transaction kept the database locked"} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			db := d.open(t, tempFile(t), Settings, connections)
+			st := newStore(t, db, nil)
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			defer tx.Rollback()
+			require.NoError(t, enqueue(t.Context(), tx, "order", "charge", charge))
+			require.ErrorContains(t, begin(t.Context(), st, "job", ""), want)
+			waiting := make(chan error)
+			go func() { waiting <- begin(t.Context(), st, "job", "") }()
+			require.NoError(t, tx.Rollback())
+			require.NoError(t, <-waiting)
+			require.Zero(t, JobOf(t, st, "order").Events)
+		})
+	}
+}
+
+func (d driver) deferredTransaction(t *testing.T) {
+	db := d.open(t, tempFile(t), Settings+"&_txlock=deferred", 4)
+	st := newStore(t, db, nil)
+	for _, readsFirst := range []bool{true, false} {
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		if readsFirst {
+			require.NoError(t, tx.QueryRow("SELECT count(*) FROM intentlog_job_events").Scan(new(int)))
+		}
+		require.NoError(t, begin(t.Context(), st, fmt.Sprint("job-", readsFirst), ""))
+		if err := enqueue(t.Context(), tx, "order", "charge", charge); readsFirst {
+			require.ErrorContains(t, err, "locked", "it must not write by an old snapshot")
+			require.NoError(t, tx.Rollback())
+		} else {
+			require.NoError(t, err)
+			require.NoError(t, tx.Commit())
+		}
+	}
+	require.Len(t, JobOf(t, st, "order").Actions, 1)
+}
+
+// The program's own writes get their turn while appends never stop.
+func (d driver) busyLog(t *testing.T) {
+	db := d.open(t, tempFile(t), strings.Replace(Settings, "5000", "30000", 1), 4)
+	st := newStore(t, db, nil)
+	var done atomic.Bool
+	var appends atomic.Int64
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer done.Store(true)
+	for range 32 {
+		wg.Go(func() {
+			for !done.Load() && assert.NoError(t, begin(t.Context(), st, fmt.Sprint("job-", appends.Add(1)), "")) {
+			}
+		})
+	}
+	for i := range 10 {
+		before := appends.Load()
+		eventually(t, func() bool { return appends.Load() > before+32 })
+		require.NoError(t, enqueue(t.Context(), db, fmt.Sprint("order-", i), "charge", charge))
+	}
+}
+
+// An append that doesn't fit says why, and fails no other append of its group.
+func (d driver) fullDisk(t *testing.T) {
+	db := d.open(t, tempFile(t), Settings, 1)
+	st := newStore(t, db, nil)
+	exec(t, db, "PRAGMA max_page_count = 1") // SQLite raises it to the current size
+	large := strings.Repeat("x", 100_000)
+	var wg sync.WaitGroup
+	for i := range 8 {
+		wg.Go(func() { assert.NoError(t, begin(t.Context(), st, fmt.Sprint("job-", i), "")) })
+		wg.Go(func() { assert.ErrorContains(t, begin(t.Context(), st, "large", large), "disk is full") })
+	}
+	wg.Wait()
+	exec(t, db, "PRAGMA max_page_count = 100000")
+	require.NoError(t, begin(t.Context(), st, "large", large))
+	require.NoError(t, st.Verify(t.Context()))
+}
+
+// A constraint that fails only at the commit is a failure of OnOutcome, and no fault of the disk.
+func (d driver) commitRefused(t *testing.T) {
+	db := d.open(t, tempFile(t), Settings+"&_pragma=foreign_keys(ON)", 1)
+	exec(t, db, "CREATE TABLE orders (id TEXT PRIMARY KEY); CREATE TABLE payments (id TEXT REFERENCES orders DEFERRABLE INITIALLY DEFERRED)")
+	var logged lockedText
+	st := newStore(t, db, &sqlitestore.Options{Logger: slog.New(slog.NewTextHandler(&logged, nil)), OnOutcome: func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES (?)", o.Job)
+		return err
+	}})
+	pay(t, worker(t, st), "order", "charge")
+	eventually(t, func() bool { return owed(t, st)[0].Failures > 0 })
+	require.Contains(t, owed(t, st)[0].LastError, "FOREIGN KEY")
+	require.NotContains(t, logged.String(), "in doubt")
+	exec(t, db, "INSERT INTO orders VALUES ('order')")
+	eventually(t, func() bool { return len(owed(t, st)) == 0 })
+}

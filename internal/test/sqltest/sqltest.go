@@ -1,0 +1,394 @@
+// Package sqltest has the tests that both SQL stores must pass, and those that sqlitestore must
+// pass with every driver.
+package sqltest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Log is an empty log, beside a table of the program.
+type Log struct {
+	// Open opens the log as another process would. onOutcome may be nil. Its insert adds a
+	// row to the program's table, in the transaction that it got.
+	Open func(onOutcome OnOutcome, logger *slog.Logger) Store
+	// Rows returns the committed rows of that table, in order.
+	Rows func() []string
+	// Enqueue executes the statement of the store's Enqueue.
+	Enqueue func(job, action string, in intent.Intent) error
+}
+
+// OnOutcome is the option of that name, for any store.
+type OnOutcome func(ctx context.Context, insert func(row string) error, o store.Outcome) error
+
+// Store is a SQL store.
+type Store interface {
+	store.Store
+	store.Purger
+	store.Debtor
+}
+
+// Run tests Enqueue and OnOutcome.
+func Run(t *testing.T, newLog func(*testing.T) Log) {
+	for name, test := range map[string]func(*testing.T, Log){
+		"every_outcome": everyOutcome, "callback_fails": callbackFails, "callback_hangs": callbackHangs,
+		"other_process": otherProcess, "several_couriers": severalCouriers, "no_callback": noCallback,
+		"enqueue_existing_job": enqueueExistingJob, "enqueue_other_request": enqueueOtherRequest,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, newLog(t))
+		})
+	}
+}
+
+func eventually(t *testing.T, condition func() bool) {
+	t.Helper()
+	require.Eventually(t, condition, time.Minute, 10*time.Millisecond)
+}
+
+// worker returns a worker whose service responds as the path of a request says.
+func worker(t *testing.T, log store.Store) *intentlog.Worker {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch strings.TrimPrefix(r.URL.Path, "/mail") {
+		case "/declined":
+			w.WriteHeader(http.StatusPaymentRequired)
+			fmt.Fprint(w, `{"message": "card expired"}`)
+		case "/lost":
+			w.WriteHeader(http.StatusInternalServerError)
+			fmt.Fprint(w, `{"message": "out of order"}`)
+		case "/processing":
+			fmt.Fprint(w, `{"id": "ch_1", "status": "processing"}`)
+		default:
+			w.WriteHeader(http.StatusCreated)
+			fmt.Fprint(w, `{"id": "ch_1", "status": "paid"}`)
+		}
+	}))
+	t.Cleanup(service.Close)
+	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{
+		"pay":  {Base: service.URL, Contract: contract},
+		"mail": {Base: service.URL + "/mail", InDoubt: intentlog.AtMostOnce},
+	}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, w.Close()) })
+	return w
+}
+
+var contract = receipt.Contract{
+	HTTP:        receipt.HTTP{FinalStatuses: []int{402}},
+	Reference:   "id",
+	ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "processing": receipt.ErrPending, "failed": receipt.ErrRejected}),
+}
+
+var charge = intent.POST("pay", "/charges?a=%20", map[string]int{"amount": 1799}).WithHeader("Stripe-Version", "2026")
+
+func pay(t *testing.T, w *intentlog.Worker, job, action string) {
+	t.Helper()
+	_, err := w.Do(t.Context(), job, action, charge)
+	require.NoError(t, err)
+}
+
+// insertAction is an OnOutcome that adds a row with the action's ID.
+func insertAction(_ context.Context, insert func(string) error, o store.Outcome) error {
+	return insert(o.Job + "/" + o.Action)
+}
+
+func owed(t *testing.T, log Store) []store.Owed {
+	all, err := log.Owed(t.Context(), 1000)
+	require.NoError(t, err)
+	return all
+}
+
+func everyOutcome(t *testing.T, l Log) {
+	outcomes := make(chan store.Outcome, 100)
+	w := worker(t, l.Open(func(_ context.Context, _ func(string) error, o store.Outcome) error {
+		outcomes <- o
+		return nil
+	}, nil))
+	ctx := t.Context()
+	const why = "by the statement"
+	post := func(job, target, path string) { _, _ = w.Do(ctx, job, "charge", intent.POST(target, path, nil)) }
+	resolve := func(verdict intentlog.Verdict) {
+		holds, err := w.Holds(ctx)
+		require.NoError(t, err)
+		require.NoError(t, w.Resolve(ctx, holds[0].ID, intentlog.Resolution{Verdict: verdict, By: "ada", Reason: why}))
+	}
+	expect := func(job, message string, want store.Outcome) {
+		t.Helper()
+		got := <-outcomes
+		require.Equal(t, want.State == store.OutcomeConfirmed, got.Receipt != nil)
+		require.Contains(t, got.Message, message)
+		got.Receipt, got.Message, want.Job, want.Action = nil, "", job, "charge"
+		require.Equal(t, want, got)
+	}
+
+	post("shop/paid", "pay", "/")
+	expect("shop/paid", "", store.Outcome{State: store.OutcomeConfirmed, Status: 201})
+	post("declined", "pay", "/declined")
+	expect("declined", "card expired", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonRejected, Status: 402})
+	post("given-up", "mail", "/lost")
+	expect("given-up", "out of order", store.Outcome{State: store.OutcomeAbandoned, Reason: receipt.ReasonTransport, Status: 500})
+
+	post("found", "pay", "/lost")
+	resolve(intentlog.Confirm)
+	expect("found", "", store.Outcome{State: store.OutcomeConfirmed, By: "ada", Why: why})
+	require.NoError(t, w.Report(ctx, "found", "charge", []byte(`{"id": "ch_1", "status": "paid"}`))) // no news
+	post("not-found", "pay", "/lost")
+	resolve(intentlog.Retry)
+	post("not-found", "pay", "/lost")
+	resolve(intentlog.Reject)
+	expect("not-found", "out of order", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonRejected, Status: 500, By: "ada", Why: why})
+
+	late := charge
+	late.Expires = time.Now().Add(-time.Hour)
+	_, _ = w.Do(ctx, "late", "charge", late)
+	expect("late", "expired at", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonExpired})
+	require.NoError(t, l.Enqueue("withdrawn", "charge", charge))
+	require.NoError(t, w.Cancel(ctx, "withdrawn", "charge", "ada", why))
+	expect("withdrawn", "", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonCanceled, By: "ada", Why: why})
+
+	post("returned", "pay", "/processing") // pending is no outcome
+	require.NoError(t, w.Report(ctx, "returned", "charge", []byte(`{"id": "ch_1", "status": "failed"}`)))
+	expect("returned", "failed", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonRejected, Status: 200})
+
+	// A receipt overrules an operator.
+	require.NoError(t, w.Report(ctx, "not-found", "charge", []byte(`{"id": "ch_1", "status": "paid"}`)))
+	expect("not-found", "", store.Outcome{State: store.OutcomeConfirmed, Status: 200})
+}
+
+// A callback that fails holds up only the later outcomes of its own job.
+func callbackFails(t *testing.T, l Log) {
+	var repaired atomic.Bool
+	var logged lockedText
+	log := l.Open(func(ctx context.Context, insert func(string) error, o store.Outcome) error {
+		switch err := insertAction(ctx, insert, o); {
+		case repaired.Load() || o.Action != "charge":
+			return err
+		case o.Job == "panics":
+			panic("no such order")
+		}
+		return errors.New("no such order\x00\xff")
+	}, slog.New(slog.NewTextHandler(&logged, nil)))
+	w := worker(t, log)
+	for _, job := range []string{"fails", "panics"} {
+		pay(t, w, job, "charge")
+		pay(t, w, job, "mail")
+	}
+	pay(t, w, "other", "mail")
+	eventually(t, func() bool {
+		all := owed(t, log)
+		return len(all) < 2 || len(all) == 2 && min(all[0].Failures, all[1].Failures) >= 3
+	})
+	require.Len(t, owed(t, log), 2)
+	require.Equal(t, []string{"other/mail"}, l.Rows())
+	first := owed(t, log)[0]
+	require.Equal(t, "fails/charge: no such order", first.Job+"/"+first.Action+": "+first.LastError)
+	require.Less(t, first.Failures, 10, "the store heeds the pauses")
+	// Another goroutine may try a row between its failure and the record of that.
+	require.Regexp(t, `level=ERROR msg="OnOutcome failed" job=panics action=charge failures=\d error="panic: no such order"`, logged.String())
+
+	require.ErrorIs(t, log.Delete(t.Context(), "fails"), store.ErrJobActive)
+	n, err := log.Expire(t.Context(), 0)
+	require.NoError(t, err)
+	require.Equal(t, 1, n, "only the other job")
+	require.NoError(t, log.Purge(t.Context(), "panics"))
+
+	repaired.Store(true)
+	eventually(t, func() bool { return len(owed(t, log)) == 0 })
+	require.Equal(t, []string{"other/mail", "fails/charge", "fails/mail"}, l.Rows())
+	require.NoError(t, log.Delete(t.Context(), "fails"))
+}
+
+// lockedText collects what a logger writes.
+type lockedText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedText) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *lockedText) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+// Receipts are recorded while a callback hangs, even if it ignores its context.
+func callbackHangs(t *testing.T, l Log) {
+	hanging, release := make(chan struct{}), make(chan struct{})
+	hang := sync.OnceFunc(func() {
+		close(hanging)
+		<-release
+	})
+	log := l.Open(func(ctx context.Context, insert func(string) error, o store.Outcome) error {
+		err := insertAction(ctx, insert, o)
+		hang()
+		return err
+	}, nil)
+	w := worker(t, log)
+	pay(t, w, "first", "charge")
+	<-hanging
+	want := []string{"first/charge"}
+	for i := range 40 {
+		pay(t, w, fmt.Sprint("job-", i), "charge")
+		want = append(want, fmt.Sprint("job-", i, "/charge"))
+	}
+	close(release)
+	eventually(t, func() bool { return len(owed(t, log)) == 0 })
+	require.ElementsMatch(t, want, l.Rows())
+}
+
+// A process without the callback, such as intentctl, leaves its outcomes to those that have it.
+func otherProcess(t *testing.T, l Log) {
+	tool := l.Open(nil, nil)
+	require.NoError(t, l.Open(insertAction, nil).Close())
+	w := worker(t, tool)
+	pay(t, w, "order-1", "charge")
+	require.Len(t, owed(t, tool), 1)
+	require.NoError(t, l.Open(insertAction, nil).Close())
+	require.Equal(t, []string{"order-1/charge"}, l.Rows(), "Close delivers what is due")
+
+	l.Open(insertAction, nil)
+	pay(t, w, "order-2", "charge")
+	eventually(t, func() bool { return len(l.Rows()) == 2 })
+}
+
+func severalCouriers(t *testing.T, l Log) {
+	logs := []Store{l.Open(insertAction, nil), l.Open(insertAction, nil)}
+	workers := []*intentlog.Worker{worker(t, logs[0]), worker(t, logs[1])}
+	var want []string
+	for action := range 20 {
+		for job := range 3 {
+			pay(t, workers[(action+job)%2], fmt.Sprint("job-", job), fmt.Sprintf("%02d", action))
+			want = append(want, fmt.Sprintf("job-%d/%02d", job, action))
+		}
+	}
+	eventually(t, func() bool { return len(owed(t, logs[0])) == 0 })
+	got := l.Rows()
+	slices.SortStableFunc(got, func(a, b string) int { return strings.Compare(a[:len("job-0")], b[:len("job-0")]) })
+	require.Equal(t, slices.Sorted(slices.Values(want)), got, "each once, and in order for each job")
+}
+
+func noCallback(t *testing.T, l Log) {
+	log := l.Open(nil, nil)
+	pay(t, worker(t, log), "order", "charge")
+	require.Empty(t, owed(t, log))
+}
+
+// JobOf reads a job, and checks that its entry in the index is what its events say.
+func JobOf(t *testing.T, log store.Store, id string) *history.Job {
+	t.Helper()
+	h, err := log.Load(t.Context(), id)
+	require.NoError(t, err)
+	j, err := history.Read(&h)
+	require.NoError(t, err)
+	entries, err := log.List(t.Context(), store.Filter{Contains: id})
+	require.NoError(t, err)
+	if len(entries) > 0 {
+		want, got := j.Index(), entries[0].Index
+		require.Equal(t, []any{want.State, want.Worker, want.Target, want.Reason}, []any{got.State, got.Worker, got.Target, got.Reason})
+		require.Equal(t, j.Events, entries[0].Events)
+	} else {
+		require.True(t, j.Events == 0 || j.Over())
+	}
+	return j
+}
+
+// enqueueExistingJob adds to jobs in every state.
+func enqueueExistingJob(t *testing.T, l Log) {
+	log := l.Open(nil, nil)
+	for name, types := range map[string][]string{
+		"under-way": {store.ActionRequested},
+		"over":      {store.ActionRequested, store.ActionConfirmed},
+		"held":      {store.ActionRequested, store.HoldUnknown},
+		"completed": {store.Completed},
+		"program":   {store.ComputeStarted},
+	} {
+		h := store.History{Job: name}
+		var events []store.Event
+		for i, typ := range append([]string{store.Started}, types...) {
+			step := int32(i + 1)
+			e := store.Event{JobID: name, EventID: ids.Event(name, 1, "0a9bb3d4-7d1b-4a6e-9df1-9a46b9c64e01", step), Attempt: 1, Step: step, Type: typ}
+			if typ == store.ActionRequested || typ == store.ActionConfirmed || typ == store.HoldUnknown {
+				e.ActionID, e.PayloadDigest = name+"/charge", intent.Digest(charge.Payload)
+			}
+			switch typ {
+			case store.Started:
+				e.Detail = fmt.Sprintf(`{"worker":"w","program":%t}`, name == "program" || name == "completed")
+			case store.ActionRequested:
+				r := history.Request{Intent: charge, Terms: history.Terms{KeyTTL: time.Hour}}
+				if r.Action = e.ActionID; name == "held" {
+					r.Also = http.Header{"Accept": {"*/*"}}
+				}
+				var err error
+				e.Detail, err = r.Encode()
+				require.NoError(t, err)
+			case store.ActionConfirmed:
+				e.Detail = fmt.Sprintf(`{"action_id":%q,"payload_digest":%q}`, e.ActionID, e.PayloadDigest)
+			case store.HoldUnknown:
+				e.Detail = `{"reason":"transport"}`
+			case store.ComputeStarted:
+				e.Detail = `{"name":"price"}`
+			}
+			events, h.Records = append(events, e), append(h.Records, store.Record{CommitMS: 1, Event: e})
+		}
+		index, err := history.IndexOf(&h)
+		require.NoError(t, err)
+		_, err = log.Append(t.Context(), name, store.Head{}, events, index)
+		require.NoError(t, err)
+		for _, action := range []string{"mail", "refund", "mail"} {
+			require.NoError(t, l.Enqueue(name, action, charge), name)
+		}
+		if types[0] == store.ActionRequested { // as a worker has recorded it
+			require.NoError(t, l.Enqueue(name, "charge", charge), name)
+		}
+		after := JobOf(t, log, name)
+		require.EqualValues(t, len(events)+2, after.Events, name)
+		require.NotNil(t, after.Open(), name)
+	}
+}
+
+func enqueueOtherRequest(t *testing.T, l Log) {
+	log := l.Open(nil, nil)
+	for _, action := range []string{"first", "second"} {
+		require.NoError(t, l.Enqueue("order", action, charge))
+		require.NoError(t, l.Enqueue("order", action, charge))
+		body, path, method, target, bare := charge, charge, charge, charge, charge
+		body.Payload, path.Path, method.Method, target.Target, bare.Header = nil, "/charges", "PUT", "mail", nil
+		for _, changed := range []intent.Intent{body, path, method, target, bare, charge.WithHeader("Z-Account", "2"), charge.WithHeader("Account", "2")} {
+			require.Error(t, l.Enqueue("order", action, changed))
+		}
+	}
+	binary := intent.POST("pay", "/", []byte{0, 0xff})
+	require.NoError(t, l.Enqueue("order", "binary", binary))
+	require.ErrorIs(t, l.Enqueue("order 1", "charge", charge), intent.ErrInvalid)
+	require.ErrorIs(t, l.Enqueue("order", "third", charge.WithHeader("Authorization", "x")), intent.ErrInvalid)
+	require.Len(t, JobOf(t, log, "order").Actions, 3)
+	_, err := worker(t, log).Do(t.Context(), "order", "binary", binary)
+	require.NoError(t, err)
+	require.True(t, JobOf(t, log, "order").Over())
+}

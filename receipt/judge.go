@@ -1,0 +1,226 @@
+package receipt
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/httpbody"
+)
+
+// Judge returns what a response proves about the one request that it answers. The worker calls
+// it for each response. A program that sends its requests itself can pass the results to
+// recovery.Claim.Finish. resp must be complete, with its body decoded and its trailers in
+// Header.
+//
+// The first of these rules that applies decides:
+//
+//  1. A status in HTTP.RetryStatuses is [ErrUnprocessed].
+//  2. A response that fails HTTP.FromService proves nothing.
+//  3. HTTP.ParseResponse decides, unless it returns nil and nil.
+//  4. A stream that ends in an error proves nothing. A gRPC code is no HTTP status.
+//  5. A 2xx status is a receipt.
+//  6. A status in HTTP.FinalStatuses is [ErrRejected].
+//  7. A 307 or 308 is [ErrRedirect].
+//  8. Anything else proves nothing, such as a 403, a 408 or any 5xx.
+//
+// The body of a receipt then goes through [Contract.JudgeObject]. Any error is a
+// [ResponseError].
+func (c Contract) Judge(r Request, resp Response) (*Receipt, error) {
+	got, err := c.judge(r, resp)
+	if got != nil {
+		got.Response = c.HTTP.recordable(got.Response)
+	}
+	if err == nil {
+		return got, nil
+	}
+	// Without FromService it may be a gateway's rejection, which is no replay.
+	stored := errors.Is(err, ErrRejected) && c.HTTP.FromService != nil
+	if stored && c.HTTP.Stored != nil {
+		stored = c.HTTP.Stored(resp)
+	}
+	return got, &ResponseError{Response: c.HTTP.recordable(resp), RetryAfter: retryAfter(resp.Header), Stored: stored, Err: err}
+}
+
+func (c Contract) judge(r Request, resp Response) (*Receipt, error) {
+	h := c.HTTP
+	switch {
+	case slices.Contains(h.retryStatuses(), resp.Code):
+		reason := ReasonThrottled
+		if headers.RefusesCredentials(resp.Code) {
+			reason = ReasonAuth
+		}
+		return nil, statusError(resp, ErrUnprocessed, reason)
+	case resp.BodyOmitted && (c.readsBodies() || httpbody.IsFramed(resp.Header.Get("Content-Type"))):
+		return nil, withMessage(ReasonUnexpectedResponse, "status %d: the body is too long or can't be decoded", resp.Code)
+	case h.FromService != nil && !h.FromService(resp):
+		return nil, withMessage(reasonOfStatus(resp.Code), "status %d, but not from the service", resp.Code)
+	}
+	var got *Receipt
+	var err error
+	if h.ParseResponse != nil {
+		got, err = h.ParseResponse(r, resp)
+	}
+	if got == nil && err == nil {
+		err = c.judgeStatus(r, resp)
+	}
+	if got == nil && err != nil && !errors.Is(err, ErrPending) {
+		return nil, err
+	}
+	found := *cmp.Or(got, &Receipt{}) // a copy: ParseResponse may return the same one again
+	if found.Code == 0 && found.Body == nil {
+		found.Response = resp
+	}
+	if err != nil {
+		found.Reference = cmp.Or(found.Reference, c.referenceIn(found.Body))
+		return &found, err
+	}
+	return c.JudgeObject(r, found)
+}
+
+// readsBodies reports whether an outcome may depend on the body of a response.
+func (c Contract) readsBodies() bool {
+	return c.HTTP.FromService != nil || c.HTTP.ParseResponse != nil || c.ParseObject != nil
+}
+
+// judgeStatus applies the rules for a response that no function of the contract has decided.
+func (c Contract) judgeStatus(r Request, resp Response) error {
+	switch status := resp.Code; {
+	case status/100 == 2:
+		if err := httpbody.StreamError(resp.Header, resp.Body); err != nil {
+			return withMessage(reasonOfStream(err), "%v", err)
+		}
+		return nil
+	case slices.Contains(c.HTTP.FinalStatuses, status):
+		return statusError(resp, ErrRejected)
+	case status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect:
+		return statusError(resp, ErrRedirect, ReasonUnexpectedResponse)
+	case status == http.StatusConflict && c.EndpointOf(r.Intent).KeyTTL > 0:
+		return statusError(resp, ErrInFlight) // the usual response to a key whose first request is in progress
+	case status/100 == 4 && reasonOfStatus(status) == ReasonUnexpectedResponse:
+		return statusError(resp, ReasonUnclearRefusal)
+	}
+	return statusError(resp, reasonOfStatus(resp.Code))
+}
+
+// JudgeObject returns what the service's object proves, which is the Body of found. It applies
+// ParseObject and Reference. It returns the receipt with [ErrPending] and [ErrRejected] too,
+// since its Reference tells which object they are about.
+func (c Contract) JudgeObject(r Request, found Receipt) (*Receipt, error) {
+	var reference string
+	var err error
+	if c.ParseObject != nil {
+		reference, err = c.ParseObject(r, found.Body)
+	}
+	if err != nil && !errors.Is(err, ErrPending) && !errors.Is(err, ErrRejected) {
+		// An object exists, so the request may have been processed, whatever the error says.
+		reason, _ := errors.AsType[Reason](err)
+		return nil, withMessage(cmp.Or(reason, ReasonUnexpectedResponse), "%v", err)
+	}
+	found.Reference = cmp.Or(reference, found.Reference, c.referenceIn(found.Body))
+	return &found, err
+}
+
+func (c Contract) referenceIn(object []byte) string {
+	if c.Reference == "" {
+		return ""
+	}
+	return httpbody.Field(object, c.Reference)
+}
+
+// reasonOfStatus returns the reason to show for a status that proves nothing.
+func reasonOfStatus(status int) Reason {
+	switch {
+	case headers.RefusesCredentials(status):
+		return ReasonAuth
+	case status == http.StatusTooManyRequests:
+		return ReasonThrottled
+	case status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooEarly:
+		return ReasonTransport
+	}
+	return ReasonUnexpectedResponse
+}
+
+// reasonOfStream returns the reason to show for a stream that ended in an error.
+func reasonOfStream(err error) Reason {
+	if rpc, ok := errors.AsType[*httpbody.RPCError](err); ok {
+		switch rpc.Code {
+		case "unauthenticated", "permission_denied":
+			return ReasonAuth
+		case "invalid_argument", "not_found", "already_exists", "failed_precondition", "out_of_range":
+			return ReasonUnclearRefusal
+		}
+	}
+	return ReasonTransport
+}
+
+// statusError returns an error that matches kinds. Its text has the status, and the service's
+// message if there is one.
+func statusError(resp Response, kinds ...error) error {
+	if text := httpbody.Message(resp.Body); text != "" {
+		return withMessage(errors.Join(kinds...), "status %d: %.200s", resp.Code, text)
+	}
+	return withMessage(errors.Join(kinds...), "status %d", resp.Code)
+}
+
+// withMessage returns an error that matches kind, but has a text of its own.
+func withMessage(kind error, format string, args ...any) error {
+	return &messageError{kind, fmt.Sprintf(format, args...)}
+}
+
+type messageError struct {
+	kind error
+	text string
+}
+
+func (e *messageError) Error() string { return e.text }
+func (e *messageError) Unwrap() error { return e.kind }
+
+// retryAfter returns the pause from Retry-After, which has seconds or a date, or else the time
+// until an exhausted rate limit resets. The cap keeps one odd response from stopping a target
+// for years.
+func retryAfter(h http.Header) time.Duration {
+	const longest = time.Hour
+	const year2001 = 1e9 // a smaller number is not a Unix time, and its meaning varies by service
+	value := strings.TrimSpace(h.Get("Retry-After"))
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
+		return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second))
+	}
+	until, err := http.ParseTime(value)
+	if err != nil {
+		reset, _ := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64)
+		if reset < year2001 || h.Get("X-Ratelimit-Remaining") != "0" {
+			return 0
+		}
+		until = time.Unix(reset, 0)
+	}
+	return min(max(time.Until(until), 0), longest)
+}
+
+// recordedHeaders lists the response headers to record. Headers that end in "-Id" or contain
+// "Error" are recorded too: AWS and Azure clients read the error code from them.
+var recordedHeaders = []string{
+	"Azure-Asyncoperation", "Operation-Location", // clients poll these URLs
+	"Connect-Content-Encoding", "Content-Type", "Etag", "Grpc-Encoding", "Grpc-Message", "Grpc-Status",
+	"Grpc-Status-Details-Bin", "Last-Modified", "Link", "Location", "Retry-After", "X-Elastic-Product",
+}
+
+// recordable returns a response with only the headers to record.
+func (h HTTP) recordable(resp Response) Response {
+	kept := http.Header{}
+	for name, values := range resp.Header {
+		name = http.CanonicalHeaderKey(name)
+		common := strings.HasSuffix(name, "-Id") || strings.Contains(name, "Error") || slices.Contains(recordedHeaders, name)
+		if (common || headers.Contains(h.KeepHeaders, name)) && !headers.Secret(name) {
+			kept[name] = append(kept[name], values...)
+		}
+	}
+	resp.Header = kept
+	return resp
+}

@@ -1,0 +1,368 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// This file has the data of the templates.
+
+var templateFuncs = template.FuncMap{
+	"number": explain.Number,
+	"age":    func(t time.Time) string { return explain.Age(time.Since(t)) },
+	"class":  func(s explain.State) string { return strings.ReplaceAll(strings.ToLower(string(s)), " ", "-") },
+	"menu":   menu,
+}
+
+type option struct {
+	Value, Label string
+	Selected     bool
+}
+
+// menu returns the options of a select element from values and their labels. It adds the current
+// value if it is none of them, so that the form shows the filter of the URL.
+func menu(current string, valuesAndLabels ...string) (options []option) {
+	for pair := range slices.Chunk(valuesAndLabels, 2) {
+		options = append(options, option{pair[0], pair[1], pair[0] == current})
+	}
+	if !slices.ContainsFunc(options, func(o option) bool { return o.Selected }) {
+		options = append(options, option{current, current, true})
+	}
+	return options
+}
+
+// frame has the data that all pages share.
+type frame struct {
+	Name, Version, At, Title, User, Notice string
+
+	Now time.Time
+}
+
+type sorryView struct {
+	frame
+	Text string
+}
+
+// row is one job in a list.
+type row struct {
+	explain.Row
+	Link     string
+	Hold     string // set in a list with a form, if a decision is possible
+	Selected bool
+}
+
+func jobLink(job string) string { return "job?" + url.Values{"id": {job}}.Encode() }
+
+// progress is a report of slow work.
+type progress struct {
+	N    int   // jobs so far
+	Rows []row // results since the last report
+}
+
+type workView struct {
+	frame
+	Of       int
+	Progress iter.Seq[progress] // does the work, and then sets Tally
+	Tally    *explain.Tally
+}
+
+type findView struct {
+	frame
+	Text, Decided, Where string
+	Link                 string             // to this search
+	Progress             iter.Seq[progress] // runs the search, and then sets the fields below
+
+	Summary, Error string
+	Rows           []row
+	Bulk           []*explain.Bulk
+}
+
+type overviewView struct {
+	frame
+	Manual, Auto, Pending       []groupView
+	Resolving, Accepted, Active int // jobs in Auto, in Pending, and in progress
+	Stalls                      []string
+	Unheld                      string
+}
+
+type groupView struct {
+	*explain.Group
+	Link string
+	Rows []row
+}
+
+// groupViews gives each group those rows whose entries belong to it.
+func groupViews(groups []*explain.Group, entries []store.Entry, rows []row) (views []groupView) {
+	for _, g := range groups {
+		v := groupView{Group: g, Link: "list?" + valuesOf(g.Query("")).Encode()}
+		for i, e := range entries {
+			if g.Has(e) {
+				v.Rows = append(v.Rows, rows[i])
+			}
+		}
+		views = append(views, v)
+	}
+	return views
+}
+
+type listView struct {
+	frame
+	Query             url.Values     // the current filter
+	After             string         // where this page starts
+	Group             *explain.Group // set if all jobs belong to one
+	Count, Held       int            // jobs in the list, and holds in the whole log
+	Services, Reasons []string       // for the filter
+	OfHolds           bool
+	HidePayloads      bool
+	Form              form
+
+	Progress iter.Seq[progress] // if set, it sorts by amount, and then sets the fields below
+
+	Error    string
+	Rows     []row
+	More     string // link to the next page
+	Until    int64  // time of the read, by the log's clock; later holds were not shown
+	Choices  []explain.Choice
+	CanCheck bool
+}
+
+func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, count int, f form) *listView {
+	v := &listView{
+		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Count: count, Held: o.Jobs(explain.Query{}),
+		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f,
+	}
+	for _, name := range []string{"older", "order"} {
+		if value := r.FormValue(name); value != "" {
+			v.Query.Set(name, value)
+		}
+	}
+	v.Title = explain.Requests(count) + " " + cmp.Or(map[string]string{"pending": "pending", "active": "in progress", "waiting": "waiting"}[q.State], "on hold")
+	if groups := o.Groups(q); count == 0 {
+		v.Title = "No request matches"
+	} else if len(groups) == 1 {
+		v.Group, v.Title = groups[0], groups[0].Name()+": "+v.Title
+	}
+	return v
+}
+
+// fill sets the rows and the decisions that the form offers. It names every risk of a retry
+// that it sees. It never calls a retry safe, because it sees only one page.
+func (v *listView) fill(timelines []*explain.Timeline, rows []row) {
+	v.Rows = rows
+	risks, canDecide, canRetry := v.Form.Risks, false, false
+	for i, t := range timelines {
+		v.Until = max(v.Until, t.Now.UnixMilli())
+		if c := explain.CaseOf(t); c.Allows(history.Confirm) {
+			rows[i].Hold, rows[i].Selected = c.ID, slices.Contains(v.Form.Holds, c.ID)
+			risks, canDecide = append(risks, c.Risk), true
+			canRetry, v.CanCheck = canRetry || c.Allows(history.Retry), v.CanCheck || c.Allows(explain.CheckNow)
+		}
+	}
+	if !canDecide || !v.OfHolds || v.User == "" {
+		return
+	}
+	service := "the service"
+	if v.Group != nil {
+		service = v.Group.Name()
+	}
+	slices.Sort(risks)
+	v.Choices = explain.Choices(service, "", strings.TrimSpace(strings.Join(slices.Compact(risks), " ")), canRetry)
+}
+
+// Link returns a link with the list's filter and one more parameter.
+func (v *listView) Link(path, name, value string) string {
+	q := maps.Clone(v.Query)
+	q.Set(name, value)
+	return path + "?" + q.Encode()
+}
+
+// queryOf parses a query from the URL or a form.
+func queryOf(r *http.Request) (q explain.Query, err error) {
+	text := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
+	q = explain.Query{State: text("state"), Target: text("target"), Reason: text("reason"), Job: text("job")}
+	if err := q.Check(); err != nil {
+		return q, badAddress(err.Error())
+	}
+	if auto, err := strconv.ParseBool(text("auto")); err == nil {
+		q.Auto = &auto
+	} else if text("auto") != "" {
+		return q, badAddress("The parameter auto must be true or false.")
+	}
+	if ms, err := strconv.ParseInt(text("before"), 10, 64); err == nil { // the cutoff at the time the page was rendered
+		q.Before = time.UnixMilli(ms)
+	} else if age, err := time.ParseDuration(text("older")); err == nil {
+		q.Before = time.Now().Add(-age)
+	} else if text("older") != "" || text("before") != "" {
+		return q, badAddress("An age is written like 24h.")
+	}
+	if since, job, ok := strings.Cut(text("after"), "/"); ok {
+		ms, err := strconv.ParseInt(since, 10, 64)
+		if err != nil {
+			return q, badAddress("It may be cut off.")
+		}
+		q.After.Job, q.After.Since = job, time.UnixMilli(ms)
+	}
+	return q, nil
+}
+
+// valuesOf is the inverse of queryOf, but omits the position in the list.
+func valuesOf(q explain.Query) url.Values {
+	v := url.Values{}
+	for name, value := range map[string]string{"state": q.State, "target": q.Target, "reason": q.Reason, "job": q.Job} {
+		if value != "" {
+			v.Set(name, value)
+		}
+	}
+	if !q.Before.IsZero() {
+		v.Set("before", strconv.FormatInt(q.Before.UnixMilli(), 10))
+	}
+	if q.Auto != nil {
+		v.Set("auto", strconv.FormatBool(*q.Auto))
+	}
+	return v
+}
+
+type jobView struct {
+	frame
+	Row     explain.Row
+	ID      string
+	Heading string // defaults to the job's ID
+	Summary string
+	Case    *explain.Case // nil unless a decision about a hold is possible
+	Request *requestView
+	Steps   []stepView
+	Choices []explain.Choice
+	Form    form
+}
+
+type stepView struct {
+	explain.Step
+	Request *requestView // nil if the page shows it elsewhere
+	Body    string       // of the response
+}
+
+func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
+	v := &jobView{frame: fr, Row: explain.RowOf(t, hide), ID: t.ID, Summary: t.Summary(), Form: f}
+	v.Notice = f.Notice
+	switch c := explain.CaseOf(t); {
+	case c == nil:
+	case c.ID == "":
+		v.Heading, v.Summary = c.Title, c.Next+" "+strings.Join(c.Known, " ")
+	default:
+		v.Case, v.Choices, v.Heading = c, c.Choices(), c.Service+" has not done this yet"
+		if c.MayHaveArrived {
+			v.Heading = "Did " + c.Service + " do this?"
+		}
+		if hide {
+			c.Clues.Fields = nil
+		}
+	}
+	v.Title = cmp.Or(v.Heading, v.Title)
+	for _, a := range t.Cancelable() {
+		_, name := ids.Split(a.ID)
+		choice := explain.Choice{Value: cancelPrefix + name, Label: "Cancel it", Button: "Cancel the request", Effect: "No request has arrived, and none is ever sent. The job continues."}
+		if a != t.Subject() {
+			choice.Label = "Cancel the later request “" + name + "”"
+		}
+		v.Choices = append(v.Choices, choice)
+	}
+	if f.Error != "" && !v.stillOffers(f, t) {
+		v.Form, v.Notice = form{}, f.Error+" You had typed: “"+explain.Line(f.Why, 2000)+"”"
+	}
+
+	subject := t.Subject()
+	if subject != nil {
+		v.Request = newRequestView(subject, hide)
+	}
+	for _, step := range explain.StepsOf(t) {
+		s := stepView{Step: step, Body: responseText(step.Response, hide)}
+		if step.Saved != nil && step.Saved.ID != subject.ID {
+			s.Request = newRequestView(step.Saved, hide)
+		}
+		v.Steps = append(v.Steps, s)
+	}
+	return v
+}
+
+// stillOffers reports whether the page's form is about the same request as the input f. What was
+// typed about one request must not be offered for the job's next one.
+func (v *jobView) stillOffers(f form, t *explain.Timeline) bool {
+	if _, cancels := f.canceledAction(); cancels || len(f.Holds) == 0 {
+		return slices.ContainsFunc(v.Choices, func(c explain.Choice) bool { return c.Value == f.Decision || f.Decision == "" })
+	}
+	return v.Case != nil && slices.ContainsFunc(t.Records, func(r store.Record) bool { return r.EventID == f.Holds[0] && r.ActionID == t.Subject().ID })
+}
+
+// requestView is a saved request as the page shows it.
+type requestView struct {
+	Head, Body, How, Digest string
+
+	Fields []explain.Field
+}
+
+func newRequestView(a *history.Action, hide bool) *requestView {
+	req := explain.RequestOf(a)
+	v := &requestView{Head: explain.Route(req.Intent), Digest: a.Digest, How: "There is no body."}
+	for _, name := range slices.Sorted(maps.Keys(req.Header)) {
+		v.Head += "\n" + explain.Plain(name+": "+strings.Join(req.Header[name], ", "))
+	}
+	if hide {
+		v.How = "The body has " + explain.Count(len(req.Payload), "byte", "bytes") + ". It is not shown here."
+	} else if len(req.Payload) > 0 {
+		v.Fields = explain.Fields(req.Intent)
+		v.Body, v.How = bodyText(req.Payload)
+	}
+	return v
+}
+
+func responseText(r receipt.Response, hide bool) string {
+	switch {
+	case r.Code == 0 && len(r.Body) == 0:
+		return ""
+	case hide:
+		return fmt.Sprintf("Status %d, %s that are not shown here", r.Code, explain.Count(len(r.Body), "byte", "bytes"))
+	}
+	text, _ := bodyText(r.Body)
+	return strings.TrimSpace(fmt.Sprintf("Status %d\n\n%s", r.Code, text))
+}
+
+// bodyText formats a body for display, and describes the format.
+func bodyText(b []byte) (text, how string) {
+	const maxShown = 64 << 10
+	how = "All " + explain.Count(len(b), "byte", "bytes")
+	if len(b) > maxShown {
+		cut := maxShown
+		for cut > 0 && !utf8.RuneStart(b[cut]) {
+			cut--
+		}
+		b, how = b[:cut], "The first of "+explain.Count(len(b), "byte", "bytes")
+	}
+	lines := strings.Split(string(b), "\n")
+	for i, line := range lines {
+		cells := strings.Split(line, "\t")
+		for c := range cells {
+			cells[c] = explain.Plain(cells[c])
+		}
+		lines[i] = strings.Join(cells, "\t")
+	}
+	if text = strings.Join(lines, "\n"); text != string(b) {
+		return text, how + ". Invisible characters appear as \\x00 or \\u202e, and credentials in URLs as xxxxx."
+	}
+	return text, how + ", exactly as saved."
+}

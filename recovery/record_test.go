@@ -1,0 +1,298 @@
+package recovery_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+var (
+	order = charge.WithAction("order", "charge")
+	keys  = receipt.Contract{KeyTTL: time.Hour}
+	alone = &recovery.Options{Alone: true}
+)
+
+func record(t *testing.T, log store.Store, in intent.Intent, c receipt.Contract) *recovery.Claim {
+	t.Helper()
+	claim, err := recovery.Record(t.Context(), log, in, c, nil)
+	require.NoError(t, err)
+	return claim
+}
+
+// decisionOf returns the only decision of Recover.
+func decisionOf(t *testing.T, log store.Store, lookup recovery.ReceiptLookup, opts *recovery.Options) recovery.Decision {
+	t.Helper()
+	all, err := recovery.Recover(t.Context(), log, lookup, opts)
+	require.NoError(t, err)
+	require.Len(t, all, 1)
+	return all[0]
+}
+
+// Finish returns the outcome, a redelivery gets the same, and Recover goes on from there.
+func TestFinish(t *testing.T) {
+	for name, row := range map[string]struct {
+		result, want error
+		next         string
+	}{
+		"receipt":  {nil, nil, "[]"},
+		"rejected": {receipt.ErrRejected, receipt.ErrRejected, "[]"},
+		"pending":  {receipt.ErrPending, receipt.ErrPending, "[order/charge: Pending]"},
+		"unsent":   {receipt.ErrUnprocessed, receipt.ReasonThrottled, "[order/charge: Retry]"},
+		"unknown":  {errReset, receipt.ReasonTransport, "[order/charge: HoldUnknown (no_lookup)]"},
+		"conflict": {receipt.ErrConflict, receipt.ReasonConflict, "[order/charge: HoldUnknown (conflict)]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := memstore.New()
+			claim := record(t, log, order, receipt.Contract{})
+			require.Equal(t, "order/charge", claim.Key)
+			ended, cancel := context.WithCancel(t.Context())
+			cancel()
+			require.ErrorIs(t, claim.Finish(ended, nil, row.result), row.want)
+
+			again, err := recovery.Record(t.Context(), log, order, receipt.Contract{}, nil)
+			require.Nil(t, again)
+			var before *recovery.RecordedError
+			require.ErrorAs(t, err, &before)
+			require.ErrorIs(t, before.Err, row.want)
+			require.Equal(t, name != "unsent", before.Request.MayHaveArrived)
+			all, err := recovery.Recover(t.Context(), log, nil, nil)
+			require.NoError(t, err)
+			require.Equal(t, row.next, fmt.Sprint(all))
+		})
+	}
+}
+
+func TestRecordRefuses(t *testing.T) {
+	log := memstore.New()
+	record(t, log, order, keys)
+	other, expired := order, charge.WithAction("late", "charge")
+	other.Payload, expired.Expires = []byte("2"), time.Now().Add(-time.Second)
+	for want, in := range map[error]intent.Intent{
+		intent.ErrInvalid: charge, recovery.ErrMismatch: other, recovery.ErrJobBusy: charge.WithAction("order", "mail"), receipt.ReasonExpired: expired,
+	} {
+		claim, err := recovery.Record(t.Context(), log, in, keys, nil)
+		require.ErrorIs(t, err, want)
+		require.Nil(t, claim)
+	}
+}
+
+// Of many that record or recover at once, one gets a claim, even if the log's responses get lost.
+func TestOneClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var appends atomic.Int32
+		log := memstore.NewWith(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op != "Append" {
+				return nil, nil
+			}
+			switch appends.Add(1) % 3 {
+			case 0:
+				return errReset, nil
+			case 1:
+				return nil, errReset
+			}
+			return nil, nil
+		}})
+		claims := func(get func(i int) (*recovery.Claim, error)) int32 {
+			var n atomic.Int32
+			var all sync.WaitGroup
+			for i := range 10 {
+				all.Go(func() {
+					if _, err := get(i); err == nil {
+						n.Add(1)
+					}
+				})
+			}
+			all.Wait()
+			return n.Load()
+		}
+		require.EqualValues(t, 1, claims(func(int) (*recovery.Claim, error) { return recovery.Record(t.Context(), log, order, keys, nil) }))
+		decisions := []recovery.Decision{decisionOf(t, log, nil, alone), decisionOf(t, log, nil, alone)}
+		require.EqualValues(t, 1, claims(func(i int) (*recovery.Claim, error) { return decisions[i%2].Apply(t.Context()) }))
+	})
+}
+
+// The lease chooses when to look. It never makes a retry safe.
+func TestLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New()
+		_, err := recovery.Record(t.Context(), log, order, receipt.Contract{}, &recovery.Options{Lease: 5 * time.Minute})
+		require.NoError(t, err)
+		w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"payments": {Base: "https://pay.example"}}})
+		require.NoError(t, err)
+		defer w.Close()
+		go w.Run(t.Context())
+		time.Sleep(5*time.Minute - time.Second)
+		all, err := recovery.Recover(t.Context(), log, nil, nil)
+		require.NoError(t, err)
+		require.Empty(t, all)
+		require.Equal(t, recovery.HoldUnknown, decisionOf(t, log, nil, alone).Kind)
+		holds, err := w.Holds(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, holds)
+		time.Sleep(5 * time.Second)
+		holds, err = w.Holds(t.Context())
+		require.NoError(t, err)
+		require.Len(t, holds, 1)
+	})
+}
+
+func TestApplyDecidesAgain(t *testing.T) {
+	expiring := func() intent.Intent {
+		in := order
+		in.Expires = time.Now().Add(time.Minute)
+		return in
+	}
+	for want, in := range map[error]func() intent.Intent{receipt.ReasonKeyExpired: func() intent.Intent { return order }, receipt.ReasonExpired: expiring} {
+		synctest.Test(t, func(t *testing.T) {
+			log := memstore.New()
+			record(t, log, in(), keys)
+			d := decisionOf(t, log, nil, alone)
+			require.Equal(t, recovery.Retry, d.Kind)
+			time.Sleep(time.Hour)
+			claim, err := d.Apply(t.Context())
+			require.Nil(t, claim)
+			require.ErrorIs(t, err, want)
+			require.NotErrorIs(t, err, receipt.ErrRejected)
+		})
+	}
+}
+
+func TestFinishUnderLaterClaim(t *testing.T) {
+	log := memstore.New()
+	first := record(t, log, order, keys)
+	second, err := decisionOf(t, log, nil, alone).Apply(t.Context())
+	require.NoError(t, err)
+	require.True(t, second.MayHaveArrived)
+	for _, result := range []error{receipt.ErrUnprocessed, receipt.ErrRejected} {
+		require.ErrorIs(t, first.Finish(t.Context(), nil, result), receipt.ReasonInFlight)
+	}
+	require.ErrorIs(t, second.Finish(t.Context(), nil, receipt.ErrRejected), receipt.ReasonRetryRejected)
+	require.NoError(t, first.Finish(t.Context(), &receipt.Receipt{Reference: "ch_1"}, nil))
+}
+
+type roundTrip func(*http.Request) (*http.Response, error)
+
+func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// With the current contracts, Recover knows what a worker knows.
+func TestRecoverWithTargets(t *testing.T) {
+	in := func(c receipt.Contract) *recovery.Options {
+		return &recovery.Options{Targets: map[string]recovery.Target{"payments": {
+			Contract: c, Base: "https://pay.example", Auth: intentlog.Bearer("x"),
+			Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+				require.Equal(t, "Bearer x", r.Header.Get("Authorization"))
+				return &http.Response{StatusCode: 200, Body: io.NopCloser(strings.NewReader(`{"id":"ch_1"}`))}, nil
+			}),
+		}}}
+	}
+	byGet := receipt.Contract{Reference: "id", Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+		resp, err := r.Get(ctx, "/charges/"+r.Key)
+		return &receipt.Receipt{Response: resp}, err
+	}}
+	settles := receipt.Contract{SettlesWithin: time.Minute, Lookup: finds(receipt.ErrAbsent, 0)}
+	for name, row := range map[string]struct {
+		then receipt.Contract
+		now  *recovery.Options
+		want string
+	}{
+		"lookup_uses_Get": {byGet, in(byGet), "[order/charge: Reconcile]"},
+		"settled":         {settles, in(settles), "[order/charge: Retry]"},
+		"keys_kept":       {keys, in(keys), "[order/charge: Retry]"},
+		"keys_withdrawn":  {keys, in(receipt.Contract{}), "[order/charge: HoldUnknown (no_lookup)]"},
+		"keys_added":      {receipt.Contract{}, in(keys), "[order/charge: HoldUnknown (no_lookup)]"},
+		"other_target":    {keys, &recovery.Options{Targets: map[string]recovery.Target{"mail": {}}}, "[]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log := memstore.New()
+				require.Error(t, record(t, log, order, row.then).Finish(t.Context(), nil, errReset))
+				time.Sleep(2 * time.Minute)
+				all, err := recovery.Recover(t.Context(), log, nil, row.now)
+				require.NoError(t, err)
+				require.Equal(t, row.want, fmt.Sprint(all))
+
+				target, known := row.now.Targets["payments"]
+				if !known {
+					return // a worker holds such an action
+				}
+				w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{
+					"payments": {Contract: target.Contract, Base: target.Base, Auth: target.Auth, Transport: target.Transport},
+				}})
+				require.NoError(t, err)
+				defer w.Close()
+				all, err = w.Plan(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, row.want, fmt.Sprint(all))
+			})
+		})
+	}
+	// A reader without contracts heeds what the last one with a contract has found.
+	log := memstore.New()
+	require.Error(t, record(t, log, order, keys).Finish(t.Context(), nil, errReset))
+	_, err := decisionOf(t, log, nil, in(receipt.Contract{})).Apply(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, recovery.HoldUnknown, decisionOf(t, log, nil, nil).Kind)
+}
+
+func TestPendingAndReport(t *testing.T) {
+	contract := receipt.Contract{
+		KeyTTL: time.Hour, Reference: "id", ParseObject: receipt.ByField("state", map[string]error{"open": receipt.ErrPending, "failed": receipt.ErrRejected}),
+	}
+	log := memstore.New()
+	claim := record(t, log, order, contract)
+	r, err := contract.Judge(claim.Request, receipt.Response{Code: 202, Body: []byte(`{"id":"po_1","state":"open"}`)})
+	require.ErrorIs(t, claim.Finish(t.Context(), r, err), receipt.ErrPending)
+	require.Equal(t, receipt.ReasonUnknownTarget, decisionOf(t, log, finds(receipt.ErrAbsent, 0), nil).Reason, "without the contract")
+	opts := &recovery.Options{Targets: map[string]recovery.Target{order.Target: {Contract: contract}}}
+	d := decisionOf(t, log, finds(receipt.ErrAbsent, 0), opts)
+	require.Equal(t, recovery.Pending, d.Kind)
+	require.Equal(t, "po_1", d.Receipt.Reference)
+	require.Equal(t, recovery.Rejected, decisionOf(t, log, finds(receipt.ErrRejected, 0), opts).Kind)
+	require.ErrorIs(t, recovery.Cancel(t.Context(), log, "order", "charge", "", ""), recovery.ErrTooLate)
+	require.NoError(t, recovery.Report(t.Context(), log, "order", "charge", contract, []byte(`{"id":"po_1","state":"failed"}`)))
+	_, err = recovery.Record(t.Context(), log, order, contract, nil)
+	require.ErrorIs(t, err, receipt.ErrRejected)
+}
+
+// The first request is lost, and may have arrived. The rejection of a retry ends the action only if
+// the service is known to have replayed it.
+func TestFinishRejectedRetry(t *testing.T) {
+	yes, no := func(receipt.Response) bool { return true }, func(receipt.Response) bool { return false }
+	for name, row := range map[string]struct {
+		http   receipt.HTTP
+		judged bool
+		want   error
+	}{
+		"replayed":             {receipt.HTTP{FromService: yes}, true, receipt.ErrRejected},
+		"perhaps_from_gateway": {receipt.HTTP{}, true, receipt.ReasonRetryRejected},
+		"perhaps_not_stored":   {receipt.HTTP{FromService: yes, Stored: no}, false, receipt.ReasonRetryRejected},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log, contract := memstore.New(), receipt.Contract{KeyTTL: time.Hour, Replays: true, HTTP: row.http}
+			contract.HTTP.FinalStatuses = []int{400}
+			record(t, log, order, contract)
+			claim, err := decisionOf(t, log, nil, alone).Apply(t.Context())
+			require.NoError(t, err)
+			if err = receipt.ErrRejected; row.judged {
+				_, err = contract.Judge(claim.Request, receipt.Response{Code: 400})
+			}
+			require.ErrorIs(t, claim.Finish(t.Context(), nil, err), row.want)
+		})
+	}
+}

@@ -1,0 +1,340 @@
+package flussstore
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/store"
+)
+
+// bucket is what the store knows of a bucket of the log. Store.mu guards its fields.
+type bucket struct {
+	id int
+	jobs
+	next  int64  // the offset of the next record to apply
+	last  anchor // the last record that was applied
+	clock clock
+
+	restored bool          // the state is of a checkpoint, or the log begins at next
+	caughtUp bool          // the store has once read the bucket to its end
+	reading  chan struct{} // closed when the current read ends; nil if there is none
+	readErr  error         // of the last read, if it was in the background
+	indexing mutex
+
+	queue    []*appendCall          // appends that wait for the next batch
+	sending  bool                   // a task sends the queue
+	inFlight map[string]*appendCall // the batch that was sent, by the ID of each event
+	readBack struct {               // the last append of this store that it has read back
+		commitMS int64
+		sentAt   time.Time
+		term     int
+	}
+
+	savedNext, savedMS int64   // the end of the last checkpoint, and the commit time there
+	nextAttempt        int64   // after a failure, the offset at which to try a checkpoint again
+	saving             bool    // a task writes a checkpoint because the log has grown
+	renewing           mutex   // held while a checkpoint is written because the last one is old
+	renewal            failure // of the last such checkpoint; renewing guards it
+	spilling           bool    // a task writes a run
+	spillJitter        float64 // in [0, 1); keeps workers from writing the same run at once
+
+	usedAt      time.Time // the last Load or Append
+	polledAt    time.Time // the last read to the end
+	foreignMS   int64     // the commit time of the last row of another writer
+	namedAt     time.Time // the last heartbeat of another worker that names the bucket
+	unreachable failure   // of the last poll for Due
+}
+
+// failure is an error and its time. The zero failure is a success.
+type failure struct {
+	err error
+	at  time.Time
+}
+
+// recent returns the error if it is too recent to try again.
+func (f failure) recent() error {
+	if time.Since(f.at) < 10*time.Second {
+		return f.err
+	}
+	return nil
+}
+
+func newBucket(id int, retention time.Duration) *bucket {
+	return &bucket{
+		id: id, jobs: newJobs(retention), clock: clock{at: time.Now()}, inFlight: map[string]*appendCall{},
+		indexing: make(mutex, 1), renewing: make(mutex, 1), spillJitter: rand.Float64(),
+	}
+}
+
+// logRecord is a row of the log. Its JobID is empty for barriers, deletions and unusable rows.
+type logRecord struct {
+	offset int64
+	store.Record
+}
+
+// maxEventSize is well above the size of any event that the library writes.
+const maxEventSize = 2 * store.MaxDetail
+
+// read calls fn with the records of a bucket in [from, to), and perhaps later ones. A batch never
+// has only a part of an append, unless that begins before from.
+func (s *Store) read(ctx context.Context, b *bucket, from, to int64, fn func([]logRecord) error) error {
+	var fnErr error
+	err := s.log.Read(ctx, b.id, from, to, func(rows []fluss.Record) error {
+		batch := make([]logRecord, len(rows))
+		for i, r := range rows {
+			batch[i].offset, batch[i].CommitMS = r.Offset, r.CommitMS
+			// Any client may write a row. One that can't be an event is void for every reader.
+			if !r.Row.HasNull() && r.Row.Size() <= maxEventSize {
+				batch[i].Event = eventOf(r.Row)
+			}
+		}
+		fnErr = fn(batch)
+		return fnErr
+	})
+	if fnErr != nil {
+		return fnErr
+	}
+	return storeError(err)
+}
+
+// use notes that the worker has jobs in a bucket, and restores the bucket if necessary.
+func (s *Store) use(ctx context.Context, b *bucket) error {
+	s.mu.Lock()
+	b.usedAt = time.Now()
+	s.mu.Unlock()
+	return s.follow(ctx, b, 0)
+}
+
+// follow applies the records of a bucket before an offset. One call at a time reads, and the others
+// wait for it. A long read runs in the background, so that calls with a short deadline also make
+// progress.
+func (s *Store) follow(ctx context.Context, b *bucket, to int64) error {
+	for waited := false; ; waited = true {
+		s.mu.Lock()
+		switch err := b.readErr; {
+		case b.restored && b.next >= to:
+			s.mu.Unlock()
+			return nil
+		case waited && err != nil:
+			s.mu.Unlock()
+			return err
+		case b.reading != nil:
+		case b.restored && to-b.next <= s.checkpointEvery/2:
+			b.reading = make(chan struct{})
+			s.mu.Unlock()
+			err := s.readUpTo(ctx, b, to)
+			if s.endRead(b, nil); err != nil {
+				return err
+			}
+			continue
+		case s.startLocked(func() { s.endRead(b, s.catchUp(b, to)) }):
+			b.reading = make(chan struct{})
+		default:
+			s.mu.Unlock()
+			return store.ErrClosed
+		}
+		reading := b.reading
+		s.mu.Unlock()
+		select {
+		case <-reading:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// endRead ends a read, and passes err to the calls that wait for it.
+func (s *Store) endRead(b *bucket, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil && s.background.Err() != nil {
+		err = store.ErrClosed
+	}
+	close(b.reading)
+	b.reading, b.readErr = nil, err
+	s.saveIfGrownLocked(b)
+}
+
+// catchUp restores a bucket, or reads one that is far behind.
+func (s *Store) catchUp(b *bucket, to int64) error {
+	s.mu.Lock()
+	restored := b.restored
+	s.mu.Unlock()
+	if !restored {
+		return s.restore(s.background, b)
+	}
+	s.skipAhead(s.background, b)
+	return s.readUpTo(s.background, b, to)
+}
+
+// readUpTo reads the log. The caller has set b.reading, so nothing else changes b.next.
+func (s *Store) readUpTo(ctx context.Context, b *bucket, to int64) error {
+	var applyErr error
+	err := s.read(ctx, b, b.next, to, func(batch []logRecord) error {
+		applyErr = s.apply(ctx, b, batch, false)
+		return applyErr
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case applyErr == nil && errors.Is(err, fluss.ErrExpired):
+		// The store was frozen or idle for longer than the TTL. It starts over from a checkpoint.
+		b.restored = false
+	case err != nil:
+		return err
+	default:
+		b.next, b.polledAt = max(b.next, to), time.Now() // the last batch may have no rows
+	}
+	return nil
+}
+
+// maxUnindexed limits the size of the events whose jobs have no current index entry.
+const maxUnindexed = 512 << 10
+
+// apply adds a batch to the state of a bucket, atomically. With estimated, the batch is this
+// store's own and was not read, and its commit times are lower bounds.
+func (s *Store) apply(ctx context.Context, b *bucket, batch []logRecord, estimated bool) error {
+	keys := make([]key, len(batch)) // of each record's job
+	var deleted []key
+	for i := range batch {
+		switch r := &batch[i]; {
+		case i > 0 && r.JobID != "" && r.JobID == batch[i-1].JobID:
+			keys[i] = keys[i-1]
+		case r.JobID != "":
+			keys[i] = keyOf(r.JobID)
+		case r.Type == deletionType:
+			for _, t := range decodeTombstones(r.Detail) {
+				deleted = append(deleted, t.key)
+			}
+		}
+	}
+	if err := s.lockJobs(ctx, b, append(keys, deleted...)); err != nil {
+		return err
+	}
+	if b.savedMS == 0 { // there is no checkpoint, so the TTL counts from the first record
+		b.savedMS = batch[0].CommitMS
+	}
+	last := batch[len(batch)-1]
+	b.next, b.last = last.offset+1, anchorOf(&last)
+	s.clock.hear(last.CommitMS)
+	b.clock.hear(last.CommitMS)
+	for i := range batch {
+		s.applyLocked(b, &batch[i], keys[i], estimated)
+	}
+	s.spillIfFullLocked(b)
+	unindexed := b.staleSize
+	s.mu.Unlock()
+	if unindexed > maxUnindexed {
+		_ = s.reindex(ctx, b) // the remaining jobs stay stale
+	}
+	return nil
+}
+
+func (s *Store) applyLocked(b *bucket, r *logRecord, k key, estimated bool) {
+	var j *job // if the record is an event that counts
+	switch {
+	case r.JobID == "" && r.Type == deletionType:
+		b.remove(r)
+	case r.JobID != "" && s.bucketOf(r.JobID) == b:
+		j = b.add(k, r)
+	}
+	call := b.inFlight[r.EventID]
+	if call == nil {
+		b.foreignMS = r.CommitMS
+		if j != nil && s.sql != nil {
+			s.sql.addIfOwn(j)
+		}
+		return
+	}
+	if r.Event != call.events[len(call.events)-1] {
+		return
+	}
+	if !estimated { // this time is current, even if the bucket's clock was set back
+		b.readBack.commitMS, b.readBack.sentAt, b.readBack.term = r.CommitMS, call.sentAt, call.term
+		b.clock = clock{r.CommitMS, time.Now()}
+	}
+	if j != nil {
+		s.acceptLocked(b, call, j)
+	} else if r.JobID == "" {
+		call.outcome, call.commitMS = nil, r.CommitMS
+	}
+}
+
+// pollTimeout limits how long a call waits for a bucket that it can do without.
+const pollTimeout = time.Second
+
+// poll reads a bucket to its current end, without writing. Once that has succeeded, it returns nil
+// for an unreachable bucket, whose state may then be out of date.
+func (s *Store) poll(ctx context.Context, b *bucket) error {
+	s.mu.Lock()
+	caughtUp := b.caughtUp
+	s.mu.Unlock()
+	if !caughtUp {
+		return s.firstPoll(ctx, b)
+	}
+	end, err := s.endOf(ctx, b, pollTimeout)
+	if err == nil {
+		err = s.follow(ctx, b, end)
+	}
+	if needsOperator(err) || errors.Is(err, store.ErrClosed) {
+		return err
+	}
+	return ctx.Err()
+}
+
+// firstPoll also reads the bucket's clock, which the records of an idle log don't show.
+func (s *Store) firstPoll(ctx context.Context, b *bucket) error {
+	end, err := s.endOf(ctx, b, s.timeout)
+	if err != nil {
+		return err
+	}
+	if err := s.follow(ctx, b, end); err != nil {
+		return err
+	}
+	nowMS, _ := s.log.Time(ctx, b.id) // without it, the clock is only a poorer lower bound
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.caughtUp = true
+	b.clock.hear(nowMS)
+	s.clock.hear(nowMS)
+	return ctx.Err()
+}
+
+func (s *Store) endOf(ctx context.Context, b *bucket, timeout time.Duration) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	end, err := s.log.End(ctx, b.id)
+	return end, storeError(err)
+}
+
+// needsOperator reports whether an error may keep a bucket from being read until an operator acts.
+func needsOperator(err error) bool {
+	return isAny(err, store.ErrCorrupt, store.ErrVersion, store.ErrLogRegressed, ErrRemote)
+}
+
+// now estimates the time of a bucket. Other buckets may have leaders with other clocks.
+func (s *Store) now(b *bucket) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return b.clock.now()
+}
+
+// clock estimates the log's clock, which showed ms at or before the local time at.
+type clock struct {
+	ms int64
+	at time.Time
+}
+
+func (c *clock) now() time.Time {
+	return time.UnixMilli(c.ms).Add(time.Since(c.at).Truncate(time.Millisecond))
+}
+
+// hear notes that the log's clock has reached ms.
+func (c *clock) hear(ms int64) {
+	if ms > c.now().UnixMilli() {
+		c.ms, c.at = ms, time.Now()
+	}
+}

@@ -1,0 +1,99 @@
+package flussstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/store"
+)
+
+// client is all that the store needs from a Fluss client, so that another one can take the place
+// of package fluss. The methods and their errors are documented there.
+type client interface {
+	CreateTable(ctx context.Context, path fluss.Path, d fluss.Descriptor) error
+	OpenTable(ctx context.Context, path fluss.Path) (table, error)
+	Close() error
+}
+
+// table is a table that a [client] has opened.
+type table interface {
+	Info() *fluss.TableInfo
+	AwaitLeader(ctx context.Context) error
+	ServerSettings(ctx context.Context) ([]map[string]string, error)
+
+	Append(ctx context.Context, bucket int, rows []record.Row) (base int64, err error)
+	Read(ctx context.Context, bucket int, from, to int64, fn func([]fluss.Record) error) error
+	Start(ctx context.Context, bucket int) (int64, error)
+	End(ctx context.Context, bucket int) (int64, error)
+	Time(ctx context.Context, bucket int) (ms int64, err error)
+	Term(bucket int) int
+
+	Put(ctx context.Context, rows []record.Row) error
+	Delete(ctx context.Context, keys []string) error
+	Lookup(ctx context.Context, keys []string) ([]record.Row, error)
+	Scan(ctx context.Context, bucket int) ([]record.Row, error)
+}
+
+// ownClient is the client of package fluss.
+type ownClient struct{ *fluss.Client }
+
+func newClient(bootstrap string, o Options) client {
+	var c ownClient
+	options := fluss.Options{
+		Bootstrap: strings.FieldsFunc(bootstrap, func(r rune) bool { return r == ',' || r == ' ' }),
+		Dial:      o.Dial, TLS: o.TLS, AllowAddr: o.AllowAddr, Timeout: o.Timeout, Logger: o.Logger,
+		User: o.User, Password: o.Password, AllowPlaintextCredentials: o.AllowPlaintextCredentials,
+	}
+	if o.ReadRemote != nil {
+		options.ReadRemote = func(ctx context.Context, path string, p []byte, offset int64) (int, error) {
+			return o.ReadRemote(ctx, remoteFile(c.Client, path), p, offset)
+		}
+	}
+	c.Client = fluss.New(options)
+	return c
+}
+
+func (c ownClient) OpenTable(ctx context.Context, path fluss.Path) (table, error) {
+	t, err := c.Client.OpenTable(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// storeError adds the matching error of package store to an error of the client.
+func storeError(err error) error {
+	var kind error
+	switch code := fluss.CodeOf(err); {
+	case errors.Is(err, fluss.ErrRegressed), errors.Is(err, fluss.ErrDropped), code == wire.Code_TABLE_NOT_EXIST:
+		kind = store.ErrLogRegressed
+	case errors.Is(err, fluss.ErrCorrupt), errors.Is(err, fluss.ErrExpired):
+		kind = store.ErrCorrupt
+	case errors.Is(err, fluss.ErrUnsupported):
+		kind = store.ErrVersion
+	case errors.Is(err, fluss.ErrTooLarge), code == wire.Code_RECORD_TOO_LARGE:
+		kind = store.ErrTooLarge
+	case errors.Is(err, fluss.ErrNotFound):
+		kind = store.ErrNotFound
+	case errors.Is(err, fluss.ErrClosed):
+		kind = store.ErrClosed
+	default:
+		return err
+	}
+	return fmt.Errorf("%w: %w", kind, err)
+}
+
+// isAny reports whether err matches one of the targets.
+func isAny(err error, targets ...error) bool {
+	for _, target := range targets {
+		if errors.Is(err, target) {
+			return true
+		}
+	}
+	return false
+}

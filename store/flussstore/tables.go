@@ -1,0 +1,333 @@
+package flussstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/store"
+)
+
+var (
+	// ErrUnfit reports a table that could lose, hide or misplace events. The error's text names
+	// the table, the property that is wrong, and the value that it must have.
+	ErrUnfit = errors.New("table is unfit for an intent log")
+
+	// ErrNoLeader reports that the coordinator missed the creation of a table, which sometimes
+	// happens with Fluss 0.9. The table is empty. Restart the coordinator.
+	ErrNoLeader = fluss.ErrNoLeader
+)
+
+func unfit(info *fluss.TableInfo, what, have, want string) error {
+	return fmt.Errorf("%s: %w: %s is %q, want %q", info.Path, ErrUnfit, what, have, want)
+}
+
+// The properties of tables, and some of their values.
+const (
+	propTTL           = "table.log.ttl"
+	propLocalTTL      = "table.log.local-ttl"
+	propLocalSegments = "table.log.tiered.local-segments"
+	propLake          = "table.datalake.enabled"
+	propLakeFormat    = "table.datalake.format"
+	propFormat        = "table.log.format"
+	propCompression   = "table.log.arrow.compression.type"
+	propReplicas      = "table.replication.factor"
+	propMerge         = "table.merge-engine"
+	propMergeVersion  = "table.merge-engine.versioned.ver-column"
+	propRetention     = "intentlog.retention"
+	propSQLTables     = "intentlog.sql-tables"
+
+	noTTL            = "0ms"
+	allSegmentsLocal = "2147483647"
+	plainKeys        = "lance"
+)
+
+// eventSchema has the nine columns of an event.
+var eventSchema = record.Schema{
+	{Name: "job_id", Kind: record.STRING},
+	{Name: "event_id", Kind: record.STRING},
+	{Name: "attempt", Kind: record.INT},
+	{Name: "step", Kind: record.INT},
+	{Name: "event_type", Kind: record.STRING},
+	{Name: "action_id", Kind: record.STRING},
+	{Name: "payload_digest", Kind: record.STRING},
+	{Name: "emitted_at_ms", Kind: record.BIGINT},
+	{Name: "detail", Kind: record.STRING},
+}
+
+func rowOf(e *store.Event) record.Row {
+	return record.Row{
+		record.String(e.JobID), record.String(e.EventID), record.Int(e.Attempt), record.Int(e.Step), record.String(e.Type),
+		record.String(e.ActionID), record.String(e.PayloadDigest), record.Bigint(e.EmittedAtMS), record.String(e.Detail),
+	}
+}
+
+// eventOf is the inverse of rowOf. A NULL becomes a zero value.
+func eventOf(r record.Row) store.Event {
+	return store.Event{
+		JobID: r[0].Text, EventID: r[1].Text, Attempt: int32(r[2].Number), Step: int32(r[3].Number), Type: r[4].Text,
+		ActionID: r[5].Text, PayloadDigest: r[6].Text, EmittedAtMS: r[7].Number, Detail: r[8].Text,
+	}
+}
+
+// logDescriptor defines the log's table.
+func logDescriptor(o Options) fluss.Descriptor {
+	d := appendOnlyTable(eventSchema, o.Buckets, o.Replicas, ttlFor(o.Retention), "the nine columns of an event")
+	d.BucketKey, d.Custom = []string{"job_id"}, map[string]string{}
+	d.Properties[propLake] = strconv.FormatBool(o.Lake)
+	if o.ReadRemote == nil {
+		d.Properties[propLocalSegments] = allSegmentsLocal
+	}
+	if o.Retention > 0 {
+		d.Custom[propRetention] = o.Retention.String()
+	}
+	if o.SQLTables {
+		d.Custom[propSQLTables] = "true"
+	}
+	return d
+}
+
+// appendOnlyTable defines a table without a primary key. Its format is ARROW, because the Java
+// client and the Flink connector misread INDEXED tables.
+func appendOnlyTable(schema record.Schema, buckets, replicas int, ttl, comment string) fluss.Descriptor {
+	d := anyTable(schema, buckets, replicas, comment)
+	maps.Copy(d.Properties, map[string]string{propTTL: ttl, propFormat: "arrow", propCompression: "none"})
+	return d
+}
+
+// keyedTable defines a table with a primary key. Without an explicit lake format it would get the
+// cluster's. Other clients would then encode keys by the lake's rules, and find none of these rows.
+func keyedTable(schema record.Schema, key string, buckets, replicas int, comment string) fluss.Descriptor {
+	d := anyTable(slices.Clone(schema), buckets, replicas, comment)
+	for i := range d.Schema {
+		d.Schema[i].NotNull = d.Schema[i].Name == key
+	}
+	d.PrimaryKey, d.BucketKey = []string{key}, []string{key}
+	d.Properties[propLakeFormat] = plainKeys
+	return d
+}
+
+func anyTable(schema record.Schema, buckets, replicas int, comment string) fluss.Descriptor {
+	properties := map[string]string{propTTL: noTTL, propLake: "false"}
+	if replicas > 0 {
+		properties[propReplicas] = strconv.Itoa(replicas)
+	}
+	return fluss.Descriptor{Schema: schema, Buckets: buckets, Properties: properties, Comment: "intentlog: " + comment}
+}
+
+// replicasOf returns the replication factor of a table, or 0 if it is unknown.
+func replicasOf(info *fluss.TableInfo) int {
+	n, _ := strconv.Atoi(info.Properties[propReplicas])
+	return n
+}
+
+// DDL returns three Flink SQL statements that create the log, events_by_id and jobs in the current
+// database, as [Open] would. opts may be nil.
+func DDL(opts *Options) string {
+	o := opts.withDefaults()
+	return createStatement(o.Table, logDescriptor(o)) + "\n" +
+		createStatement(eventsTableName, eventsDescriptor(o.Buckets, o.Replicas)) + "\n" +
+		createStatement(jobsTableName, jobsDescriptor(o.Buckets, o.Replicas))
+}
+
+func createStatement(name string, d fluss.Descriptor) string {
+	var columns, options []string
+	for _, c := range d.Schema {
+		column := fmt.Sprintf("  `%s` %s", c.Name, c.Kind)
+		if c.NotNull {
+			column += " NOT NULL"
+		}
+		columns = append(columns, column)
+	}
+	properties := map[string]string{"bucket.num": strconv.Itoa(d.Buckets)}
+	if len(d.PrimaryKey) > 0 {
+		columns = append(columns, fmt.Sprintf("  PRIMARY KEY (`%s`) NOT ENFORCED", d.PrimaryKey[0]))
+	} else {
+		properties["bucket.key"] = d.BucketKey[0]
+	}
+	maps.Copy(properties, d.Properties)
+	maps.Copy(properties, d.Custom)
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		options = append(options, fmt.Sprintf("  '%s' = '%s'", key, properties[key]))
+	}
+	return fmt.Sprintf("CREATE TABLE `%s` (\n%s\n) COMMENT '%s' WITH (\n%s\n);\n",
+		strings.ReplaceAll(name, "`", "``"), strings.Join(columns, ",\n"), d.Comment, strings.Join(options, ",\n"))
+}
+
+// openTable opens a table that has the columns and the primary key of d. With create, it creates
+// a missing one.
+func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descriptor, create bool) (table, error) {
+	t, err := c.OpenTable(ctx, path)
+	if create && errors.Is(err, fluss.ErrNotFound) {
+		if err := c.CreateTable(ctx, path, d); err != nil {
+			return nil, storeError(err)
+		}
+		t, err = c.OpenTable(ctx, path)
+	}
+	if errors.Is(err, fluss.ErrUnsupported) {
+		return nil, fmt.Errorf("%w: %w", ErrUnfit, err)
+	}
+	if err != nil {
+		return nil, storeError(err)
+	}
+	info := t.Info()
+	type check struct{ what, have, want string }
+	checks := []check{
+		{"primary key", strings.Join(info.PrimaryKey, ", "), strings.Join(d.PrimaryKey, ", ")},
+		{"columns", formatColumns(info.Schema), formatColumns(d.Schema)},
+		{propMerge, strings.ToLower(info.Properties[propMerge]), d.Properties[propMerge]},
+		{propMergeVersion, info.Properties[propMergeVersion], d.Properties[propMergeVersion]},
+	}
+	if len(d.PrimaryKey) > 0 {
+		checks = append(checks, check{propLakeFormat, strings.ToLower(cmp.Or(info.Properties[propLakeFormat], plainKeys)), plainKeys})
+	} else {
+		checks = append(checks, check{propFormat, strings.ToLower(cmp.Or(info.Properties[propFormat], "arrow")), "arrow"})
+	}
+	for _, c := range checks {
+		if c.have != c.want {
+			return nil, unfit(info, c.what, c.have, c.want)
+		}
+	}
+	return t, nil
+}
+
+func formatColumns(s record.Schema) string {
+	list := make([]string, len(s))
+	for i, c := range s {
+		list[i] = c.Name + " " + c.Kind.String()
+	}
+	return strings.Join(list, ", ")
+}
+
+// checkLog returns an error if the log's table could lose, hide or misplace events.
+func checkLog(info *fluss.TableInfo, retention time.Duration, readsRemote bool) error {
+	p := info.Properties
+	enoughTTL := noTTL
+	if retention > 0 {
+		enoughTTL += ", or at least " + ttlFor(retention)
+	}
+	ttl, hasLake := cmp.Or(p[propTTL], "7d"), strings.EqualFold(p[propLake], "true")
+	switch {
+	case info.Buckets > 1 && !slices.Equal(info.BucketKey, []string{"job_id"}):
+		return unfit(info, "bucket.key", strings.Join(info.BucketKey, ", "), "job_id")
+	case info.Buckets > 1 && hasLake:
+		return unfit(info, propLake, p[propLake], "false, or one bucket")
+	case !ttlSuffices(ttl, retention):
+		return unfit(info, propTTL, ttl, enoughTTL)
+	case p[propLocalTTL] != "" && !ttlSuffices(p[propLocalTTL], retention):
+		return unfit(info, propLocalTTL, p[propLocalTTL], enoughTTL)
+	case p[propLocalSegments] != allSegmentsLocal && !readsRemote:
+		return unfit(info, propLocalSegments, cmp.Or(p[propLocalSegments], "2"), allSegmentsLocal)
+	}
+	return nil
+}
+
+// retentionOf returns the retention of a log, which must be want unless that is zero.
+func retentionOf(info *fluss.TableInfo, want time.Duration) (time.Duration, error) {
+	text := info.Custom[propRetention]
+	have, _ := time.ParseDuration(text)
+	switch {
+	case want > 0 && have != want:
+		return 0, unfit(info, propRetention, text, want.String())
+	case text != "" && have <= 0:
+		return 0, unfit(info, propRetention, text, "a duration, such as 720h")
+	}
+	return have, nil
+}
+
+// ttlFor returns the TTL for a retention. It covers the duration of a job (see jobs.maxSpanMS), the
+// retention itself, and a late deletion.
+func ttlFor(retention time.Duration) string {
+	return strconv.FormatInt(3*retention.Milliseconds(), 10) + "ms"
+}
+
+func ttlSuffices(text string, retention time.Duration) bool {
+	ttl, ok := parseDuration(text)
+	coversRetention := retention > 0 && ttl >= 3*retention
+	return ok && (ttl == 0 || coversRetention)
+}
+
+// parseDuration parses a duration of Fluss, whose default unit is the millisecond.
+func parseDuration(text string) (d time.Duration, ok bool) {
+	text = strings.ToLower(strings.ReplaceAll(text, " ", ""))
+	unit := strings.TrimLeft(text, "0123456789")
+	n, err := strconv.ParseInt(strings.TrimSuffix(text, unit), 10, 64)
+	if len(unit) > 2 {
+		unit = strings.TrimSuffix(unit, "s") // a plural
+	}
+	size := map[string]time.Duration{
+		"": time.Millisecond, "ms": time.Millisecond, "milli": time.Millisecond, "millisecond": time.Millisecond,
+		"s": time.Second, "sec": time.Second, "second": time.Second,
+		"m": time.Minute, "min": time.Minute, "minute": time.Minute,
+		"h": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour,
+	}[unit]
+	if err != nil || size == 0 {
+		return 0, false
+	}
+	return time.Duration(min(n, int64(store.Never/size))) * size, true
+}
+
+// sideTable is a table beside the log. The first write creates it.
+type sideTable struct {
+	client     client
+	log        *fluss.TableInfo
+	name       string
+	descriptor fluss.Descriptor
+
+	opened atomic.Pointer[table]
+}
+
+// newSideTable returns a table that only the store uses. Its name has the ID of the log, so that a
+// log that is dropped and created again inherits nothing.
+func newSideTable(c client, log *fluss.TableInfo, purpose string, d fluss.Descriptor) *sideTable {
+	return &sideTable{client: c, log: log, name: fmt.Sprintf("%s_%d_%s", log.Path.Table, log.ID, purpose), descriptor: d}
+}
+
+// use calls fn with the table. Without create, it returns store.ErrNotFound if there is none.
+func (s *sideTable) use(ctx context.Context, create bool, fn func(table) error) error {
+	for retried := false; ; retried = true {
+		t, err := s.open(ctx, create)
+		if err != nil {
+			return err
+		}
+		err = fn(t)
+		// A handle that has seen its table change never works again. Unlike the log, a side table
+		// has only data that is verified when it is used, so a new handle will do.
+		if !isAny(err, fluss.ErrRegressed, fluss.ErrDropped, fluss.ErrRemote) {
+			return storeError(err)
+		}
+		if s.opened.Store(nil); retried {
+			return storeError(err)
+		}
+	}
+}
+
+func (s *sideTable) open(ctx context.Context, create bool) (table, error) {
+	if t := s.opened.Load(); t != nil {
+		return *t, nil
+	}
+	t, err := openTable(ctx, s.client, fluss.Path{Database: s.log.Path.Database, Table: s.name}, s.descriptor, create)
+	if err != nil {
+		return nil, err
+	}
+	switch info := t.Info(); {
+	case info.ID < s.log.ID:
+		return nil, fmt.Errorf("%s: %w: it is older than the log %s, so its rows are those of another log: drop it", info.Path, ErrUnfit, s.log.Path)
+	case len(info.PrimaryKey) == 0 && info.Buckets != s.descriptor.Buckets:
+		return nil, unfit(info, "bucket.num", strconv.Itoa(info.Buckets), strconv.Itoa(s.descriptor.Buckets))
+	}
+	if err := t.AwaitLeader(ctx); err != nil {
+		return nil, storeError(err)
+	}
+	s.opened.CompareAndSwap(nil, &t)
+	return t, nil
+}

@@ -1,0 +1,111 @@
+package sqlitestore
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/store"
+)
+
+// The checksum of an event's row is a hash of its texts, plus its numbers. Enqueue can then
+// hash the texts in Go, and leave the numbers to a trigger, which has no hash function.
+
+// textSum returns the hash of an event's texts. call stands for its ID. The hash has 62 bits,
+// so that adding the numbers doesn't overflow in SQL.
+func textSum(e store.Event, call string) int64 {
+	e.EventID, e.Attempt, e.Step, e.EmittedAtMS = call, 0, 0, 0
+	return e.Checksum() >> 2
+}
+
+// eventSum returns the checksum of an event's row, less its commit time.
+func eventSum(e *store.Event) int64 {
+	call := strings.TrimPrefix(e.EventID, e.JobID+"/"+strconv.Itoa(int(e.Attempt))+".")
+	call = strings.TrimSuffix(call, "/"+strconv.Itoa(int(e.Step)))
+	return textSum(*e, call) + int64(e.Attempt) + int64(e.Step) + e.EmittedAtMS
+}
+
+// eventRow is a row of selectEventsSQL.
+type eventRow struct {
+	store.Record
+	ends     bool
+	openStep int32
+	err      error // set if the row is damaged
+}
+
+func scanEvent(r row) (e eventRow) {
+	var checksum int64
+	e.err = r.scan(&e.JobID, &e.EventID, &e.Attempt, &e.Step, &e.Type, &e.ActionID, &e.PayloadDigest, &e.EmittedAtMS,
+		&e.CommitMS, &e.ends, &checksum, &e.Detail, &e.openStep)
+	if e.err == nil && checksum != eventSum(&e.Event)+e.CommitMS {
+		e.err = fmt.Errorf("%w: step %d has another checksum", store.ErrCorrupt, e.Step)
+	}
+	return e
+}
+
+// jobEnd is a job's last event, with the job's row of intentlog_open_jobs.
+type jobEnd struct {
+	store.Head
+	commitMS int64
+	ends     bool  // also true if the job has no events
+	openStep int32 // 0 if the job has no row
+}
+
+// scan reads the row of headSQL.
+func (e *jobEnd) scan(r row) error {
+	return r.scan(&e.Events, &e.Last, &e.commitMS, &e.ends, &e.openStep)
+}
+
+// check returns [store.ErrCorrupt] if the last event and the row disagree. One of the two was
+// lost then.
+func (e *jobEnd) check() error {
+	switch {
+	case e.openStep != 0 && (e.ends || e.openStep != e.Events):
+		return fmt.Errorf("%w: the job has %d events, and is open after %d by the index", store.ErrCorrupt, e.Events, e.openStep)
+	case e.openStep == 0 && !e.ends:
+		return fmt.Errorf("%w: the job is open after %d events, and is missing from the index", store.ErrCorrupt, e.Events)
+	}
+	return nil
+}
+
+// checkAt is like check, and returns [store.ErrConflict] unless the history ends at after.
+func (e *jobEnd) checkAt(after store.Head) error {
+	if err := e.check(); err != nil {
+		return err
+	}
+	if e.Head != after {
+		return fmt.Errorf("%w: it has %d events, the last is %q", store.ErrConflict, e.Events, e.Last)
+	}
+	return nil
+}
+
+// jobReader assembles the history of a job from its rows.
+type jobReader struct {
+	store.History
+	end jobEnd
+	err error // of the first damaged row
+}
+
+func (j *jobReader) add(e eventRow) {
+	j.Records, j.err = append(j.Records, e.Record), cmp.Or(j.err, e.err)
+	j.end = jobEnd{store.Head{Events: e.Step, Last: e.EventID}, e.CommitMS, e.ends, e.openStep}
+}
+
+// history returns the history if its events are intact and have no gaps.
+func (j *jobReader) history() (store.History, error) {
+	j.Head, j.Now = j.end.Head, time.Now()
+	if err := cmp.Or(j.err, j.CheckComplete()); err != nil {
+		return store.History{}, err
+	}
+	return j.History, nil
+}
+
+// finish is like history, and also checks that no events are missing at the end.
+func (j *jobReader) finish() (store.History, error) {
+	if err := cmp.Or(j.err, j.end.check()); err != nil {
+		return store.History{}, err
+	}
+	return j.history()
+}

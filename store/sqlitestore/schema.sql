@@ -1,0 +1,113 @@
+-- One row: which log this is, and how far it has come.
+CREATE TABLE intentlog_log (
+  id INTEGER PRIMARY KEY CHECK (id = 1),
+  log_id TEXT NOT NULL DEFAULT (lower(hex(randomblob(16)))),
+  version INTEGER NOT NULL,
+  commits INTEGER NOT NULL DEFAULT 0,     -- transactions of the store; lower in an older copy
+  events INTEGER NOT NULL DEFAULT 0,      -- rows that intentlog_job_events must have
+  deleted_ms INTEGER NOT NULL DEFAULT 0,  -- the latest event of any deleted job
+  on_outcome INTEGER NOT NULL DEFAULT 0   -- 1 once a program has opened the log with OnOutcome
+);
+INSERT INTO intentlog_log (id, version) VALUES (1, 1);
+
+CREATE TABLE intentlog_job_events (
+  job_id TEXT NOT NULL,
+  event_id TEXT NOT NULL,
+  attempt INTEGER NOT NULL,
+  step INTEGER NOT NULL,                  -- 1, 2, 3 and so on in each job
+  event_type TEXT NOT NULL,
+  action_id TEXT NOT NULL,
+  payload_digest TEXT NOT NULL,
+  emitted_at_ms INTEGER NOT NULL,
+  commit_ms INTEGER NOT NULL,             -- never decreases within a job
+  ends INTEGER NOT NULL,                  -- 1 if the job had ended with this event
+  checksum INTEGER NOT NULL,              -- of the other columns but ends
+  detail TEXT NOT NULL,
+  UNIQUE (job_id, step)
+);
+CREATE INDEX intentlog_job_events_ends ON intentlog_job_events (commit_ms) WHERE ends;
+CREATE INDEX intentlog_job_events_resolved ON intentlog_job_events (commit_ms) WHERE event_type = 'HOLD_RESOLVED';
+-- The first request of most jobs has step 2, and is found by that.
+CREATE INDEX intentlog_job_events_action ON intentlog_job_events (action_id) WHERE event_type = 'ACTION_REQUESTED' AND step > 2;
+
+-- A job has a row here unless its last event ends it. So the loss of either is noticed.
+CREATE TABLE intentlog_open_jobs (
+  job_id TEXT PRIMARY KEY,
+  step INTEGER NOT NULL,                  -- of the last event
+  state TEXT NOT NULL,                    -- active, held, waiting or pending
+  worker TEXT NOT NULL,
+  target TEXT NOT NULL,
+  reason TEXT NOT NULL,
+  since_ms INTEGER NOT NULL,              -- commit time of the open action's request
+  due_ms INTEGER                          -- when a worker should look at the job; NULL: never
+) WITHOUT ROWID;
+-- Every call adds and removes an active job, and each index costs its commits a page. So active
+-- jobs are in one index, and queries sort them.
+CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (due_ms, target) WHERE state = 'active';
+CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (due_ms, target) WHERE state <> 'active' AND state <> 'pending';
+CREATE INDEX intentlog_open_jobs_pending ON intentlog_open_jobs (due_ms, target) WHERE state = 'pending';
+-- These have all the columns that their queries read.
+CREATE INDEX intentlog_open_jobs_since ON intentlog_open_jobs (since_ms, job_id, step, state, worker, target, reason, due_ms) WHERE state <> 'active';
+CREATE INDEX intentlog_open_jobs_groups ON intentlog_open_jobs (state, target, reason, due_ms IS NULL, since_ms, due_ms) WHERE state <> 'active';
+
+-- The incarnations of workers that were not closed.
+CREATE TABLE intentlog_workers (
+  incarnation TEXT PRIMARY KEY,
+  worker TEXT NOT NULL,
+  seen_ms INTEGER NOT NULL,               -- the last heartbeat
+  note TEXT NOT NULL                      -- what the worker tells the others
+) WITHOUT ROWID;
+
+-- The events for which OnOutcome has not succeeded yet.
+CREATE TABLE intentlog_owed_outcomes (
+  job_id TEXT NOT NULL,
+  step INTEGER NOT NULL,
+  action TEXT NOT NULL,
+  since_ms INTEGER NOT NULL,              -- commit time of the event
+  due_ms INTEGER NOT NULL DEFAULT 0,      -- when to call OnOutcome again
+  failures INTEGER NOT NULL DEFAULT 0,
+  last_error TEXT NOT NULL DEFAULT '',
+  PRIMARY KEY (job_id, step)
+) WITHOUT ROWID;
+CREATE INDEX intentlog_owed_outcomes_due ON intentlog_owed_outcomes (failures, due_ms, since_ms);
+
+-- SQLite has no procedures. The statement of Enqueue inserts its arguments into this view.
+CREATE VIEW intentlog_enqueue (job_id, action_id, target, call, now_ms, digest, request, head, started_sum, request_sum) AS
+SELECT NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL WHERE 0;
+
+CREATE TRIGGER intentlog_enqueue_request INSTEAD OF INSERT ON intentlog_enqueue
+BEGIN
+  -- An action is requested once. The lines after a request's head don't tell requests apart.
+  SELECT CASE
+    WHEN payload_digest = NEW.digest AND substr(detail, 1, length(NEW.head)) = NEW.head
+      AND (substr(detail, length(NEW.head) + 1, 1) IN (char(10), '~') OR substr(detail, length(NEW.head) + 1, 10) = 'intentlog-')
+    THEN RAISE(IGNORE)
+    ELSE RAISE(ABORT, 'intentlog: action name is recorded with a different request')
+  END FROM (
+    SELECT payload_digest, detail FROM intentlog_job_events
+    WHERE job_id = NEW.job_id AND step = 2 AND action_id = NEW.action_id AND event_type = 'ACTION_REQUESTED'
+    UNION ALL SELECT payload_digest, detail FROM intentlog_job_events
+    WHERE action_id = NEW.action_id AND event_type = 'ACTION_REQUESTED' AND step > 2);
+
+  -- A new event would hide the loss of the last ones.
+  SELECT RAISE(ABORT, 'intentlog: the job is damaged: run intentctl verify')
+  WHERE (SELECT step FROM intentlog_open_jobs WHERE job_id = NEW.job_id)
+    IS NOT (SELECT CASE WHEN NOT ends THEN step END FROM intentlog_job_events WHERE job_id = NEW.job_id ORDER BY step DESC LIMIT 1);
+
+  INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail)
+  SELECT NEW.job_id, NEW.job_id || '/1.' || NEW.call || '/1', 1, 1, 'STARTED', '', '',
+    NEW.now_ms, NEW.now_ms, 0, NEW.started_sum + 1 + 1 + NEW.now_ms + NEW.now_ms, '{}'
+  WHERE NOT EXISTS (SELECT 1 FROM intentlog_job_events WHERE job_id = NEW.job_id);
+  UPDATE intentlog_log SET events = events + changes() + 1;
+
+  INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail)
+  SELECT NEW.job_id, NEW.job_id || '/' || attempt || '.' || NEW.call || '/' || step, attempt, step, 'ACTION_REQUESTED', NEW.action_id, NEW.digest,
+    NEW.now_ms, ms, 0, NEW.request_sum + attempt + step + NEW.now_ms + ms, NEW.request
+  FROM (SELECT attempt, step + 1 AS step, max(commit_ms, NEW.now_ms) AS ms FROM intentlog_job_events WHERE job_id = NEW.job_id ORDER BY intentlog_job_events.step DESC LIMIT 1);
+
+  -- The new action is next, unless an earlier one is open.
+  DELETE FROM intentlog_open_jobs WHERE job_id = NEW.job_id AND state = 'waiting';
+  INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms)
+  SELECT job_id, step, 'active', '', NEW.target, '', commit_ms, NEW.now_ms FROM intentlog_job_events WHERE job_id = NEW.job_id ORDER BY step DESC LIMIT 1
+  ON CONFLICT (job_id) DO UPDATE SET step = excluded.step, due_ms = CASE reason WHEN 'duplicate_effect' THEN excluded.due_ms ELSE due_ms END;
+END;

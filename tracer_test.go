@@ -1,0 +1,113 @@
+package intentlog_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// recordingTracer is a Tracer that records one line for each step.
+type recordingTracer struct {
+	mu    sync.Mutex
+	spans int
+	lines []string
+}
+
+func (n *recordingTracer) Start(ctx context.Context, _ intentlog.Step) context.Context {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.spans++
+	return context.WithValue(ctx, spanKey{}, n.spans)
+}
+
+func (n *recordingTracer) End(ctx context.Context, s intentlog.Step, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	line := fmt.Sprintf("%d %s", ctx.Value(spanKey{}), s.Kind)
+	if s.Kind == "append" {
+		line += fmt.Sprintf(" %d events", s.Events)
+	} else {
+		line += fmt.Sprintf(" %s at %s, attempt %d", s.Action, s.Target, s.Attempt)
+	}
+	if s.First != "" {
+		line += ", first " + s.First[36:52]
+	}
+	if err != nil {
+		line += fmt.Sprintf(": %.40s", err)
+	}
+	n.lines = append(n.lines, line)
+}
+
+func (n *recordingTracer) Traceparent(ctx context.Context) string {
+	return fmt.Sprintf("00-%032x-%016x-01", 7, ctx.Value(spanKey{}))
+}
+
+type spanKey struct{}
+
+func TestTracerSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st, seen := &fakeService{}, memstore.New(), &recordingTracer{}
+		traced := func(o *intentlog.Options) { o.Tracer = seen }
+		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{Lookup: svc.lookup}), traced)
+		svc.next(loseResponse)
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Equal(t, []string{
+			"2 append 2 events",
+			"3 send order/charge at bank, attempt 1, first 0000000000000001: connection reset",
+			"4 lookup order/charge at bank, attempt 1, first 0000000000000001",
+			"5 append 2 events",
+			"1 do order/charge at bank, attempt 1, first 0000000000000001",
+		}, seen.lines)
+
+		svc.next(loseResponse)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, err = w.Do(ctx, "late", "charge", pay(1))
+		require.Error(t, err)
+		require.NoError(t, w.Close())
+		seen.lines = nil
+		w = open(t, st.Reopen(), "w", svc.target(receipt.Contract{Lookup: svc.lookup}), traced)
+		_, err = w.Recover(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{
+			"11 lookup late/charge at bank, attempt 1, first 0000000000000006",
+			"12 append 3 events",
+			"10 recover late/charge at bank, attempt 2, first 0000000000000006",
+		}, seen.lines)
+	})
+}
+
+func TestStatsHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := &fakeService{}
+		w := open(t, memstore.New(), "w", svc.target(receipt.Contract{}))
+		stats, err := w.Stats(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, intentlog.Stats{}, stats)
+		_, err = w.Do(t.Context(), "done", "charge", pay(1))
+		require.NoError(t, err)
+		begun := time.Now()
+		for i := range 3 {
+			svc.next(loseResponse)
+			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "charge", pay(1))
+			require.ErrorAs(t, err, new(*intentlog.HeldError))
+			time.Sleep(time.Minute)
+		}
+		stats, err = w.Stats(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, intentlog.Stats{
+			Held: 3, Oldest: begun,
+			Holds: []intentlog.HeldStats{{Target: "bank", Reason: receipt.ReasonTransport, Held: 3}},
+		}, stats)
+	})
+}

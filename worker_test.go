@@ -1,0 +1,540 @@
+package intentlog_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/intent/intenttest"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+func TestOpenNilStore(t *testing.T) {
+	_, err := intentlog.Open(t.Context(), nil, nil)
+	require.ErrorContains(t, err, "store is nil")
+}
+
+// Open refuses a contract whose keys would not reach the service or are not unique.
+func TestOpenInvalidKeys(t *testing.T) {
+	for name, target := range map[string]intentlog.Target{
+		"key_not_sent": {Base: "https://a.example", Contract: receipt.Contract{KeyTTL: time.Hour, HTTP: receipt.HTTP{KeyHeader: "-"}}},
+		"any_replay":   {Base: "https://a.example", Contract: receipt.Contract{KeyTTL: time.Hour, Replays: true}}, // no FromService
+		"constant_key": {Base: "https://a.example", Contract: receipt.Contract{HTTP: receipt.HTTP{Key: func(string) string { return "key" }}}},
+		"truncated_key": {Base: "https://a.example", Contract: receipt.Contract{HTTP: receipt.HTTP{Key: func(action string) string {
+			return action[:min(len(action), 255)]
+		}}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{Targets: intentlog.Targets{"a": target}})
+			require.Error(t, err)
+		})
+	}
+}
+
+func TestOpenWithBookmark(t *testing.T) {
+	// A worker has performed the jobs "first" and "last". Its log is then replaced.
+	for name, row := range map[string]struct {
+		events  int  // of the job "last" in the new log, out of 3
+		deleted bool // the job is deleted there
+		again   bool // and performed again
+		want    error
+	}{
+		"complete":               {events: 3},
+		"event_lost":             {events: 2, want: store.ErrLogRegressed},
+		"job_lost":               {want: store.ErrLogRegressed},
+		"job_lost_and_redone":    {again: true, want: store.ErrLogRegressed},
+		"job_deleted":            {events: 3, deleted: true},
+		"job_deleted_and_redone": {events: 3, deleted: true, again: true},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			target, log, replaced := (&fakeService{}).target(receipt.Contract{}), memstore.New(), memstore.New()
+			w := open(t, log, "w", target)
+			for job, n := range map[string]int{"first": 3, "last": row.events} {
+				_, err := w.Do(t.Context(), job, "charge", pay(1))
+				require.NoError(t, err)
+				events := eventsOf(t, w, job)
+				_, err = replaced.Append(t.Context(), job, store.Head{}, events[:n], store.Index{State: store.Ended})
+				require.NoError(t, err)
+			}
+			time.Sleep(time.Minute)
+			if row.deleted {
+				require.NoError(t, replaced.Delete(t.Context(), "last"))
+			}
+			if row.again {
+				_, err := open(t, replaced, "other", target).Do(t.Context(), "last", "charge", pay(1))
+				require.NoError(t, err)
+			}
+			next, err := intentlog.Open(t.Context(), replaced, &intentlog.Options{Bookmark: w.Bookmark()})
+			if err == nil {
+				defer next.Close()
+				require.Contains(t, next.Bookmark(), "@first/", "an idle worker keeps the bookmark")
+			}
+			require.ErrorIs(t, err, row.want)
+		})
+	}
+}
+
+// Retention has deleted every job of an idle worker's bookmark.
+func TestOpenBookmarkAllDeleted(t *testing.T) {
+	log := memstore.New()
+	w := open(t, log, "w", (&fakeService{}).target(receipt.Contract{}))
+	_, err := w.Do(t.Context(), "order", "charge", pay(1))
+	require.NoError(t, err)
+	deleteJobs(t, log, "order")
+	next, err := intentlog.Open(t.Context(), log, &intentlog.Options{Bookmark: w.Bookmark()})
+	require.NoError(t, err)
+	defer next.Close()
+	_, err = intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{Bookmark: next.Bookmark()})
+	require.ErrorIs(t, err, store.ErrLogRegressed, "the bookmark still refuses a copy from before the job")
+}
+
+func TestClose(t *testing.T) {
+	closes := func(t *testing.T, w *intentlog.Worker) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+		defer cancel()
+		done := make(chan error)
+		go func() { _, err := w.Do(ctx, "order", "charge", pay(1)); done <- err }()
+		time.Sleep(time.Second)
+		begun := time.Now()
+		require.NoError(t, w.Close())
+		err := <-done
+		require.Less(t, time.Since(begun), time.Minute)
+		require.Error(t, err)
+		require.False(t, intentlog.Permanent(err))
+	}
+	for _, typ := range []string{store.ActionRequested, store.HoldUnknown, store.ActionConfirmed} {
+		runBubble(t, "disk_full/"+typ, func(t *testing.T) {
+			svc, log, begun := &fakeService{}, newHookStore(memstore.New()), time.Now()
+			if typ == store.HoldUnknown {
+				svc.next(loseResponse)
+			}
+			log.onAppend(func(events []store.Event, do func() error) error {
+				if hasEvent(events, typ) && time.Since(begun) < time.Hour {
+					return errDisk
+				}
+				return do()
+			})
+			closes(t, open(t, log, "w", svc.target(receipt.Contract{})))
+		})
+	}
+	runBubble(t, "during_Retry-After", func(t *testing.T) {
+		closes(t, open(t, memstore.New(), "w", intentlog.Target{
+			Base:      "https://bank.example",
+			Transport: roundTrip(func(*http.Request) (*http.Response, error) { return status(429, "Retry-After", "3600"), nil }),
+		}))
+	})
+}
+
+func TestCloseDuringCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := &fakeService{}
+		w := open(t, memstore.New(), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+			o.OnHold = func(context.Context, []intentlog.Hold) {}
+			o.Retention = time.Hour
+		})
+		ran := make(chan error)
+		go func() { ran <- w.Run(t.Context()) }()
+		var wg sync.WaitGroup
+		for i := range 50 {
+			wg.Go(func() {
+				_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "charge", pay(1))
+				if err != nil {
+					require.ErrorIs(t, err, intentlog.ErrClosed)
+				}
+			})
+		}
+		require.NoError(t, w.Close())
+		sent := svc.sent()
+		wg.Wait()
+		require.Equal(t, sent, svc.sent())
+		require.ErrorIs(t, <-ran, intentlog.ErrClosed)
+	})
+}
+
+func TestCloseDuringRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		target := svc.target(receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			time.Sleep(5 * time.Second)
+			return nil, errReset
+		}})
+		first := open(t, st.Reopen(), "w", target)
+		for i := range 200 {
+			leaveOpen(t, first, svc, fmt.Sprint("order-", i))
+			time.Sleep(time.Minute)
+		}
+		require.NoError(t, first.Close())
+		w := open(t, st.Reopen(), "w", target)
+		ran := make(chan error)
+		go func() { ran <- w.Run(context.Background()) }()
+		time.Sleep(time.Second)
+		begun := time.Now()
+		go w.Close()
+		require.ErrorIs(t, <-ran, intentlog.ErrClosed)
+		require.Less(t, time.Since(begun), 15*time.Second)
+	})
+}
+
+func TestCloseFromOnHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, closed := &fakeService{}, make(chan error, 1)
+		var w *intentlog.Worker
+		w, err := intentlog.Open(t.Context(), memstore.New(), &intentlog.Options{
+			Targets: intentlog.Targets{"bank": svc.target(receipt.Contract{})},
+			OnHold:  func(context.Context, []intentlog.Hold) { closed <- w.Close() },
+		})
+		require.NoError(t, err)
+		leaveOpen(t, w, svc, "order")
+		go w.Run(t.Context())
+		time.Sleep(time.Minute)
+		require.Len(t, closed, 1)
+	})
+}
+
+// Only finished jobs are deleted (guarantee 10).
+func TestDeleteJobs(t *testing.T) {
+	runBubble(t, "other_jobs_stay", func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		w, other := open(t, st.Reopen(), "w", svc.target(receipt.Contract{})), open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))
+		for i := range 4 {
+			_, err := w.Do(t.Context(), jobID(i), "charge", pay(1))
+			require.NoError(t, err)
+		}
+		for _, id := range []string{jobID(3), jobID(1), "unknown"} { // including the newest job
+			require.NoError(t, w.DeleteJobs(t.Context(), id))
+			require.NoError(t, other.DeleteJobs(t.Context(), id))
+		}
+		for i, left := range []bool{true, false, true, false} {
+			require.Equal(t, left, len(eventsOf(t, w, jobID(i))) > 0)
+			require.Equal(t, left, len(eventsOf(t, other, jobID(i))) > 0)
+		}
+		for _, w := range []*intentlog.Worker{w, other} {
+			_, err := w.Do(t.Context(), jobID(0), "charge", pay(1))
+			require.NoError(t, err)
+		}
+		require.Equal(t, 4, svc.sent())
+	})
+	runBubble(t, "job_held", func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		w := open(t, st, "w", svc.next(loseResponse).target(receipt.Contract{}))
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		held := (*intentlog.HeldError)(nil)
+		require.ErrorAs(t, err, &held)
+		require.ErrorIs(t, w.DeleteJobs(t.Context(), "order", "unknown"), store.ErrJobActive)
+		require.NoError(t, w.Resolve(t.Context(), held.ID, byAda(intentlog.Confirm)))
+		require.NoError(t, w.DeleteJobs(t.Context(), "order"))
+		require.Empty(t, eventsOf(t, w, "order"))
+	})
+	runBubble(t, "job_running", func(t *testing.T) {
+		svc := &fakeService{}
+		w := open(t, memstore.New(), "w", svc.target(receipt.Contract{}))
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.ErrorIs(t, w.DeleteJobs(ctx, "order"), store.ErrJobActive)
+			_, err := j.Do(ctx, "charge", pay(1))
+			return err
+		}))
+		require.Equal(t, 1, svc.sent())
+	})
+	runBubble(t, "in_doubt_append", func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		log := newHookStore(st)
+		a, other := open(t, log, "a", svc.target(receipt.Contract{})), open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))
+		log.onAppend(func([]store.Event, func() error) error { return errReset })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := a.Do(ctx, "order", "charge", pay(1))
+		require.Error(t, err)
+		_, err = other.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.NoError(t, other.DeleteJobs(t.Context(), "order"))
+		log.onAppend(nil)
+		_, err = a.Receipt(t.Context(), "order", "charge")
+		require.ErrorIs(t, err, receipt.ErrAbsent)
+		_, err = a.Recover(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, 1, svc.sent())
+	})
+	runBubble(t, "late_receipt_of_other_job", func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		a, other := open(t, st.Reopen(), "w", svc.target(receipt.Contract{})), open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
+		svc.next(func(ctx context.Context, _ receipt.Request, do func()) (*receipt.Receipt, error) {
+			do() // meanwhile an operator rejects the action, and another job is deleted
+			_, err := other.Recover(ctx)
+			require.NoError(t, err)
+			holds, err := other.Holds(ctx)
+			require.NoError(t, err)
+			require.NoError(t, other.Resolve(ctx, holds[0].ID, byAda(intentlog.Reject)))
+			_, err = other.Do(ctx, "another", "charge", pay(1))
+			require.NoError(t, err)
+			_, err = a.Do(ctx, "a-third", "charge", pay(1))
+			require.NoError(t, err)
+			require.NoError(t, other.DeleteJobs(ctx, "another"))
+			_, err = a.Do(ctx, "a-fourth", "charge", pay(1))
+			require.NoError(t, err)
+			return &receipt.Receipt{Reference: "tx"}, nil
+		})
+		_, err := a.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		all, err := other.Recover(t.Context())
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+		require.Equal(t, receipt.ReasonDuplicateEffect, all[0].Reason)
+	})
+	runBubble(t, "with_retention", func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Retention: time.Hour, Targets: intentlog.Targets{"bank": svc.target(receipt.Contract{})}})
+		require.NoError(t, err)
+		defer w.Close()
+		go w.Run(t.Context())
+		for i := range 8 {
+			_, err := w.Do(t.Context(), jobID(i), "charge", pay(1))
+			require.NoError(t, err)
+			time.Sleep(20 * time.Minute)
+			require.NoError(t, w.DeleteJobs(t.Context(), jobID(i))) // the newest job
+			_, err = w.Do(t.Context(), jobID(i)+"-old", "charge", pay(1))
+			require.NoError(t, err)
+		}
+		require.Empty(t, eventsOf(t, w, "job-a-old"), "older than Retention")
+		require.NotEmpty(t, eventsOf(t, w, "job-h-old"))
+	})
+}
+
+// Two workers run jobs, and each deletes the other's jobs as soon as they finish.
+func TestDeleteJobsConcurrent(t *testing.T) {
+	svc, st := &fakeService{}, memstore.New()
+	workers := []*intentlog.Worker{
+		open(t, st.Reopen(), "a", svc.target(receipt.Contract{})), open(t, st.Reopen(), "b", svc.target(receipt.Contract{})),
+	}
+	const jobs = 200
+	var wg sync.WaitGroup
+	for i, w := range workers {
+		wg.Go(func() {
+			for n := range jobs {
+				id := fmt.Sprint(jobID(i), n)
+				if _, err := w.Do(t.Context(), id, "charge", pay(1)); err != nil {
+					t.Error(err)
+				}
+				wg.Go(func() {
+					if err := workers[1-i].DeleteJobs(t.Context(), id); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+		})
+	}
+	wg.Wait()
+	require.Equal(t, jobs*len(workers), svc.sent())
+	for i, w := range workers {
+		for n := range jobs {
+			require.Empty(t, eventsOf(t, w, fmt.Sprint(jobID(i), n)))
+		}
+	}
+}
+
+// A deleted job leaves no trace in the log's files.
+func TestDeleteJobsErasesData(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "intents.db")
+	st, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	w := open(t, st, "w", (&fakeService{}).target(receipt.Contract{}))
+	for _, id := range []string{"order-of-ada", "order-of-bob"} {
+		_, err := w.Do(t.Context(), id, "charge", pay(1))
+		require.NoError(t, err)
+	}
+	require.NoError(t, w.DeleteJobs(t.Context(), "order-of-ada"))
+	require.NoError(t, errors.Join(w.Close(), st.Close()))
+	files, err := filepath.Glob(path + "*")
+	require.NoError(t, err)
+	var all []byte
+	for _, f := range files {
+		text, err := os.ReadFile(f)
+		require.NoError(t, err)
+		all = append(all, text...)
+	}
+	require.Contains(t, string(all), "order-of-bob")
+	require.NotContains(t, string(all), "order-of-ada")
+}
+
+func TestReceiptUnknownAction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st := &fakeService{}, memstore.New()
+		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
+		_, err := w.Receipt(t.Context(), "order", "charge")
+		require.ErrorIs(t, err, receipt.ErrAbsent)
+		require.NotErrorIs(t, err, intentlog.ErrNoEffect, "another worker may be about to do it")
+		_, err = w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		r, err := w.Receipt(t.Context(), "order", "charge")
+		require.NoError(t, err)
+		require.Equal(t, "tx-order/charge", r.Reference)
+	})
+}
+
+func TestReceiptAs(t *testing.T) {
+	type effect struct{ ID string }
+	pay := intenttest.NewService(t, receipt.Contract{})
+	w := intenttest.Open(t, intentlog.Targets{"pay": pay.Target()})
+	for range 2 {
+		e, err := receipt.As[effect](w.Do(t.Context(), "order-1", "charge", intent.POST("pay", "/charges", nil)))
+		require.NoError(t, err)
+		require.Equal(t, "effect-1", e.ID)
+	}
+	pay.Next(intenttest.LoseResponse)
+	_, err := receipt.As[effect](w.Do(t.Context(), "order-2", "charge", intent.POST("pay", "/charges", nil)))
+	held, ok := errors.AsType[*intentlog.HeldError](err)
+	require.True(t, ok, "%v", err)
+	require.NoError(t, w.Resolve(t.Context(), held.ID, byAda(intentlog.Confirm)))
+	_, err = receipt.As[effect](w.Receipt(t.Context(), "order-2", "charge"))
+	require.ErrorIs(t, err, receipt.ErrNoBody)
+	require.ErrorContains(t, err, "ada confirmed it")
+	require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+}
+
+// A receipt that arrives after a decision is recorded, and a contradiction is
+// reported (guarantee 7).
+func TestReceiptLate(t *testing.T) {
+	setup := func(t *testing.T) (svc *fakeService, st *memstore.Store, w, other *intentlog.Worker, errors *atomic.Int32) {
+		svc, st, errors = &fakeService{}, memstore.New(), new(atomic.Int32)
+		withLogger := func(o *intentlog.Options) { o.Logger = slog.New(errorCounter{errors: errors}) }
+		w = open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), withLogger)
+		time.Sleep(time.Second)
+		return svc, st, w, open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), withLogger), errors
+	}
+	decide := func(t *testing.T, w *intentlog.Worker, v intentlog.Verdict) {
+		t.Helper()
+		_, err := w.Recover(t.Context())
+		require.NoError(t, err)
+		holds, err := w.Holds(t.Context())
+		require.NoError(t, err)
+		require.Len(t, holds, 1)
+		require.NoError(t, w.Resolve(t.Context(), holds[0].ID, byAda(v)))
+		_, err = w.Recover(t.Context())
+		require.NoError(t, err)
+	}
+	// reported checks that the logger and Recover report a duplicate effect.
+	reported := func(t *testing.T, st *memstore.Store, w *intentlog.Worker, errors *atomic.Int32) {
+		t.Helper()
+		synctest.Wait()
+		require.NotZero(t, errors.Load(), "an error is logged")
+		all, err := recovery.Recover(t.Context(), st.Reopen(), nil, nil)
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+		require.Equal(t, receipt.ReasonDuplicateEffect, all[0].Reason)
+		all, err = w.Recover(t.Context())
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+		require.Equal(t, receipt.ReasonDuplicateEffect, all[0].Reason)
+	}
+	runBubble(t, "after_rejection", func(t *testing.T) {
+		svc, st, w, other, errors := setup(t)
+		svc.next(respondLate("tx-1", func() { decide(t, other, intentlog.Reject) }))
+		r, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Equal(t, "tx-1", r.Reference)
+		reported(t, st, w, errors)
+	})
+	runBubble(t, "after_job_ended", func(t *testing.T) {
+		svc, st, w, other, errors := setup(t)
+		svc.next(respondLate("tx-1", func() {
+			decide(t, other, intentlog.Reject)
+			require.Error(t, other.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				_, err := j.Do(ctx, "charge", pay(1))
+				return err
+			}))
+		}))
+		r, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Equal(t, "tx-1", r.Reference)
+		reported(t, st, w, errors)
+	})
+	runBubble(t, "different_reference", func(t *testing.T) {
+		svc, st, w, other, errors := setup(t)
+		svc.next(respondLate("tx-1", func() {
+			svc.next(respondLate("tx-2", func() {}))
+			decide(t, other, intentlog.Retry)
+		}))
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Equal(t, 2, svc.effectCount("order/charge"))
+		reported(t, st, w, errors)
+	})
+	runBubble(t, "same_reference", func(t *testing.T) {
+		svc, st, w, other, errors := setup(t)
+		svc.next(respondLate("tx-1", func() {
+			svc.next(respondLate("tx-1", func() {}))
+			decide(t, other, intentlog.Retry)
+		}))
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Zero(t, errors.Load())
+		all, err := recovery.Recover(t.Context(), st.Reopen(), nil, nil)
+		require.NoError(t, err)
+		require.Empty(t, all)
+		require.Equal(t, 1, countEvents(t, st, store.ActionConfirmed))
+	})
+}
+
+func TestLoggerHoldReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := (&fakeService{}).next(loseResponse)
+		w := open(t, memstore.New(), "w", svc.target(receipt.Contract{}))
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		holds, herr := w.Holds(t.Context())
+		require.NoError(t, herr)
+		plan, perr := w.Plan(t.Context())
+		require.NoError(t, perr)
+		for _, value := range []any{err, holds[0], plan[0]} {
+			var text, json strings.Builder
+			slog.New(slog.NewTextHandler(&text, nil)).Info("", "it", value)
+			slog.New(slog.NewJSONHandler(&json, nil)).Info("", "it", []any{value})
+			require.Contains(t, text.String(), "transport", "%T", value)
+			require.Contains(t, json.String(), "transport", "%T", value)
+		}
+	})
+}
+
+// The log message has the outcome of a recovery, and no error if there was none.
+func TestLoggerRecoveryOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, text, down := (&fakeService{}).next(loseResponse), &strings.Builder{}, true
+		lookup := func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if down {
+				return nil, errReset
+			}
+			return svc.lookup(ctx, r)
+		}
+		w := open(t, memstore.New(), "w", svc.target(receipt.Contract{Lookup: lookup}), func(o *intentlog.Options) {
+			o.Logger = slog.New(slog.NewTextHandler(text, nil))
+		})
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.ErrorAs(t, err, new(*intentlog.HeldError))
+		down = false
+		_, err = w.Recover(t.Context(), "order")
+		require.NoError(t, err)
+		require.NoError(t, w.Close()) // flushes the logger
+		_, line, _ := strings.Cut(text.String(), "recovery attempt finished")
+		require.Contains(t, line, "action=order/charge decision=Reconcile outcome=confirmed")
+		require.NotContains(t, line, "error=")
+	})
+}
