@@ -188,7 +188,7 @@ func ParseRequest(action, detail string) (Request, error) {
 		err = fmt.Errorf("payload has %d bytes, at most %d", len(body), intent.MaxPayload)
 	case r.Target != "":
 		err = ids.Check("target", r.Target, ids.Max)
-	case r.Method != "" || r.Path != "" || len(r.Header) > 0:
+	case r.Method != "" || r.Path != "" || len(r.AsSent().Header) > 0:
 		err = errors.New("target is empty")
 	}
 	if err != nil {
@@ -252,11 +252,13 @@ func parseRequest(detail string) (r Request, body string, err error) {
 			if traceparent.MatchString(value) {
 				r.Trace = value
 			}
+		case strings.HasPrefix(name, docField) && strings.ContainsFunc(value, unicode.IsControl):
+			return r, "", fmt.Errorf("%.80q: value has a control character", name)
 		case name == docField+docMissing:
 			r.Missing = strings.Fields(value)
 		case name == docField+docExpires:
 			ms, err := strconv.ParseInt(value, 10, 64)
-			if err != nil || ms < 0 {
+			if err != nil || ms < 0 || time.UnixMilli(ms).UTC().Year() > 9999 {
 				return r, "", fmt.Errorf("%s: invalid time %.40q", name, value)
 			}
 			r.Expires = time.UnixMilli(ms)

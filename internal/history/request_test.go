@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -279,12 +280,16 @@ func FuzzParseRequest(f *testing.F) {
 		"", "{}", "a\x00", "\xff", "intentlog/1 - - -\n\nintentlog/", "intentlog/1 - - -\nintentlog-body: base64\n\n//4=",
 		"intentlog/1 POST payments /v1\nA: b\n~C: d\nintentlog-key-ttl: 1h\nintentlog-missing: E  F\n\nx",
 		"intentlog/1 POST p /\nintentlog-body: base64\n\nAA=\n=", "intentlog/1 POST p ?a\na0: b\nA: c\nintentlog-replays: no\nintentlog-later: x\n\n",
+		"intentlog/1 POST p /\nintentlog-missing: E\x0e\n\n", "intentlog/1 POST p /\nintentlog-key-header: \x0e\n\n",
+		"intentlog/1 POST p /\nintentlog-expires: 1000000000000000\n\n", "intentlog/1 - - -\n~A: b\n\n",
+		"intentlog/1 POST p /\nAuthorization: x\n\n",
 	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := history.ParseRequest("order-1/charge", text)
-		if err != nil {
+		// An old request stays readable even if today's rules find a credential in it.
+		if err != nil || headers.CheckSecrets(r.Path, r.AsSent().Header) != nil {
 			return
 		}
 		written, err := r.Encode()
