@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,8 +24,7 @@ import (
 )
 
 // BenchmarkCall compares a POST of 400 bytes through a plain http.Client with one
-// through the worker's client, with 1 and 16 concurrent callers. cpu-us/op is the CPU
-// time of the process, including the server and the garbage collector.
+// through the worker's client, with 1 and 16 concurrent callers.
 //
 // store=none shows the cost of the client alone. store=memory adds a growing heap, and
 // store=sqlite adds two synced appends. With -cpu 1, no time goes to waking idle
@@ -107,7 +105,6 @@ func benchClient(b *testing.B, url string, client *http.Client, w *intentlog.Wor
 	post() // opens a connection
 	b.ReportAllocs()
 	b.ResetTimer()
-	before := cpuTime(b)
 	b.SetParallelism((many + runtime.GOMAXPROCS(0) - 1) / runtime.GOMAXPROCS(0))
 	if many == 1 {
 		for range b.N {
@@ -120,29 +117,19 @@ func benchClient(b *testing.B, url string, client *http.Client, w *intentlog.Wor
 			}
 		})
 	}
-	b.ReportMetric(float64((cpuTime(b)-before).Nanoseconds())/1e3/float64(b.N), "cpu-us/op")
 }
 
-// cpuTime returns the CPU time that the process has used.
-func cpuTime(tb testing.TB) time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		tb.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
+// A job that is read again for each of its actions would cost quadratic time.
 func TestDoManyActions(t *testing.T) {
 	svc, st := &fakeService{}, memstore.New()
-	w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
-	n, begun := testenv.Sample(t, 20_000), cpuTime(t)
+	loads := 0
+	w := open(t, countLoads(st, &loads), "w", svc.target(receipt.Contract{}))
+	n := testenv.Sample(t, 20_000)
 	for i := range n {
 		_, err := w.Do(t.Context(), "order", fmt.Sprint("charge-", i), pay(i))
 		require.NoError(t, err)
 	}
-	took := cpuTime(t) - begun // wall time would depend on the machine's load
-	t.Logf("%d actions took %s", n, took)
-	require.Less(t, took, 20*time.Second)
+	require.Less(t, loads, n/100)
 	next := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
 	actions, err := next.Actions(t.Context(), "order")
 	require.NoError(t, err)
