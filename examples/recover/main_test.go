@@ -128,7 +128,7 @@ func TestKilledAtEachStep(t *testing.T) {
 				defer server.Close()
 				file := filepath.Join(t.TempDir(), "intents.db")
 				start := func(role string) *proctest.Child {
-					child, err := proctest.Start([]string{"ROLE=" + role}, os.Args[0], "-log", file, "-desk", server.URL)
+					child, err := proctest.Start([]string{"ROLE=" + role, "TMPDIR=" + filepath.Dir(file)}, os.Args[0], "-log", file, "-desk", server.URL)
 					require.NoError(t, err)
 					t.Cleanup(child.Close)
 					return child

@@ -167,7 +167,10 @@ func (c *Cluster) start(ctx context.Context, classPath string, o ClusterOptions)
 // layOut writes the configuration files and creates the servers without starting
 // them. ZooKeeper uses the first port, and each Fluss server uses two.
 func (c *Cluster) layOut(classPath string, ports []int, o ClusterOptions) error {
-	args := []string{"--add-opens=java.base/java.nio=ALL-UNNAMED", "-Dorg.slf4j.simpleLogger.showDateTime=true"}
+	args := []string{
+		"--add-opens=java.base/java.nio=ALL-UNNAMED", "-Dorg.slf4j.simpleLogger.showDateTime=true",
+		"-Djava.io.tmpdir=" + c.dir, // a killed server leaves its native libraries there
+	}
 	if o.QuickStart {
 		args = append(args, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xverify:none")
 	}

@@ -43,7 +43,7 @@ var opened = []string{
 // command describes one JVM of the cluster.
 func (c *Cluster) command(name, class, heap string, args ...string) javatest.Command {
 	jvmArgs := append([]string{
-		"-Xmx" + heap, "-XX:+UseSerialGC", "-XX:MaxMetaspaceSize=256m",
+		"-Xmx" + heap, "-XX:+UseSerialGC", "-XX:MaxMetaspaceSize=256m", "-Djava.io.tmpdir=" + c.dir,
 		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
 	}, opened...)
 	if c.options.QuickStart {
