@@ -156,29 +156,21 @@ func (r *reading) addDamaged(job string, err error) {
 
 // loadEach reads the open jobs one at a time. Unlike a scan, that tells which ones are damaged.
 func (r *reading) loadEach(ctx context.Context, log store.Store) error {
-	seen := map[string]bool{} // a job that changes meanwhile may be listed again
-	for filter := (store.Filter{}); ; {
-		page, err := log.List(ctx, filter)
-		if err != nil || len(page) == 0 {
+	jobs := map[string]bool{}
+	if err := r.engine.List(ctx, store.Filter{}, func(e store.Entry) { jobs[e.Job] = true }); err != nil {
+		return err
+	}
+	for job := range jobs {
+		switch h, err := log.Load(ctx, job); {
+		case errors.Is(err, store.ErrCorrupt):
+			r.addDamaged(job, err)
+		case err != nil:
 			return err
-		}
-		filter.After = page[len(page)-1]
-		for _, entry := range page {
-			job := entry.Job
-			if seen[job] {
-				continue
-			}
-			seen[job] = true
-			switch h, err := log.Load(ctx, job); {
-			case errors.Is(err, store.ErrCorrupt):
-				r.addDamaged(job, err)
-			case err != nil:
-				return err
-			default:
-				_ = r.add(h) // it has an error only to suit Scan
-			}
+		default:
+			_ = r.add(h) // it has an error only to suit Scan
 		}
 	}
+	return nil
 }
 
 // services checks the targets, and returns the function with which an engine finds them.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/proxy"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -118,15 +118,11 @@ func (a *age) String() string {
 }
 
 func (a *age) Set(s string) error {
-	unit := time.Duration(1)
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		s, unit = days+"h", 24
-	}
-	d, err := time.ParseDuration(s)
-	if err != nil || d <= 0 || d > math.MaxInt64/unit {
+	var d proxy.Duration
+	if err := d.UnmarshalText([]byte(s)); err != nil || d == 0 {
 		return errors.New("want an age such as 2h or 3d")
 	}
-	*a = age(d * unit)
+	*a = age(d)
 	return nil
 }
 

@@ -18,7 +18,7 @@ import (
 
 // This file has what others record about an action: operators, and services in their webhooks.
 // They send no request, so their claims name no worker. At its end are the calls that only read or
-// delete a job.
+// delete jobs.
 
 // Resolve records an operator's decision about a held action. It sends no request and calls no
 // lookup. [history.Retry] allows the next claim to send the recorded request once more.
@@ -231,4 +231,19 @@ func (e *Engine) View(ctx context.Context, job string) (*history.Job, error) {
 	j := e.newJournal(job)
 	err := j.read(ctx, recent)
 	return j.state, err
+}
+
+// List calls fn for every entry of the index that matches the filter. A job that changes meanwhile
+// may come twice.
+func (e *Engine) List(ctx context.Context, f store.Filter, fn func(store.Entry)) error {
+	for {
+		page, err := e.store.List(ctx, f)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, entry := range page {
+			fn(entry)
+		}
+		f.After = page[len(page)-1]
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"mime"
 	"net/url"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
 // Field is a named value, such as one in the body of a request.
@@ -36,8 +36,7 @@ const (
 // Fields returns the values of a JSON object or a form, in order. There are none if
 // the body is something else.
 func Fields(in intent.Intent) []Field {
-	kind, _, _ := mime.ParseMediaType(in.Header.Get("Content-Type"))
-	if kind == "application/x-www-form-urlencoded" {
+	if httpbody.IsForm(in.Header.Get("Content-Type")) {
 		return formFields(string(in.Payload))
 	}
 	if !utf8.Valid(in.Payload) || !bytes.HasPrefix(bytes.TrimSpace(in.Payload), []byte("{")) || !json.Valid(in.Payload) {

@@ -112,7 +112,7 @@ func (o *Overview) CheckTarget(ctx context.Context, log store.Store, q Query) er
 // late is how long a worker may be behind before an operator hears of it.
 const late = 5 * time.Minute
 
-// Stalls describes what needs a worker and doesn't get one: requests that match q's target, and
+// Stalls describes what needs a worker and doesn't get one: requests to target, as in a [Query], and
 // without a target, outcomes that OnOutcome doesn't take. It reads a few jobs of each service.
 // Pending requests never count.
 func (o *Overview) Stalls(ctx context.Context, log store.Store, target string) (stalls []string, err error) {

@@ -185,9 +185,11 @@ type EventScanner struct {
 	current event
 }
 
-// Find consumes p, and reports whether it completes an event whose name or data is word.
-func (s *EventScanner) Find(p []byte, word string) (found bool) {
-	s.scan(p, func(e event) { found = found || e.name == word || string(e.data) == word })
+// Find consumes p, and reports whether it completes an event whose name or data is one of words.
+func (s *EventScanner) Find(p []byte, words ...string) (found bool) {
+	s.scan(p, func(e event) {
+		found = found || slices.Contains(words, e.name) || slices.Contains(words, string(e.data))
+	})
 	return found
 }
 

@@ -46,7 +46,7 @@ func readConfig(path string) (*config, error) {
 func parseConfig(text []byte) (*config, error) {
 	var file struct {
 		Token     string                `json:"token"`
-		Retention duration              `json:"retention"`
+		Retention Duration              `json:"retention"`
 		Targets   map[string]targetJSON `json:"targets"`
 	}
 	if err := decodeStrictly(text, &file); err != nil {
@@ -187,11 +187,11 @@ type contractJSON struct {
 	Reference    string            `json:"reference"`
 	StatusField  string            `json:"status_field"`
 	Outcomes     map[string]string `json:"outcomes"` // by the value of StatusField
-	PendingLimit duration          `json:"pending_limit"`
+	PendingLimit Duration          `json:"pending_limit"`
 }
 
 type promisesJSON struct {
-	KeyTTL     duration `json:"key_ttl"`
+	KeyTTL     Duration `json:"key_ttl"`
 	Replays    bool     `json:"replays"`
 	Repeatable bool     `json:"repeatable"`
 }
@@ -230,10 +230,11 @@ func (j contractJSON) contract() (receipt.Contract, error) {
 	return c, nil
 }
 
-// duration is a [time.Duration] that may be given in days.
-type duration time.Duration
+// Duration is a [time.Duration] that may be given in days.
+type Duration time.Duration
 
-func (d *duration) UnmarshalText(text []byte) error {
+// UnmarshalText reads a duration that is not negative, such as 90m or 30d.
+func (d *Duration) UnmarshalText(text []byte) error {
 	number, unit := string(text), time.Duration(1)
 	if days, ok := strings.CutSuffix(number, "d"); ok {
 		number, unit = days+"h", 24
@@ -242,7 +243,7 @@ func (d *duration) UnmarshalText(text []byte) error {
 	if err != nil || parsed < 0 || parsed > math.MaxInt64/unit {
 		return fmt.Errorf("invalid duration %q, want one such as 90m, 24h or 30d", text)
 	}
-	*d = duration(parsed * unit)
+	*d = Duration(parsed * unit)
 	return nil
 }
 

@@ -114,7 +114,7 @@ func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 // worker has met. If a job can't be read now, it returns the other holds and an error.
 func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 	var unread error
-	err = r.list(ctx, store.Filter{States: []store.State{store.Held}}, func(e store.Entry) {
+	err = r.Engine.List(ctx, store.Filter{States: []store.State{store.Held}}, func(e store.Entry) {
 		holds, err := r.holdsOf(ctx, e.Job)
 		all, unread = append(all, holds...), cmp.Or(unread, err)
 	})
@@ -195,10 +195,10 @@ func (r *Runner) adopt(ctx context.Context, e store.Entry) {
 	}
 }
 
-// listHolds is like list, but logs an error, and reports whether the list was complete.
+// listHolds is like [engine.Engine.List], but logs an error, and reports whether the list was complete.
 func (r *Runner) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
 	f.Limit = 1000
-	err := r.list(ctx, f, fn)
+	err := r.Engine.List(ctx, f, fn)
 	if err != nil && ctx.Err() == nil {
 		r.Logger.WarnContext(ctx, "listing holds failed", "error", err)
 	}

@@ -73,7 +73,7 @@ func (r *Runner) resume(ctx context.Context) {
 	var jobs errgroup.Group
 	jobs.SetLimit(perTarget)
 	// After an error they wait for their lease.
-	_ = r.list(ctx, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Worker}, func(e store.Entry) {
+	_ = r.Engine.List(ctx, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Worker}, func(e store.Entry) {
 		jobs.Go(func() error {
 			if ctx.Err() == nil {
 				r.recoverJob(ctx, e.Job, false, func(Result, string) bool { return true })
@@ -157,7 +157,7 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 		})
 	}
 	if len(jobs) == 0 {
-		return r.list(ctx, store.Filter{States: []store.State{store.Active, store.Held, store.Pending}}, func(e store.Entry) { begin(e.Job) })
+		return r.Engine.List(ctx, store.Filter{States: []store.State{store.Active, store.Held, store.Pending}}, func(e store.Entry) { begin(e.Job) })
 	}
 	for _, job := range jobs {
 		begin(job)
@@ -235,7 +235,7 @@ func (r *Runner) unreadable(ctx context.Context, job string, err error) Result {
 // that a running worker is processing. After an error, jobs may be missing.
 func (r *Runner) Unfinished(ctx context.Context) (jobs []string, err error) {
 	var unread error
-	err = r.list(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
+	err = r.Engine.List(ctx, store.Filter{States: []store.State{store.Waiting}}, func(e store.Entry) {
 		if r.Engine.Running(e.Job) {
 			return
 		}
@@ -260,18 +260,4 @@ func (r *Runner) elsewhere(ctx context.Context, e store.Entry) (bool, error) {
 		return true, err
 	}
 	return j.Claim.Incarnation != r.Engine.Incarnation && !r.Heartbeat.Ended(j.Claim), nil
-}
-
-// list calls fn for every entry of the index that matches the filter.
-func (r *Runner) list(ctx context.Context, f store.Filter, fn func(store.Entry)) error {
-	for {
-		page, err := r.Log.List(ctx, f)
-		if err != nil || len(page) == 0 {
-			return err
-		}
-		for _, entry := range page {
-			fn(entry)
-		}
-		f.After = page[len(page)-1]
-	}
 }

@@ -1,8 +1,8 @@
 // Package sdkcall is the inside of Worker.Call and Worker.Client. It sorts the HTTP requests of an
 // SDK before they are sent: one is the action, some have no effect, and all others are refused.
 //
-// It sorts by what the caller and the contract have declared, never by what a request or its
-// response looks like.
+// It sorts by what the caller and the contract have declared, and by two standards: safe methods
+// (RFC 9110) and token requests (RFC 6749). It never goes by a response.
 package sdkcall
 
 import (

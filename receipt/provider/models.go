@@ -1,8 +1,6 @@
 package provider
 
 import (
-	"slices"
-
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -39,7 +37,7 @@ var openAIStreamEnds = []string{
 }
 
 func parseOpenAIResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
-	hasEvent := func(name string) bool { return new(httpbody.EventScanner).Find(resp.Body, name) }
+	hasEvent := func(names ...string) bool { return new(httpbody.EventScanner).Find(resp.Body, names...) }
 	isStream := httpbody.MediaType(resp.Header.Get("Content-Type")) == "text/event-stream"
 	switch {
 	case !isSuccess(resp):
@@ -51,7 +49,7 @@ func parseOpenAIResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 		return nil, nil
 	case hasEvent("response.failed"):
 		return nil, unclear("the response has failed")
-	case httpbody.StreamError(resp.Header, resp.Body) == nil && !slices.ContainsFunc(openAIStreamEnds, hasEvent):
+	case !hasEvent(openAIStreamEnds...) && httpbody.StreamError(resp.Header, resp.Body) == nil:
 		return nil, outcomef(receipt.ReasonTransport, "the stream ended without its last event")
 	}
 	return nil, nil

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -252,7 +253,7 @@ func (s *Store) hasExpired(ctx context.Context, j *job, now time.Time) (bool, er
 // soon, because most processes live much shorter than the retention.
 func (s *Store) maintain() {
 	ctx := s.background
-	for pause := 10 * time.Second; sleep(ctx, min(pause, s.retention/4)); {
+	for pause := 10 * time.Second; backoff.Sleep(ctx, min(pause, s.retention/4)) == nil; {
 		err := s.eachBucket(func(b *bucket) error {
 			if err := s.poll(ctx, b); err != nil {
 				return err

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/store"
@@ -276,11 +277,11 @@ func (s *Store) spillIfFullLocked(b *bucket) {
 		switch {
 		case s.shareRun(ctx, b):
 		case !isWriter:
-			sleep(ctx, time.Minute) // until a worker has written a run
+			_ = backoff.Sleep(ctx, time.Minute) // until a worker has written a run
 		default:
 			if err := s.spill(ctx, b, runSize); err != nil && ctx.Err() == nil {
 				s.logger.WarnContext(ctx, "ended jobs stay in memory", "bucket", b.id, "error", err)
-				sleep(ctx, time.Minute)
+				_ = backoff.Sleep(ctx, time.Minute)
 			}
 		}
 		s.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -175,9 +176,9 @@ func (w *sqlWriter) run(ctx context.Context) {
 		case <-w.wake:
 			for err := flush(ctx); err != nil && ctx.Err() == nil; err = flush(ctx) {
 				w.logger.WarnContext(ctx, "SQL tables are behind", "error", err)
-				sleep(ctx, 10*time.Second)
+				_ = backoff.Sleep(ctx, 10*time.Second)
 			}
-			sleep(ctx, flushInterval)
+			_ = backoff.Sleep(ctx, flushInterval)
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

@@ -204,16 +204,6 @@ func (s *Store) eachBucket(fn func(*bucket) error) error {
 	return errors.Join(errs...)
 }
 
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // mutex is a lock that a caller can stop waiting for.
 type mutex chan struct{}
 

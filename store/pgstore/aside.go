@@ -2,9 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"errors"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/intentlog/intentlog/store"
 )
@@ -15,8 +12,7 @@ import (
 
 // isLocked reports whether a statement timed out on a lock. It then stored nothing.
 func isLocked(err error) bool {
-	e := (*pgconn.PgError)(nil)
-	return errors.As(err, &e) && e.Code == "55P03"
+	return hasCode(err, "55P03")
 }
 
 // doAside is like do, for a job that was locked.

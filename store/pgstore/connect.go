@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -116,12 +117,16 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	return nil
 }
 
+// hasCode reports whether err is the server's, and has one of the given SQLSTATE codes.
+func hasCode(err error, codes ...string) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.Contains(codes, e.Code)
+}
+
 // notFound converts an error about missing tables to [store.ErrNotFound].
 func notFound(err error) error {
 	const undefinedTable, undefinedSchema = "42P01", "3F000"
-	e, _ := errors.AsType[*pgconn.PgError](err)
-	isMissing := e != nil && (e.Code == undefinedTable || e.Code == undefinedSchema)
-	if isMissing || errors.Is(err, pgx.ErrNoRows) {
+	if hasCode(err, undefinedTable, undefinedSchema) || errors.Is(err, pgx.ErrNoRows) {
 		return fmt.Errorf("%w: run pgstore.Migrate: %w", store.ErrNotFound, err)
 	}
 	return err
@@ -129,7 +134,7 @@ func notFound(err error) error {
 
 // denied adds a hint to a permission error.
 func denied(err error) error {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
+	if hasCode(err, "42501") {
 		return fmt.Errorf("%w: grant the rights with MigrateOptions.Role, or intentctl migrate --role", err)
 	}
 	return err

@@ -717,12 +717,12 @@ WHERE state <> 'active' AND %[1]s GROUP BY ` + groupColumns
 // Due implements [store.Store]. It takes the write lock only if a job is due.
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) (_ []store.Entry, err error) {
 	defer wrap(&err, "lease due jobs")
+	skipped := jsonList(skip)
 	var anyDue bool
-	if err := s.read(ctx, into(&anyDue), anyDueSQL, time.Now().UnixMilli(), jsonList(skip), max(limit, 0)); err != nil || !anyDue {
+	if err := s.read(ctx, into(&anyDue), anyDueSQL, time.Now().UnixMilli(), skipped, max(limit, 0)); err != nil || !anyDue {
 		return nil, err
 	}
 	var due []store.Entry
-	skipped := jsonList(skip)
 	err = s.write(ctx, func(ctx context.Context, t *transaction) error {
 		due = nil
 		return eachRow(ctx, t, func(r row) error {

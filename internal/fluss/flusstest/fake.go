@@ -294,9 +294,8 @@ type Action struct {
 	Code        wire.Code                    // refuse the request as a whole
 	BucketCode  wire.Code                    // refuse it for its bucket
 
-	// Delay and Until hold the response back, but not those to later requests.
+	// Delay holds the response back, but not those to later requests.
 	Delay time.Duration
-	Until <-chan struct{}
 
 	DropResponse bool
 	Half         bool // write half of the response, and close the connection
@@ -379,12 +378,6 @@ func (c *fakeConn) respond(id int32, response proto.Message, act Action) {
 	if act.Delay > 0 {
 		select {
 		case <-time.After(act.Delay):
-		case <-c.fake.done:
-		}
-	}
-	if act.Until != nil {
-		select {
-		case <-act.Until:
 		case <-c.fake.done:
 		}
 	}

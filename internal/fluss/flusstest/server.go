@@ -58,17 +58,7 @@ func (s *Server) Kill() {
 	}
 }
 
-// Stop sends SIGTERM and waits for the server to exit. It kills the server after a
-// timeout.
-func (s *Server) Stop(ctx context.Context) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.proc != nil {
-		s.proc.Stop(ctx)
-	}
-}
-
-// Restart starts a server that was killed or stopped, with the data it left, and
+// Restart starts a server that was killed, with the data it left, and
 // returns when the cluster uses it again. A server that still runs is stopped first.
 // After a Kill this takes as long as the old ZooKeeper session lasts.
 func (s *Server) Restart(ctx context.Context) error {

@@ -12,8 +12,8 @@ import (
 )
 
 // The body of a log batch is one Arrow IPC RecordBatch message, without a schema. This file
-// handles it without arrow-go, which would add a large dependency to every program for four
-// column types, and trusts its input. The module internal/test/arrowgo compares the two.
+// handles it without arrow-go. That library trusts its input, and would add a large dependency
+// to every program for four column types. The module internal/test/arrowgo compares the two.
 //
 // appendArrow writes the same bytes as Java:
 //
