@@ -270,6 +270,31 @@ func TestPendingAndReport(t *testing.T) {
 	require.ErrorIs(t, err, receipt.ErrRejected)
 }
 
+// Enqueue records no contract, so the log can't tell the key, or whether objects must be judged.
+func TestRecoverEnqueued(t *testing.T) {
+	contract := receipt.Contract{
+		KeyTTL: time.Hour, ParseObject: receipt.ByField("state", map[string]error{"failed": receipt.ErrRejected}), HTTP: receipt.HTTP{Key: receipt.UUIDKey(nil)},
+	}
+	log := memstore.New()
+	w, err := intentlog.Open(t.Context(), log, nil)
+	require.NoError(t, err)
+	require.NoError(t, w.Enqueue(t.Context(), "order", "charge", order))
+	require.NoError(t, w.Close())
+
+	d := decisionOf(t, log, nil, nil)
+	require.Equal(t, recovery.HoldUnknown, d.Kind)
+	require.Equal(t, receipt.ReasonUnknownTarget, d.Reason)
+	claim, err := d.Apply(t.Context())
+	require.NoError(t, err)
+	require.Nil(t, claim)
+
+	claim, err = decisionOf(t, log, nil, &recovery.Options{Targets: map[string]recovery.Target{order.Target: {Contract: contract}}}).Apply(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, contract.Key("order/charge"), claim.Key)
+	d = decisionOf(t, log, finds(nil, 0), &recovery.Options{Alone: true})
+	require.Equal(t, receipt.ReasonUnknownTarget, d.Reason, "a failed object would pass for a receipt")
+}
+
 // The first request is lost, and may have arrived. The rejection of a retry ends the action only if
 // the service is known to have replayed it.
 func TestFinishRejectedRetry(t *testing.T) {

@@ -43,7 +43,8 @@ type Options struct {
 	//
 	// The log has only a contract's promises. So without Targets, the lookup must set the receipt's
 	// Reference itself, and each action of a contract with a ParseObject gets a HoldUnknown with
-	// the reason unknown_target.
+	// the reason unknown_target. So does an enqueued action that nobody has begun, since the log
+	// has no contract for it yet.
 	Targets map[string]Target
 
 	// Audit also looks up confirmed actions, and returns a HoldUnknown for each one about which

@@ -119,10 +119,13 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 	}
 	timeout = cmp.Or(max(timeout, 0), maxLookup)
 	a := s.state.Action(s.action)
-	_ = s.findService(ctx, a)                                 // the request was checked with the history
-	if s.req.Terms.Judged && s.svc != nil && s.svc.TrustLog { // a failed object would pass for a receipt
+	_ = s.findService(ctx, a) // the request was checked with the history
+	// With a ParseObject, a failed object would pass for a receipt. Of an enqueued action's contract
+	// the log knows nothing, not even the key.
+	needsContract := s.req.Terms.Judged || a.NeedsTerms
+	if needsContract && s.svc != nil && s.svc.TrustLog {
 		p.s, p.Decision, p.Reason = nil, decide.Hold, receipt.ReasonUnknownTarget
-		p.Message = "the target's contract has a ParseObject: pass it in Options.Targets"
+		p.Message = "the action is enqueued, or its contract has a ParseObject: pass the contract in Options.Targets"
 		return true
 	}
 	if a.Status == history.Confirmed {
