@@ -1003,6 +1003,11 @@ func TestDoRetryAfter(t *testing.T) {
 	})
 }
 
+// apiError panics in Error if it is a nil pointer.
+type apiError struct{ text string }
+
+func (e *apiError) Error() string { return e.text }
+
 func TestDoCallbackPanics(t *testing.T) {
 	boom := func() { panic("with a secret in it") }
 	for _, c := range []struct {
@@ -1016,6 +1021,15 @@ func TestDoCallbackPanics(t *testing.T) {
 		}, sent: 1},
 		{name: "Lookup", target: func(svc *fakeService) intentlog.Target {
 			return svc.next(loseResponse).target(receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) { boom(); return nil, nil }})
+		}, sent: 1},
+		{name: "error of Send", target: func(svc *fakeService) intentlog.Target {
+			return intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+				svc.sends++
+				return nil, (*apiError)(nil)
+			}}
+		}, sent: 1},
+		{name: "error of Lookup", target: func(svc *fakeService) intentlog.Target {
+			return svc.next(loseResponse).target(receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, (*apiError)(nil) }})
 		}, sent: 1},
 		{name: "Check", target: func(svc *fakeService) intentlog.Target {
 			return svc.target(receipt.Contract{HTTP: receipt.HTTP{Check: func(receipt.Request) error { boom(); return nil }}})
@@ -1076,8 +1090,9 @@ func TestDoHTTPCallbackPanics(t *testing.T) {
 	defer srv.Close()
 	boom := func() { panic("with a secret in it") }
 	for name, target := range map[string]intentlog.Target{
-		"Auth":      {Base: srv.URL, Auth: func(*http.Request) error { boom(); return nil }},
-		"Transport": {Base: srv.URL, Transport: hookTransport(boom)},
+		"Auth":          {Base: srv.URL, Auth: func(*http.Request) error { boom(); return nil }},
+		"Transport":     {Base: srv.URL, Transport: hookTransport(boom)},
+		"error of Auth": {Base: srv.URL, Auth: func(*http.Request) error { return (*apiError)(nil) }},
 		"ParseResponse": {Base: srv.URL, Contract: receipt.Contract{HTTP: receipt.HTTP{
 			ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) { boom(); return nil, nil },
 		}}},

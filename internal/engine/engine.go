@@ -183,7 +183,10 @@ func Protect(who string, fn func() error) (err error) {
 			err = &panicError{fmt.Sprintf("%s panicked (%T)", who, p)}
 		}
 	}()
-	return fn()
+	if err = fn(); err != nil {
+		_ = err.Error() // that is the user's code too, and often panics for a nil pointer
+	}
+	return err
 }
 
 type panicError struct{ text string }

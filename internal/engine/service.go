@@ -218,7 +218,12 @@ func within(ctx context.Context, timeout time.Duration, who string, fn func(cont
 
 // protectResult is like [Protect]. A panic proves nothing.
 func protectResult(who string, fn func() *decide.Result) (result *decide.Result) {
-	if err := Protect(who, func() error { result = fn(); return nil }); err != nil {
+	err := Protect(who, func() error {
+		result = fn()
+		_ = result.Message() // it calls the Error method of the user's error
+		return nil
+	})
+	if err != nil {
 		return &decide.Result{Reason: receipt.ReasonUnexpectedResponse, Err: decide.Mark(err, receipt.ReasonUnexpectedResponse)}
 	}
 	return result

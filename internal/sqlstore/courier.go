@@ -85,7 +85,7 @@ func (c *Courier) deliverOne(ctx context.Context) (more bool) {
 			level = slog.LevelError
 		}
 		c.Logger.Log(ctx, level, "OnOutcome failed", "job", d.Job, "action", d.Action, "failures", d.Failures+1, "error", err)
-		err = c.Postpone(ctx, d, backoff.Exponential(firstRetry, lastRetry, d.Failures), clip(err.Error()))
+		err = c.Postpone(ctx, d, backoff.Exponential(firstRetry, lastRetry, d.Failures), clip(fmt.Sprint(err))) // Sprint survives a panic in Error
 	}
 	if err != nil {
 		c.Logger.WarnContext(ctx, "owed outcomes unavailable", "error", err)
