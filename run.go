@@ -62,7 +62,7 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 	done := make(chan error, 1)
 	go func() {
 		defer leave()
-		done <- w.runner.Recover(ctx, jobs, func(r runner.Result) {
+		done <- w.runner.RunOnce(ctx, jobs, func(r runner.Result) {
 			mu.Lock()
 			defer mu.Unlock()
 			actions = append(actions, actionOf(r.Outcome, r.Err))

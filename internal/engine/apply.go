@@ -14,52 +14,22 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file contains the two ways in which the low-level API gets a [Claim]: by recording a new action,
-// and by applying a [Plan].
+// This file contains the two ways in which the low-level API gets a [Claim]: by applying a [Plan], and
+// by recording a new action.
 
-// Record records a new action, and returns the claim for its first request. If another call has
-// already recorded the action, Record returns its outcome instead. An error is the one that Do would
-// return: the outcome of an action that has expired, for example, or that of an earlier action
-// which is still open.
-func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
-	job, name := ids.Split(in.Action)
-	if err := checkNames(job, name); err != nil {
-		return nil, nil, decide.Mark(fmt.Errorf("%w: name the action with Intent.WithAction", err), outcome.ErrNoEffect)
-	}
-	want := &Request{Request: history.Request{Intent: in}}
-	request, invalid := e.requestEvent(ctx, svc, want)
-
-	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
-	j := e.newJournal(job)
-	j.state = &history.Job{ID: job}
-	err = j.update(ctx, certaintyFor(want, invalid), func() error {
-		switch a, open := j.state.Action(in.Action), j.state.Open(); {
-		case j.madeClaim(): // An unacknowledged append was stored after all.
-			return nil
-		case a != nil:
-			before = new(Recorded(j.state, a))
-			return svc.checkSame(a, want)
-		case invalid != nil:
-			return decide.Mark(invalid, outcome.ErrNoEffect)
-		case j.state.Finished:
-			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for new actions", ErrJobDone))
-		case !j.free():
-			return j.blocked(in.Action).Err()
-		case j.state.Blocker() != nil:
-			return Recorded(j.state, j.state.Blocker()).blocking(in.Action).Err()
-		case open != nil:
-			return Recorded(j.state, open).blocking(in.Action).Err()
-		}
-		return actionError(in.Action, j.append(ctx, j.workerClaim(), request))
-	})
-	if err != nil || before != nil {
-		return nil, before, err
+// Apply records the decision, provided that the job hasn't changed since the plan was made. It
+// decides again first, because time has passed. If a request is to be sent, Apply returns the claim
+// for it. Otherwise it returns the action's outcome as an error.
+func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
+	if p.s == nil {
+		return nil, p.Err()
 	}
 
-	s := j.resolverOf(j.state.Action(in.Action))
-	s.svc = svc
-	claim, err := s.applyPlan(ctx, decide.Send, store.Head{})
-	return claim, nil, err
+	wasApplied := p.applied.Swap(true)
+	if wasApplied {
+		return nil, actionError(p.s.action, fmt.Errorf("%w: the decision was already applied; call Recover again", store.ErrConflict))
+	}
+	return p.s.applyPlan(ctx, p.Decision, p.s.seen)
 }
 
 // errOutdated reports that a plan no longer fits its job. Callers see it as [store.ErrConflict], but
@@ -108,7 +78,7 @@ func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 		// Without its secrets, the program would send a different request than the SDK did.
 		return fmt.Errorf("the recorded request lacks %s: leave it to a Worker whose Target.Auth adds that", strings.Join(s.req.Missing, ", "))
 	}
-	return s.claim(ctx, a, next)
+	return s.appendClaim(ctx, a, next)
 }
 
 // recordPlanned records the step that is due now. If that is the planned request, it returns the
@@ -134,4 +104,49 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 // changedSince reports whether another call has appended to the job since it ended at head.
 func (s *resolver) changedSince(head store.Head) bool {
 	return s.state.Head != head && !s.madeClaim()
+}
+
+// Record records a new action, and returns the claim for its first request. If another call has
+// already recorded the action, Record returns its outcome instead. An error is the one that Do would
+// return: the outcome of an action that has expired, for example, or that of an earlier action
+// which is still open.
+func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
+	job, name := ids.Split(in.Action)
+	if err := checkNames(job, name); err != nil {
+		return nil, nil, decide.Mark(fmt.Errorf("%w: name the action with Intent.WithAction", err), outcome.ErrNoEffect)
+	}
+	want := &Request{Request: history.Request{Intent: in}}
+	request, invalid := e.requestEvent(ctx, svc, want)
+
+	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
+	j := e.newJournal(job)
+	j.state = &history.Job{ID: job}
+	err = j.update(ctx, certaintyFor(want, invalid), func() error {
+		switch a, open := j.state.Action(in.Action), j.state.Open(); {
+		case j.madeClaim(): // An unacknowledged append was stored after all.
+			return nil
+		case a != nil:
+			before = new(Recorded(j.state, a))
+			return svc.checkSame(a, want)
+		case invalid != nil:
+			return decide.Mark(invalid, outcome.ErrNoEffect)
+		case j.state.Finished:
+			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for new actions", ErrJobDone))
+		case !j.free():
+			return j.blocked(in.Action).Err()
+		case j.state.Blocker() != nil:
+			return Recorded(j.state, j.state.Blocker()).blocking(in.Action).Err()
+		case open != nil:
+			return Recorded(j.state, open).blocking(in.Action).Err()
+		}
+		return actionError(in.Action, j.append(ctx, j.workerClaim(), request))
+	})
+	if err != nil || before != nil {
+		return nil, before, err
+	}
+
+	s := j.resolverOf(j.state.Action(in.Action))
+	s.svc = svc
+	claim, err := s.applyPlan(ctx, decide.Send, store.Head{})
+	return claim, nil, err
 }

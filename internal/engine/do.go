@@ -51,10 +51,10 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 	defer unlock()
 	defer j.close()
 
-	j.assume(&e.ended)
+	j.assume(&e.doCache)
 	out, err := j.do(ctx, want)
 	if j.state != nil && j.state.Open() == nil && j.state.Urgent() == nil { // Any other job is likely to change soon.
-		e.ended.put(j.state, j.clock)
+		e.doCache.put(j.state, j.clock)
 	}
 	return out, err
 }
@@ -251,7 +251,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		return err
 	}
 
-	j.assume(&e.enqueued)
+	j.assume(&e.enqueueCache)
 	if j.state.Action(in.Action) != nil {
 		j.forget() // The cached job may have been deleted.
 	}
@@ -279,7 +279,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		return err
 	})
 	if err == nil {
-		e.enqueued.put(j.state, j.clock)
+		e.enqueueCache.put(j.state, j.clock)
 	}
 	return err
 }

@@ -17,9 +17,10 @@
 //   - send.go sends one request: permit, credentials, claim, send.
 //   - wait.go decides how long to wait between attempts, and when to leave the rest to a later call.
 //   - record.go turns a decision into events.
-//   - journal.go reads and appends the events of one job.
+//   - journal.go reads the events of one job, and append.go appends to them.
 //
-// For the low-level API, recover.go, apply.go and claim.go take the same steps one at a time.
+// A worker's recovery enters the resolver from recover.go. For the low-level API, plan.go, apply.go
+// and claim.go take the same steps one at a time.
 // operator.go and report.go record what operators and webhooks say, and program.go runs the steps of
 // a Worker.Job. docs/design.md walks through a call and a recovery.
 package engine
@@ -103,10 +104,10 @@ type Engine struct {
 	Options
 	store store.Store
 
-	locks      jobLocks
-	ended      cache         // jobs without an open action, for Do
-	enqueued   cache         // jobs with open actions, for Enqueue
-	unreleased chan *journal // calls whose claims [Engine.Release] must release
+	locks        jobLocks
+	doCache      cache         // jobs without an open action, for Do
+	enqueueCache cache         // jobs with open actions, for Enqueue
+	unreleased   chan *journal // calls whose claims [Engine.Release] must release
 
 	appendErr atomic.Pointer[error] // why appends fail; nil if the last one succeeded
 }

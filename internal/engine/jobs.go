@@ -21,8 +21,8 @@ func (e *Engine) Delete(ctx context.Context, jobs ...string) (err error) {
 			continue
 		}
 
-		e.ended.take(job)
-		e.enqueued.take(job)
+		e.doCache.take(job)
+		e.enqueueCache.take(job)
 		err = errors.Join(err, e.store.Delete(ctx, job))
 	}
 	if errors.Is(err, store.ErrJobOpen) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -39,23 +38,6 @@ type journal struct {
 	appendedAt time.Time // when the store acknowledged the call's last append
 	failures   failedAppends
 }
-
-// failedAppends counts the appends that have failed since the last one that succeeded.
-type failedAppends struct {
-	count       int
-	first, last time.Time
-}
-
-func (f *failedAppends) add() {
-	f.last = time.Now()
-	if f.count == 0 {
-		f.first = f.last
-	}
-	f.count++
-}
-
-// startOver resets the count, so that the next failure starts a new timeout.
-func (f *failedAppends) startOver() { f.count = 0 }
 
 // certainty is how well a journal knows its job.
 type certainty uint8
@@ -191,216 +173,6 @@ func (j *journal) busyError() error {
 	return fmt.Errorf("%w: worker %s is processing %q; try again later", ErrJobBusy, j.state.Claim.Worker, j.job)
 }
 
-// event is an event to append, without its position.
-type event struct {
-	typ            string
-	action, digest string
-	detail         string
-}
-
-// eventAbout returns an event about an action. detail is encoded as JSON, unless it is a string.
-func eventAbout(a *history.Action, typ string, detail any) event {
-	return event{typ: typ, action: a.ID, digest: a.Digest, detail: encode(detail)}
-}
-
-func encode(detail any) string {
-	text, ok := detail.(string)
-	if !ok {
-		text, _ = history.Encode(detail) // strings and numbers always encode
-	}
-	return text
-}
-
-// workerClaim returns the claim under which the call may send requests.
-func (j *journal) workerClaim() history.Claim {
-	claim := history.Claim{Worker: j.Worker, Incarnation: j.Incarnation, Program: j.program}
-	if j.Lease != history.DefaultLease {
-		claim.LeaseMS = max(j.Lease.Milliseconds(), 1)
-	}
-	return claim
-}
-
-// append stores events for this call. It prepends claim if the call doesn't hold the job's claim, or
-// if there are no events.
-//
-// After ErrConflict, the caller must read the job and decide again. append also returns ErrConflict
-// if the store failed and the events aren't in the log, although they may still be stored later.
-// After a nil error, the state may already include later events from other calls.
-func (j *journal) append(ctx context.Context, claim history.Claim, events ...event) error {
-	if !j.hasClaim() || len(events) == 0 {
-		claim.Unsent = j.hasUnusedGrant(j.state.Open())
-		events = slices.Insert(events, 0, event{typ: store.Started, detail: encode(claim)})
-	}
-	return j.appendAsIs(ctx, events)
-}
-
-// appendAsIs is like append, but adds no claim.
-func (j *journal) appendAsIs(ctx context.Context, events []event) error {
-	after := j.state.Head
-	if after.Events == 0 && j.certainty == assumed && elapsed(j.begun) > store.MaxAppendDelay {
-		j.forget() // The job may have come and gone. See [journal.lostEvents].
-		return store.ErrConflict
-	}
-
-	batch, err := j.apply(events)
-	if err != nil {
-		return err
-	}
-
-	ctx, end := j.Trace(ctx, Span{Kind: "append", Events: len(batch)})
-	j.appended = true
-	err = j.write(ctx, after, batch, j.state.IndexAt(j.clock.earliest().UnixMilli()))
-	end(err)
-	if err != nil {
-		return j.recoverAppend(ctx, batch[0].EventID, err)
-	}
-
-	j.seen = j.state.Head
-	j.appendedAt = time.Now()
-	if j.Appended != nil {
-		j.Appended(j.job, j.state.Last, j.clock.reading)
-	}
-	return nil
-}
-
-// verify asks the store whether the job is unchanged, by making an empty append. It returns the same
-// errors as append.
-func (j *journal) verify(ctx context.Context) error {
-	if err := j.write(ctx, j.state.Head, nil, store.Index{}); err != nil {
-		return j.recoverAppend(ctx, "", err)
-	}
-	return nil
-}
-
-// apply assigns the events their IDs and positions, and applies them to the in-memory state.
-func (j *journal) apply(events []event) ([]store.Event, error) {
-	batch := make([]store.Event, len(events))
-	for i, ev := range events {
-		attempt := j.state.Attempt
-		step := j.state.Events + 1
-		if ev.typ == store.Started {
-			attempt++
-		}
-
-		batch[i] = store.Event{
-			JobID: j.job, EventID: ids.Event(j.job, attempt, j.id, step), Attempt: attempt, Step: step, Type: ev.typ,
-			ActionID: ev.action, PayloadDigest: ev.digest, EmittedAtMS: time.Now().UnixMilli(), Detail: ev.detail,
-		}
-		if err := j.state.Apply(&store.Record{CommitMS: history.Unstamped, Event: batch[i]}); err != nil {
-			j.forget()
-			return nil, err // Storing the event would make the history unreadable.
-		}
-	}
-	return batch, nil
-}
-
-// nextID returns the ID that the first event of the next append will get, not counting a claim.
-func (j *journal) nextID() string {
-	attempt := j.state.Attempt
-	step := j.state.Events + 1
-	if !j.hasClaim() {
-		attempt++
-		step++
-	}
-	return ids.Event(j.job, attempt, j.id, step)
-}
-
-// write calls Store.Append, and updates the clock and the certainty if it succeeds.
-func (j *journal) write(ctx context.Context, after store.Head, batch []store.Event, index store.Index) error {
-	asked := time.Now()
-	var now time.Time
-	err := j.callStore(ctx, func(ctx context.Context) (err error) {
-		now, err = j.store.Append(ctx, j.job, after, batch, index)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-
-	j.state.Stamp(now.UnixMilli())
-	j.clock.set(now, asked)
-	j.certainty = complete
-	j.failures.startOver()
-	if len(batch) > 0 {
-		j.noteAppend(ctx, nil)
-	}
-	return nil
-}
-
-// recoverAppend finds out what became of an append that returned an error. first is the ID of its
-// first event.
-//
-// Unless the error is ErrConflict, the events may have been stored and only the acknowledgment lost,
-// so recoverAppend reads the job to see. It returns nil if they are there. If they aren't, it returns
-// ErrConflict, which makes the caller decide again. Any other error means that the log is
-// unavailable.
-func (j *journal) recoverAppend(ctx context.Context, first string, failure error) error {
-	j.forget()
-	if errors.Is(failure, store.ErrConflict) {
-		j.appended = true
-		return failure
-	}
-
-	failure = fmt.Errorf("append not acknowledged: %w", failure)
-	j.failures.add()
-	if isTransient(failure) && ctx.Err() == nil {
-		j.noteAppend(ctx, failure)
-	}
-
-	h, asked, err := j.loadAfter(ctx, failure)
-	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first })
-	if isStored {
-		j.failures.startOver()
-		j.noteAppend(ctx, nil)
-		j.appendedAt = time.Time{} // It is unknown how long ago that was.
-		return j.adopt(&h, complete, asked)
-	}
-
-	// The events may still be stored later, for up to store.MaxAppendDelay. If the call appended
-	// other events under the same IDs, it couldn't tell which of the two it finds in the log.
-	j.formerIDs = append(j.formerIDs, j.id)
-	j.id = uuid.NewString()
-	if err != nil {
-		return err
-	}
-
-	_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, j.failures.count))
-	return store.ErrConflict
-}
-
-// loadAfter reads the job after an append has failed. The log is probably unavailable, so it keeps
-// trying for a while. If it gives up, it returns the failure of the append.
-func (j *journal) loadAfter(ctx context.Context, failure error) (h store.History, asked time.Time, err error) {
-	for tries := 0; isTransient(failure) && !j.hasFailedTooLong(); tries++ {
-		h, asked, err = j.fetch(ctx, complete)
-		if !isTransient(err) {
-			return h, asked, err
-		}
-		if backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, tries)) != nil {
-			break
-		}
-	}
-	return h, asked, failure
-}
-
-// hasFailedTooLong reports whether appends have been failing for so long that the call should give
-// up.
-func (j *journal) hasFailedTooLong() bool {
-	patience := maxStoreCall
-	if j.Lifetime.Open.Err() != nil {
-		patience = 2 * time.Second
-	}
-	return time.Since(j.failures.first) > patience
-}
-
-// isTransient reports whether err is a store error that may go away on a retry.
-func isTransient(err error) bool {
-	return err != nil && !slices.ContainsFunc([]error{
-		store.ErrClosed, store.ErrReadOnly, store.ErrTooLarge, store.ErrCorrupt, store.ErrLogRegressed, store.ErrWrongLog, store.ErrVersion,
-		ErrClosed, ErrJobDeleted, history.ErrMalformed, history.ErrUnsupported,
-	}, func(final error) bool { return errors.Is(err, final) })
-}
-
 // update reads the job and calls change, and repeats both for as long as change returns ErrConflict.
 func (j *journal) update(ctx context.Context, need certainty, change func() error) error {
 	for {
@@ -415,15 +187,6 @@ func (j *journal) update(ctx context.Context, need certainty, change func() erro
 			return j.withAppendError(ctx.Err())
 		}
 	}
-}
-
-// withAppendError adds the last append error to a context's error, if failing appends are what
-// delayed the call.
-func (j *journal) withAppendError(err error) error {
-	if cause := j.AppendError(); err != nil && cause != nil && j.failures.count > 0 {
-		return fmt.Errorf("%w: %w", err, cause)
-	}
-	return err
 }
 
 // release replaces the call's claim with one that names no worker, so that others can take the job.
@@ -453,35 +216,4 @@ func (j *journal) queueRelease() {
 	case j.unreleased <- j:
 	default:
 	}
-}
-
-// clock estimates the store's time from its last reading.
-type clock struct {
-	reading time.Time // the store's time in its last response
-	got     time.Time // when that response arrived
-	// The store's time was at most bound when the local time was boundAt. A store may report too
-	// early a time for a job's first append, so the clock keeps the latest bound of all responses.
-	bound, boundAt time.Time
-	setBack        bool // the store's clock was set back
-}
-
-func (k *clock) set(now, asked time.Time) {
-	k.reading = now
-	k.got = time.Now()
-	if k.bound.IsZero() || now.Add(elapsed(asked)).After(k.latest()) {
-		k.bound = now
-		k.boundAt = asked
-	}
-}
-
-// latest returns an upper bound on the store's time. Use it to check that a deadline hasn't passed.
-func (k *clock) latest() time.Time { return k.bound.Add(elapsed(k.boundAt)) }
-
-// earliest returns a lower bound on the store's time. Use it to check that a wait is over.
-func (k *clock) earliest() time.Time { return k.reading.Add(time.Since(k.got)) }
-
-// elapsed returns the time since t by the monotonic clock or the wall clock, whichever is longer.
-// The monotonic clock may stop while the machine is suspended.
-func elapsed(t time.Time) time.Duration {
-	return max(time.Since(t), time.Now().Round(0).Sub(t.Round(0)), 0)
 }

@@ -146,7 +146,7 @@ func (s *resolver) contactService(ctx context.Context, a *history.Action, verb d
 // lookUpWhenAllowed calls the lookup as soon as the target's rate limit allows.
 func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) error {
 	if wait := s.svc.Limiter.ReserveLookup(); wait > 0 {
-		err := s.withoutHoldingClaim(ctx, a, func() { _ = s.sleep(ctx, wait, nil) })
+		err := s.releasingGrantIfSlow(ctx, a, func() { _ = s.sleep(ctx, wait, nil) })
 		if err != nil || s.interruption(ctx) != nil {
 			return err
 		}

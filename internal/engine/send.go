@@ -27,7 +27,7 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	var notSent *decide.Result
 	admission := s.admission(a)
 	outgoing := s.outgoing(a)
-	err := s.withoutHoldingClaim(ctx, a, func() {
+	err := s.releasingGrantIfSlow(ctx, a, func() {
 		permit, notSent = s.acquirePermit(ctx, admission)
 		if notSent == nil {
 			prepared, notSent, feedback = s.addCredentials(ctx, outgoing)
@@ -132,7 +132,7 @@ func (s *resolver) secureClaim(ctx context.Context) error {
 		if next.Verb != decide.Send {
 			return nil
 		}
-		return s.claim(ctx, a, next)
+		return s.appendClaim(ctx, a, next)
 	case isJustRecorded:
 		return nil
 	default:
@@ -145,8 +145,8 @@ func (s *resolver) mayBegin(a *history.Action) bool {
 	return s.hasClaim() && s.hasUnusedGrant(a) && !a.NeedsTerms
 }
 
-// claim appends the events that give this call a grant for one request.
-func (s *resolver) claim(ctx context.Context, a *history.Action, next decide.Step) error {
+// appendClaim appends the events that give this call a grant for one request.
+func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
 	claim := s.workerClaim()
 	claim.Absent = next.ProvenAbsent
 	if a.NeedsTerms {

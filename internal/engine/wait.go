@@ -204,10 +204,10 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	return s.record(ctx, a, later)
 }
 
-// withoutHoldingClaim calls wait, which may block for an unknown time and must not use the journal.
+// releasingGrantIfSlow calls wait, which may block for an unknown time and must not use the journal.
 // If the call has an unused grant and the wait turns out to be long, the grant is given back in the
 // meantime: see [maxClaimedWait].
-func (s *resolver) withoutHoldingClaim(ctx context.Context, a *history.Action, wait func()) (err error) {
+func (s *resolver) releasingGrantIfSlow(ctx context.Context, a *history.Action, wait func()) (err error) {
 	if !s.hasUnusedGrant(a) {
 		wait()
 		return nil

@@ -32,7 +32,7 @@ type Outgoing struct {
 // Prepared is a request with its credentials, ready for one call of [Service.Send].
 type Prepared struct {
 	req     *http.Request
-	body    *bytes.Reader // the reader behind req.Body; see [wire.Sending.Watch]
+	body    *bytes.Reader // the reader behind req.Body; see [wire.Sending.Identify]
 	client  *Client
 	beginBy time.Time
 }
@@ -146,7 +146,7 @@ func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (_ *
 	if err != nil {
 		return decide.NotSent(receipt.ReasonUnreachable, err), nil
 	}
-	sending.Watch(s.KeyHeader(), p.body)
+	sending.Identify(s.KeyHeader(), p.body)
 	sending.BeginBy(p.beginBy)
 	timer := newIdleTimer(s.timeout(p.client != nil), s.MaxDuration, sending.End)
 	defer timer.stop()

@@ -132,10 +132,10 @@ type Result struct {
 	Err error // why the outcome could not be determined or recorded
 }
 
-// Recover resolves the open actions of the given jobs, waiting for services and other workers if
+// RunOnce resolves the open actions of the given jobs, waiting for services and other workers if
 // necessary. If jobs is empty, it makes one pass over all jobs that nobody is processing, and
 // doesn't wait. found may be called concurrently.
-func (r *Runner) Recover(ctx context.Context, jobs []string, found func(Result)) error {
+func (r *Runner) RunOnce(ctx context.Context, jobs []string, found func(Result)) error {
 	return r.each(ctx, jobs, func(job string) {
 		r.recoverJob(ctx, job, len(jobs) > 0, func(result Result, _ string) bool {
 			found(result)
@@ -176,7 +176,7 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 // If waits is false, recoverJob skips a job that is in use. isBusy then reports whether it is in use
 // by another call in this process.
 func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found func(_ Result, nextTarget string) bool) (isBusy bool) {
-	ctx, recovery, err := r.Engine.Recover(ctx, job, waits)
+	ctx, recovery, err := r.Engine.BeginRecovery(ctx, job, waits)
 	if err != nil {
 		isBusy = errors.Is(err, engine.ErrJobBusy)
 		if !isBusy {
@@ -206,7 +206,7 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		var nextTarget string
 		var hasNext bool
 		if err == nil && !out.Status.Open() {
-			nextTarget, hasNext = recovery.Next()
+			nextTarget, hasNext = recovery.NextTarget()
 		}
 
 		wantsNext := found(Result{out, err}, nextTarget)

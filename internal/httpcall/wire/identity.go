@@ -28,10 +28,10 @@ type identity struct {
 	complete       chan struct{} // closed when all of it is written
 }
 
-// Watch sets how to recognize the request: by the name of its idempotency header, which may be
+// Identify sets how to recognize the request: by the name of its idempotency header, which may be
 // empty, and by the reader behind its body. The reader is observed and not wrapped, because for an
 // unfamiliar type of body net/http sends the headers in a separate packet.
-func (s *Sending) Watch(keyHeader string, body interface{ Len() int }) {
+func (s *Sending) Identify(keyHeader string, body interface{ Len() int }) {
 	for name := range s.req.Header {
 		if strings.EqualFold(name, keyHeader) { // hideKeys may have changed its case.
 			s.identity.keyHeader = name

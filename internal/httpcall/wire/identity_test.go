@@ -83,7 +83,7 @@ func TestSendingInnerRequests(t *testing.T) {
 				s, err := wire.Begin(req)
 				require.NoError(t, err)
 				defer s.End()
-				s.Watch("Idempotency-Key", body)
+				s.Identify("Idempotency-Key", body)
 				resp, err := login{srv.Client().Transport, srv.URL + "/login", times}.RoundTrip(s.Request())
 				if err == nil {
 					return resp.Body.Close()
@@ -113,7 +113,7 @@ func beginKeyed(t *testing.T, srv *httptest.Server) *wire.Sending {
 	req.Header.Set("Idempotency-Key", "order-1/charge")
 	s, err := wire.Begin(req)
 	require.NoError(t, err)
-	s.Watch("Idempotency-Key", strings.NewReader(""))
+	s.Identify("Idempotency-Key", strings.NewReader(""))
 	return s
 }
 

@@ -277,7 +277,7 @@ func (s setup) perform(log *tape, svc *engine.Service) (engine.Outcome, error) {
 	case viaDo:
 		return e.Do(ctx, jobID, engine.Request{Name: actionName, Request: history.Request{Intent: s.intent()}})
 	case viaRun:
-		ctx, recovery, err := e.Recover(ctx, jobID, false)
+		ctx, recovery, err := e.BeginRecovery(ctx, jobID, false)
 		if err != nil {
 			return engine.Outcome{}, err
 		}

@@ -86,7 +86,7 @@ func (p *process) want(name string) engine.Request {
 
 // settle takes a job's first open action as far as it goes.
 func (p *process) settle(ctx context.Context, job string, waits bool) {
-	if ctx, recovery, err := p.Recover(ctx, job, waits); err == nil {
+	if ctx, recovery, err := p.BeginRecovery(ctx, job, waits); err == nil {
 		defer recovery.End()
 		out, _ := recovery.ResolveNext(ctx)
 		p.checkOutcome(out)

@@ -1,0 +1,264 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/store"
+)
+
+// This file appends a journal's events, and handles appends that fail.
+//
+// An append ends in one of three ways, and callers need to distinguish no others:
+//
+//   - nil: the events are in the log, even if the store's acknowledgment was lost.
+//   - store.ErrConflict: they weren't found in the log, so read the job and decide again. This is the
+//     engine's general signal to start over, and the loops in [journal.do], [resolver.run] and
+//     [journal.update] act on it.
+//   - Any other error: the call can't use the log, and the events may or may not be stored.
+//
+// After an error the journal has forgotten its state, so j.state is nil until the next read.
+
+// event is an event to append, without its position.
+type event struct {
+	typ            string
+	action, digest string
+	detail         string
+}
+
+// eventAbout returns an event about an action. detail is encoded as JSON, unless it is a string.
+func eventAbout(a *history.Action, typ string, detail any) event {
+	return event{typ: typ, action: a.ID, digest: a.Digest, detail: encode(detail)}
+}
+
+func encode(detail any) string {
+	text, ok := detail.(string)
+	if !ok {
+		text, _ = history.Encode(detail) // strings and numbers always encode
+	}
+	return text
+}
+
+// workerClaim returns the claim under which the call may send requests.
+func (j *journal) workerClaim() history.Claim {
+	claim := history.Claim{Worker: j.Worker, Incarnation: j.Incarnation, Program: j.program}
+	if j.Lease != history.DefaultLease {
+		claim.LeaseMS = max(j.Lease.Milliseconds(), 1)
+	}
+	return claim
+}
+
+// append stores events for this call. It prepends claim if the call doesn't hold the job's claim, or
+// if there are no events.
+//
+// After ErrConflict, the caller must read the job and decide again. append also returns ErrConflict
+// if the store failed and the events aren't in the log, although they may still be stored later.
+// After a nil error, the state may already include later events from other calls.
+func (j *journal) append(ctx context.Context, claim history.Claim, events ...event) error {
+	if !j.hasClaim() || len(events) == 0 {
+		claim.Unsent = j.hasUnusedGrant(j.state.Open())
+		events = slices.Insert(events, 0, event{typ: store.Started, detail: encode(claim)})
+	}
+	return j.appendAsIs(ctx, events)
+}
+
+// appendAsIs is like append, but adds no claim.
+func (j *journal) appendAsIs(ctx context.Context, events []event) error {
+	after := j.state.Head
+	if after.Events == 0 && j.certainty == assumed && elapsed(j.begun) > store.MaxAppendDelay {
+		j.forget() // The job may have come and gone. See [journal.lostEvents].
+		return store.ErrConflict
+	}
+
+	batch, err := j.applyLocally(events)
+	if err != nil {
+		return err
+	}
+
+	ctx, end := j.Trace(ctx, Span{Kind: "append", Events: len(batch)})
+	j.appended = true
+	err = j.write(ctx, after, batch, j.state.IndexAt(j.clock.earliest().UnixMilli()))
+	end(err)
+	if err != nil {
+		return j.checkFailedAppend(ctx, batch[0].EventID, err)
+	}
+
+	j.seen = j.state.Head
+	j.appendedAt = time.Now()
+	if j.Appended != nil {
+		j.Appended(j.job, j.state.Last, j.clock.reading)
+	}
+	return nil
+}
+
+// verify asks the store whether the job is unchanged, by making an empty append. It returns the same
+// errors as append.
+func (j *journal) verify(ctx context.Context) error {
+	if err := j.write(ctx, j.state.Head, nil, store.Index{}); err != nil {
+		return j.checkFailedAppend(ctx, "", err)
+	}
+	return nil
+}
+
+// applyLocally assigns the events their IDs and positions, and applies them to the in-memory state.
+func (j *journal) applyLocally(events []event) ([]store.Event, error) {
+	batch := make([]store.Event, len(events))
+	for i, ev := range events {
+		attempt := j.state.Attempt
+		step := j.state.Events + 1
+		if ev.typ == store.Started {
+			attempt++
+		}
+
+		batch[i] = store.Event{
+			JobID: j.job, EventID: ids.Event(j.job, attempt, j.id, step), Attempt: attempt, Step: step, Type: ev.typ,
+			ActionID: ev.action, PayloadDigest: ev.digest, EmittedAtMS: time.Now().UnixMilli(), Detail: ev.detail,
+		}
+		if err := j.state.Apply(&store.Record{CommitMS: history.Unstamped, Event: batch[i]}); err != nil {
+			j.forget()
+			return nil, err // Storing the event would make the history unreadable.
+		}
+	}
+	return batch, nil
+}
+
+// nextID returns the ID that the first event of the next append will get, not counting a claim.
+func (j *journal) nextID() string {
+	attempt := j.state.Attempt
+	step := j.state.Events + 1
+	if !j.hasClaim() {
+		attempt++
+		step++
+	}
+	return ids.Event(j.job, attempt, j.id, step)
+}
+
+// write calls Store.Append, and updates the clock and the certainty if it succeeds.
+func (j *journal) write(ctx context.Context, after store.Head, batch []store.Event, index store.Index) error {
+	asked := time.Now()
+	var now time.Time
+	err := j.callStore(ctx, func(ctx context.Context) (err error) {
+		now, err = j.store.Append(ctx, j.job, after, batch, index)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	j.state.Stamp(now.UnixMilli())
+	j.clock.set(now, asked)
+	j.certainty = complete
+	j.failures.startOver()
+	if len(batch) > 0 {
+		j.noteAppend(ctx, nil)
+	}
+	return nil
+}
+
+// checkFailedAppend finds out what became of an append that returned an error. first is the ID of its
+// first event.
+//
+// Unless the error is ErrConflict, the events may have been stored and only the acknowledgment lost,
+// so checkFailedAppend reads the job to see. It returns nil if they are there. If they aren't, it returns
+// ErrConflict, which makes the caller decide again. Any other error means that the log is
+// unavailable.
+func (j *journal) checkFailedAppend(ctx context.Context, first string, failure error) error {
+	j.forget()
+	if errors.Is(failure, store.ErrConflict) {
+		j.appended = true
+		return failure
+	}
+
+	failure = fmt.Errorf("append not acknowledged: %w", failure)
+	j.failures.add()
+	if isTransient(failure) && ctx.Err() == nil {
+		j.noteAppend(ctx, failure)
+	}
+
+	h, asked, err := j.loadAfterFailure(ctx, failure)
+	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first })
+	if isStored {
+		j.failures.startOver()
+		j.noteAppend(ctx, nil)
+		j.appendedAt = time.Time{} // It is unknown how long ago that was.
+		return j.adopt(&h, complete, asked)
+	}
+
+	// The events may still be stored later, for up to store.MaxAppendDelay. If the call appended
+	// other events under the same IDs, it couldn't tell which of the two it finds in the log.
+	j.formerIDs = append(j.formerIDs, j.id)
+	j.id = uuid.NewString()
+	if err != nil {
+		return err
+	}
+
+	_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, j.failures.count))
+	return store.ErrConflict
+}
+
+// loadAfterFailure reads the job after an append has failed. The log is probably unavailable, so it keeps
+// trying for a while. If it gives up, it returns the failure of the append.
+func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.History, asked time.Time, err error) {
+	for tries := 0; isTransient(failure) && !j.hasFailedTooLong(); tries++ {
+		h, asked, err = j.fetch(ctx, complete)
+		if !isTransient(err) {
+			return h, asked, err
+		}
+		if backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, tries)) != nil {
+			break
+		}
+	}
+	return h, asked, failure
+}
+
+// hasFailedTooLong reports whether appends have been failing for so long that the call should give
+// up.
+func (j *journal) hasFailedTooLong() bool {
+	patience := maxStoreCall
+	if j.Lifetime.Open.Err() != nil {
+		patience = 2 * time.Second
+	}
+	return time.Since(j.failures.first) > patience
+}
+
+// failedAppends counts the appends that have failed since the last one that succeeded.
+type failedAppends struct {
+	count       int
+	first, last time.Time
+}
+
+func (f *failedAppends) add() {
+	f.last = time.Now()
+	if f.count == 0 {
+		f.first = f.last
+	}
+	f.count++
+}
+
+// startOver resets the count, so that the next failure starts a new timeout.
+func (f *failedAppends) startOver() { f.count = 0 }
+
+// isTransient reports whether err is a store error that may go away on a retry.
+func isTransient(err error) bool {
+	return err != nil && !slices.ContainsFunc([]error{
+		store.ErrClosed, store.ErrReadOnly, store.ErrTooLarge, store.ErrCorrupt, store.ErrLogRegressed, store.ErrWrongLog, store.ErrVersion,
+		ErrClosed, ErrJobDeleted, history.ErrMalformed, history.ErrUnsupported,
+	}, func(final error) bool { return errors.Is(err, final) })
+}
+
+// withAppendError adds the last append error to a context's error, if failing appends are what
+// delayed the call.
+func (j *journal) withAppendError(err error) error {
+	if cause := j.AppendError(); err != nil && cause != nil && j.failures.count > 0 {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return err
+}

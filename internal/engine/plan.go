@@ -1,0 +1,109 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// This file is the first part of a recovery with the low-level API: it decides, and records nothing.
+// apply.go records the decision, and claim.go sends the request.
+
+// Plan is a decision about one action that hasn't been applied yet.
+type Plan struct {
+	Outcome // the expected outcome; its Decision says what Apply will do
+
+	s       *resolver // nil if there is nothing to apply
+	applied atomic.Bool
+}
+
+// Plans returns a job's plans, which [Plan.Decide] must then complete. There is one for each action
+// with contradictory evidence, and one for the open action unless another worker is processing the
+// job. If audit is set, there is also one for each confirmed action. asked is when the read of h
+// began.
+func (e *Engine) Plans(h *store.History, asked time.Time, audit bool) (plans []*Plan, err error) {
+	j := e.newJournal(h.Job)
+	if err := j.adopt(h, complete, asked); err != nil {
+		return nil, err
+	}
+
+	for i := range j.state.Actions {
+		a := &j.state.Actions[i]
+		isNext := a == j.state.Open() && j.state.Blocker() == nil
+		switch {
+		case a.Contradiction != nil:
+			plans = append(plans, &Plan{Outcome: Recorded(j.state, a)})
+		case isNext && j.free() && !e.Busy(j.job), audit && a.Status == history.Confirmed:
+			own := *j // Plans are decided concurrently, so each needs its own journal.
+			plans = append(plans, &Plan{Outcome: Recorded(j.state, a), s: own.newResolver(a.ID, forRun)})
+		}
+	}
+	return plans, nil
+}
+
+// Decide completes the plan, calling the lookup if necessary. It sends no request and records
+// nothing. It returns false if the plan is an audit that found nothing wrong. timeout limits the
+// lookup, and zero selects the default.
+func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool) {
+	s := p.s
+	if s == nil {
+		return true
+	}
+
+	timeout = cmp.Or(max(timeout, 0), maxLookup)
+	a := s.state.Action(s.action)
+	_ = s.findService(ctx, a) // history.Read has validated the request.
+
+	// Two cases can't be decided from the log alone. If the contract has a ParseObject, a failed
+	// object would pass for a receipt without it. And an enqueued action has no recorded terms yet,
+	// not even its idempotency key.
+	needsContract := a.NeedsJudging() || a.NeedsTerms
+	if needsContract && s.svc != nil && s.svc.TrustLog {
+		p.s = nil
+		p.Decision = decide.Hold
+		p.Reason = receipt.ReasonUnknownTarget
+		p.Message = "the action is enqueued, or its contract has a ParseObject: pass the contract in Options.Targets"
+		return true
+	}
+
+	if a.Status == history.Confirmed {
+		return p.audit(ctx, a, timeout)
+	}
+	next := decide.Next(s.facts(a))
+	if next.Verb == decide.LookUp {
+		s.lookUp(ctx, a, timeout)
+		next = decide.Next(s.facts(a))
+	}
+
+	p.Request = s.request(a)
+	p.Decision = next.Verb
+	p.Reason = next.Reason
+	p.Message = next.Message
+	switch next.Verb {
+	case decide.Send:
+		p.Message = ""
+	case decide.Confirm, decide.Pend:
+		if !next.Recorded {
+			p.Receipt = next.Evidence.Receipt
+		}
+	}
+	return true
+}
+
+// audit looks up a confirmed action, and reports whether the service disagrees with the log.
+func (p *Plan) audit(ctx context.Context, a *history.Action, timeout time.Duration) bool {
+	s := p.s
+	if s.svc != nil && s.svc.Contract.Lookup != nil {
+		s.lookUp(ctx, a, timeout)
+	}
+	p.s = nil
+	p.Decision = decide.Hold
+	p.Reason, p.Message = decide.Audit(s.facts(a))
+	return p.Reason != ""
+}
