@@ -44,7 +44,7 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 	if err := checkAction(job, name, in); err != nil {
 		return nil, err
 	}
-	run := runOf(ctx, w, job)
+	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	if err := checkUse(ctx, run); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 	var out engine.Outcome
 	done := make(chan error, 1)
 	go func() {
-		err := engine.ErrGoexit
+		err := engine.ErrGoexit // the result if user code ends the goroutine, as t.Fatal does
 		defer leave()
 		defer func() { done <- err }()
 		err = run.useName(name, func() (err error) {
@@ -99,7 +99,7 @@ func checkAction(job, name string, in intent.Intent) error {
 // perform performs an action and converts its outcome to the caller's error. run is the run of a Job
 // that the action belongs to, or nil.
 func (w *Worker) perform(ctx context.Context, run *Job, job string, want engine.Request) (out engine.Outcome, err error) {
-	w.heartbeat.Wake(ctx)
+	w.heartbeat.Wake(ctx) // Send a heartbeat first if one is overdue.
 	ctx, end := w.traceAction(ctx, Span{Kind: SpanDo, Action: ids.Action(job, want.Name), Target: want.Target})
 	if run != nil {
 		out, err = run.run.Do(ctx, want)

@@ -56,8 +56,9 @@ func (j *journal) workerClaim() history.Claim {
 	return claim
 }
 
-// append stores events for this call. It prepends claim if the call doesn't hold the job's claim, or
-// if there are no events.
+// append stores events for this call. It prepends claim if the call doesn't hold the job's claim.
+// Without events, it always appends claim. That is how a call gets a new grant for a retry, or gives
+// up the one that it has.
 //
 // After ErrConflict, the caller must read the job and decide again. append also returns ErrConflict
 // if the store failed and the events aren't in the log, although they may still be stored later.
@@ -103,7 +104,7 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 // errors as append.
 func (j *journal) verify(ctx context.Context) error {
 	if err := j.write(ctx, j.state.Head, nil, store.Index{}); err != nil {
-		return j.checkFailedAppend(ctx, "", err)
+		return j.checkFailedAppend(ctx, "", err) // There is no event to find, so this never returns nil.
 	}
 	return nil
 }
@@ -173,22 +174,24 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 func (j *journal) checkFailedAppend(ctx context.Context, first string, failure error) error {
 	j.forget()
 	if errors.Is(failure, store.ErrConflict) {
-		j.appended = true
+		j.appended = true // This makes the next read complete, even if the append was only a verify.
 		return failure
 	}
 
+	// Note the failure, for the time limit of this call and for the log messages of the worker.
 	failure = fmt.Errorf("append not acknowledged: %w", failure)
 	j.failures.add()
 	if isTransient(failure) && ctx.Err() == nil {
 		j.noteAppend(ctx, failure)
 	}
 
+	// An append is atomic, so if its first event is in the log, only the acknowledgment was lost.
 	h, asked, err := j.loadAfterFailure(ctx, failure)
 	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first })
 	if isStored {
 		j.failures.startOver()
 		j.noteAppend(ctx, nil)
-		j.appendedAt = time.Time{} // It is unknown how long ago that was.
+		j.appendedAt = time.Time{} // The time of the append is unknown, so it must not count as recent.
 		return j.adopt(&h, complete, asked)
 	}
 
@@ -205,7 +208,8 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 }
 
 // loadAfterFailure reads the job after an append has failed. The log is probably unavailable, so it keeps
-// trying for a while. If it gives up, it returns the failure of the append.
+// trying for a while. If it gives up, or if the failure is permanent, it returns the failure of the
+// append.
 func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.History, asked time.Time, err error) {
 	for tries := 0; isTransient(failure) && !j.hasFailedTooLong(); tries++ {
 		h, asked, err = j.fetch(ctx, complete)

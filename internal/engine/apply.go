@@ -38,6 +38,10 @@ var errOutdated = errors.New("the decision is out of date")
 
 // applyPlan takes a step that was planned when the job ended at head. It returns a claim if a request
 // is to be sent, and otherwise the action's outcome as an error.
+//
+// It works in two phases. claimPlanned appends the claim for a planned request, and recordPlanned then
+// either hands that claim out or records another step. Each phase starts over after a conflict, and
+// finds out with changedSince whether the plan still applies.
 func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head store.Head) (*Claim, error) {
 	var claim *Claim
 	var err error
@@ -145,6 +149,8 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		return nil, before, err
 	}
 
+	// Continue as if a plan had said Send. There is no earlier head to compare with, so the zero Head
+	// makes the plan apply only for as long as this call has the claim.
 	s := j.resolverOf(j.state.Action(in.Action))
 	s.svc = svc
 	claim, err := s.applyPlan(ctx, decide.Send, store.Head{})

@@ -94,7 +94,8 @@ func (c *Claim) addResult(result *decide.Result) {
 	}
 }
 
-// send sends the request once, with the code that a Worker uses, and returns what that has proved.
+// send sends the request once, and returns what that has proved. It follows the order of
+// [resolver.send] and uses the same HTTP code, but has no limiter to ask for a permit.
 func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request) *decide.Result {
 	svc, outgoing, err := c.serviceFor(client, req)
 	if err != nil {
@@ -148,8 +149,10 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 // checkValid returns an error if the claim no longer allows a request. A program may hold on to a
 // claim for a long time. Meanwhile the idempotency key may expire, or another program may take the
 // job over and send the request itself.
+//
+// It corresponds to secureClaim and the final check in [resolver.send], but never appends a new claim.
+// A claim that is used at once costs no round trip.
 func (c *Claim) checkValid(ctx context.Context) error {
-	const moment = 100 * time.Millisecond // A claim that is used at once costs no round trip.
 	s := c.s
 	if elapsed(c.issued) > moment {
 		err := s.update(ctx, complete, func() error { return s.verify(ctx) })

@@ -94,8 +94,11 @@ func checkNames(job, name string) error {
 }
 
 // do records an action if it is new, and then resolves it. A new action takes two iterations of the
-// loop: the first appends the request, and the second finds it recorded and sends it. After a
-// conflict with another writer, the loop reads the job again and starts over.
+// loop. The first reaches the default case, and appends the request. The second finds the action
+// recorded, and passes it to resolveFor, which sends it.
+//
+// If the job isn't as the journal assumed, the append fails with a conflict, and the next iteration
+// reads the job. That is how a repeated call finds the recorded outcome.
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
 	svc, noTarget := j.Service(ctx, want.Target)
@@ -109,12 +112,13 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		}
 
 		a := j.state.Action(want.Action)
-		var blocker *Outcome
+		var blocker *Outcome // an earlier action that is still open or disputed
 		var err error
 		switch {
 		case j.certainty == assumed && (a != nil || j.state.Finished):
-			err = j.verify(uncanceled) // The cached job may have been deleted.
-		case a != nil:
+			// Don't answer from memory without asking the store: the job may have been deleted.
+			err = j.verify(uncanceled)
+		case a != nil: // The action is recorded, by this call or an earlier one.
 			if err := svc.checkSame(a, want); err != nil {
 				return Outcome{}, err
 			}
@@ -131,7 +135,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 			return Outcome{}, fmt.Errorf("action %q: %w; use a new job ID for new actions", want.Action, finishedError(j.state.End))
 		case j.Lifetime.Open.Err() != nil:
 			return Outcome{}, ErrClosed
-		default:
+		default: // The action is new.
 			var ready bool
 			ready, blocker, err = j.unblock(ctx)
 			if ready {
@@ -142,6 +146,8 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 			}
 		}
 
+		// Unless one of these cases ends the call, it has made progress or met a conflict, and the loop
+		// looks at the job again.
 		switch {
 		case errors.Is(err, ErrJobBusy):
 			return j.blocked(want.Action), nil

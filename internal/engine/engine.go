@@ -5,16 +5,21 @@
 // accepts its append only if that history hasn't changed. A call therefore needs no state from
 // earlier calls, and no locks between processes.
 //
-// A claim is the STARTED event with which a call takes a job. A claim that names a worker carries a
-// grant: permission to send one request for the job's open action. An action's terms are the
-// promises of its contract, as recorded with the request.
+// A claim is the STARTED event with which a call takes a job. If it names a worker, and the job's open
+// action is ready to be sent, it carries a grant: permission to send one request. Package history
+// explains how grants are counted. An action's terms are the promises of its contract, as recorded
+// with the request.
+//
+// Three types embed each other. The [Engine] is shared by all calls, a journal is one call's view of
+// one job, and a resolver is that call's work on one action. So a method that is called on a resolver
+// (s) may belong to its journal (j) or to the engine (e).
 //
 // To follow a call, read these files in order:
 //
 //   - do.go records the request of an action.
 //   - resolver.go is the loop that takes an open action to its outcome. Do, the requests of an SDK,
 //     recovery and takeovers all run it.
-//   - send.go sends one request: permit, credentials, claim, send.
+//   - send.go sends one request: permit, credentials, claim, final check, send.
 //   - wait.go decides how long to wait between attempts, and when to leave the rest to a later call.
 //   - record.go turns a decision into events.
 //   - journal.go reads the events of one job, and append.go appends to them.

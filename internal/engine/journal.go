@@ -34,12 +34,19 @@ type journal struct {
 	seen      store.Head // the end of the last history that was read or written
 	clock     clock
 
-	appended   bool      // an append may have been stored
+	// appended reports that the call has tried to append, or has met a conflict. From then on it may
+	// have a claim to release, and its reads must be complete.
+	appended   bool
 	appendedAt time.Time // when the store acknowledged the call's last append
 	failures   failedAppends
 }
 
 // certainty is how well a journal knows its job.
+//
+// It describes the moment of the last read or append, and doesn't decay while the call waits. That is
+// safe for appends and requests: the store refuses an append that is based on an old state, and
+// [resolver.secureClaim] checks the state before a request is sent. But code that only reads the state
+// after a wait must forget it or lower its certainty first, as [journal.await] and [Program] do.
 type certainty uint8
 
 const (
@@ -64,7 +71,9 @@ func (j *journal) forget() {
 // hasClaim reports whether the job's latest claim was made under the call's current ID.
 func (j *journal) hasClaim() bool { return j.state.Call == j.id }
 
-// madeClaim reports whether this call made the current claim, under any of its IDs.
+// madeClaim reports whether this call made the current claim, under any of its IDs. It differs from
+// hasClaim only after a failed append: a claim under a former ID still shows that no other call has
+// taken the job, but the call needs a new claim before it appends or sends.
 func (j *journal) madeClaim() bool { return j.hasClaim() || slices.Contains(j.formerIDs, j.state.Call) }
 
 // hasUnusedGrant reports whether this call holds the action's grant, and the service can't have
@@ -173,7 +182,8 @@ func (j *journal) busyError() error {
 	return fmt.Errorf("%w: worker %s is processing %q; try again later", ErrJobBusy, j.state.Claim.Worker, j.job)
 }
 
-// update reads the job and calls change, and repeats both for as long as change returns ErrConflict.
+// update reads the job if necessary and calls change, and repeats both for as long as change returns
+// ErrConflict.
 func (j *journal) update(ctx context.Context, need certainty, change func() error) error {
 	for {
 		if err := j.read(ctx, need); err != nil {

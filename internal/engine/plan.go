@@ -19,7 +19,9 @@ import (
 type Plan struct {
 	Outcome // the expected outcome; its Decision says what Apply will do
 
-	s       *resolver // nil if there is nothing to apply
+	// s holds the job as it was read and the result of the lookup, for Apply. It is nil if there is
+	// nothing to apply, and Decide sets it to nil when it finds that out.
+	s       *resolver
 	applied atomic.Bool
 }
 

@@ -9,7 +9,8 @@ type Recovery struct {
 	unlock func()
 }
 
-// BeginRecovery locks a job for recovery. The caller must use the returned context, and call End.
+// BeginRecovery locks a job within the process, and doesn't read it yet. The caller must use the
+// returned context, and call End.
 //
 // If waits is true, the recovery waits for other calls, other workers and busy services. Otherwise
 // it returns [ErrJobBusy] if the job is in use, and leaves an action that needs a backoff for later.

@@ -19,9 +19,9 @@ import (
 type role uint8
 
 const (
-	forRun      role = iota // waits for nothing, because the job is due again soon
-	forOperator             // waits for services and for other workers
-	forCaller               // waits too, but returns a pending action at once
+	forRun      role = iota // Worker.Run: doesn't back off or wait for other workers, because the job is due again later
+	forOperator             // RunOnce for given jobs, as in the console: waits for services and for other workers
+	forCaller               // Do and the like: waits too, but returns a pending action at once
 )
 
 // resolver takes one open action as far as it can. It asks [decide.Next] what to do, does it, and asks
@@ -30,8 +30,8 @@ type resolver struct {
 	*journal
 	action string
 	role   role
-	begun  time.Time
-	steps  int // steps taken so far
+	begun  time.Time // when the resolver began, which may be long after journal.begun
+	steps  int       // steps completed so far; see [resolver.secureClaim]
 
 	client     *httpcall.Client // the SDK that waits for the response; may be nil
 	isSDKRetry bool             // see Request.IsSDKRetry
@@ -41,7 +41,8 @@ type resolver struct {
 	svc      *Service
 	noTarget error
 
-	// The evidence that this call has gathered: see [decide.Facts].
+	// The evidence that this call has gathered: the results of its last request and of a lookup since
+	// then, or nil. Steps leave their results here, and the next decision gets them as [decide.Facts].
 	response, lookup *decide.Result
 	askedAt          time.Time
 
@@ -60,10 +61,13 @@ func (j *journal) newResolver(action string, r role) *resolver {
 func (s *resolver) run(ctx context.Context) (Outcome, error) {
 	for failures := 0; ; s.steps++ {
 		done, err := s.step(ctx)
+		isLogUnavailable := s.state == nil && isTransient(err) // After a failed append, there is no state until a read succeeds.
+
+		// The loop continues unless a case returns. In particular, a conflict overrides done.
 		switch {
 		case errors.Is(err, store.ErrConflict):
-			// Another call may have sent a request since the lookup. An object that it found still
-			// exists, but an absence proves nothing any more.
+			// The next step reads the job again. Another call may have sent a request since the lookup.
+			// An object that the lookup found still exists, but an absence proves nothing any more.
 			if s.lookup != nil && s.lookup.Receipt == nil {
 				s.lookup = nil
 			}
@@ -71,7 +75,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 		case errors.Is(err, ErrJobDeleted) && s.response.Is(decide.Confirmed):
 			return s.recordOrphan(ctx), nil
 
-		case s.state == nil && isTransient(err) && s.response != nil && s.response.Receipt != nil:
+		case isLogUnavailable && s.response != nil && s.response.Receipt != nil:
 			// The log is unavailable, and the service's verdict exists only in this process. That is
 			// worth waiting for as long as the worker lives.
 			_ = backoff.Sleep(s.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, failures))
@@ -84,7 +88,8 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 	}
 }
 
-// step takes one step, and reports whether the resolver is done.
+// step asks [decide.Next] what to do, does it, and reports whether the resolver is done. Send and LookUp
+// only gather evidence, and a later step records what follows from it.
 func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	uncanceled := context.WithoutCancel(ctx) // Results are recorded even if the caller has left.
 	if err := s.read(uncanceled, recent); err != nil {
@@ -92,8 +97,12 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	}
 
 	a := s.state.Action(s.action)
-	leavesToRun := a.Status == history.Pending && s.role == forCaller // Run polls it, at the contract's pace.
-	if leavesToRun && s.response == nil && s.lookup == nil {
+
+	// A caller doesn't poll a pending action, because Worker.Run does that at the contract's pace. It
+	// only deals with evidence that it has gathered itself.
+	leavesToRun := a.Status == history.Pending && s.role == forCaller
+	hasEvidence := s.response != nil || s.lookup != nil
+	if leavesToRun && !hasEvidence {
 		return true, nil
 	}
 	if err := s.findService(ctx, a); err != nil {
@@ -114,6 +123,7 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		return false, nil
 	}
 
+	// The step is Confirm, Pend, Reject or Hold.
 	if err := s.record(uncanceled, a, next); err != nil {
 		return true, err
 	}
@@ -134,7 +144,7 @@ func (s *resolver) contactService(ctx context.Context, a *history.Action, verb d
 	switch {
 	case verb == decide.Send && s.hasSentEnough():
 		return true, s.leaveForLater(ctx, a)
-	case s.backoffCause != nil:
+	case s.backoffCause != nil: // The last try failed. After the wait, the next step decides again.
 		return s.backOff(ctx, a)
 	case verb == decide.Send:
 		return false, s.send(ctx, a)

@@ -15,9 +15,11 @@ import (
 
 // send sends the action's request once. It is the only way in which a worker sends one.
 //
-// If something stands in the way, send returns without sending, and the resolver's loop decides
-// again.
+// The result is left in s.response, for the next step. If something stands in the way, send returns
+// without sending, and the next step decides again. So a nil error doesn't mean that a request was
+// sent.
 func (s *resolver) send(ctx context.Context, a *history.Action) error {
+	// The limiter learns how the request went when its permit is released.
 	var feedback limit.Result
 	var permit *limit.Permit
 	defer func() { permit.Release(feedback) }()
@@ -25,7 +27,7 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	// First get a permit and the credentials. Either can take long, so they come before the claim.
 	var prepared *httpcall.Prepared
 	var notSent *decide.Result
-	admission := s.admission(a)
+	admission := s.admission(a) // These two read the journal, which the function below must not do.
 	outgoing := s.outgoing(a)
 	err := s.releasingGrantIfSlow(ctx, a, func() {
 		permit, notSent = s.acquirePermit(ctx, admission)
@@ -33,10 +35,12 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 			prepared, notSent, feedback = s.addCredentials(ctx, outgoing)
 		}
 	})
-	if err != nil || s.interruption(ctx) != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if notSent != nil {
+	case s.interruption(ctx) != nil:
+		return nil // The next step notices that too, and ends the call.
+	case notSent != nil:
 		s.backoffCause = notSent
 		return nil
 	}
@@ -116,13 +120,18 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 	return prepared, notSent, limit.Result{}
 }
 
-// secureClaim makes the store confirm that the call knows the job's whole history, and that the call
-// may send a request. However long the call has waited before, this is the last thing it does before
-// it sends.
+// moment is how long the store's confirmation of a claim counts as fresh.
+const moment = 100 * time.Millisecond
+
+// secureClaim makes the store confirm that the call knows the job's whole history. If the call has no
+// unused grant, as before a retry, it does that by appending a new claim. However long the call has
+// waited before, this is its last use of the store before it sends.
+//
+// A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
+// have changed while an acknowledgment was lost, so the caller must check mayBegin and decide again.
 func (s *resolver) secureClaim(ctx context.Context) error {
 	// The append that recorded a new action is such a confirmation, so a call without trouble needs
 	// no further round trip.
-	const moment = 100 * time.Millisecond
 	isJustRecorded := s.steps == 0 && elapsed(s.appendedAt) < moment
 
 	a := s.state.Action(s.action)
@@ -140,12 +149,8 @@ func (s *resolver) secureClaim(ctx context.Context) error {
 	}
 }
 
-// mayBegin reports whether the log lets this call begin a request.
-func (s *resolver) mayBegin(a *history.Action) bool {
-	return s.hasClaim() && s.hasUnusedGrant(a) && !a.NeedsTerms
-}
-
-// appendClaim appends the events that give this call a grant for one request.
+// appendClaim appends the events that give this call a grant for one request: a new claim and, if the
+// action is held, the resolution of that hold.
 func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
 	claim := s.workerClaim()
 	claim.Absent = next.ProvenAbsent
@@ -160,6 +165,12 @@ func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next deci
 	return s.append(ctx, claim, eventAbout(a, store.HoldResolved, resolution))
 }
 
+// mayBegin reports whether the log lets this call begin a request: it holds the job's claim and an
+// unused grant, and the action's terms are recorded.
+func (s *resolver) mayBegin(a *history.Action) bool {
+	return s.hasClaim() && s.hasUnusedGrant(a) && !a.NeedsTerms
+}
+
 // transmit hands the request to the service, and notes the result.
 func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *httpcall.Prepared) *decide.Result {
 	request := s.request(a)
@@ -169,10 +180,10 @@ func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *ht
 
 	// The grant counts as used until a result proves otherwise. User code can end this goroutine
 	// before there is one, and whatever is recorded then must not say that nothing was sent.
-	unused := s.usedGrant
+	usedBefore := s.usedGrant
 	s.usedGrant = a.Grant
 	result, redirect := s.svc.send(ctx, prepared, request)
-	s.usedGrant = unused
+	s.usedGrant = usedBefore // There is a result now, so noteResponse decides.
 	s.noteResponse(a.Grant, result)
 	s.noteAttempt(result, redirect)
 
@@ -180,7 +191,8 @@ func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *ht
 	return result
 }
 
-// noteResponse takes the result of a request under a grant.
+// noteResponse keeps the result of a request for the next decision. It marks the request's grant as
+// used, unless the result proves that the service didn't process the request.
 func (s *resolver) noteResponse(grant int32, result *decide.Result) {
 	s.response = result
 	if result.Proof != decide.Unprocessed {

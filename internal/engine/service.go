@@ -158,7 +158,7 @@ func (s *Service) send(ctx context.Context, p *httpcall.Prepared, r receipt.Requ
 	}
 
 	result = protectResult("the transport or a function of the contract", func() (result *decide.Result) {
-		web := s.HTTP.Redactor()
+		web := s.HTTP.Redactor() // the same service, but it remembers the credentials that it sends
 		result, location = web.Send(ctx, p, r)
 		web.Redact(result, r.Intent)
 		return result

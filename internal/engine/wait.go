@@ -24,7 +24,8 @@ import (
 // doubt.
 const maxClaimedWait = time.Second
 
-// attempts is what a call has tried so far for one action.
+// attempts is what a call has tried so far for one action. It is unrelated to the Attempt of an event,
+// which is the number of a claim.
 type attempts struct {
 	// backoffCause is why the call must back off before its next request or lookup. It is nil if the
 	// call can continue at once.
@@ -91,6 +92,8 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 		return true, s.leaveForLater(ctx, a)
 	}
 
+	// Don't sleep for long on an unused grant: see [maxClaimedWait]. The hold that leaveForLater records
+	// ends the grant, and this call still continues after the wait.
 	delay := delayOf(s.backoffCause)
 	if s.hasUnusedGrant(a) && (delay != nil || elapsed(s.appendedAt)+wait > maxClaimedWait) {
 		if err := s.leaveForLater(ctx, a); err != nil {
@@ -166,8 +169,8 @@ func delayOf(result *decide.Result) *limit.DelayError {
 	return delay
 }
 
-// leaveForLater leaves an action that needs a request or a lookup to a later call. If the call has a grant,
-// leaveForLater records whether it was used.
+// leaveForLater leaves an action that needs a request or a lookup to a later call, usually by recording
+// a hold with the time of its next check. If the call has a grant, that event says whether it was used.
 func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	ctx = context.WithoutCancel(ctx)
 	hasGrant := a.Grant != 0 && s.madeClaim()
@@ -204,9 +207,11 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	return s.record(ctx, a, later)
 }
 
-// releasingGrantIfSlow calls wait, which may block for an unknown time and must not use the journal.
-// If the call has an unused grant and the wait turns out to be long, the grant is given back in the
-// meantime: see [maxClaimedWait].
+// releasingGrantIfSlow calls wait, which may block for an unknown time. If the call has an unused grant
+// and the wait turns out to be long, the grant is given back in the meantime: see [maxClaimedWait].
+//
+// A timer does that on another goroutine, so wait must not use the journal. Both have finished when
+// releasingGrantIfSlow returns, and the error is that of giving the grant back.
 func (s *resolver) releasingGrantIfSlow(ctx context.Context, a *history.Action, wait func()) (err error) {
 	if !s.hasUnusedGrant(a) {
 		wait()

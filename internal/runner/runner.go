@@ -189,11 +189,12 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 	for {
 		traced, end := r.Trace(ctx, job)
 		out, err := recovery.ResolveNext(traced)
+		hasAction := out.Status != history.Unrequested
 		switch {
-		case errors.Is(err, engine.ErrJobBusy), err == nil && out.Status == history.Unrequested:
+		case errors.Is(err, engine.ErrJobBusy), err == nil && !hasAction: // There is nothing to do.
 			end(engine.Outcome{}, nil)
 			return false
-		case out.Status == history.Unrequested:
+		case !hasAction: // The error left no state to report.
 			end(out, err)
 			found(r.unreadable(ctx, job, err), "")
 			return false

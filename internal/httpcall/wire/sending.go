@@ -17,7 +17,8 @@ var ErrResend = errors.New("the transport was stopped from sending the request a
 // ErrLate reports that the request expired before it could be written. See [Sending.BeginBy].
 var ErrLate = errors.New("the request expired before it had a connection")
 
-// A Sending watches one request from [Begin] to [Sending.End].
+// A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify] and
+// [Sending.BeginBy], if at all, before the transport gets the request.
 //
 // For each attempt to send a request, net/http calls these trace hooks, in this order:
 //
@@ -48,10 +49,8 @@ type Sending struct {
 	progress progress
 	conn     connection
 
-	// stopped means that the request was canceled, for being either a resend or late. unsentAndLate
-	// means that it was the latter, and that no part of it can have reached the server since.
-	stopped       bool
-	unsentAndLate bool
+	stopped       bool // stopIfNotAllowed has canceled the request, as a resend or as too late.
+	unsentAndLate bool // It was too late, and no part of it can have reached the server.
 }
 
 // progress is how far the request has got, over all of the transport's attempts.
