@@ -5,13 +5,13 @@ body:
   - type: markdown
     attributes:
       value: |
-        If intentlog repeated a request that its contract doesn't allow it to repeat, or wrongly
+        If intentlog sent a request again although the contract doesn't allow a retry, or wrongly
         concluded that a request had no effect, please report it privately as SECURITY.md describes.
   - type: textarea
     id: what
     attributes:
       label: What happened, and what did you expect?
-      description: Include the complete error message, and a small program that shows the problem if you can.
+      description: Include the complete error message and, if you can, a small program that reproduces the problem.
     validations:
       required: true
   - type: input
