@@ -15,7 +15,8 @@ import (
 
 // Bookmark returns a short string that identifies the last events that this worker has written. Store
 // it outside the log and pass it to a later [Open] as Options.Bookmark, to detect that the log has
-// been restored from an older backup.
+// been restored from an older backup. It is empty if the worker has written nothing yet and was
+// opened without a bookmark.
 func (w *Worker) Bookmark() string {
 	w.bookmark.mu.Lock()
 	defer w.bookmark.mu.Unlock()

@@ -163,13 +163,14 @@ func (w *Worker) recordedOutcome(ctx context.Context, job, name string, call *sd
 //	sc := stripe.NewClient(key, stripe.WithBackends(stripe.NewBackends(w.Client())))
 //
 // Outside a Call, the client sends only requests that have no effect, as described by rules 1 and 3
-// of [Worker.Call]. Such a request is signed by the Target.Auth of the target whose Base it is under,
-// unless it has its own Authorization header or asks for a token. If several targets share that Base
-// and no Call says which one is meant, the request isn't signed.
+// of [Worker.Call]. If the URL of such a request is under a target's Base, that target's Auth signs
+// it, unless it has its own Authorization header or asks for a token. If several targets share that
+// Base and no Call says which one is meant, the request isn't signed.
 //
-// The SDK receives the service's responses and returns its usual errors. It receives the action's
-// error instead if there is no response or if the response would be misleading, such as a refusal
-// after an earlier request that may have taken effect, or a 2xx that proves nothing.
+// The SDK receives the service's responses and returns its usual errors. If there is no response,
+// or if the response would be misleading, the SDK receives the action's error instead. Examples of
+// misleading responses are the rejection of a retry when the first request may have taken effect,
+// and a 2xx that proves nothing.
 func (w *Worker) Client() *http.Client {
 	return &http.Client{Transport: &sdkcall.Transport{Services: w.targets.http}}
 }

@@ -138,8 +138,8 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 //
 // Enqueueing the same request again does nothing and returns nil, while a different request under the
 // same name returns [ErrMismatch]. After any other error the action may or may not be recorded, so
-// call Enqueue again. The target doesn't have to be known to this worker, because another one may
-// send the request.
+// call Enqueue again, unless [IsPermanent] is true. The target doesn't have to be known to this
+// worker, because another one may send the request.
 //
 // On Fluss, Enqueue blocks while a request of the same job is in flight.
 func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {
@@ -252,7 +252,7 @@ type Action struct {
 	receipt.Request
 	Since   time.Time        // when the request was recorded
 	Receipt *receipt.Receipt // non-nil if the request took effect
-	Err     error            `json:"error"` // as from [Worker.Do]
+	Err     error            `json:"error"` // the outcome, as [Worker.Do] would return it
 }
 
 // actionOf converts the results of a call to the engine.

@@ -16,12 +16,16 @@
 // The log is a SQLite file (package sqlitestore), a PostgreSQL schema (pgstore) or an Apache Fluss
 // table (flussstore).
 //
+// Paths such as docs/operations.md refer to the guides at
+// https://github.com/intentlog/intentlog/tree/main/docs.
+//
 // # Terms
 //
 // A job is a unit of your work, such as order-1729. An action is one side effect within a job, such
 // as charge, and its intent is the request that performs it. A target is a service that you call, and
 // its contract declares what that service guarantees. A receipt is the service's confirmation of an
-// effect. A hold is an action that is paused, because it isn't safe or possible to continue.
+// effect. A hold is an action that is paused, because it isn't safe or possible to continue. An
+// action is open until it has a final outcome, so held and pending actions are open too.
 //
 // The service receives the action's ID, order-1729/charge, as the idempotency key. A job's actions
 // run one at a time: the next one isn't sent until the previous one has an outcome.
@@ -34,7 +38,8 @@
 // A nil error means that the request took effect. [ErrNoEffect] means that it didn't and never will,
 // so it is safe to try again under a new name. [receipt.ErrPending] means that the service has
 // accepted the request and will report the result later. After any other error the outcome may be
-// unknown: call again with the same names, or let [Worker.Run] find out.
+// unknown: call again with the same names, or let [Worker.Run] find out. [IsPermanent] reports
+// whether calling again is pointless.
 //
 // # Recovery
 //

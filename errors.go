@@ -37,18 +37,19 @@ var (
 	// same run of a job, or in the same [Worker.Call]. Use a new name for each
 	// effect.
 	ErrActionReused = sdkcall.ErrActionReused
-	// ErrActionRenamed reports that a run of a job has made a request under a new name, although an
-	// earlier run recorded an equal one that this run hasn't asked for. The new request was neither
+	// ErrActionRenamed reports that an action's name seems to have changed between two runs of a job,
+	// because an earlier run recorded an equal request under another name. The new request was neither
 	// recorded nor sent, but the earlier one may have taken effect. See [Job.Do].
 	ErrActionRenamed = engine.ErrActionRenamed
-	// ErrUnexpectedRequest reports that [Worker.Client] refused a request that may have an effect,
-	// but isn't the action of a [Worker.Call]. That request wasn't sent, although the action may have
-	// been.
+	// ErrUnexpectedRequest reports that [Worker.Client] refused to send a request, because it may have
+	// an effect and isn't the action of a [Worker.Call]. The Call's own action may still have been
+	// sent.
 	ErrUnexpectedRequest = sdkcall.ErrUnexpectedRequest
 	// ErrNoRequest reports that the function of a [Worker.Call] returned nil without making
 	// its request. The SDK may have sent it with another HTTP client.
 	ErrNoRequest = errors.New("the function made no matching request with the worker's client")
-	// ErrJobDone reports that the job has finished. The call sent nothing.
+	// ErrJobDone reports that the job has already finished, as it does when the function of
+	// [Worker.Job] returns nil. The call sent nothing. Use a new job ID for new actions.
 	ErrJobDone = engine.ErrJobDone
 	// ErrGivenUp reports that the job was ended by [GiveUp] or [Worker.GiveUp]. Some of its actions
 	// may have taken effect: [Worker.Actions] lists them. Such an error also matches [ErrJobDone].
@@ -60,10 +61,11 @@ var (
 	// jobs.
 	ErrJobCycle = engine.ErrJobCycle
 	// ErrUnknownTarget reports that the worker has no target with this name, or that
-	// Options.FindTarget failed. Nothing was recorded.
+	// Options.FindTarget failed. Nothing was recorded. [IsPermanent] is false for it, because
+	// FindTarget or another worker may find the target later.
 	ErrUnknownTarget = engine.ErrUnknownTarget
-	// ErrClosed reports that the worker is shutting down, or has. If shutdown interrupts a call
-	// whose action is already recorded, the error is a [HeldError] that also matches ErrClosed,
+	// ErrClosed reports that the worker is shutting down or already closed. If shutdown interrupts a
+	// call whose action is already recorded, the error is a [HeldError] that also matches ErrClosed,
 	// because another worker will send the request.
 	ErrClosed = engine.ErrClosed
 )
@@ -79,9 +81,9 @@ var (
 	ErrTooLate = decide.ErrTooLate
 	// ErrJobBusy reports that another worker has been processing the job for a minute. Try again.
 	ErrJobBusy = engine.ErrJobBusy
-	// ErrContradicted reports that a report doesn't fit the action: no request was ever sent, the
-	// action is waiting for another object, or the action is confirmed and the report says that it
-	// failed.
+	// ErrContradicted reports that the object passed to [Worker.Report] contradicts the log. Either the
+	// action's request was never sent, or the action is waiting for a different object (such as another
+	// payout), or the object has failed although the action is confirmed.
 	ErrContradicted = decide.ErrContradicted
 )
 
@@ -91,6 +93,13 @@ var errMisplaced = errors.New("call not allowed here")
 
 // IsPermanent reports whether calling again with the same arguments can't succeed. A queue consumer
 // should then acknowledge or dead-letter the message, instead of having it redelivered.
+//
+// It is true for [ErrNoEffect], [ErrAbandoned], [ErrMismatch], [ErrJobDone] and
+// [intent.ErrInvalid], for example. It is false for nil, for the errors of a context or a store,
+// and for a [HeldError] or [PendingError] that isn't combined with a permanent error.
+//
+// A permanent error doesn't mean that the action had no effect: [receipt.ErrNoBody] is permanent
+// too. To find that out, test for ErrNoEffect.
 func IsPermanent(err error) bool {
 	if _, ok := errors.AsType[*RejectedError](err); ok {
 		return true
@@ -118,11 +127,14 @@ func errorOf(out engine.Outcome, err error) error {
 //
 //	type HeldError struct {
 //		Hold           // the held action, with the Reason
-//		Waiting string // the ID of the requested action, if it is behind the held one
+//		Waiting string // the ID of the requested action, if it has to wait for the held one
 //	}
 //
-// If Waiting is set, the hold is on an earlier action of the job, and the requested action wasn't
-// sent. To test for a reason, compare the Reason field; errors.Is doesn't match it.
+// If Waiting is set, this call didn't send the requested action, because an earlier action of the
+// job is held or another worker is processing the job.
+//
+// Use errors.AsType[*intentlog.HeldError] to get at the fields. To test for a reason, compare the
+// Reason field; errors.Is doesn't match it.
 type HeldError = outcome.HeldError
 
 // PendingError reports that the service has accepted the request and will report the result later.
@@ -132,7 +144,7 @@ type HeldError = outcome.HeldError
 //	type PendingError struct {
 //		Action  string           // the ID of the pending action
 //		Receipt *receipt.Receipt // the service's response, with its Reference
-//		Waiting string           // the ID of the requested action, if it is behind the pending one
+//		Waiting string           // the ID of the requested action, if it has to wait for the pending one
 //	}
 //
 // It matches [receipt.ErrPending] unless Waiting is set, in which case an earlier action of the job is

@@ -17,10 +17,13 @@ import (
 //		Reason          receipt.Reason // why the action is held
 //		Message         string         // the error that caused the hold; at most 256 bytes
 //		Since           time.Time      // when the action was held
-//		LastChecked     time.Time      // last lookup by this call; zero if there was none
+//		LastChecked     time.Time      // when the call that returned it last ran a lookup; may be zero
 //		AutoResolves    bool           // whether recovery may resolve it without an operator
 //		LaterActions    []string       // for a contradiction: the IDs of the job's later actions
 //	}
+//
+// The action's ID is in Intent.Action. ID is empty if there is nothing for an operator to decide,
+// as in a [HeldError] for a request that another worker is still sending.
 //
 // Formatting a Hold, logging it or encoding it as JSON omits the payload.
 type Hold = outcome.Hold
@@ -58,7 +61,8 @@ func (w *Worker) Holds(ctx context.Context) ([]Hold, error) {
 // Verdict is an operator's conclusion about a held action.
 type Verdict string
 
-// These are the verdicts that [Worker.Resolve] accepts.
+// These are the verdicts that [Worker.Resolve] accepts. Their values, which appear in the log and
+// in error messages, are "confirm", "reject" and "retry".
 const (
 	Confirm Verdict = history.Confirm // the request took effect; the job continues
 	Reject  Verdict = history.Reject  // the request did not take effect; it is never sent again
@@ -70,9 +74,10 @@ const (
 type Resolution struct {
 	Verdict Verdict
 	By      string // the operator's name; required, printable, at most 256 bytes
-	Reason  string // required
+	Reason  string // explains the decision, in free text; required
 	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
-	// receipt. It is optional, and allowed only with [Confirm].
+	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
+	// 256 bytes.
 	Reference string
 }
 

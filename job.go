@@ -69,9 +69,11 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 //
 // The value must survive a round trip through encoding/json and take at most 1 MiB. Otherwise the
 // error matches intent.ErrInvalid and the job stays unfinished. Every call, even the first, returns
-// the value as decoded from the log. It is payload, like the body of a request.
+// the value as decoded from the log. Like a request body, the value stays in the log until the job
+// is deleted.
 //
-// If Worker.Job has finished the job, there is no value, and the error matches [ErrJobDone].
+// If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
+// error matches [ErrJobDone].
 func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(context.Context, *Job) (T, error)) (T, error) {
 	var zero T
 	what := fmt.Sprintf("result of job %q", job)
@@ -284,7 +286,7 @@ func (j *Job) useName(name string, perform func() error) error {
 	}
 	j.run.Ask(name)
 
-	reused := fmt.Errorf("action %q of job %q: %w", name, j.id, ErrActionReused)
+	reused := fmt.Errorf("action %q of job %q: %w; give each action its own name, for example with a step number", name, j.id, ErrActionReused)
 	if _, done := j.done.Load(name); done {
 		return reused
 	}
@@ -301,10 +303,10 @@ func (j *Job) useName(name string, perform func() error) error {
 // for an effect in this run, Do returns [ErrActionReused]. That catches loops that would
 // otherwise skip effects silently.
 //
-// Do returns [ErrActionRenamed] for a new name if an earlier run has recorded an equal request
-// that this run hasn't asked for, unless that request was rejected. That catches names that change
-// between runs, which would otherwise repeat the effect. A request whose body has changed too
-// escapes this check, so it is no substitute for [Compute].
+// Do also catches names that change between runs, which would otherwise repeat the effect. If the
+// name is new, but an earlier run recorded an equal request under a name that this run hasn't used,
+// Do returns [ErrActionRenamed]. Rejected requests don't count. The check can't recognize a request
+// whose body has changed too, so it is no substitute for [Compute].
 func (j *Job) Do(ctx context.Context, name string, in intent.Intent) (*receipt.Receipt, error) {
 	return j.w.Do(j.within(ctx), j.id, name, in)
 }
@@ -320,9 +322,10 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // runs again, Compute returns the recorded result without calling fn. Use it for values
 // that must not change between runs, such as a price.
 //
-// fn must have no effects on other services: Do and Call return an error in its context.
-// The result must survive a round trip through encoding/json, and take at most 1 MiB. If fn
-// returns an error, Compute returns it and records no result.
+// fn must have no effects on other services, so Do and Call return an error if they are called with
+// its context. The result must survive a round trip through encoding/json and take at most 1 MiB,
+// or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns it and records
+// no result.
 //
 // Each computation needs its own name. If the name has already returned a result in this run,
 // Compute returns [ErrActionReused], because a loop would otherwise get its first result forever.
@@ -384,7 +387,7 @@ func encodeResult[T any](what string, result T) ([]byte, error) {
 func decodeResult[T any](what string, text []byte) (T, error) {
 	var result, zero T
 	if err := json.Unmarshal(text, &result); err != nil {
-		return zero, fmt.Errorf("the recorded %s doesn't fit the type %T: %w", what, result, err)
+		return zero, fmt.Errorf("the recorded %s can't be decoded as %T; use a type that is compatible with the earlier run's: %w", what, result, err)
 	}
 	return result, nil
 }

@@ -148,7 +148,7 @@ func TestPendingInJob(t *testing.T) {
 		require.ErrorIs(t, run(), receipt.ErrPending)
 		_, err := w.Do(t.Context(), "order", "mail", pay(2))
 		require.NotErrorIs(t, err, receipt.ErrPending, "the mail is not with the service")
-		require.EqualError(t, err, `action "order/mail" waits: order/charge is pending`)
+		require.EqualError(t, err, `action "order/mail" is waiting: order/charge is pending`)
 		unfinished := func() []string {
 			jobs, err := w.Unfinished(t.Context())
 			require.NoError(t, err)

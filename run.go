@@ -11,7 +11,8 @@ import (
 )
 
 // Run does the worker's background work until ctx ends or the worker shuts down, and then returns the
-// error of ctx or [ErrClosed]. Start it once, in its own goroutine.
+// error of ctx or [ErrClosed]. Start it once, in its own goroutine. Other failures, such as an
+// unreachable log, don't stop it; they are logged to Options.Logger.
 //
 // Run sends enqueued actions, recovers the actions that a crash or a lost response left open, polls
 // pending actions, and takes over the jobs of workers that have died. It also deletes old jobs and
@@ -19,8 +20,8 @@ import (
 //
 // A held action is checked again after a second at first, and then at growing intervals: up to 5
 // minutes while the service is unreachable, and up to several hours for other reasons. If an action
-// needs an operator's decision, Run keeps asking the contract's Lookup, but doesn't send the request
-// again. During an outage, a circuit breaker holds back the rest of the backlog; see
+// needs an operator's decision, Run keeps calling the contract's Lookup, but doesn't send the
+// request again. During an outage, a circuit breaker holds back the rest of the backlog; see
 // Target.BreakerThreshold.
 func (w *Worker) Run(ctx context.Context) error {
 	leave, err := w.enter()
@@ -84,9 +85,9 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 	}), ctx.Err()
 }
 
-// Unfinished returns the sorted IDs of the jobs whose function needs to run again. Run can't do that,
-// because only your program knows the function, so call [Worker.Job] for each of them, at startup and
-// at intervals.
+// Unfinished returns the sorted IDs of the jobs whose function needs to run again. [Worker.Run]
+// can't resume them, because only your program knows the function, so call [Worker.Job] for each of
+// them, at startup and at intervals.
 //
 // Jobs that have an open action, and jobs that a running worker is processing, are omitted. If
 // Unfinished returns an error, the list may be incomplete.

@@ -30,7 +30,8 @@ const (
 // ignores its context.
 //
 // Shutdown doesn't close the log. A function that the worker has called, such as a Target's Send,
-// should shut the worker down in another goroutine, or Shutdown will wait for it in vain.
+// must call Shutdown in another goroutine. Otherwise Shutdown waits for its own caller until ctx
+// ends.
 func (w *Worker) Shutdown(ctx context.Context) error {
 	life := w.lifetime
 	life.begin()

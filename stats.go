@@ -15,7 +15,7 @@ type Stats struct {
 	Held    int // jobs with a held action
 	Pending int // jobs with a pending action
 	Active  int // jobs with an action in progress or waiting for a worker
-	Waiting int // jobs to continue with [Worker.Job]
+	Waiting int // jobs whose function needs another call of [Worker.Job]
 
 	Holds    []HeldStats    // held actions, by target and reason
 	Backlog  []BacklogStats // active jobs, by target
@@ -52,7 +52,7 @@ type BacklogStats struct {
 }
 
 // BreakerStats describes an open circuit breaker: see Target.BreakerThreshold. Each worker has its
-// own breakers. Those of other workers are known as of their last heartbeat.
+// own breakers. The breakers of other workers are reported as of their last heartbeat.
 type BreakerStats struct {
 	Worker   string
 	Target   string

@@ -30,7 +30,8 @@ type Target struct {
 	// docs/contracts.md for how to choose one.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
-	// Defaults to the contract's HTTP.Base. Several targets may share one.
+	// Defaults to the contract's HTTP.Base; one of the two is required unless Send is set. Several
+	// targets may have the same Base.
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
 	// If it fetches a token, it must return when the request's context ends. After a 401, the worker
@@ -56,6 +57,10 @@ type Target struct {
 	// gRPC. A nil error means that the action took effect; the receipt may be nil. To report another
 	// outcome, return one of the errors of package receipt, such as [receipt.ErrRejected]. Any other
 	// error leaves the outcome unknown.
+	//
+	// If Send is set, the fields for HTTP are ignored: Base, Auth, Transport, MaxDuration and
+	// MaxResponse. A Lookup then needs its own client, because Request.Get returns an error. Create the
+	// target's intents with a literal, such as intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 
 	// Transport sends the HTTP requests. Defaults to http.DefaultTransport.
@@ -89,7 +94,7 @@ type Target struct {
 	// an endpoint always fail, its healthy ones are held too. See docs/guarantees.md for details.
 	BreakerThreshold int
 	// MaxResponse is the size of the largest response body to record, in bytes. A larger response is
-	// recorded without its body. Defaults to 256 KiB; the maximum is 1 MiB.
+	// recorded without its body. Defaults to 256 KiB. Values above 1 MiB are treated as 1 MiB.
 	MaxResponse int64
 }
 

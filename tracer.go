@@ -29,7 +29,8 @@ type Tracer interface {
 type SpanKind string
 
 // The kinds of span. The first four end with the same errors as [Worker.Do]; SpanReport and
-// SpanCancel may also end with the reason that nothing was recorded.
+// SpanCancel may also end with an error of [Worker.Report] or [Worker.Cancel], such as
+// [ErrTooLate].
 const (
 	SpanDo      SpanKind = "do"      // performs an action for a caller
 	SpanRecover SpanKind = "recover" // resolves an open action in the background
@@ -41,15 +42,18 @@ const (
 )
 
 // Span describes one operation of a worker to a [Tracer].
+//
+// Some fields come from the log, so they are still empty in the call of Start, and are filled in for
+// End. That applies to Attempt and First in do, recover, report and cancel spans, and to Target in the
+// last three. An append span has only Kind and Events.
 type Span struct {
 	Kind SpanKind
 
-	Action  string // action ID; the job ID when a recover span starts; empty for append
-	Target  string // target name; empty for append, and when a recover, report or cancel span starts
-	Attempt int32  // attempt of the job; zero for append, and when a do, recover, report or cancel span starts
+	Action  string // the action's ID, or the job's ID at the start of a recover span
+	Target  string // the target's name
+	Attempt int32  // how many times the job has been claimed; see [receipt.Request]
 
-	// First is the Traceparent of the call that recorded the action, perhaps in another
-	// process. It is empty when a do, recover, report or cancel span starts.
+	// First is the Traceparent of the call that recorded the action, perhaps in another process.
 	First string
 
 	Events int // number of events; for append only

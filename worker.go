@@ -33,21 +33,22 @@ type Options struct {
 	FindTarget func(ctx context.Context, target string) (Target, error)
 
 	// WorkerID identifies this worker, so that after a restart it can recover the jobs of its
-	// previous process without waiting for TakeoverAfter. It should be stable across restarts, and
-	// must be unique among running workers. Defaults to the environment variable POD_NAME, or else to
-	// the host name.
+	// previous process without waiting for TakeoverAfter. It should be stable across restarts, and must
+	// be unique among running workers. It has the same format as a job ID. Defaults to the environment
+	// variable POD_NAME, or else to the host name.
 	//
-	// On PostgreSQL and Fluss, a worker takes another process with the same WorkerID or POD_NAME for
-	// its crashed predecessor, and may take over a request that is still in flight. So set WorkerID
+	// On PostgreSQL and Fluss, a worker assumes that another process with the same WorkerID or POD_NAME
+	// is its crashed predecessor, and may take over a request that is still in flight. So set WorkerID
 	// if one pod runs two workers. A host name isn't trusted in that way, and a restarted worker that
-	// uses it waits for TakeoverAfter. Processes that share a SQLite log may share an ID, because
-	// file locks tell them apart.
+	// uses it waits for TakeoverAfter. Processes that share a SQLite log may share an ID, because file
+	// locks tell them apart.
 	WorkerID string
 	// TakeoverAfter is how long another worker must go without a heartbeat before this worker takes
 	// over its jobs. Defaults to 1 minute.
 	//
 	// A longer value delays recovery. A value that is too short treats a slow request as lost, which
-	// can cause an unnecessary hold, but no retry that the contract or Target.InDoubt doesn't allow.
+	// can cause an unnecessary hold. Even then, a request is retried only if the contract or
+	// Target.InDoubt allows it.
 	TakeoverAfter time.Duration
 	// Retention is how long the log keeps a job after it has ended. Defaults to zero, which keeps all
 	// jobs. Open jobs are never deleted.
@@ -98,6 +99,10 @@ type Worker struct {
 
 // Open returns a worker that uses the given log. opts may be nil. Call [Worker.Run] next, to recover
 // the actions that a previous process left open.
+//
+// Open returns an error if a target or an option is invalid, or if it can't record the worker's
+// first heartbeat in the log. Canceling ctx after Open has returned doesn't stop the worker; use
+// [Worker.Close] or [Worker.Shutdown] for that.
 //
 // The worker doesn't own the log. Close the worker first, and then the log.
 func Open(ctx context.Context, log store.Store, opts *Options) (*Worker, error) {

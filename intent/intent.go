@@ -79,7 +79,8 @@ func (alwaysTrue) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
 
 // New returns an intent that has only an action ID and a payload, for a request that your program
 // sends itself with the low-level API, by any protocol. The payload is the [Canonical] JSON of body,
-// so equal values produce equal bytes.
+// so equal values produce equal bytes. A []byte must therefore contain JSON; for other data, use an
+// [Intent] literal with a Payload, and call [Intent.WithAction].
 //
 // The intent has no method or path, and its target is "". For an HTTP request, prefer [POST] with
 // [Intent.WithAction]: the log then shows where the request goes, and a Worker can send it too.
@@ -98,8 +99,8 @@ func New(job, name string, body any) Intent {
 //   - url.Values is sent as a URL-encoded form.
 //   - Any other type is encoded with encoding/json.
 //
-// A string isn't accepted, because it could mean either text or JSON, and neither is an io.Reader.
-// Convert them to []byte.
+// A string is refused, because it could mean either text or JSON. An io.Reader is refused too.
+// Convert either to a []byte first.
 func POST(target, path string, body any) Intent {
 	return newRequest(http.MethodPost, target, path, body)
 }
@@ -133,7 +134,7 @@ func newRequest(method, target, path string, body any) Intent {
 		in.Payload = []byte(body.Encode())
 		return in.WithHeader("Content-Type", "application/x-www-form-urlencoded")
 	case string, io.Reader:
-		in.err = fmt.Errorf("body has type %T: pass a []byte", body)
+		in.err = fmt.Errorf("the body has type %T, which is not supported; convert it to a []byte, or to a json.RawMessage if it is JSON", body)
 	default:
 		in.Payload, in.err = json.Marshal(body)
 		if in.err == nil {

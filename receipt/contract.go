@@ -59,7 +59,7 @@ const Forever = time.Duration(1<<63 - 1)
 // declined card is held, because nothing says that the error is final.
 //
 // The guarantees are recorded with each request. If you change the contract later, an open action
-// gets only those that both versions make.
+// gets only the guarantees that both versions declare.
 type Contract struct {
 	// KeyTTL is how long the service remembers an idempotency key, counted from the first
 	// request that carries it. Set it if the service documents that a request with a known key
@@ -231,7 +231,10 @@ func (c Contract) Key(action string) string {
 }
 
 // Check returns an error if the contract's fields are invalid or contradict each other.
-// intentlog.Open and the functions of package recovery call it for you.
+// intentlog.Open, recovery.Record and recovery.Recover call it for you.
+//
+// Check doesn't know whether a target uses HTTP, so it accepts Replays without HTTP.FromService,
+// for example. intentlog.Open refuses that for an HTTP target.
 func (c Contract) Check() error {
 	if min(c.PendingLimit, c.PollInterval) < 0 {
 		return errors.New("contract has a negative duration in PendingLimit or PollInterval; use zero for the default")

@@ -71,7 +71,7 @@ func parseDocument(key string, resp Response) (doc document, err error) {
 	case !known || resp.StatusCode != statuses[0] && resp.StatusCode != statuses[1]:
 		err = fmt.Errorf("receipt document: state %.80q is not valid with this status", doc.State)
 	case (doc.State == committed) != (doc.Receipt != nil):
-		err = fmt.Errorf("receipt document: state is %q, has a receipt: %t", doc.State, doc.Receipt != nil)
+		err = fmt.Errorf("receipt document: state is %q, but a receipt must be present if and only if the state is %q", doc.State, committed)
 	case doc.Receipt != nil && doc.Receipt.Digest == "":
 		err = errors.New("receipt document: receipt has no payload_digest")
 	}

@@ -145,9 +145,9 @@ type HTTP struct {
 	// repeats a credential.
 	SecretFields []string
 
-	// BearerField names the one of SecretFields that contains the same token as the header
-	// "Authorization: Bearer", as Slack's "token" does. If an SDK's request had this field, the
-	// worker fills it in from that header, so Target.Auth only needs to set the header.
+	// BearerField names the field, one of SecretFields, that contains the same token as the header
+	// "Authorization: Bearer", as Slack's "token" does. If an SDK's request had this field, the worker
+	// fills it in from that header, so Target.Auth only needs to set the header.
 	BearerField string
 }
 

@@ -34,8 +34,8 @@ type Request struct {
 	MayHaveArrived bool `json:"may_have_arrived"`
 
 	// Pending is the receipt with which the service accepted the request, if the action is or was
-	// pending, and otherwise nil. A Lookup can use its Reference to fetch the object. Once that
-	// object has failed, a Lookup no longer gets it.
+	// pending, and otherwise nil. A Lookup can use its Reference to fetch the object. After that object
+	// has failed, Pending is nil in calls of a Lookup.
 	Pending *Receipt `json:"pending,omitempty"`
 
 	// Reported is true while Contract.ParseObject judges an object that was passed to

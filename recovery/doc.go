@@ -14,7 +14,11 @@
 // [Record] writes the intent to the log and returns a [Claim], the permission to send one request.
 // [Claim.Do] then takes the place of client.Do:
 //
-//	contract := receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id"}
+//	contract := receipt.Contract{
+//		KeyTTL:    24 * time.Hour,
+//		Reference: "id",                                    // the field that identifies a charge
+//		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
+//	}
 //	in := intent.POST("payments", "/charges", charge).WithAction("order-1729", "charge")
 //
 //	claim, err := recovery.Record(ctx, log, in, contract, nil)

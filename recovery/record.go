@@ -107,7 +107,7 @@ func claimOf(c *engine.Claim) *Claim {
 // req must match the intent. If its method, body, query or significant headers differ, or if its
 // path doesn't end with the intent's Path, Do sends nothing and the error matches
 // [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it again. An intent from
-// [intent.New] has no method or path, so any will do.
+// [intent.New] has no method or path, so req may use any.
 //
 // Unlike client.Do, which resends a POST with an Idempotency-Key if a reused connection breaks, Do
 // sends at most one request, and it follows no redirects. If net/http reports that nothing was

@@ -42,7 +42,8 @@ type Options struct {
 	// Targets holds the current contract of each service, under the target name that its intents
 	// use ("" for intent.New). Set it if you use [Claim.Do] for retries, or a lookup that calls
 	// Request.Get, as [receipt.LookupByKey] does. Recover skips the actions of targets that aren't
-	// listed. A guarantee counts only if both the recorded contract and the current one make it.
+	// listed. A guarantee, such as KeyTTL, applies only if both the recorded contract and the current
+	// one declare it.
 	//
 	// Recover uses only a target's Contract and, for lookups, its Base, Auth and Transport. The same
 	// map can be shared with a Worker.
@@ -246,8 +247,8 @@ const (
 	Reconcile   = Kind(decide.Confirm) // The request took effect. Record its receipt.
 )
 
-// These two decisions also just record what is known, and need nothing but [Decision.Apply]. They
-// are separate from Reconcile so that they can't be mistaken for a success.
+// Like Reconcile, these two decisions only record what is known, so there is nothing to send after
+// [Decision.Apply]. They are separate kinds so that they can't be mistaken for a success.
 const (
 	Pending  = Kind(decide.Pend)   // The service has accepted the request, and the result comes later.
 	Rejected = Kind(decide.Reject) // The action has failed or expired, and will never take effect.
@@ -307,12 +308,12 @@ func decisionOf(p *engine.Plan) Decision {
 // matches [store.ErrConflict]; call Recover again. So if two processes recover at the same time,
 // only one of them gets a claim. A receipt is recorded even if the job has changed.
 //
-// Some decisions have nothing to record: those that the log already holds, and those about damaged
+// Some decisions have nothing to record: those that are already in the log, and those about damaged
 // events, a duplicate effect, an audit or a missing contract. Apply then just returns the recorded
 // outcome, which is nil for an audited action.
 //
-// Apply returns an error for the retry of a Worker.Call whose request had credentials that weren't
-// recorded. Leave that action to a Worker.
+// If the action was recorded by Worker.Call, and its request had credentials that were left out of
+// the log, Apply returns an error instead of a claim. Leave that action to a Worker.
 func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 	if d.plan == nil {
 		return nil, errors.New("this Decision didn't come from recovery.Recover, so it can't be applied; call Recover again")

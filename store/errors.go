@@ -6,8 +6,8 @@ import "errors"
 //
 // If Append returns any error other than [ErrConflict], its events may still have been stored.
 var (
-	// ErrConflict reports that another writer has appended to the job since it was loaded. Load the
-	// job again, and decide anew.
+	// ErrConflict reports that another writer has appended to the job since it was loaded. Load the job
+	// again, and make the decision again.
 	ErrConflict = errors.New("job history has changed")
 	// ErrJobOpen reports that a job can't be deleted because it is still open, or
 	// because one of its outcomes is undelivered.

@@ -40,7 +40,7 @@ const (
 // JSON.
 type Event struct {
 	JobID         string `json:"job_id"`
-	EventID       string `json:"event_id"`       // JOB/ATTEMPT.CALL/STEP, unique within the log
+	EventID       string `json:"event_id"`       // unique within the log: JOB/ATTEMPT.CALL/STEP, where CALL identifies the writer
 	Attempt       int32  `json:"attempt"`        // number of the claim that the event belongs to, from 1
 	Step          int32  `json:"step"`           // position in the job's history, from 1
 	Type          string `json:"event_type"`     // one of the event types, such as [Started]

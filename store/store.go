@@ -136,8 +136,8 @@ type History struct {
 	Now     time.Time // the store's time at the read; may precede CommitMS if its clock was set back
 
 	// Deleted helps to distinguish a new job from a deleted one, and is set only if the history is
-	// empty. It is at or after the last event of every job that was ever deleted from the log, or
-	// zero if none was.
+	// empty. It is a high-water mark for the whole log: no deleted job had an event after this time. It
+	// is zero if no job was ever deleted.
 	Deleted time.Time
 }
 

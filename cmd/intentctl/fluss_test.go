@@ -202,7 +202,7 @@ func TestFlussAccessControl(t *testing.T) {
 		admin.Grant("reader", database, "READ")
 
 		_, err := open("worker")
-		require.ErrorContains(t, err, "as a user who has the right CREATE")
+		require.ErrorContains(t, err, "as a user who has the CREATE permission")
 		st, err := open("owner")
 		if errors.Is(err, flussstore.ErrNoLeader) { // the coordinator missed a table
 			continue

@@ -40,9 +40,9 @@ func (f Facts) CheckDecision(decision string) error {
 	case a.Disputed():
 		return errors.New("the service says that the request has succeeded, so it is never sent again: confirm or reject it")
 	case a.Accepted != "":
-		return errors.New("the service has accepted the request, so it is never sent again")
+		return errors.New("the service has accepted the request, so it is never sent again: wait for its result, or confirm or reject it")
 	case f.Expired():
-		return errors.New("the request has expired, so it is never sent again")
+		return errors.New("the request has expired, so it is never sent again: confirm or reject it")
 	}
 	return nil
 }

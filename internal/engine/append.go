@@ -179,7 +179,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 	}
 
 	// Note the failure, for the time limit of this call and for the log messages of the worker.
-	failure = fmt.Errorf("append not acknowledged: %w", failure)
+	failure = fmt.Errorf("the log didn't acknowledge the write: %w", failure)
 	j.failures.add()
 	if isTransient(failure) && ctx.Err() == nil {
 		j.noteAppend(ctx, failure)

@@ -80,7 +80,7 @@ func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 		return nil
 	case len(s.req.Missing) > 0:
 		// Without its secrets, the program would send a different request than the SDK did.
-		return fmt.Errorf("the recorded request lacks %s: leave it to a Worker whose Target.Auth adds that", strings.Join(s.req.Missing, ", "))
+		return fmt.Errorf("the request had %s, which the log doesn't keep; leave the action to a Worker that sets it in Target.Auth", strings.Join(s.req.Missing, ", "))
 	}
 	return s.appendClaim(ctx, a, next)
 }

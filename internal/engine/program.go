@@ -166,7 +166,7 @@ func (p *Program) write(ctx context.Context, ev event, isDone func(*history.Job)
 }
 
 // ErrGoexit reports that user code ended the goroutine with runtime.Goexit, as t.FailNow does.
-var ErrGoexit = errors.New("call ended without a result")
+var ErrGoexit = errors.New("call ended without a result; a callback may have called runtime.Goexit, as t.FailNow does")
 
 func (j *journal) writeWhenFree(ctx context.Context, ev event, isDone func(*history.Job) (bool, error)) error {
 	for {

@@ -78,7 +78,7 @@ func (s *Service) setTerms(req *history.Request) error {
 func (s *Service) admit(req *history.Request) error {
 	for _, name := range s.Contract.HTTP.SecretFields {
 		if httpbody.MayHaveField(req.AsSent().Header, req.Payload, name) {
-			return fmt.Errorf("%w %q: the body may have the secret field %q, which can't be recorded: let the target's Auth add it",
+			return fmt.Errorf("%w %q: the body may contain the secret field %q, which can't be recorded; leave it out, and add it in Target.Auth, for example with intentlog.BodyField",
 				intent.ErrInvalid, req.Action, name)
 		}
 	}
@@ -176,7 +176,7 @@ func (s *Service) lookUp(ctx context.Context, r receipt.Request, missing []strin
 
 	r.Get = func(ctx context.Context, path string) (receipt.Response, error) {
 		if web == nil {
-			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get needs a Base for target %q: set it in Options.Targets", r.Intent.Target), receipt.ReasonUnknownTarget)
+			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get needs a Base for target %q: set it in Options.Targets; with Target.Send, use your own client instead", r.Intent.Target), receipt.ReasonUnknownTarget)
 		}
 		return web.Get(ctx, r, missing, path)
 	}

@@ -180,7 +180,7 @@ func CheckOperator(name string) error {
 	}
 	switch trimmed := strings.TrimSpace(name); {
 	case !isLine(name) || !strings.ContainsFunc(name, isVisible):
-		return fmt.Errorf("operator's name %.40q: want a letter or a digit, and at most 256 printable bytes", name)
+		return fmt.Errorf("operator's name %.40q must contain a letter or a digit, and be printable and at most 256 bytes long", name)
 	case trimmed == ByLookup || trimmed == BySetting:
 		return fmt.Errorf("operator's name %q is reserved; use another name", name)
 	}

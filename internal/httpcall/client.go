@@ -138,7 +138,7 @@ type pipe struct {
 
 const maxReaderIdle = 5 * time.Second
 
-var errReaderIdle = fmt.Errorf("response dropped: %d bytes were not read for %s", maxKept, maxReaderIdle)
+var errReaderIdle = fmt.Errorf("the response was dropped because the client left %d bytes unread for %s; keep reading the stream, or close it", maxKept, maxReaderIdle)
 
 // write adds data to the buffer, and reports whether there is still a reader for it.
 func (p *pipe) write(data []byte) bool {

@@ -41,7 +41,7 @@ func (s *Service) Check() error {
 	case err != nil:
 		return errors.New("the base URL is malformed") // err quotes the URL, which may be a secret.
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		return errors.New(`the base must be an absolute http or https URL, such as "https://api.example.com"`)
+		return errors.New(`the base must be an absolute http or https URL; set the target's Base to one such as "https://api.example.com"`)
 	case u.User != nil || u.Fragment != "":
 		return errors.New("the base URL must not contain a user or a fragment; put credentials in the target's Auth")
 	}

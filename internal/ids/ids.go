@@ -28,7 +28,7 @@ func Check(what, s string, limit int) error {
 
 	for i := 0; i < len(s); i++ {
 		if !idByte[s[i]] {
-			return fmt.Errorf("%s %q: byte %#02x at %d is not one of A-Z a-z 0-9 . _ : / -", what, s, s[i], i)
+			return fmt.Errorf("%s %q contains %q at byte %d; use ASCII letters, digits and . _ : -", what, s, []rune(s[i:])[0], i)
 		}
 	}
 	return nil

@@ -80,7 +80,7 @@ func Held(h Hold, waiting string, cause error) *HeldError {
 func (e *HeldError) Error() string {
 	text := "action " + e.Hold.String()
 	if e.Waiting != "" {
-		text = fmt.Sprintf("action %q waits: %s", e.Waiting, e.Hold)
+		text = fmt.Sprintf("action %q is waiting: %s", e.Waiting, e.Hold)
 	}
 	if e.cause != nil && !strings.Contains(text, e.cause.Error()) {
 		text += "; " + e.cause.Error()
@@ -110,7 +110,7 @@ type PendingError struct {
 
 func (e *PendingError) Error() string {
 	if e.Waiting != "" {
-		return fmt.Sprintf("action %q waits: %s is pending", e.Waiting, e.Action)
+		return fmt.Sprintf("action %q is waiting: %s is pending", e.Waiting, e.Action)
 	}
 	return fmt.Sprintf("action %q is pending", e.Action)
 }

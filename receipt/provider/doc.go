@@ -19,9 +19,9 @@
 //
 // # Errors
 //
-// A rejected action is never sent again and alerts nobody, so a contract rejects an action only
-// for errors that it knows to be final, such as a declined card or an invalid address. Other
-// errors are handled as follows:
+// A rejected action is never sent again, and no operator is alerted, so a contract rejects an
+// action only for errors that it knows to be final, such as a declined card or an invalid address.
+// Other errors are handled as follows:
 //
 //   - If the service refuses requests for the time being, because of a rate limit or a paused
 //     account for example, the worker retries later.

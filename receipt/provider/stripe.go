@@ -43,10 +43,11 @@ import (
 // the customer fails 3-D Secure: they can still pass on a second try. To charge another card,
 // cancel it first, as shown in docs/recipes.md.
 //
-// A request to /confirm or to /v1/invoices/{id}/pay is one attempt to pay an object that can be paid
-// only once. The action is rejected when that attempt fails or is replaced by another. If another
-// attempt succeeds first, the action is held as a conflict. Attempts are told apart by their payment
-// method, so name it in the request when you pay an invoice.
+// A PaymentIntent or an invoice can be paid only once, and each request to /confirm or to
+// /v1/invoices/{id}/pay is one attempt to pay it. The action is rejected when that attempt fails or
+// is replaced by another. If another attempt succeeds first, the action is held as a conflict.
+// Attempts are told apart by their payment method, so name it in the request when you pay an
+// invoice.
 //
 // # Lookups and webhooks
 //
@@ -301,7 +302,7 @@ func parseStripeObject(r receipt.Request, object []byte) (string, error) {
 	case kind.isIntent():
 		return "", judgeStripeIntent(r, object)
 	case matches(r, payInvoice) && r.Reported && field(object, "status") != "void":
-		return "", errors.New("an invoice doesn't show which attempt to pay it an event is about; Worker.Run polls the result")
+		return "", errors.New("the invoice doesn't show which payment attempt the event is about; Worker.Run polls for the result")
 	}
 
 	_, err := receipt.ByField("status", kind.outcomes)(r, object)

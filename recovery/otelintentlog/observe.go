@@ -39,8 +39,8 @@ const maxStatsTime = 5 * time.Second
 // only for the targets that it applies to. All workers of a log report the same counts and know of
 // each other's breakers, so aggregate them with max, not sum.
 //
-// A log that is down or silent never fails the collection, so the program's other metrics are still
-// exported. The gauges stay registered until the meter provider shuts down.
+// The collection succeeds even if the log is down or doesn't respond, so the program's other
+// metrics are still exported. The gauges stay registered until the meter provider shuts down.
 func (t *Tracer) Observe(w *intentlog.Worker) error {
 	var errs error
 	var all []metric.Observable

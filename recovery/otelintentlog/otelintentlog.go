@@ -36,7 +36,7 @@
 //	expired, canceled, abandoned
 //	waiting                              an earlier action of the job is still open
 //	absent                               the action isn't recorded, or a lookup found nothing
-//	unprocessed, in_flight               the service hasn't processed the request, or still is
+//	unprocessed, in_flight               the service didn't process the request, or is still processing it
 //	stored, not_stored                   the result of an append
 //	unknown                              any other result
 //

@@ -48,10 +48,11 @@ type beat struct {
 	buckets []int
 }
 
-// Heartbeat implements [store.Store]. The rows of this table have no commit time, and workers'
-// clocks can differ. So Silent is measured from when this store first read a heartbeat, which means
-// that a new store considers all incarnations alive. If a heartbeat already looked old then, its
-// note is omitted, so that a new worker ignores the pauses of workers that died long ago.
+// Heartbeat implements [store.Store]. Heartbeats are kept in a separate table whose rows have no
+// commit time, and workers' clocks can differ. So Silent is measured from when this store first
+// read a heartbeat, which means that a new store considers all incarnations alive. If a heartbeat
+// already looked old then, its Note is omitted, so that a new worker doesn't act on the notes of
+// workers that died long ago.
 //
 // The first heartbeat is part of a worker's startup, so like [Open] it waits for a failover.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) (others []store.Incarnation, err error) {

@@ -368,7 +368,7 @@ func TestOpenCreatesEveryTable(t *testing.T) {
 
 		require.NoError(t, clientOf(t, fake).DropTable(t.Context(), endedPath(fake)))
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
-		require.ErrorContains(t, err, "as a user who has the right CREATE")
+		require.ErrorContains(t, err, "as a user who has the CREATE permission")
 	})
 }
 

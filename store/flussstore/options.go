@@ -19,7 +19,8 @@ const (
 	DefaultTable    = "job_events"
 )
 
-// Password is a secret. Printing or logging it shows a placeholder.
+// Password is a string type for a secret; convert a string with flussstore.Password(s). Printing or
+// logging it shows a placeholder.
 type Password = fluss.Password
 
 // Options configures [Open]. The zero value of each field selects its default.

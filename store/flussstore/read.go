@@ -10,7 +10,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Load implements [store.Store]. It appends a barrier.
+// Load implements [store.Store]. To be sure that it sees all acknowledged events, it appends a
+// marker row, called a barrier, and reads up to it. Load therefore needs write permission.
 func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 	h, err := s.load(ctx, job)
 	if err != nil {
@@ -147,9 +148,9 @@ func appendRecord(records []store.Record, r store.Record) []store.Record {
 	return append(records, r)
 }
 
-// Scan implements [store.Store]. It appends a barrier to each bucket. If all is true, it reads the
-// log from the first event of the oldest job, and needs about 100 bytes of memory per job in a
-// bucket.
+// Scan implements [store.Store]. Like [Store.Load], it appends a barrier, one to each bucket. If
+// all is true, it reads the log from the first event of the oldest job, and needs about 100 bytes
+// of memory per job in a bucket.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	var fnErr error
 	err := s.scan(ctx, all, func(h store.History, _ *job) error {

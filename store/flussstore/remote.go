@@ -60,7 +60,7 @@ func RemoteDir(dir string) ReadRemote {
 		path := strings.TrimPrefix(file.Path, "file:")
 		name, err := filepath.Rel(dir, filepath.Clean("/"+path))
 		if err != nil || !filepath.IsLocal(name) {
-			return 0, fmt.Errorf("%.200q is not in %q", path, dir)
+			return 0, fmt.Errorf("the remote file %.200q is not in %q; pass the cluster's remote.data.dir to RemoteDir", path, dir)
 		}
 		root, err := os.OpenRoot(dir)
 		if err != nil {

@@ -219,7 +219,7 @@ func (w *sqlWriter) write(ctx context.Context, rows *sqlRows) error {
 // workers didn't write. It is safe to repeat, and to run while workers are running.
 func (s *Store) FillSQLTables(ctx context.Context) (jobs int, err error) {
 	if s.sql == nil {
-		return 0, errors.New("fill the SQL tables: set Options.SQLTables")
+		return 0, errors.New("fill the SQL tables: they aren't enabled for this log; set Options.SQLTables")
 	}
 	var rows sqlRows
 	err = s.scan(ctx, true, func(h store.History, j *job) error {

@@ -136,8 +136,8 @@ func replicasOf(info *fluss.TableInfo) int {
 	return n
 }
 
-// DDL returns three Flink SQL statements that create the log, events_by_id and jobs in the current
-// database, as [Open] would. opts may be nil.
+// DDL returns three Flink SQL statements that create the log's table and the tables events_by_id
+// and jobs in the current database, as [Open] would. opts may be nil.
 func DDL(opts *Options) string {
 	o := opts.withDefaults()
 	return createStatement(o.Table, logDescriptor(o)) + "\n" +
@@ -178,7 +178,7 @@ func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descripto
 	if create && errors.Is(err, fluss.ErrNotFound) {
 		err = c.CreateTable(ctx, path, d)
 		if fluss.CodeOf(err) == wire.Code_AUTHORIZATION {
-			return nil, fmt.Errorf("%w; to create the log's tables, open it once with Options.Create as a user who has the right CREATE", err)
+			return nil, fmt.Errorf("%w; to create the log's tables, open it once with Options.Create as a user who has the CREATE permission", err)
 		}
 		if err != nil {
 			return nil, storeError(err)

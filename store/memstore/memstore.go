@@ -29,16 +29,18 @@ type Options struct {
 	// Fault, if set, injects errors. It is called at the start of each method with the method's
 	// name, such as "Append", and with its job and events, if any. It may call the store.
 	//
-	// Return before to make the method fail without taking effect (but see [Late]). Return after to
-	// make it take effect and then fail, as if the response had been lost.
+	// If the first result, before, is non-nil, the method fails without taking effect (but see [Late]).
+	// If the second result, after, is non-nil, the method takes effect and then fails, as if the
+	// response had been lost.
 	Fault func(op, job string, events []store.Event) (before, after error)
 }
 
-// Late simulates a call that times out and takes effect later. Return it from [Options.Fault] as
-// before. The method then fails with it, and its change is applied by the first call to the store
-// after this duration has passed.
+// Late simulates a call that times out and takes effect later. Return it as the first result of
+// [Options.Fault]. The method then fails with this error, and its change is applied by the first
+// call to the store after this duration has passed.
 type Late time.Duration
 
+// Error says when the call will take effect.
 func (d Late) Error() string {
 	return "no response; the call takes effect " + time.Duration(d).String() + " later"
 }

@@ -150,7 +150,7 @@ func notFound(err error) error {
 // denied adds a hint to a permission error.
 func denied(err error) error {
 	if hasCode(err, "42501") {
-		return fmt.Errorf("%w: grant the rights with MigrateOptions.Role, or intentctl migrate --role", err)
+		return fmt.Errorf("%w: grant the privileges with MigrateOptions.Role, or intentctl migrate --role", err)
 	}
 	return err
 }

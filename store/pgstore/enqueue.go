@@ -5,8 +5,8 @@ import (
 	"github.com/intentlog/intentlog/internal/sqlstore"
 )
 
-// Enqueue returns a statement that records an intent as an action of a job. Execute it in your own
-// transaction:
+// Enqueue returns a statement that records an intent as an action of a job. An empty schema means
+// [DefaultSchema]. Execute the statement in your own transaction:
 //
 //	query, args, err := pgstore.Enqueue(pgstore.DefaultSchema, "order-1729", "charge",
 //		intent.POST("payments", "/charges", charge))

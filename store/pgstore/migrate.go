@@ -63,7 +63,7 @@ func Migrations(schema string) []Migration {
 }
 
 // Grants returns the GRANT statements that [Migrate] runs for [MigrateOptions.Role]. mayDelete
-// corresponds to [MigrateOptions.Delete].
+// corresponds to MigrateOptions.Delete. An empty schema means [DefaultSchema].
 func Grants(schema, role string, mayDelete bool) string {
 	grants := `GRANT USAGE ON SCHEMA {schema} TO {role};
 GRANT SELECT ON ALL TABLES IN SCHEMA {schema} TO {role};

@@ -53,9 +53,9 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 //
 //	file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)
 //
-// If either of the last two settings is missing, New returns [store.ErrNotDurableEnough], as does
-// any later append that gets such a connection. New also checks the database's files and directory
-// in the same way as [Open], and returns the same errors.
+// Without a busy timeout, New returns an error. Without WAL mode or synchronous=FULL, it returns
+// [store.ErrNotDurableEnough], as does any later append that gets such a connection. New also
+// checks the database's files and directory in the same way as [Open], and returns the same errors.
 //
 // The store holds a connection only for one transaction or query at a time, so a pool of one
 // connection works, as long as the callback of Scan doesn't use db.

@@ -52,10 +52,12 @@ type Failure struct {
 	Err  error  // the observed violation
 }
 
+// Error describes the failure.
 func (f *Failure) Error() string {
 	return fmt.Sprintf("%s: %v\n\trequirement: %s", f.Case, f.Err, f.Why)
 }
 
+// Unwrap returns Err.
 func (f *Failure) Unwrap() error { return f.Err }
 
 // Run runs each case as a subtest of t. It calls open once per case, and open must return a new,
