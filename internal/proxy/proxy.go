@@ -73,7 +73,10 @@ func Serve(ctx context.Context, log store.Store, configFile, listenAddr string, 
 
 func serve(ctx context.Context, log store.Store, config *config, listener net.Listener, logger *slog.Logger) error {
 	worker, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: config.targets, Retention: config.retention, Logger: logger})
-	if err != nil {
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil // The caller asked for the shutdown before the proxy had started.
+	case err != nil:
 		return err
 	}
 

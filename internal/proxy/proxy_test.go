@@ -450,6 +450,16 @@ func TestPythonBySQL(t *testing.T) {
 	require.Equal(t, []string{`order-1730/charge {"amount": 1799}`}, b.received())
 }
 
+func TestStopDuringStartup(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	require.NoError(t, serve(ctx, memstore.New(nil), &config{}, listener, slog.New(slog.DiscardHandler)))
+}
+
 func TestInvalidConfig(t *testing.T) {
 	target := func(text string) string { return `{"token": "t", "targets": {"a": ` + text + `}}` }
 	contract := func(text string) string { return target(`{"base": "http://a", "contract": ` + text + `}`) }
