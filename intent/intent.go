@@ -170,10 +170,15 @@ func (in Intent) WithHeader(name, value string) Intent {
 // because its body couldn't be encoded or its header contains a credential. Every call that records
 // an intent checks it first.
 func (in Intent) Check() error {
-	if err := in.check(); err != nil {
+	err := in.check()
+	switch {
+	case err == nil:
+		return nil
+	case in.Action == "":
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	default:
 		return fmt.Errorf("%w %q: %w", ErrInvalid, in.Action, err)
 	}
-	return nil
 }
 
 func (in Intent) check() error {
