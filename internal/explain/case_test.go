@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -53,7 +54,7 @@ func TestCase(t *testing.T) {
 		},
 		"no_record": {
 			send: lose, contract: receipt.Contract{Lookup: absent}, reason: receipt.ReasonUnsafeRetry, offers: all,
-			says: []string{"Asked Bank: no record.", "not known to detect duplicates", "Otherwise it stays on hold"},
+			says: []string{"Result of checking with Bank: no record.", "not known to detect duplicates", "Otherwise it stays on hold"},
 		},
 		"key": {
 			send: lose, contract: receipt.Contract{KeyTTL: 10 * time.Hour}, reason: receipt.ReasonTransport, offers: all,
@@ -69,7 +70,7 @@ func TestCase(t *testing.T) {
 		},
 		"settles": {
 			send: lose, contract: receipt.Contract{Lookup: absent, SettlesWithin: day}, reason: receipt.ReasonInFlight, offers: all,
-			says: []string{"Asked Bank: no record.", "once the last request can no longer arrive", "may still arrive"},
+			says: []string{"Result of checking with Bank: no record.", "once the last request can no longer arrive", "may still arrive"},
 		},
 		"rejected_retry": {
 			send: failing(io.EOF, receipt.ErrRejected), contract: receipt.Contract{KeyTTL: day}, reason: receipt.ReasonRetryRejected, offers: all,
@@ -162,8 +163,40 @@ func TestCaseLastLookup(t *testing.T) {
 	for _, message := range []string{"status 500", "connection reset"} {
 		require.NoError(t, w.Close())
 		w = open(t, w.Log(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: failing(errors.New(message))}})
-		require.Contains(t, explain.CaseOf(recovered(t, w)).Known[1], "Asked Bank: "+message)
+		require.Contains(t, explain.CaseOf(recovered(t, w)).Known[1], "Result of checking with Bank: "+message)
 	}
+}
+
+// The request gets status 504 and its lookup gets 503. Neither may be mistaken for the other.
+func TestLookupStatusIsLabeled(t *testing.T) {
+	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		w.WriteHeader(http.StatusGatewayTimeout)
+	}))
+	defer bank.Close()
+	contract := receipt.Contract{Lookup: receipt.LookupByKey("/payouts/{key}", http.StatusNotFound)}
+	target := intentlog.Target{Base: bank.URL, Contract: contract}
+	w := open(t, memstore.New(nil), target)
+
+	_, err := w.Do(t.Context(), "j", "pay", intent.POST("bank", "/", nil))
+	require.EqualError(t, err, "action j/pay is held (transport): lookup: status 503")
+
+	held, err := w.Holds(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, "lookup: status 503", held[0].Message)
+
+	timeline := read(t, w)
+	require.Contains(t, explain.CaseOf(timeline).Known[1], "Result of checking with Bank: status 503.")
+	timeline.HideMessages = true
+	require.Contains(t, explain.CaseOf(timeline).Known[1], "Detail: status 504.")
+
+	require.NoError(t, w.Close())
+	decisions, err := recovery.Recover(t.Context(), w.Log(), contract.Lookup, &recovery.Options{Targets: intentlog.Targets{"bank": target}, Alone: true})
+	require.NoError(t, err)
+	require.Equal(t, "lookup: status 503", decisions[0].Message)
 }
 
 func TestCasePasswordInError(t *testing.T) {

@@ -253,14 +253,15 @@ func evidenceOf(a *history.Action, hide bool) string {
 	if !hide {
 		message = Line(a.Hold.Message, 256)
 	}
-	if message == "" && a.Hold.Code != 0 {
-		message = fmt.Sprint("status ", a.Hold.Code)
-	}
+
 	switch {
+	case message == "" && a.Hold.Code != 0:
+		// A hold's status code is that of the request, even if its message comes from a lookup.
+		return fmt.Sprint("Detail: status ", a.Hold.Code, ".")
 	case message == "":
 		return ""
 	case a.Hold.From == history.FromLookup:
-		return "Asked " + ServiceName(a.Target()) + ": " + message + "."
+		return "Result of checking with " + ServiceName(a.Target()) + ": " + message + "."
 	case a.Hold.From == history.FromReport:
 		return "The report says: " + message + "."
 	}

@@ -124,6 +124,6 @@ func TestStepsAfterRestart(t *testing.T) {
 Saved the request POST / to Bank.
 No response was recorded. The request may have arrived.
 Another process continued the job.
-Bank has no record, and a retry is not safe. Asked Bank: no record.`, story(recovered(t, w)))
+Bank has no record, and a retry is not safe. Result of checking with Bank: no record.`, story(recovered(t, w)))
 	})
 }
