@@ -39,6 +39,6 @@ body:
     attributes:
       label: The job's history
       description: |
-        The output of `intentctl trace --hide JOB`, which leaves out request and response bodies.
+        The output of `intentctl trace --hide JOB`, which omits request and response bodies. It still shows IDs, paths and headers, so check those first.
         Check it for private data before you post it.
       render: text

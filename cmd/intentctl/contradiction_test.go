@@ -28,3 +28,24 @@ func TestCloseContradictions(t *testing.T) {
 		f.run(ctx, exitOK, "delete "+job+" --yes")
 	}
 }
+
+func TestDuplicateAdvice(t *testing.T) {
+	ctx := t.Context()
+	f := filled(t, 0)
+	require.NoError(t, holds.Duplicate(ctx, f.Store, "twice"))
+	require.Contains(t, f.run(ctx, exitOK, "trace twice"), "If the duplicate turns out to be still in effect, undo it at Bank.")
+
+	f.run(ctx, exitOK, "confirm twice --by ada --why refunded")
+	require.NotContains(t, f.run(ctx, exitOK, "trace twice"), "not to have happened")
+	require.Contains(t, f.run(ctx, exitOK, "find --decided 1h"), "Hold closed by ada")
+}
+
+// An operator needs the references to find both payouts, so --hide doesn't remove them.
+func TestHideKeepsReferences(t *testing.T) {
+	ctx := t.Context()
+	f := filled(t, 0)
+	require.NoError(t, holds.Duplicate(ctx, f.Store, "twice"))
+
+	require.Contains(t, f.run(ctx, exitOK, "trace twice --hide"), `both "po_1" and "po_2" have succeeded`)
+	require.Contains(t, f.run(ctx, exitOK, "help"), "references are still shown")
+}

@@ -212,8 +212,8 @@ func (c *Case) Choices() []Choice {
 	switch c.Reason {
 	case receipt.ReasonDuplicateEffect:
 		return []Choice{{
-			Value: history.Confirm, Label: "I have dealt with the second one", Button: "Close the hold",
-			Effect: "The request stays marked as done, with its original receipt.", IfWrong: IfWrong(history.Retry, c.Service),
+			Value: history.Confirm, Label: "There is no duplicate, or I have undone it", Button: "Close the hold",
+			Effect: "The request stays marked as done, with its original receipt.", IfWrong: ifDuplicateRemains(c.Service),
 		}}
 	case receipt.ReasonContradicted:
 		return []Choice{{

@@ -42,7 +42,7 @@ type hit struct {
 
 // focus makes the hit the subject of its job's timeline.
 func (h *hit) focus(t *Timeline) *Timeline {
-	t.decision = h.decision
+	t.decision = h.decision.withHold(t.Records)
 
 	// The text may match any action, but if one needs attention, the operator should see that one.
 	isSettled := t.Job.Open() == nil && t.Job.Urgent() == nil

@@ -357,7 +357,7 @@ func (t *Timeline) Decision() *Decision {
 	}
 	for i := range slices.Backward(t.Records) {
 		if d := decisionOf(&t.Records[i]); d != nil && d.action == t.Subject().ID {
-			return d
+			return d.withHold(t.Records)
 		}
 	}
 	return nil
