@@ -16,7 +16,7 @@ const maxTurns = 10
 // tools maps the name of each tool to its endpoint at the shop. Both have side effects.
 var tools = map[string]string{"refund": "/refunds", "email": "/emails"}
 
-// message is one entry of a conversation. A message from the model has either a tool call or the
+// message is one entry of a conversation. A message from the model contains either a tool call or the
 // final answer.
 type message struct {
 	Role string    `json:"role"` // user, model or tool
@@ -44,7 +44,7 @@ func runAgent(ctx context.Context, w *intentlog.Worker, job, task string, ask mo
 		conversation := []message{{Role: "user", Text: task}}
 
 		for turn := range maxTurns {
-			// Without Compute, a second run would get a new tool-call ID, or even another decision.
+			// Without Compute, a second run would get a new tool-call ID, or even a different reply.
 			reply, err := intentlog.Compute(ctx, j, fmt.Sprint("turn-", turn), func(ctx context.Context) (message, error) {
 				return ask(ctx, conversation)
 			})
@@ -79,8 +79,8 @@ func callTool(ctx context.Context, j *intentlog.Job, call *toolCall) (string, er
 	case errors.Is(err, intentlog.ErrNoEffect):
 		return "The call failed, and had no effect.", nil // the model may try something else
 	case err != nil:
-		// The call may have taken effect. A model that is told of a failure would try again under a
-		// new ID, so stop here, and run the job again later.
+		// The call may have taken effect. If we reported a failure, the model would retry with a new
+		// tool-call ID and could repeat the effect. Stop instead, and run the job again later.
 		return "", err
 	}
 	return string(r.Body), nil

@@ -33,9 +33,9 @@ func fakeModel(_ context.Context, conversation []message) (message, error) {
 type shop struct {
 	out io.Writer
 
-	mu        sync.Mutex
-	responses map[string]string // by idempotency key
-	afterNext func()            // called between the next effect and its response; may be nil
+	mu                 sync.Mutex
+	responses          map[string]string // by idempotency key
+	beforeNextResponse func()            // called between the next effect and its response; may be nil
 }
 
 func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -44,16 +44,16 @@ func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	key := r.Header.Get("Idempotency-Key")
 	if response, known := s.responses[key]; known {
-		fmt.Fprintln(s.out, "  shop: already did", r.URL.Path)
+		fmt.Fprintln(s.out, "  shop: deduplicated", r.URL.Path)
 		fmt.Fprint(w, response)
 		return
 	}
 
 	s.responses[key] = fmt.Sprintf(`{"id":%d}`, len(s.responses)+1)
-	fmt.Fprintln(s.out, "  shop: did", r.URL.Path)
-	if s.afterNext != nil {
-		s.afterNext()
-		s.afterNext = nil
+	fmt.Fprintln(s.out, "  shop: processed", r.URL.Path)
+	if s.beforeNextResponse != nil {
+		s.beforeNextResponse()
+		s.beforeNextResponse = nil
 	}
 
 	fmt.Fprint(w, s.responses[key])

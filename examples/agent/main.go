@@ -3,10 +3,10 @@
 //
 //	go run ./examples/agent
 //
-// It runs the same task in three processes, one after the other. The first is killed when the shop
-// has made the refund, but hasn't responded yet. The second continues without asking the model about
-// the refund again. It repeats the request under the same idempotency key, so the shop deduplicates
-// it. The third simulates a queue's redelivery, and gets the recorded answer.
+// It runs the same task in three processes, one after the other. The first is killed after the shop
+// has issued the refund, but before it responds. The second resumes from the model's recorded reply,
+// and resends the request with the same idempotency key, so the shop deduplicates it. The third
+// simulates a redelivery from a queue, and gets the recorded answer.
 package main
 
 import (
@@ -23,18 +23,18 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// These environment variables are set for the agent's processes.
+// The demo passes its settings to the agent processes in these environment variables.
 const (
-	logVariable  = "AGENT_LOG"
-	shopVariable = "AGENT_SHOP"
+	logEnv  = "AGENT_LOG"
+	shopEnv = "AGENT_SHOP"
 )
 
 func main() {
 	var err error
-	if file := os.Getenv(logVariable); file != "" {
-		err = work(context.Background(), file, os.Getenv(shopVariable))
+	if file := os.Getenv(logEnv); file != "" {
+		err = runProcess(context.Background(), file, os.Getenv(shopEnv))
 	} else {
-		err = demonstrate(context.Background(), os.Stdout)
+		err = runDemo(context.Background(), os.Stdout)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "agent:", err)
@@ -42,8 +42,9 @@ func main() {
 	}
 }
 
-// work is the agent's process. It does the same whether or not an earlier one has crashed.
-func work(ctx context.Context, file, shopURL string) error {
+// runProcess is the main function of an agent process. The same code handles a first run and a
+// restart after a crash.
+func runProcess(ctx context.Context, file, shopURL string) error {
 	log, err := sqlitestore.Open(ctx, file, nil)
 	if err != nil {
 		return err
@@ -67,8 +68,8 @@ func work(ctx context.Context, file, shopURL string) error {
 	return nil
 }
 
-// demonstrate starts the shop, and then this program three times as the agent.
-func demonstrate(ctx context.Context, out *os.File) error {
+// runDemo starts the fake shop, and then runs this program three times as the agent.
+func runDemo(ctx context.Context, out *os.File) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -84,7 +85,7 @@ func demonstrate(ctx context.Context, out *os.File) error {
 	defer kill()
 
 	dead := make(chan struct{})
-	server := httptest.NewServer(&shop{out: out, responses: map[string]string{}, afterNext: func() {
+	server := httptest.NewServer(&shop{out: out, responses: map[string]string{}, beforeNextResponse: func() {
 		kill()
 		<-dead // the response must not reach the process
 	}})
@@ -92,7 +93,7 @@ func demonstrate(ctx context.Context, out *os.File) error {
 
 	run := func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, self) // when ctx ends, the process gets SIGKILL
-		cmd.Env = append(os.Environ(), logVariable+"="+filepath.Join(dir, "intents.db"), shopVariable+"="+server.URL)
+		cmd.Env = append(os.Environ(), logEnv+"="+filepath.Join(dir, "intents.db"), shopEnv+"="+server.URL)
 		cmd.Stdout = out
 		cmd.Stderr = os.Stderr
 		return cmd.Run()

@@ -13,9 +13,9 @@ import (
 	"github.com/intentlog/intentlog/intent/intenttest"
 )
 
-// TestMain lets the test's binary play the agent's process.
+// TestMain runs main if the test binary was started as an agent process.
 func TestMain(m *testing.M) {
-	if os.Getenv(logVariable) != "" {
+	if os.Getenv(logEnv) != "" {
 		main()
 		return
 	}
@@ -27,18 +27,18 @@ func TestKilledAndResumed(t *testing.T) {
 	require.NoError(t, err)
 	defer out.Close()
 
-	require.NoError(t, demonstrate(t.Context(), out))
+	require.NoError(t, runDemo(t.Context(), out))
 
 	printed, err := os.ReadFile(out.Name())
 	require.NoError(t, err)
 	require.Equal(t, `first run
   model: call refund
-  shop: did /refunds
+  shop: processed /refunds
   killed
 second run
-  shop: already did /refunds
+  shop: deduplicated /refunds
   model: call email
-  shop: did /emails
+  shop: processed /emails
   model: answer
   answer: Refunded: {"id":1}
 redelivery

@@ -26,9 +26,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Slack returns the target for an incoming webhook. The URL is a secret, so all of it
-// goes into Base, which is never recorded. Webhooks have neither idempotency keys nor a
-// lookup, and a duplicate alert is better than a lost one.
+// Slack returns the target for an incoming webhook. The URL is a secret, so the whole URL is
+// used as Base, which is never recorded. Slack's webhooks have neither idempotency keys nor a lookup.
+// The target uses AtLeastOnce, because a duplicate alert is better than a lost one.
 func Slack(webhook string) intentlog.Target {
 	return intentlog.Target{
 		Base: webhook, InDoubt: intentlog.AtLeastOnce,
@@ -49,15 +49,15 @@ func Post(ctx context.Context, w *intentlog.Worker, consoleURL string, holds []i
 		return
 	}
 
-	var which strings.Builder
+	var fingerprint strings.Builder
 	for _, h := range holds {
-		fmt.Fprintln(&which, h.Job, h.ID, h.AutoResolves)
+		fmt.Fprintln(&fingerprint, h.Job, h.ID, h.AutoResolves)
 	}
 
-	job := "alert-" + intent.Digest([]byte(which.String()))[:32]
-	in := intent.POST("slack", "", map[string]string{"text": text(consoleURL, holds)})
+	job := "alert-" + intent.Digest([]byte(fingerprint.String()))[:32]
+	in := intent.POST("slack", "", map[string]string{"text": formatMessage(consoleURL, holds)})
 
-	// Retry until the message is recorded. That fails only while the log is unavailable.
+	// Retry until the message is recorded. Recording can fail while the log is unavailable.
 	for wait := time.Second; ; wait = min(2*wait, time.Minute) {
 		_, err := w.Do(ctx, job, "message", in)
 		if err == nil || errors.As(err, new(*intentlog.HeldError)) || intentlog.IsPermanent(err) {
@@ -71,12 +71,12 @@ func Post(ctx context.Context, w *intentlog.Worker, consoleURL string, holds []i
 	}
 }
 
-// text formats the message in Slack's markup. It omits payloads, because a channel has
-// many readers.
-func text(consoleURL string, holds []intentlog.Hold) string {
+// formatMessage formats the message in Slack's markup. It omits request bodies, because they may
+// contain customer data that not everyone in the channel should see.
+func formatMessage(consoleURL string, holds []intentlog.Hold) string {
 	const maxListed = 10
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s on <%s|hold>.", count(len(holds)), consoleURL)
+	fmt.Fprintf(&b, "%s on <%s|hold>.", countActions(len(holds)), consoleURL)
 	for _, h := range holds[:min(len(holds), maxListed)] {
 		name := h.Intent.Action
 		next := "needs a decision"
@@ -86,7 +86,7 @@ func text(consoleURL string, holds []intentlog.Hold) string {
 		if h.AutoResolves {
 			next = "may resolve automatically"
 		}
-		fmt.Fprintf(&b, "\n• <%sjob?id=%s|%s> (%s): %s", consoleURL, url.QueryEscape(h.Job), plain.Replace(name), string(h.Reason), next)
+		fmt.Fprintf(&b, "\n• <%sjob?id=%s|%s> (%s): %s", consoleURL, url.QueryEscape(h.Job), escaper.Replace(name), string(h.Reason), next)
 	}
 	if more := len(holds) - maxListed; more > 0 {
 		fmt.Fprintf(&b, "\n• and %d more", more)
@@ -94,12 +94,12 @@ func text(consoleURL string, holds []intentlog.Hold) string {
 	return b.String()
 }
 
-func count(n int) string {
+func countActions(n int) string {
 	if n == 1 {
 		return "An action is"
 	}
 	return fmt.Sprint(n, " actions are")
 }
 
-// plain escapes Slack's control characters.
-var plain = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+// escaper escapes Slack's control characters.
+var escaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")

@@ -21,8 +21,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// A payment's response is lost while Slack is down. One message arrives after a
-// restart.
+// A payment's response is lost while Slack is down. Exactly one alert must arrive after
+// a restart.
 func TestPostAfterRestart(t *testing.T) {
 	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, err := http.NewResponseController(w).Hijack()
@@ -51,7 +51,7 @@ func TestPostAfterRestart(t *testing.T) {
 				"bank": {Base: bank.URL}, "slack": alert.Slack("http://" + address + "/services/T0/B0/secret"),
 			},
 			OnHold: func(ctx context.Context, holds []intentlog.Hold) {
-				ctx, cancel := context.WithTimeout(ctx, time.Second) // it need not wait for Slack
+				ctx, cancel := context.WithTimeout(ctx, time.Second) // don't wait for Slack to come back
 				defer cancel()
 				alert.Post(ctx, w, "https://shop.example/holds/", holds)
 				notified <- len(holds)

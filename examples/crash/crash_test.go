@@ -178,7 +178,7 @@ func TestKillAtEveryBarrier(t *testing.T) {
 }
 
 // The worker freezes at each barrier, another one finishes the job, and the first
-// resumes. One effect remains.
+// resumes. There must still be only one effect.
 func TestFreezeAtEveryBarrier(t *testing.T) {
 	t.Parallel()
 	for _, at := range allMoments() {
@@ -193,7 +193,7 @@ func TestFreezeAtEveryBarrier(t *testing.T) {
 	}
 }
 
-// If a response proves nothing, the worker looks the action up.
+// If a response is inconclusive, the worker calls the lookup.
 func TestResponsesWithoutCrash(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -267,7 +267,7 @@ func TestInDoubtAppend(t *testing.T) {
 }
 
 // A service that ignores keys performs both requests. No log can prevent that, so the
-// contract must be true.
+// contract must only declare what the service really does.
 func TestFreezeWithoutKeys(t *testing.T) {
 	ctx, s := newSupervisor(t, testCase{proxyLog: true})
 	require.NoError(t, s.ledger.IgnoreKeys())

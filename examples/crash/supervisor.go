@@ -167,8 +167,8 @@ func (s *supervisor) noteEffects(ctx context.Context) error {
 	return nil
 }
 
-// noteInterruption records what a killed or frozen worker has left behind, so that the next worker
-// doesn't get the credit for it. It returns the job's events.
+// noteInterruption records what a killed or frozen worker has left behind, so that it isn't
+// attributed to the next worker. It returns the job's events.
 func (s *supervisor) noteInterruption(ctx context.Context) ([]store.Record, error) {
 	events, err := s.events(ctx)
 	if err != nil {

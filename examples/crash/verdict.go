@@ -111,7 +111,7 @@ func checkRecordedFirst(events []store.Record, request fakeservice.Request) erro
 		return e.Type == store.ActionRequested && e.ActionID == request.Key
 	})
 	if i < 0 {
-		return errors.New("the log has no intent for it")
+		return errors.New("its intent is not recorded")
 	}
 	event := events[i]
 
@@ -161,7 +161,7 @@ func (d decision) String() string {
 	return d.kind + " (reason: " + d.holdReason + ")"
 }
 
-// inferDecision works out what a worker decided from the traces that it left. The worker started
+// inferDecision works out what a worker decided from its events and requests. The worker started
 // when the job had events[:atStart], appended events[seen:], and sent the given number of requests.
 func inferDecision(events []store.Record, atStart, seen, sends int) decision {
 	var openHold string

@@ -22,7 +22,7 @@ func runCases(t *testing.T, v flinktest.Version, args ...string) map[string]int6
 	testenv.Long(t)
 	flinktest.Require(t, v)
 	flusstest.RequireCluster(t)
-	t.Parallel() // a run waits for about half of its time
+	t.Parallel() // a run spends about half of its time waiting
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), append(args, "-json"), &out), &out)
 	rows := map[string]int64{}

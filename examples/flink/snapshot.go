@@ -62,7 +62,7 @@ var splitLine = regexp.MustCompile(`snapshotId=(-?\d+),.* logStartingOffset=(-?\
 // and none from the changelog after it.
 func (l *lab) kvSnapshot(ctx context.Context) (o outcome, err error) {
 	if l.reading == nil || l.reading.tm == nil {
-		return o, errors.New("no fresh TaskManager has read")
+		return o, errors.New("this case needs the scan from the case fresh-taskmanager")
 	}
 	table, end, err := l.table(ctx, "events_by_id")
 	if err != nil {

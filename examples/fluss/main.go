@@ -30,8 +30,8 @@ func main() {
 
 func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	flags := flag.NewFlagSet("fluss", flag.ContinueOnError)
-	bootstrap := flags.String("bootstrap", "127.0.0.1:9123", "`host:port` of a server of the cluster")
-	table := flags.String("table", flussstore.DefaultTable, "the log's table")
+	bootstrap := flags.String("bootstrap", "127.0.0.1:9123", "`host:port` of any server in the cluster")
+	table := flags.String("table", flussstore.DefaultTable, "`name` of the table that stores the log")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

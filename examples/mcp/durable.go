@@ -12,25 +12,26 @@ import (
 	"github.com/intentlog/intentlog/intent"
 )
 
-// Durable returns middleware that records the requests that tools make, so that repeating a tool
+// Durable returns middleware that records each tool's outgoing request, so that repeating a tool
 // call doesn't repeat its effect.
 //
-// tools maps each tool's name to a pattern for its one request with a side effect: see
-// [intentlog.Worker.Call]. The tool's handler must send that request with w.Client() and the context
-// that it was given. Tools that aren't listed are unaffected.
+// tools maps each tool's name to a pattern that matches the one request in which it has a side effect
+// (see [intentlog.Worker.Call]). The tool's handler must send that request with w.Client() and the
+// context that it was given. Tools that aren't listed are unaffected.
 //
-// chat returns the ID of a call's conversation, which must be stable across restarts. Within a
-// conversation, calls of the same tool with equal arguments are one action, so a repeated call
-// returns the first response. While an action is held or pending, no other request is sent in that
-// conversation, even if the model rephrases the call, and the tool's result tells the model why.
-func Durable(w *intentlog.Worker, chat func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
+// conversationID identifies the conversation that a call belongs to, and must be stable across
+// restarts. Within a conversation, calls to the same tool with the same arguments count as one action,
+// so a repeated call returns the first response. While an action is held or pending, no other request
+// is sent in that conversation, even if the model rephrases the call. The tool's result explains that
+// to the model.
+func Durable(w *intentlog.Worker, conversationID func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
 	return func(next mcp.MethodHandler) mcp.MethodHandler {
 		return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {
 			call, ok := r.(*mcp.CallToolRequest)
 			if !ok {
 				return next(ctx, method, r)
 			}
-			request, ok := tools[call.Params.Name]
+			pattern, ok := tools[call.Params.Name]
 			if !ok {
 				return next(ctx, method, r)
 			}
@@ -44,11 +45,11 @@ func Durable(w *intentlog.Worker, chat func(*mcp.CallToolRequest) string, tools 
 			if err != nil {
 				return nil, fmt.Errorf("arguments of %s: %w", call.Params.Name, err)
 			}
-			job := chat(call)
+			job := conversationID(call)
 			name := call.Params.Name + "-" + intent.Digest(arguments)[:32]
 
 			var result mcp.Result
-			err = w.Call(ctx, job, name, request, func(ctx context.Context) (err error) {
+			err = w.Call(ctx, job, name, pattern, func(ctx context.Context) (err error) {
 				result, err = next(ctx, method, r)
 				if err != nil {
 					return err
@@ -62,8 +63,8 @@ func Durable(w *intentlog.Worker, chat func(*mcp.CallToolRequest) string, tools 
 				return result, nil
 			}
 
-			// The handler may have failed after its request took effect. Say so, because a model that is
-			// told only about the failure would try again with different arguments.
+			// The handler may have failed after its request took effect. Report that, because a model that
+			// sees only the failure would try again with different arguments.
 			if _, outcome := w.Receipt(ctx, job, name); outcome == nil {
 				return textResult("The request took effect; don't repeat it. The tool could not finish: "+err.Error(), false), nil
 			}
@@ -79,16 +80,16 @@ func explain(err error) string {
 	held, isHeld := errors.AsType[*intentlog.HeldError](err)
 	switch {
 	case isPending && pending.Waiting != "":
-		return "Nothing was sent. Another call in this conversation awaits its result, which blocks all new requests."
+		return "Nothing was sent. New requests are blocked until an earlier call in this conversation gets its result."
 	case isHeld && held.Waiting != "":
-		return "Nothing was sent. Another call in this conversation has no outcome yet, which blocks all new requests. " +
-			"That call's request: " + string(held.Intent.Payload)
+		return "Nothing was sent. New requests are blocked until the outcome of an earlier call in this conversation is known. " +
+			"That call's request was: " + string(held.Intent.Payload)
 	case isPending:
-		return "This is not done yet, and may still fail. The service has accepted it, and will provide the result later." + askAgain
+		return "The request is still pending, and may yet fail. The service has accepted it, and will report the result later." + askAgain
 	case isHeld:
-		return "It is not known yet whether this was done, or will be." + askAgain
+		return "It is not known yet whether the request took effect, or whether it still will." + askAgain
 	case errors.Is(err, intentlog.ErrNoEffect):
-		return "This was not done: " + err.Error()
+		return "The request had no effect: " + err.Error()
 	}
 	return err.Error()
 }

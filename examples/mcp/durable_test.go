@@ -21,16 +21,16 @@ func TestDurable(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		faults   []intenttest.Fault
-		requests int  // that the handler sends, ignoring errors
+		requests int  // how many requests the handler sends, ignoring their errors
 		fails    bool // the handler then reports an error
 		want     string
 	}{
 		"done":             {requests: 1, want: "from the handler"},
 		"lost_response":    {faults: []intenttest.Fault{intenttest.LoseResponse}, requests: 1, want: "not known yet"},
-		"refusal":          {faults: []intenttest.Fault{intenttest.Respond(402, "")}, requests: 1, want: "not done: "},
-		"pending":          {faults: []intenttest.Fault{intenttest.Pending}, requests: 1, want: "not done yet"},
-		"second_request":   {requests: 2, want: "took effect"},
-		"error_afterwards": {requests: 1, fails: true, want: "took effect"},
+		"refusal":          {faults: []intenttest.Fault{intenttest.Respond(402, "")}, requests: 1, want: "had no effect: "},
+		"pending":          {faults: []intenttest.Fault{intenttest.Pending}, requests: 1, want: "still pending"},
+		"second_request":   {requests: 2, want: "The request took effect"},
+		"error_afterwards": {requests: 1, fails: true, want: "The request took effect"},
 		"no_request":       {want: "no matching request"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -36,24 +36,24 @@ func main() {
 	}
 }
 
-// Charge and Mail are the arguments of the tools.
+// Charge and Email are the arguments of the tools.
 type (
 	Charge struct {
-		Order  string `json:"order" jsonschema:"the order to pay"`
-		Amount int    `json:"amount" jsonschema:"in cents"`
+		Order  string `json:"order" jsonschema:"the ID of the order to pay for"`
+		Amount int    `json:"amount" jsonschema:"the amount in cents"`
 	}
-	Mail struct {
-		To   string `json:"to" jsonschema:"the address"`
-		Text string `json:"text" jsonschema:"what to say"`
+	Email struct {
+		To   string `json:"to" jsonschema:"the email address of the recipient"`
+		Text string `json:"text" jsonschema:"the body of the email"`
 	}
 )
 
 func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("mcp", flag.ContinueOnError)
-	file := flags.String("log", "intents.db", "the `file` of the log")
+	file := flags.String("log", "intents.db", "SQLite `file` for the log")
 	chat := flags.String("chat", "chat", "the `name` of the conversation; use the same one after a restart")
-	payments := flags.String("payments", "", "the `URL` of the service that charges cards")
-	mail := flags.String("mail", "", "the `URL` of the service that sends emails")
+	payments := flags.String("payments", "", "the `URL` of the payment service")
+	mail := flags.String("mail", "", "the `URL` of the email service")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func run(ctx context.Context, args []string) error {
 		"send_mail": intent.Match("mail", "POST /messages"),
 	}))
 	mcp.AddTool(server, &mcp.Tool{Name: "charge", Description: "charges the customer's card"}, post[Charge](w.Client(), *payments+"/charges"))
-	mcp.AddTool(server, &mcp.Tool{Name: "send_mail", Description: "sends an email"}, post[Mail](w.Client(), *mail+"/messages"))
+	mcp.AddTool(server, &mcp.Tool{Name: "send_mail", Description: "sends an email"}, post[Email](w.Client(), *mail+"/messages"))
 	if err := server.Run(ctx, &mcp.StdioTransport{}); !errors.Is(err, io.EOF) {
 		return err
 	}

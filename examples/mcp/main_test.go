@@ -34,7 +34,7 @@ type fixture struct {
 	*testing.T
 	service *httptest.Server
 	file    string
-	dedupes bool // the service makes one effect for each key
+	dedupes bool // whether the service deduplicates by idempotency key
 
 	mu      sync.Mutex
 	server  *exec.Cmd
@@ -115,8 +115,8 @@ func TestChargeKilled(t *testing.T) {
 
 func TestMailRephrased(t *testing.T) {
 	w := newFixture(t, false)
-	mail := Mail{To: "ada@example.org", Text: "We look into it."}
-	reworded := Mail{To: "ada@example.org", Text: "We are looking into it!"}
+	mail := Email{To: "ada@example.org", Text: "We will look into it."}
+	reworded := Email{To: "ada@example.org", Text: "We are looking into it!"}
 	w.session(func(call func(string, any) (string, error)) {
 		_, err := call("send_mail", mail)
 		require.Error(t, err, "the server is dead")
@@ -124,11 +124,11 @@ func TestMailRephrased(t *testing.T) {
 	w.session(func(call func(string, any) (string, error)) {
 		text, err := call("send_mail", mail)
 		require.NoError(t, err)
-		require.Contains(t, text, "not known yet whether this was done")
+		require.Contains(t, text, "not known yet whether the request took effect")
 		text, err = call("send_mail", reworded)
 		require.NoError(t, err)
 		require.Contains(t, text, "Nothing was sent.")
-		require.Contains(t, text, "We look into it.")
+		require.Contains(t, text, "We will look into it.")
 	})
 	require.Len(t, w.performed(), 1)
 
@@ -155,5 +155,5 @@ func decide(t *testing.T, file string) {
 	holds, err := w.Holds(t.Context())
 	require.NoError(t, err)
 	require.Len(t, holds, 1)
-	require.NoError(t, w.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "it is among the sent mails"}))
+	require.NoError(t, w.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "it is in the Sent folder"}))
 }

@@ -8,13 +8,13 @@
 // appended event with the current time, so the idempotency key of a week-old request would look new,
 // and a worker would send that request again although the service has forgotten the key.
 //
-// So before you run move, let the workers finish their jobs and deliver their outcomes, resolve
-// the holds, and stop every process that uses the log. move refuses to start otherwise. It can be
-// run again if it is interrupted.
+// So before you run move, resolve all holds, let the workers finish their jobs and deliver their
+// outcomes, and stop every process that uses the log. Otherwise move refuses to start. If move is
+// interrupted, it is safe to run it again.
 //
 // When all jobs are copied, move renames the file to intents.db.moved. A process that still has
-// the old configuration then fails to start, rather than work from a log that the others no
-// longer read. For the copied jobs, Options.Retention starts counting again.
+// the old configuration then fails to start, instead of using a log that the others no
+// longer read. The retention period (Options.Retention) of the copied jobs starts over.
 package main
 
 import (
@@ -33,8 +33,8 @@ import (
 )
 
 func main() {
-	path := flag.String("from", "intents.db", "the SQLite `file` with the log")
-	url := flag.String("to", os.Getenv("DATABASE_URL"), "the `URL` of a PostgreSQL database with a new, migrated log")
+	path := flag.String("from", "intents.db", "the SQLite `file` to move the log from")
+	url := flag.String("to", os.Getenv("DATABASE_URL"), "the `URL` of the PostgreSQL database; run intentctl migrate on it first")
 	flag.Parse()
 
 	jobs, err := move(context.Background(), *path, *url)
@@ -45,7 +45,7 @@ func main() {
 	fmt.Printf("Moved %d jobs. Start the workers on PostgreSQL.\n", jobs)
 }
 
-// move copies the log at path to the database at url, retires the file, and returns the number of jobs.
+// move copies the log at path to the database at url, renames the file, and returns the number of jobs.
 func move(ctx context.Context, path, url string) (jobs int, err error) {
 	source, err := sqlitestore.Open(ctx, path, &sqlitestore.Options{MustExist: true})
 	if err != nil {
@@ -92,7 +92,7 @@ func move(ctx context.Context, path, url string) (jobs int, err error) {
 	if err := source.Close(); err != nil {
 		return 0, err
 	}
-	return jobs, retire(path)
+	return jobs, renameLog(path)
 }
 
 // checkSource returns an error unless the log is intact and has no work left.
@@ -141,12 +141,12 @@ func checkDestination(ctx context.Context, url string) error {
 		return err
 	}
 	if used {
-		return errors.New("your program has already opened the PostgreSQL log: move to a new one, and start the program afterward")
+		return errors.New("your program has already opened the PostgreSQL log: create a new log, and run move before you start the program")
 	}
 	return nil
 }
 
-// copyJob appends the events of an ended job that dest doesn't have yet.
+// copyJob copies a finished job to dest, skipping any events that an earlier run has already copied.
 func copyJob(ctx context.Context, dest store.Store, h store.History) error {
 	existing, err := dest.Load(ctx, h.Job)
 	if err != nil {
@@ -156,7 +156,7 @@ func copyJob(ctx context.Context, dest store.Store, h store.History) error {
 	head := existing.Head
 	isPrefix := head.Events == 0 || head.Events <= h.Events && h.Records[head.Events-1].EventID == head.Last
 	if !isPrefix {
-		return fmt.Errorf("the PostgreSQL log has a different job %s: move to a new log", h.Job)
+		return fmt.Errorf("job %s already exists in the PostgreSQL log with different events: use a new log", h.Job)
 	}
 
 	for records := range slices.Chunk(h.Records[head.Events:], store.MaxEvents) {
@@ -166,7 +166,7 @@ func copyJob(ctx context.Context, dest store.Store, h store.History) error {
 		}
 		last := events[len(events)-1]
 
-		// A long job takes several appends. Until the last one, keep workers away from it.
+		// A long job takes several appends. Until the last one, mark it so that no worker picks it up.
 		index := store.Index{State: store.Waiting, Wait: store.Never}
 		if last.Step == h.Events {
 			index = store.Index{State: store.Ended}
@@ -180,9 +180,9 @@ func copyJob(ctx context.Context, dest store.Store, h store.History) error {
 	return nil
 }
 
-// retire renames a closed log. It leaves the -acked file in place, which keeps sqlitestore.Open
-// from creating an empty log under the old name.
-func retire(path string) error {
+// renameLog renames a closed log. It doesn't move the log's -acked file, whose presence prevents
+// sqlitestore.Open from creating an empty log under the old name.
+func renameLog(path string) error {
 	// SQLite removes the write-ahead log when the last process closes the database.
 	if _, err := os.Stat(path + "-wal"); err == nil {
 		return errors.New("another process has the SQLite log open: stop it, and run move again")

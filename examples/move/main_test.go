@@ -27,7 +27,7 @@ var payout = intent.POST("bank", "/payouts", map[string]int{"amount": 5})
 // shop is a program that has outgrown its SQLite log.
 type shop struct {
 	path, url string
-	requests  atomic.Int32 // that the bank has received
+	requests  atomic.Int32 // number of requests that the bank has received
 }
 
 func newShop(t *testing.T) *shop {
@@ -67,7 +67,7 @@ func TestMove(t *testing.T) {
 	ctx := t.Context()
 	s := newShop(t)
 
-	// The second job has more events than one append takes.
+	// The second job has more events than fit in one append.
 	payAll := func(w *intentlog.Worker) {
 		for job, actions := range map[string]int{"invoice": 1, "payroll": store.MaxEvents / 2} {
 			for i := range actions {

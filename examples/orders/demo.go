@@ -17,7 +17,7 @@ import (
 
 // demo runs two replicas in a new database, and kills one of them.
 func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
-	database, drop, err := ownDatabase(ctx, server)
+	database, drop, err := createTempDatabase(ctx, server)
 	if err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 	caught := make(chan string, 1)
 	killed, kill := context.WithCancel(ctx)
 	var lost atomic.Bool
-	w := newWorld()
-	w.onMail = func(replica, to string) (delivered bool) {
+	fakes := newFakeServices()
+	fakes.onEmail = func(replica, to string) (delivered bool) {
 		if to != "order-19@example.org" || lost.Swap(true) {
 			return true
 		}
@@ -40,13 +40,13 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 		return false
 	}
 
-	services := httptest.NewServer(w)
+	services := httptest.NewServer(fakes)
 	defer services.Close()
 	defer kill()
 
 	replicas := map[string]*replica{}
 	for _, name := range []string{"shop-0", "shop-1"} {
-		r, err := start(ctx, name, database, services.URL)
+		r, err := startReplica(ctx, name, database, services.URL)
 		if err != nil {
 			return err
 		}
@@ -54,10 +54,10 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 		replicas[name] = r
 	}
 
-	fmt.Fprintln(stdout, "two replicas serve, and nineteen orders are placed")
+	fmt.Fprintln(stdout, "placing 19 orders on two replicas")
 	place := func(n int) error {
 		o := order{ID: fmt.Sprint("order-", n), Total: 1799, Email: fmt.Sprintf("order-%d@example.org", n)}
-		for _, r := range replicas { // An impatient customer submits the order to both.
+		for _, r := range replicas { // An impatient customer submits the order twice, once to each replica.
 			if err := r.order(ctx, o); err != nil {
 				return err
 			}
@@ -74,8 +74,8 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 		return err
 	}
 
-	charges, mails := w.sum()
-	fmt.Fprintf(stdout, "%d charges, %d emails\n", charges, mails)
+	charges, emails := fakes.totals()
+	fmt.Fprintf(stdout, "%d charges, %d emails\n", charges, emails)
 
 	if err := place(19); err != nil {
 		return err
@@ -89,27 +89,27 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 		return ctx.Err()
 	}
 
-	fmt.Fprintln(stdout, "one more, and the replica that sends its email is killed")
+	fmt.Fprintln(stdout, "placed one more order, and killed the replica that was sending its email")
 	if err := awaitIdle(ctx, database); err != nil {
 		return err
 	}
 
-	charges, mails = w.sum()
-	fmt.Fprintf(stdout, "the other one takes over: %d charges, %d emails\n", charges, mails)
-	if err := decide(ctx, database, stdout); err != nil {
+	charges, emails = fakes.totals()
+	fmt.Fprintf(stdout, "the other replica took over: %d charges, %d emails\n", charges, emails)
+	if err := resolveHolds(ctx, database, stdout); err != nil {
 		return err
 	}
 	if err := awaitIdle(ctx, database); err != nil {
 		return err
 	}
 
-	charges, mails = w.sum()
-	fmt.Fprintf(stdout, "in the end: %d charges, %d emails\n", charges, mails)
+	charges, emails = fakes.totals()
+	fmt.Fprintf(stdout, "final totals: %d charges, %d emails\n", charges, emails)
 	return nil
 }
 
-// decide resolves the hold, as an operator would in the console. A replica then sends the email.
-func decide(ctx context.Context, database string, stdout io.Writer) error {
+// resolveHolds allows a retry, as an operator would in the console. A replica then sends the email.
+func resolveHolds(ctx context.Context, database string, stdout io.Writer) error {
 	log, err := pgstore.Open(ctx, database, nil)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func decide(ctx context.Context, database string, stdout io.Writer) error {
 
 	for _, h := range holds {
 		fmt.Fprintln(stdout, h)
-		fmt.Fprintln(stdout, "ada checks the mail server's log, and decides to retry")
+		fmt.Fprintln(stdout, "an operator checks the mail server's log, and decides to resend the email")
 		if err := w.Resolve(ctx, h.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Reason: "the mail server has no such email"}); err != nil {
 			return err
 		}
@@ -159,8 +159,8 @@ func awaitIdle(ctx context.Context, database string) error {
 	return nil
 }
 
-// ownDatabase creates a temporary database on the server, and returns its URL.
-func ownDatabase(ctx context.Context, server string) (address string, drop func() error, err error) {
+// createTempDatabase creates a temporary database on the server, and returns its URL.
+func createTempDatabase(ctx context.Context, server string) (address string, drop func() error, err error) {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme == "" {
 		return "", nil, errors.New("DATABASE_URL must look like postgres://user:password@host:5432/database")

@@ -1,4 +1,4 @@
-# The shop on Kubernetes. The commented lines are the ones that matter for intentlog, and
+# The shop on Kubernetes. The lines with comments are the ones that matter for intentlog, and
 # docs/deployment.md explains them.
 apiVersion: batch/v1
 kind: Job # Run it to completion before each release.
@@ -34,5 +34,5 @@ spec:
           envFrom: [{secretRef: {name: shop}}]
           env:
             - {name: ADDRESS, value: ":8080"}
-            # The worker's ID. It must be unique, so don't run a second worker in this pod.
+            # The worker's ID. It must be unique, so a second worker in this pod needs its own WorkerID.
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -1,12 +1,12 @@
-// Command orders is an example shop service, with any number of replicas on PostgreSQL.
-// Each order is committed in one transaction with the request to charge for it. Once the charge
-// succeeds, the shop emails the customer. The payment service has idempotency keys, and the mail
-// server doesn't.
+// Command orders is an example shop service whose replicas share a PostgreSQL database.
+// Each order is committed in the same transaction as the request that charges for it. Once the charge
+// succeeds, the shop emails the customer. The payment service supports idempotency keys, but the
+// mail server doesn't.
 //
 //	DATABASE_URL=postgres://... go run github.com/intentlog/intentlog/examples/orders@latest
 //
 // This runs a demo with two replicas and twenty orders, and kills a replica while it
-// sends an email. The service itself has two commands:
+// is sending an email. The service itself has two commands:
 //
 //	orders migrate   # once per release, as the owner of the tables
 //	orders serve     # in each replica
@@ -35,10 +35,10 @@ func main() {
 	}
 }
 
-// config configures a replica.
+// config holds a replica's settings, which come from environment variables.
 type config struct {
-	Database       string // a URL
-	Address        string // to listen on
+	Database       string // PostgreSQL URL
+	Address        string // address to listen on
 	Payments, Mail string // base URLs
 	Key            string // the payment service's API key
 	TakeoverAfter  time.Duration
@@ -57,9 +57,9 @@ func run(ctx context.Context, args []string, stdout io.Writer) error {
 		}
 	}
 	if c.Database == "" {
-		return errors.New(`DATABASE_URL is not set. Set it to an empty PostgreSQL database, such as
-postgres://postgres:shop@localhost:5432/postgres, which this command starts:
-docker run --rm -p 5432:5432 -e POSTGRES_PASSWORD=shop postgres`)
+		return errors.New(`DATABASE_URL is not set. Set it to the URL of a PostgreSQL database. To start one with Docker:
+  docker run --rm -d -p 5432:5432 -e POSTGRES_PASSWORD=shop postgres
+  export DATABASE_URL=postgres://postgres:shop@localhost:5432/postgres`)
 	}
 
 	switch {

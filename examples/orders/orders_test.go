@@ -39,13 +39,13 @@ func TestDemo(t *testing.T) {
 	t.Setenv("DATABASE_URL", pgtest.Run(t, nil).URL("postgres"))
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), nil, &out))
-	require.Equal(t, `two replicas serve, and nineteen orders are placed
+	require.Equal(t, `placing 19 orders on two replicas
 19 charges, 19 emails
-one more, and the replica that sends its email is killed
-the other one takes over: 20 charges, 19 emails
+placed one more order, and killed the replica that was sending its email
+the other replica took over: 20 charges, 19 emails
 order-19-mail/confirm is held (no_lookup)
-ada checks the mail server's log, and decides to retry
-in the end: 20 charges, 20 emails
+an operator checks the mail server's log, and decides to resend the email
+final totals: 20 charges, 20 emails
 `, out.String())
 }
 
@@ -55,25 +55,25 @@ func TestRunNoDatabase(t *testing.T) {
 }
 
 // Two replicas are killed in turn, at random times and during requests, while orders
-// arrive. The services count effects by order and not by key, so that a second key
-// would show.
+// arrive. The services count effects by order rather than by idempotency key, so a
+// duplicate is detected even if it has a different key.
 func TestServeReplicasKilled(t *testing.T) {
 	testenv.Long(t)
 	server := pgtest.Run(t, nil)
 	database := server.URL("postgres")
 	require.NoError(t, migrate(t.Context(), database))
-	w := newWorld()
-	w.pause = func() { <-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) }
+	fakes := newFakeServices()
+	fakes.pause = func() { <-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) }
 	sending := make(chan string)
-	w.onMail = func(replica, to string) (delivered bool) {
+	fakes.onEmail = func(replica, to string) (delivered bool) {
 		select {
-		case sending <- replica: // the killer waits for it
+		case sending <- replica: // kill this replica, if the next kill is due
 		default:
 		}
-		w.pause()
+		fakes.pause()
 		return to != "order-0" && rand.IntN(20) > 0
 	}
-	services := httptest.NewServer(w)
+	services := httptest.NewServer(fakes)
 	defer services.Close()
 
 	duration := 5 * time.Second
@@ -84,7 +84,7 @@ func TestServeReplicasKilled(t *testing.T) {
 	replicas := map[string]*replica{}
 	kills := 0
 	begin := func(name string) {
-		r, err := start(t.Context(), name, database, services.URL)
+		r, err := startReplica(t.Context(), name, database, services.URL)
 		require.NoError(t, err)
 		mu.Lock()
 		defer mu.Unlock()
@@ -133,10 +133,10 @@ func TestServeReplicasKilled(t *testing.T) {
 		<-time.After(10 * time.Millisecond)
 	}
 	killer.Wait()
-	patience, enough := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer enough()
-	require.NoError(t, awaitIdle(patience, database))
-	for _, r := range replicas { // as a rolling update ends them
+	waitCtx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	require.NoError(t, awaitIdle(waitCtx, database))
+	for _, r := range replicas { // stop them as a rolling update would
 		require.NoError(t, r.cmd.Process.Signal(syscall.SIGTERM))
 		require.NoError(t, r.cmd.Wait())
 	}
@@ -158,18 +158,18 @@ func TestServeReplicasKilled(t *testing.T) {
 		held[d.Job] = true
 	}
 	missing := 0
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	fakes.mu.Lock()
+	defer fakes.mu.Unlock()
 	for n := range orders {
 		id := fmt.Sprint("order-", n)
-		require.Equal(t, 1, w.charges[id], "charges of %s", id)
-		require.LessOrEqual(t, w.mails[id], 1, "mails of %s", id)
-		if w.mails[id] == 0 {
+		require.Equal(t, 1, fakes.charges[id], "charges of %s", id)
+		require.LessOrEqual(t, fakes.emails[id], 1, "emails of %s", id)
+		if fakes.emails[id] == 0 {
 			missing++
-			require.True(t, held[id+"-mail"], "no mail for %s, and it is not held", id)
+			require.True(t, held[id+"-mail"], "no email for %s, and it is not held", id)
 		}
 	}
-	t.Logf("%d orders, %d kills, %d holds, %d mails missing", orders, kills, len(held), missing)
+	t.Logf("%d orders, %d kills, %d holds, %d emails missing", orders, kills, len(held), missing)
 	require.Positive(t, kills)
 	require.NotEmpty(t, held, "no response was lost")
 }

@@ -12,14 +12,14 @@ import (
 	"strings"
 )
 
-// replica is a process that serves the shop.
+// replica is a running instance of the shop service.
 type replica struct {
 	name, url string
 	cmd       *exec.Cmd
 }
 
-// start starts a replica and returns once it is listening.
-func start(ctx context.Context, name, database, world string) (*replica, error) {
+// startReplica starts a replica and returns once it is listening.
+func startReplica(ctx context.Context, name, database, servicesURL string) (*replica, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func start(ctx context.Context, name, database, world string) (*replica, error) 
 
 	cmd := exec.CommandContext(ctx, exe, "serve")
 	cmd.Env = append(os.Environ(), "POD_NAME="+name, "DATABASE_URL="+database, "ADDRESS=127.0.0.1:0", "TAKEOVER_AFTER=3s",
-		"PAYMENTS_URL="+world+"/payments/"+name, "PAYMENTS_KEY=secret", "MAIL_URL="+world+"/mail/"+name)
+		"PAYMENTS_URL="+servicesURL+"/payments/"+name, "PAYMENTS_KEY=secret", "MAIL_URL="+servicesURL+"/mail/"+name)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
@@ -40,7 +40,7 @@ func start(ctx context.Context, name, database, world string) (*replica, error) 
 
 	address, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
-		_ = cmd.Wait() // Its stderr says more than its exit status.
+		_ = cmd.Wait() // Its stderr is more useful than its exit status.
 		return nil, fmt.Errorf("%s did not start: %s", name, stderr.String())
 	}
 	return &replica{name, "http://" + strings.TrimSpace(address), cmd}, nil
@@ -52,7 +52,7 @@ func (r *replica) kill() {
 	_ = r.cmd.Wait()
 }
 
-// order places an order as a customer's browser does.
+// order submits an order, as a customer's browser would.
 func (r *replica) order(ctx context.Context, o order) error {
 	body, err := json.Marshal(o)
 	if err != nil {

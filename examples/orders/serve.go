@@ -36,15 +36,16 @@ func migrate(ctx context.Context, url string) error {
 // targets returns the services that the shop calls.
 func targets(c config) intentlog.Targets {
 	return intentlog.Targets{
-		// The provider keeps keys for a day, so a charge with an unknown outcome is retried. It
-		// answers 2xx only once a charge is paid. For results that arrive later, see examples/payouts.
+		// The payment service remembers idempotency keys for a day, so a charge with an unknown outcome
+		// can be retried safely. It responds with 2xx only once the charge has succeeded. For services
+		// that report the result later, see examples/payouts.
 		"payments": {Base: c.Payments, Auth: intentlog.Bearer(c.Key), Contract: receipt.Contract{
 			KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
 		}},
 
-		// The mail server has neither keys nor a lookup, so an email with an unknown outcome is held
-		// for an operator. To avoid that, set InDoubt to AtLeastOnce for emails that must arrive, or to
-		// AtMostOnce for those that must not be duplicated.
+		// The mail server has neither idempotency keys nor a lookup, so an email with an unknown outcome
+		// is held for manual review. To avoid that, set InDoubt to AtLeastOnce for emails that must
+		// arrive, or to AtMostOnce for those that must not be duplicated.
 		"mail": {Base: c.Mail},
 	}
 }
@@ -58,7 +59,7 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 	defer db.Close()
 
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	log, err := pgstore.Open(ctx, c.Database, &pgstore.Options{OnOutcome: charged, Logger: logger})
+	log, err := pgstore.Open(ctx, c.Database, &pgstore.Options{OnOutcome: handleOutcome, Logger: logger})
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,8 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 
 	w, err := intentlog.Open(ctx, log, &intentlog.Options{
 		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Retention: 30 * 24 * time.Hour, Logger: logger,
-		// Alert an operator here. Their decisions in the console or intentctl are passed to charged too.
+		// Alert an operator here. If they confirm or reject a charge in the console or with intentctl,
+		// handleOutcome receives that outcome like any other.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
 				logger.WarnContext(ctx, "request is held", "hold", h)
@@ -87,28 +89,29 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 
 	fmt.Fprintln(stdout, listener.Addr())
 	server := &http.Server{Handler: s.routes(), ReadHeaderTimeout: 10 * time.Second}
-	all, ctx := errgroup.WithContext(ctx)
-	all.Go(func() error { return w.Run(ctx) }) // sends the requests, including those of dead replicas
-	all.Go(func() error { return server.Serve(listener) })
-	all.Go(func() error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return w.Run(ctx) }) // sends the requests, including those left by crashed replicas
+	g.Go(func() error { return server.Serve(listener) })
+	g.Go(func() error {
 		<-ctx.Done()
 		deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
 		return server.Shutdown(deadline)
 	})
-	if err := all.Wait(); !errors.Is(err, context.Canceled) && !errors.Is(err, http.ErrServerClosed) {
+	if err := g.Wait(); !errors.Is(err, context.Canceled) && !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// shutDown stops the worker, and gives requests in flight a minute to finish. Worker.Close would
-// cancel them sooner than Target.Timeout does, and a canceled email needs manual review.
+// shutDown stops the worker, and gives requests in flight a minute to finish. It uses Shutdown
+// because Close would cancel a slow request before its timeout, and an email that is canceled in
+// flight needs manual review.
 func shutDown(ctx context.Context, w *intentlog.Worker, logger *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 
 	if err := w.Shutdown(ctx); err != nil {
-		logger.WarnContext(ctx, "requests were canceled at shutdown; another replica recovers them", "error", err)
+		logger.WarnContext(ctx, "requests were canceled at shutdown; another replica will recover them", "error", err)
 	}
 }

@@ -86,10 +86,12 @@ func (s *shop) place(ctx context.Context, o order) error {
 	return tx.Commit()
 }
 
-// charged is the store's OnOutcome callback. It is called with each outcome until its transaction
-// commits, so the order's state and the request for the email are committed together, and only once.
+// handleOutcome is the store's OnOutcome callback. It updates the order's state and, if the charge
+// succeeded, enqueues the confirmation email. The store retries the callback until tx commits, so
+// both changes are made together, and only once.
+//
 // A charge that is held or pending has no outcome yet, so its order stays in the state "placed".
-func charged(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
+func handleOutcome(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
 	switch {
 	case out.Name != "charge", out.State == store.OutcomeAbandoned: // An abandoned charge is neither paid nor declined.
 		return nil
@@ -103,8 +105,8 @@ func charged(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
 		return err
 	}
 
-	// The email is a separate job. If it is put on hold, it then doesn't block later actions of the
-	// order's job, such as a refund.
+	// The email gets a job of its own, so that a hold on it can't block later actions of the order's
+	// job, such as a refund.
 	query, args, err := pgstore.Enqueue(pgstore.DefaultSchema, o.ID+"-mail", "confirm", intent.POST("mail", "/messages", message{
 		To: o.Email, Text: fmt.Sprintf("Thank you for %s. We charged %d.%02d.", o.ID, o.Total/100, o.Total%100),
 	}))

@@ -16,10 +16,11 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// contract declares what the bank's documentation guarantees. Declare only what your bank does.
+// contract declares what this bank's documentation guarantees. Don't copy these values without
+// checking them against your own bank's documentation.
 var contract = receipt.Contract{
 	KeyTTL:        24 * time.Hour,  // The bank deduplicates by Idempotency-Key for a day.
-	SettlesWithin: 5 * time.Second, // It drops a request that it hasn't booked by then.
+	SettlesWithin: 5 * time.Second, // A request that isn't processed by then never will be.
 	Lookup:        lookup,
 	Reference:     "id",
 	// ParseObject interprets a payout, whether it arrives in a response, a lookup or a webhook.
@@ -28,10 +29,10 @@ var contract = receipt.Contract{
 		"processing": receipt.ErrPending,
 		"failed":     receipt.ErrRejected,
 	}),
-	PendingLimit: 3 * 24 * time.Hour, // After that, the payout needs manual review.
+	PendingLimit: 3 * 24 * time.Hour, // A payout that is still pending after this needs manual review.
 	HTTP: receipt.HTTP{
 		FinalStatuses: []int{http.StatusUnprocessableEntity},
-		// Without this, a gateway's 404 would be taken to mean that a payout doesn't exist.
+		// Without this, a gateway's 404 would be mistaken for the bank saying that a payout doesn't exist.
 		FromService: func(resp receipt.Response) bool { return resp.Header.Get("Bank-Request-Id") != "" },
 	},
 }
@@ -45,7 +46,7 @@ func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	return &receipt.Receipt{Response: resp}, err
 }
 
-// bank creates a target for each tenant.
+// bank provides a separate target for each tenant, with that tenant's credentials.
 type bank struct {
 	db     *sql.DB
 	url    string
@@ -54,7 +55,8 @@ type bank struct {
 
 func newBank(db *sql.DB, url string) *bank { return &bank{db: db, url: url} }
 
-// findTarget returns the target bank/TENANT. Only that name is recorded, never the credentials.
+// findTarget returns the target for a name of the form bank/TENANT. The log records only that name,
+// never the credentials.
 func (b *bank) findTarget(ctx context.Context, name string) (intentlog.Target, error) {
 	tenant, isBank := strings.CutPrefix(name, "bank/")
 	var secret string
@@ -67,7 +69,7 @@ func (b *bank) findTarget(ctx context.Context, name string) (intentlog.Target, e
 	auth := func(r *http.Request) error {
 		value, err := cached.(*token).get(r.Context(), b.url+"/token", tenant, secret)
 		r.Header.Set("Authorization", "Bearer "+value)
-		return err // After an error, the request is recorded as unsent and retried later.
+		return err // If there is no token, the request isn't sent, and is retried later.
 	}
 	return intentlog.Target{Base: b.url, Contract: contract, Auth: auth}, err
 }
@@ -94,7 +96,7 @@ func (t *token) get(ctx context.Context, tokenURL, client, secret string) (strin
 
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.SetBasicAuth(client, secret)
-	asked := time.Now()
+	requestedAt := time.Now()
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", err
@@ -113,6 +115,6 @@ func (t *token) get(ctx context.Context, tokenURL, client, secret string) (strin
 	}
 
 	t.value = granted.Token
-	t.renewAt = asked.Add(time.Duration(granted.Seconds) * time.Second * 9 / 10)
+	t.renewAt = requestedAt.Add(time.Duration(granted.Seconds) * time.Second * 9 / 10)
 	return t.value, nil
 }

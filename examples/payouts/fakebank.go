@@ -14,9 +14,9 @@ import (
 // fakeBank behaves as [contract] declares. It keeps its ledger in memory.
 type fakeBank struct {
 	http.ServeMux
-	serviceURL string        // for webhooks
-	delay      time.Duration // until a payout has its result
-	copies     func() int    // how often to deliver a webhook
+	serviceURL    string        // where to send webhooks
+	delay         time.Duration // how long a payout stays pending
+	webhookCopies func() int    // how many times to deliver each webhook
 
 	mu     sync.Mutex
 	tokens map[string]grant
@@ -28,7 +28,7 @@ type grant struct {
 	expires time.Time
 }
 
-// transfer is the bank's object for a payout.
+// transfer is the bank's record of a payout.
 type transfer struct {
 	payout
 	BankID string `json:"id"`
@@ -37,7 +37,7 @@ type transfer struct {
 }
 
 func newFakeBank(serviceURL string) *fakeBank {
-	b := &fakeBank{serviceURL: serviceURL, delay: 3 * time.Second, copies: func() int { return 1 }, tokens: map[string]grant{}}
+	b := &fakeBank{serviceURL: serviceURL, delay: 3 * time.Second, webhookCopies: func() int { return 1 }, tokens: map[string]grant{}}
 	b.HandleFunc("POST /token", b.grantToken)
 	b.HandleFunc("POST /payouts", b.asTenant(b.accept))
 	b.HandleFunc("GET /payouts", b.asTenant(func(r *http.Request, tenant string) (int, *transfer) {
@@ -62,7 +62,7 @@ func (b *fakeBank) grantToken(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, `{"access_token":%q,"expires_in":2}`, token)
 }
 
-// asTenant runs a handler for the owner of the request's token, with the bank locked.
+// asTenant authenticates the request's token, and calls handle for its tenant while holding b.mu.
 func (b *fakeBank) asTenant(handle func(r *http.Request, tenant string) (int, *transfer)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		b.mu.Lock()
@@ -120,7 +120,7 @@ func (b *fakeBank) settle(t *transfer) {
 
 	object, _ := json.Marshal(t)
 	b.mu.Unlock()
-	for range b.copies() {
+	for range b.webhookCopies() {
 		req, _ := http.NewRequest(http.MethodPost, b.serviceURL+"/webhooks/"+t.Tenant, bytes.NewReader(object))
 		req.Header.Set("Bank-Signature", sign(t.Tenant+"-webhook", object))
 		if resp, err := http.DefaultClient.Do(req); err == nil {

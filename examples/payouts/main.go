@@ -2,14 +2,14 @@
 //
 //	go run ./examples/payouts    # then open http://localhost:8080
 //
-// The bank accepts a payout with status 202, and provides the result later, both in a webhook and
-// through a lookup. Each tenant has its own credentials, whose access tokens expire. A payout has a
+// The bank accepts a payout with status 202, and reports the result later by webhook. The result can
+// also be polled. Each tenant has its own credentials, with short-lived access tokens. A payout has a
 // cut-off time after which it isn't sent, and can be canceled as long as the bank hasn't received it.
 //
-//	payouts.go    the table, and how its status column follows the log
+//	payouts.go    the payouts table, and how its status column is kept up to date
 //	bank.go       the bank's contract, and each tenant's credentials
 //	webhook.go    the handler for the bank's webhooks
-//	page.go       a page with a cancel button
+//	page.go       a web page for creating and canceling payouts
 //	fakebank.go   a fake bank for the demo; don't copy this one
 //
 // The payouts and the log share one SQLite file. For PostgreSQL, use package pgstore: its Enqueue
@@ -32,7 +32,7 @@ import (
 
 func main() {
 	file := flag.String("db", "payouts.db", "the SQLite `file`")
-	address := flag.String("listen", "localhost:8080", "the `address` of the page and the webhook")
+	address := flag.String("listen", "localhost:8080", "the `address` to serve the web page and the webhook on")
 	bankURL := flag.String("bank", "", "the bank's `URL`; defaults to a fake that runs in this process")
 	flag.Parse()
 	if *bankURL == "" {
@@ -65,10 +65,10 @@ func run(ctx context.Context, file, address, bankURL string) error {
 	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second}
 	defer server.Close()
 
-	ctx, end := context.WithCancelCause(ctx)
-	go func() { end(server.Serve(listener)) }()
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() { cancel(server.Serve(listener)) }()
 	// Run sends the payouts, polls those that are pending, and recovers after a crash.
-	go func() { end(s.worker.Run(ctx)) }()
+	go func() { cancel(s.worker.Run(ctx)) }()
 	<-ctx.Done()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return err

@@ -13,8 +13,9 @@ import (
 	"github.com/intentlog/intentlog/recovery/console"
 )
 
-// user is a placeholder for your authentication, which every route except the webhook needs.
-func user(*http.Request) string { return "ada" }
+// currentUser is a placeholder. In production, require authentication on every route except the
+// webhook, and return the signed-in user's name here.
+func currentUser(*http.Request) string { return "ada" }
 
 func (s *service) handler() http.Handler {
 	mux := http.NewServeMux()
@@ -23,7 +24,7 @@ func (s *service) handler() http.Handler {
 	mux.HandleFunc("POST /cancel", s.postCancel)
 	mux.HandleFunc("POST /webhooks/{tenant}", s.webhook)
 	// The console, where an operator resolves payouts that are on hold.
-	mux.Handle("/holds/", http.StripPrefix("/holds", console.Handler(s.worker, &console.Options{Name: "Payouts", User: user})))
+	mux.Handle("/holds/", http.StripPrefix("/holds", console.Handler(s.worker, &console.Options{Name: "Payouts", User: currentUser})))
 	return http.NewCrossOriginProtection().Handler(mux)
 }
 
@@ -50,7 +51,7 @@ func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *service) postCancel(w http.ResponseWriter, r *http.Request) {
-	err := s.worker.Cancel(r.Context(), r.FormValue("job"), action, intentlog.Cancellation{By: user(r), Reason: "the cancel button"})
+	err := s.worker.Cancel(r.Context(), r.FormValue("job"), action, intentlog.Cancellation{By: currentUser(r), Reason: "the cancel button"})
 	switch {
 	case errors.Is(err, intentlog.ErrTooLate):
 		http.Error(w, "Too late: the bank may already have received this payout.", http.StatusConflict)

@@ -32,7 +32,7 @@ CREATE TABLE IF NOT EXISTS payouts (
   note TEXT NOT NULL DEFAULT ''        -- the bank's ID for it, or why it was not paid
 );`
 
-// action is the name of the only action of a payout's job.
+// Each payout is a job with a single action, which has this name.
 const action = "payout"
 
 // A payout is a tenant's instruction to pay money into an account.
@@ -44,7 +44,7 @@ type payout struct {
 	CutOff time.Time `json:"-"` // the request isn't sent after this time
 }
 
-func jobOf(tenant, id string) string { return tenant + "/" + id }
+func jobID(tenant, id string) string { return tenant + "/" + id }
 
 type service struct {
 	db     *sql.DB
@@ -87,7 +87,7 @@ var (
 // create stores a payout and its request in one transaction, so neither exists without the other.
 // It is safe to call again with the same payout.
 func (s *service) create(ctx context.Context, p payout) error {
-	job := jobOf(p.Tenant, p.ID)
+	job := jobID(p.Tenant, p.ID)
 	in := intent.POST("bank/"+p.Tenant, "/payouts", p)
 	in.Expires = p.CutOff
 	enqueue, args, err := sqlitestore.Enqueue(job, action, in)
@@ -121,8 +121,8 @@ func (s *service) create(ctx context.Context, p payout) error {
 }
 
 // setStatus is the store's OnOutcome callback, and the only writer of the status column. It is called
-// for each outcome, whether that came from a response, a lookup, a webhook, the cut-off, the cancel
-// button or an operator.
+// for each outcome, whether it came from a response, a lookup, a webhook, an expired cut-off time, the
+// cancel button or an operator.
 func setStatus(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	var status, note string
 	switch {

@@ -26,7 +26,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
-// TestMain lets the test's binary play the service, so that it can be killed.
+// TestMain runs main if the test binary was started as the service, so that tests can kill it.
 func TestMain(m *testing.M) {
 	if os.Getenv("ROLE") == "service" {
 		main()
@@ -70,7 +70,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, "<html>Maintenance</html>")
 }
 
-// The service is killed again and again, while webhooks are lost and repeated. In the end its
+// The service is killed repeatedly, while webhooks are lost and duplicated. In the end its
 // table must agree with the bank's ledger.
 func TestKilled(t *testing.T) {
 	ports, release, err := javatest.Ports(1)
@@ -80,7 +80,7 @@ func TestKilled(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "payouts.db")
 	bank := newFakeBank("http://" + address)
 	bank.delay = 20 * time.Millisecond
-	bank.copies = func() int { return rand.N(3) }
+	bank.webhookCopies = func() int { return rand.N(3) }
 	front := &gateway{bank: bank, posted: make(chan struct{})}
 	bankServer := httptest.NewServer(front)
 	defer bankServer.Close()
@@ -91,20 +91,20 @@ func TestKilled(t *testing.T) {
 		return service
 	}
 
-	// A client orders payouts, and repeats each request until it gets an answer.
+	// A client creates payouts, and retries each request until it gets a response.
 	want := map[string]string{} // the status that each job must end with
 	ordering, stopOrdering := context.WithCancel(t.Context())
 	var client sync.WaitGroup
 	client.Go(func() {
 		for i := 0; ordering.Err() == nil; i++ {
 			p := payout{Tenant: []string{"acme", "globex"}[i%2], ID: fmt.Sprint("p", i), IBAN: "DE02", Cents: int64(100 + i), CutOff: time.Now().Add(time.Hour)}
-			job := jobOf(p.Tenant, p.ID)
+			job := jobID(p.Tenant, p.ID)
 			want[job] = "paid"
 			switch i % 7 {
 			case 0:
 				p.IBAN = "CLOSED"
 				want[job] = "failed"
-			case 1: // the bank would take it, but only after its cut-off
+			case 1: // the bank would accept it, but only after its cut-off
 				p.CutOff = time.Now().Add(200 * time.Millisecond)
 				want[job] = "expired"
 				front.throttled.Store(p.ID, p.CutOff.Add(3*time.Second))
@@ -153,7 +153,7 @@ func TestKilled(t *testing.T) {
 	defer bank.mu.Unlock()
 	booked := map[string]*transfer{}
 	for _, tr := range bank.ledger {
-		job := jobOf(tr.Tenant, tr.ID)
+		job := jobID(tr.Tenant, tr.ID)
 		require.NotContains(t, booked, job, "booked twice")
 		require.Contains(t, want, job, "booked for another tenant")
 		booked[job] = tr

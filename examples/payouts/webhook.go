@@ -44,8 +44,9 @@ func (s *service) webhook(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	// The job ID begins with the tenant, so one tenant's secret can't affect another's payouts.
-	job := jobOf(tenant, p.ID)
+	// The job ID begins with the tenant, so a webhook that is signed with one tenant's secret can't
+	// affect another tenant's payouts.
+	job := jobID(tenant, p.ID)
 	err = s.worker.Report(ctx, job, action, object)
 	switch {
 	case errors.Is(err, intentlog.ErrNotRecorded):

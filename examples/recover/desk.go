@@ -31,7 +31,7 @@ func (d *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// keyOf returns the idempotency key that a request or a lookup is about.
+// keyOf returns the idempotency key from a lookup's path, or else from the request's header.
 func keyOf(r *http.Request) string {
 	if key, isLookup := strings.CutPrefix(r.URL.Path, "/tickets/"); isLookup {
 		return key
@@ -39,8 +39,8 @@ func keyOf(r *http.Request) string {
 	return r.Header.Get("Idempotency-Key")
 }
 
-// withFailingGateway puts a gateway in front of a service. It loses the response for case-1, the
-// first request for case-2, and everything for case-3.
+// withFailingGateway puts a gateway in front of a service. It drops the first response for case-1,
+// the first request for case-2, and every request for case-3, and answers 504 instead.
 func withFailingGateway(service http.Handler) http.Handler {
 	var seen sync.Map
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,5 +1,5 @@
-// Command recover shows the low-level API, for a program that has its own HTTP code and decides for
-// itself when to recover. tickets.go is the part to copy.
+// Command recover shows the low-level API, for programs that make their own HTTP calls and choose
+// when to run recovery. tickets.go is the part to copy.
 //
 //	go run ./examples/recover
 //	go run ./examples/recover -fluss 127.0.0.1:9123
@@ -34,9 +34,9 @@ func main() {
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("recover", flag.ContinueOnError)
-	file := flags.String("log", "", "the log's SQLite `file`; defaults to a temporary one")
-	fluss := flags.String("fluss", "", "`host:port` of a Fluss cluster, to keep the log in a new table there")
-	url := flags.String("desk", "", "`URL` of the help desk; defaults to one in this process")
+	file := flags.String("log", "", "SQLite `file` for the log; defaults to a temporary file")
+	fluss := flags.String("fluss", "", "`host:port` of a Fluss cluster, to keep the log in a new Fluss table instead")
+	url := flags.String("desk", "", "`URL` of the help desk; defaults to a fake that runs in this process")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -64,8 +64,14 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		*url = server.URL
 	}
 
+	client := deskClient{url: *url}
+
+	fmt.Fprintln(out, "Creating tickets:")
 	for _, job := range []string{"case-1", "case-2", "case-3"} {
-		fmt.Fprintln(out, job, "- error:", desk(*url).create(ctx, log, job, "The printer is on fire"))
+		err := client.createTicket(ctx, log, job, "The printer is on fire")
+		fmt.Fprintf(out, "  %s -> %s\n", job, describe(err))
 	}
-	return desk(*url).recover(ctx, log, out)
+
+	fmt.Fprintln(out, "Recovering:")
+	return client.recoverTickets(ctx, log, out)
 }

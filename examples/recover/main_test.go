@@ -26,7 +26,7 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// TestMain lets the test's binary play a program that can be killed.
+// TestMain runs the example or runWorker if the test binary was started as a child process.
 func TestMain(m *testing.M) {
 	switch os.Getenv("ROLE") {
 	case "loop":
@@ -51,7 +51,7 @@ func runWorker(ctx context.Context, file, url string) error {
 	defer log.Close()
 	withLookup := contract
 	withLookup.Lookup = lookup
-	w, err := intentlog.Open(ctx, ownLoopsEnded{log}, &intentlog.Options{WorkerID: "w", Targets: intentlog.Targets{"desk": {Base: url, Contract: withLookup}}})
+	w, err := intentlog.Open(ctx, expiredLeases{log}, &intentlog.Options{WorkerID: "w", Targets: intentlog.Targets{"desk": {Base: url, Contract: withLookup}}})
 	if err != nil {
 		return err
 	}
@@ -64,37 +64,39 @@ func runWorker(ctx context.Context, file, url string) error {
 	return nil
 }
 
-// ownLoopsEnded is a log whose clock is past the lease of any claim, so that the test needn't wait.
-type ownLoopsEnded struct{ store.Store }
+// expiredLeases is a log whose clock is past the lease of any claim, so that the test doesn't have to wait.
+type expiredLeases struct{ store.Store }
 
-func (s ownLoopsEnded) Load(ctx context.Context, job string) (store.History, error) {
+func (s expiredLeases) Load(ctx context.Context, job string) (store.History, error) {
 	h, err := s.Store.Load(ctx, job)
 	h.Now = h.Now.Add(time.Minute)
 	return h, err
 }
 
-const shown = `case-1 - error: action case-1/ticket is held (transport): status 504
-case-2 - error: action case-2/ticket is held (transport): status 504
-case-3 - error: action case-3/ticket is held (transport): status 504
-case-1/ticket: Reconcile - error: <nil>
-case-2/ticket: Retry - error: <nil>
-case-3/ticket: HoldUnknown (transport) - error: action case-3/ticket is held (transport): status 504
+const wantOutput = `Creating tickets:
+  case-1 -> action case-1/ticket is held (transport): status 504
+  case-2 -> action case-2/ticket is held (transport): status 504
+  case-3 -> action case-3/ticket is held (transport): status 504
+Recovering:
+  case-1/ticket: Reconcile -> ticket created
+  case-2/ticket: Retry -> ticket created
+  case-3/ticket: HoldUnknown (transport) -> action case-3/ticket is held (transport): status 504
 `
 
 func TestRun(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), nil, &out))
-	require.Equal(t, shown, out.String())
+	require.Equal(t, wantOutput, out.String())
 }
 
 func TestRunOnFluss(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), []string{"-fluss", flusstest.SharedCluster(t).Bootstrap()}, &out))
-	require.Equal(t, shown, out.String())
+	require.Equal(t, wantOutput, out.String())
 }
 
 // The first program is killed at each of its requests, before and after the service has handled it.
-// Then the same kind of program, or the other, finishes its work.
+// A second program then finishes the work. Each uses either the low-level API or a Worker.
 func TestKilledAtEachStep(t *testing.T) {
 	// The first request for each of the first two cases fails, so there are lookups and a retry.
 	const requests = 6
@@ -151,7 +153,7 @@ func TestKilledAtEachStep(t *testing.T) {
 				require.NoError(t, err)
 				defer log.Close()
 				for _, job := range jobs {
-					require.NoError(t, desk(server.URL).create(t.Context(), log, job, "The printer is on fire"))
+					require.NoError(t, deskClient{server.URL}.createTicket(t.Context(), log, job, "The printer is on fire"))
 				}
 				require.Len(t, service.tickets, 3)
 			})
@@ -165,7 +167,8 @@ func (d *helpDesk) has(key string) bool {
 	return slices.Contains(d.tickets, key)
 }
 
-// What net/http does on its own must not turn a request into a proof.
+// net/http must not resend a request or follow a redirect on its own, because the second response
+// would be mistaken for the outcome of the first request.
 func TestOneRequestForEachClaim(t *testing.T) {
 	for name, first := range map[string]http.HandlerFunc{
 		"connection_lost": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
@@ -180,8 +183,8 @@ func TestOneRequestForEachClaim(t *testing.T) {
 			}))
 			defer server.Close()
 			log := memstore.New(nil)
-			require.NoError(t, desk(server.URL).create(t.Context(), log, "case-1", "leaves an idle connection"))
-			require.Error(t, desk(server.URL).create(t.Context(), log, "case-2", "The printer is on fire"))
+			require.NoError(t, deskClient{server.URL}.createTicket(t.Context(), log, "case-1", "leaves an idle connection"))
+			require.Error(t, deskClient{server.URL}.createTicket(t.Context(), log, "case-2", "The printer is on fire"))
 			require.EqualValues(t, 1, requests.Load())
 		})
 	}

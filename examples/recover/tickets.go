@@ -22,27 +22,28 @@ var contract = receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id"}
 // lookup asks the help desk for the ticket that was created with a key.
 var lookup recovery.ReceiptLookup = receipt.LookupByKey("/tickets/{key}", http.StatusNotFound)
 
-// desk is the URL of the help desk.
-type desk string
+// deskClient is a client for the help desk's API.
+type deskClient struct{ url string }
 
-// create records the intent to create a ticket, and then sends the request. It returns nil if the ticket
-// exists.
-func (d desk) create(ctx context.Context, log store.Store, job, subject string) error {
+// createTicket records the request in the log, and then sends it. It returns nil if the ticket was
+// created, either by this call or by an earlier one for the same job.
+func (c deskClient) createTicket(ctx context.Context, log store.Store, job, subject string) error {
 	in := intent.POST("desk", "/tickets", map[string]string{"subject": subject}).WithAction(job, "ticket")
 	claim, err := recovery.Record(ctx, log, in, contract, nil)
-	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-		return before.Err // An earlier call recorded this ticket, so report that call's outcome.
+	if recorded, ok := errors.AsType[*recovery.RecordedError](err); ok {
+		return recorded.Err // An earlier call recorded this ticket, so report that call's outcome.
 	}
 	if err != nil {
 		return err
 	}
-	return d.send(ctx, claim)
+	return c.send(ctx, claim)
 }
 
-// recover decides about each open action, and carries out the decision.
-func (d desk) recover(ctx context.Context, log store.Store, out io.Writer) error {
+// recoverTickets gets a recovery decision for each request that has no outcome yet, and applies it.
+// Call it at startup, before the program sends anything else.
+func (c deskClient) recoverTickets(ctx context.Context, log store.Store, out io.Writer) error {
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
-		Targets: intentlog.Targets{"desk": {Base: string(d), Contract: contract}},
+		Targets: intentlog.Targets{"desk": {Base: c.url, Contract: contract}},
 		Alone:   true, // Nothing else uses the log, so no request can still be in flight.
 	})
 	if err != nil {
@@ -52,19 +53,28 @@ func (d desk) recover(ctx context.Context, log store.Store, out io.Writer) error
 	for _, decision := range decisions {
 		claim, err := decision.Apply(ctx)
 		if claim != nil { // The decision is Retry.
-			err = d.send(ctx, claim)
+			err = c.send(ctx, claim)
 		}
-		fmt.Fprintln(out, decision, "- error:", err)
+		fmt.Fprintf(out, "  %s -> %s\n", decision, describe(err))
 	}
 	return nil
 }
 
-// send is the program's own HTTP code, with claim.Do in place of client.Do.
-func (d desk) send(ctx context.Context, claim *recovery.Claim) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, string(d)+"/tickets", nil)
+// send makes the HTTP request. It calls claim.Do in place of client.Do, which adds the idempotency
+// key and the recorded body, and records the outcome.
+func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+"/tickets", nil)
 	if err != nil {
 		return err
 	}
 	_, err = claim.Do(http.DefaultClient, req)
 	return err
+}
+
+// describe formats the outcome of a request for the demo's output.
+func describe(err error) string {
+	if err != nil {
+		return err.Error()
+	}
+	return "ticket created"
 }

@@ -1,8 +1,8 @@
 // Package ticket is an example worker. It classifies a ticket and, if necessary,
 // creates a follow-up in a help desk service.
 //
-// It contains no code to handle crashes. The demo in [../crash] kills it at the worst moments, restarts it,
-// and counts the follow-ups.
+// It contains no code to handle crashes. The demo in [../crash] kills it at the worst moments,
+// restarts it, and checks that no follow-up is created twice.
 //
 // [../crash]: https://pkg.go.dev/github.com/intentlog/intentlog/examples/crash
 package ticket
@@ -38,7 +38,7 @@ type FollowUp struct {
 	Outcome string `json:"outcome"`
 }
 
-// Open opens the program's worker. Call [intentlog.Worker.Run] in a goroutine next, to
+// Open opens the program's worker. Afterward, start [intentlog.Worker.Run] in a goroutine to
 // recover the requests that an earlier process left open.
 func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*intentlog.Worker, error) {
 	return intentlog.Open(ctx, log, &intentlog.Options{
@@ -98,7 +98,7 @@ func classify(ctx context.Context, desk intentlog.Target, ticket string) (string
 	if err := json.NewDecoder(resp.Body).Decode(&result); err != nil {
 		return "", err
 	}
-	if result.Outcome == "" { // Compute would record this for good, as "no follow-up needed".
+	if result.Outcome == "" { // Otherwise Compute would permanently record that no follow-up is needed.
 		return "", errors.New("classify: the response has no outcome")
 	}
 	return result.Outcome, nil
