@@ -47,9 +47,11 @@ func resolveCommands(t *tool) (commands []*cobra.Command) {
 
 Decisions are final. Each is recorded with your name and reason.
 
-Name the jobs, or select them with a filter such as --target. With a filter, the command only
-shows how many requests match, until you repeat that number with --count. Instead of a job, you can
-name an action, or the ID of a hold from "intentctl trace". A hold's ID guarantees that nothing is
+Name the jobs, or select them with a filter such as --target. With a filter, the command first does
+a dry run and shows how many requests match. To apply the decision, run it again with that number
+as --count.
+
+You can also name an action, or a hold ID from "intentctl trace". If you use a hold ID, nothing is
 recorded if the hold has changed since you looked at it.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
 			RunE: t.run(func(ctx context.Context, args []string) error {
@@ -58,11 +60,11 @@ recorded if the hold has changed since you looked at it.`,
 		}
 
 		r.filter.register(cmd)
-		cmd.Flags().IntVar(&r.count, "count", 0, "go ahead if the filter matches exactly this many requests")
+		cmd.Flags().IntVar(&r.count, "count", 0, "apply the decision only if the filter matches exactly this many requests")
 		cmd.Flags().StringVar(&r.resolution.By, "by", "", byUsage)
-		cmd.Flags().StringVar(&r.resolution.Reason, "why", "", "what you saw and where, to record in the log")
+		cmd.Flags().StringVar(&r.resolution.Reason, "why", "", "the evidence for your decision, to record in the log")
 		if d.decision == history.Confirm {
-			cmd.Flags().StringVar(&r.resolution.Reference, "reference", "", "the service's ID for the effect, such as ch_1, to pass to the program in the receipt")
+			cmd.Flags().StringVar(&r.resolution.Reference, "reference", "", "the service's ID for the effect, such as ch_1; the program receives it in the receipt")
 		}
 		commands = append(commands, cmd)
 	}
@@ -71,7 +73,7 @@ recorded if the hold has changed since you looked at it.`,
 
 func (r *resolver) resolve(ctx context.Context, log store.Store, args []string) error {
 	if r.resolution.Reference != "" && len(args) != 1 {
-		return usageErrorf("a reference belongs to one request: name exactly one job, or leave out --reference")
+		return usageErrorf("--reference applies to a single request: name exactly one job, or omit --reference")
 	}
 	s, err := r.holds(ctx, log, r.resolution.Decision, args)
 	if err != nil {
@@ -133,7 +135,7 @@ func recoverCommand(t *tool) *cobra.Command {
 		Short: "Ask a running worker to check held requests now",
 		Long: `Ask a running worker to check held requests now, instead of at their next scheduled check.
 The worker asks the service what happened, records any result, and retries where that is safe.
-With a filter, the command only shows how many requests match, until you add --yes.`,
+With a filter, the command does a dry run and shows how many requests match, unless you add --yes.`,
 		Example: "  intentctl recover order-1700\n  intentctl recover --target payments --yes",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			yes = yes || len(args) > 0
@@ -294,7 +296,7 @@ doesn't have to be on hold. If the job has several actions, name one. This can't
 			case args[0] == "pending" && reference == "":
 				return usageErrorf("a pending request needs the service's ID: add --reference")
 			case args[0] != "failed" && message != "":
-				return usageErrorf("--message can only be used with the result failed")
+				return usageErrorf("--message can only be used with intentctl report failed")
 			}
 			return t.withLog(ctx, readWrite, func(log store.Store) error { return report(ctx, t, log, args[1:], outcome, reference, by) })
 		}),

@@ -139,7 +139,7 @@ func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Ov
 	manual := explain.Count(total-auto, "request needs", "requests need")
 	l.printf("%s a decision, %s may resolve automatically. %s\n", manual, explain.Number(auto), o.Unheld(q.Target))
 	if others := o.Jobs(explain.Query{}) - total; others > 0 {
-		l.printf("%s on hold outside of this filter.\n", explain.Count(others, "request is", "requests are"))
+		l.printf("%s on hold outside this filter.\n", explain.Count(others, "request is", "requests are"))
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func findCommand(t *tool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "find [TEXT]",
 		Short: "Search for jobs by customer, amount, operator or any other text",
-		Long: `Search job IDs, requests, responses and operators' decisions for a text, ignoring case.
+		Long: `Search job IDs, requests, responses and operators' decisions for TEXT, ignoring case.
 Unlike list, this command includes jobs that have ended.`,
 		Example: "  intentctl find nordwind\n  intentctl find --decided 12h\n  intentctl find --expired",
 		RunE: t.run(func(ctx context.Context, args []string) error {
@@ -202,7 +202,7 @@ Unlike list, this command includes jobs that have ended.`,
 			case canceled:
 				s.Rejected = receipt.ReasonCanceled
 			case s.Text == "" && decided == 0:
-				return usageErrorf("nothing to search for: add a text, or use --decided, --expired or --canceled")
+				return usageErrorf("nothing to search for: add a search term, or use --decided, --expired or --canceled")
 			}
 
 			return t.withLog(ctx, readOnly, func(log store.Store) error {

@@ -24,7 +24,7 @@ import (
 const dryRun = "Nothing was done. To go ahead, add: --yes\n"
 
 func registerYes(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVar(yes, "yes", false, "go ahead; without this flag, the command only shows what it would do")
+	cmd.Flags().BoolVar(yes, "yes", false, "apply the changes; without this flag, the command does a dry run")
 }
 
 // eachJob calls fn for every open job, or for every job if all is true.
@@ -292,7 +292,7 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  2. With SQLite, delete the file next to the log whose name ends in -acked.
  3. Run this command with --yes. Workers then accept the log again.
  4. Check what the services did, and resolve the holds. Jobs that began after the backup was
-    made are missing altogether, so don't deliver them again before you have checked them too.
+    made are missing from the log, so check those too before you let a queue redeliver them.
  5. Start the workers. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
@@ -330,7 +330,7 @@ func holdRestored(ctx context.Context, t *tool, log store.Store, yes bool) error
 	}
 
 	if unfinished > 0 {
-		t.printf("%s code that may have made further requests. Check those before the program runs them again.\n", explain.Count(unfinished, "unfinished job has", "unfinished jobs have"))
+		t.printf("%s may have sent requests that the log has lost. Check with the services before the program resumes.\n", explain.Count(unfinished, "unfinished job", "unfinished jobs"))
 	}
 	if !yes {
 		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))

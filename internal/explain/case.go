@@ -218,7 +218,7 @@ func (c *Case) Choices() []Choice {
 	case receipt.ReasonContradicted:
 		return []Choice{{
 			Value: history.Confirm, Label: "It happened after all", Button: "Mark as done",
-			Effect: "The program is told that it took effect, and the job continues.", IfWrong: IfWrong(history.Confirm, c.Service),
+			Effect: "The request is recorded as done, and the job continues.", IfWrong: IfWrong(history.Confirm, c.Service),
 		}, {
 			Value: history.Reject, Label: "It did not happen, or it was undone", Button: "Let the rejection stand",
 			Effect: "The job continues without it.", IfWrong: IfWrong(history.Reject, c.Service),

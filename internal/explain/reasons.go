@@ -22,7 +22,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonInFlight:    {"# may still be working on it.", "The worker will check again automatically."},
 	receipt.ReasonAuth: {
 		"The credentials for # do not work.",
-		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, ask for a check.",
+		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover.",
 	},
 
 	receipt.ReasonUnknownTarget: {"A target for # is not configured in the program.", "Ask a developer to add it. The worker will then continue automatically."},

@@ -98,7 +98,7 @@ func (n *narrator) apply() error {
 		n.found = a.ID
 	case store.ActionConfirmed:
 		if n.found != a.ID { // After a lookup, this event only repeats the receipt.
-			n.received(a, "# did it.", Done)
+			n.received(a, "# completed it.", Done)
 		}
 		n.found = ""
 	case store.ActionRejected:

@@ -365,7 +365,7 @@ func newRequestView(a *history.Action, hide bool) *requestView {
 		v.Head += "\n" + explain.Plain(name+": "+strings.Join(req.Header[name], ", "))
 	}
 	if hide {
-		v.How = "The body has " + explain.Count(len(req.Payload), "byte", "bytes") + ". It is not shown here."
+		v.How = "The body (" + explain.Count(len(req.Payload), "byte", "bytes") + ") is hidden."
 	} else if len(req.Payload) > 0 {
 		v.Fields = explain.Fields(req.Intent)
 		v.Body, v.How = bodyText(req.Payload)
@@ -378,7 +378,7 @@ func responseText(r receipt.Response, hide bool) string {
 	case r.StatusCode == 0 && len(r.Body) == 0:
 		return ""
 	case hide:
-		return fmt.Sprintf("Status %d, %s that are not shown here", r.StatusCode, explain.Count(len(r.Body), "byte", "bytes"))
+		return fmt.Sprintf("Status %d. The body (%s) is hidden.", r.StatusCode, explain.Count(len(r.Body), "byte", "bytes"))
 	}
 	text, _ := bodyText(r.Body)
 	return strings.TrimSpace(fmt.Sprintf("Status %d\n\n%s", r.StatusCode, text))
