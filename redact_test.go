@@ -192,3 +192,17 @@ func TestRedactionKeepsFormat(t *testing.T) {
 		require.JSONEq(t, `{"error":"declined","account":999999999999}`, string(rejected.Response.Body))
 	})
 }
+
+// A header that is named like a credential is one, even if it begins like Content-Type or Accept.
+func TestCredentialNamedLikeFormatIsRedacted(t *testing.T) {
+	for _, header := range []string{"Content-Signature", "Acceptance-Token"} {
+		runBubble(t, header, func(t *testing.T) {
+			target := answering(reply(400, `{"message":"invalid: `+apiKey+`"}`)).target(receipt.Contract{})
+			target.Auth = intentlog.HeaderAuth(header, apiKey)
+
+			text, _ := everythingRecorded(t, target, pay(1))
+			require.Contains(t, text, "invalid: xxx")
+			require.NotContains(t, text, keyPart)
+		})
+	}
+}
