@@ -12,6 +12,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -96,5 +97,54 @@ func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
 		startRun(t, w)
 		time.Sleep(time.Hour)
 		require.Zero(t, svc.effectCount("order/other-card"))
+	})
+}
+
+// frozenView is a log whose View keeps returning an earlier history.
+type frozenView struct {
+	store.Store
+	history store.History
+}
+
+func (l frozenView) View(context.Context, string) (store.History, error) { return l.history, nil }
+
+// freezeView returns a log whose View misses all later events of the job "order".
+func freezeView(t *testing.T, log *memstore.Store) store.Store {
+	h, err := log.Load(t.Context(), "order")
+	require.NoError(t, err)
+	return frozenView{log.Reopen(), h}
+}
+
+// Store.View may miss another process's events, so it is no basis for reporting a rejection.
+func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
+	charge := func(ctx context.Context, j *intentlog.Job) error {
+		_, err := j.Do(ctx, "charge", pay(1))
+		return err
+	}
+
+	runBubble(t, "later_action_is_open", func(t *testing.T) {
+		svc := (&fakeService{}).next(refuse, throttle, throttle, throttle)
+		log := memstore.New(nil)
+		w := open(t, log, "a", svc.target(judgesPayments))
+		_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+		_, _ = w.Do(t.Context(), "order", "other-card", pay(2))
+		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
+		overturn(t, w)
+
+		_ = lagging.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			assert.NoError(t, charge(ctx, j))
+			return errors.New("crash")
+		})
+	})
+
+	runBubble(t, "job_has_finished", func(t *testing.T) {
+		svc := (&fakeService{}).next(refuse)
+		log := memstore.New(nil)
+		w := open(t, log, "a", svc.target(judgesPayments))
+		_ = w.Job(t.Context(), "order", charge)
+		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
+		overturn(t, w)
+
+		require.ErrorIs(t, lagging.Job(t.Context(), "order", charge), intentlog.ErrJobDone)
 	})
 }

@@ -118,6 +118,9 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		case j.certainty == assumed && (a != nil || j.state.Finished):
 			// Don't answer from memory without asking the store: the job may have been deleted.
 			err = j.verify(uncanceled)
+		case j.certainty < complete && a != nil && !a.Status.Open() && a.Status != history.Confirmed:
+			// Only a confirmation is final. Late evidence may have overturned any other outcome.
+			err = j.verify(uncanceled)
 		case a != nil: // The action is recorded, by this call or an earlier one.
 			if err := svc.checkSame(a, want); err != nil {
 				return Outcome{}, err

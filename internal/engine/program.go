@@ -35,7 +35,12 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 
 	j := e.newJournal(job)
 	j.program = true
-	if err := j.read(ctx, recent); err != nil {
+	err = j.read(ctx, recent)
+	if err == nil && j.state.Finished {
+		// The run will append nothing, so no conflict would reveal that late evidence is missing.
+		err = j.read(ctx, complete)
+	}
+	if err != nil {
 		unlock()
 		return ctx, nil, err
 	}
@@ -115,15 +120,6 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 	}
 	defer unlock()
 	p.refresh()
-
-	// Only a confirmation is final. Late evidence may have overturned any other outcome since the run
-	// read the job, so the store must verify the state before that outcome is returned.
-	if p.j.state != nil {
-		a := p.j.state.Action(ids.Action(p.j.job, want.Name))
-		if a != nil && a.Status != history.Confirmed {
-			p.j.certainty = assumed
-		}
-	}
 
 	want.asked = &p.asked
 	return p.j.do(ctx, want)
