@@ -48,6 +48,23 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 	if err := checkUse(ctx, run); err != nil {
 		return nil, err
 	}
+
+	// The name counts as used only once the caller has received the success. A caller that has stopped
+	// waiting must be able to ask again.
+	var got *receipt.Receipt
+	err := run.useName(name, func() (err error) {
+		got, err = w.performInBackground(ctx, run, job, name, in)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return got, nil
+}
+
+// performInBackground performs an action in a goroutine of its own, so that the action can outlive
+// ctx. It waits for the result until ctx ends.
+func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name string, in intent.Intent) (*receipt.Receipt, error) {
 	leave, err := w.enter()
 	if err != nil {
 		return nil, err
@@ -58,17 +75,13 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 	in.Header = in.Header.Clone()
 	want := engine.Request{Name: name, Request: history.Request{Intent: in}}
 
-	// The call runs in a goroutine of its own, so that it can outlive ctx.
 	var out engine.Outcome
 	done := make(chan error, 1)
 	go func() {
 		err := engine.ErrGoexit // the result if user code ends the goroutine, as t.Fatal does
 		defer leave()
 		defer func() { done <- err }()
-		err = run.useName(name, func() (err error) {
-			out, err = w.perform(ctx, run, job, want)
-			return err
-		})
+		out, err = w.perform(ctx, run, job, want)
 	}()
 
 	select {
@@ -283,6 +296,9 @@ func (a Action) LogValue() slog.Value {
 // MarshalJSON encodes the action as an object. Its field "error" has the text of Err, and is
 // missing if the request took effect. Decoding an Action that has this field fails, so that it can't
 // be mistaken for a confirmed one.
+//
+// A struct that embeds an Action inherits this method, and is encoded without its other fields. Give
+// it a named field of type Action instead.
 func (a Action) MarshalJSON() ([]byte, error) {
 	var errText string
 	if a.Err != nil {

@@ -733,3 +733,26 @@ func TestClientForDeadline(t *testing.T) {
 		}), context.DeadlineExceeded)
 	})
 }
+
+// A function that stopped waiting for an action never saw its success, so it may ask again.
+func TestJobDoAgainAfterTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := (&fakeService{}).next(respondLate("p1", func() { time.Sleep(5 * time.Second) }))
+		w := open(t, memstore.New(nil), "a", svc.target(receipt.Contract{}))
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := j.Do(short, "charge", pay(1))
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+
+			got, err := j.Do(ctx, "charge", pay(1))
+			require.NoError(t, err)
+			require.Equal(t, "p1", got.Reference)
+
+			_, err = j.Do(ctx, "charge", pay(1))
+			require.ErrorIs(t, err, intentlog.ErrActionReused, "now the function has seen the success")
+			return nil
+		}))
+		require.Equal(t, 1, svc.sent())
+	})
+}
