@@ -64,9 +64,9 @@ var (
 	// Options.FindTarget failed. Nothing was recorded. [IsPermanent] is false for it, because
 	// FindTarget or another worker may find the target later.
 	ErrUnknownTarget = engine.ErrUnknownTarget
-	// ErrClosed reports that the worker is shutting down or already closed. If shutdown interrupts a
-	// call whose action is already recorded, the error is a [HeldError] that also matches ErrClosed,
-	// because another worker will send the request.
+	// ErrClosed reports that the worker is shutting down or already closed. The request may have taken
+	// effect, so call again with the same names on another worker. If the action is known to be
+	// recorded and may still have to be sent, the error is a [HeldError] that also matches ErrClosed.
 	ErrClosed = engine.ErrClosed
 )
 

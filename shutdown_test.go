@@ -369,3 +369,27 @@ func TestCloseReportsNoOutcomeOfAnotherRequest(t *testing.T) {
 		require.ErrorIs(t, err, intentlog.ErrClosed, "999 was never recorded or sent")
 	})
 }
+
+// If the log is down until shutdown ends, a call returns ErrClosed although its request took effect.
+// That error must invite another call, which then doesn't repeat the effect.
+func TestClosedBeforeResponseIsRecorded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		log := newHookStore(st)
+		svc := &fakeService{}
+		target := svc.target(receipt.Contract{Lookup: svc.lookup})
+		w := open(t, log, "a", target)
+		svc.next(respondLate("p1", func() {
+			log.onAppend(func([]store.Event, func() error) error { return errDisk })
+			go w.Close()
+		}))
+
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.ErrorIs(t, err, intentlog.ErrClosed)
+		require.False(t, intentlog.IsPermanent(err))
+
+		_, err = open(t, st.Reopen(), "b", target).Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Equal(t, 1, svc.sent())
+	})
+}
