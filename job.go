@@ -222,6 +222,9 @@ func (j *Job) finish(ctx context.Context, result []byte, fnErr error) ([]byte, e
 	}
 
 	ending, err := j.run.Finish(ctx, end)
+	if errors.Is(err, ErrNotRecorded) { // The function's error is about an action in another log.
+		return nil, withoutNoEffect(fnErr)
+	}
 	if err != nil {
 		return nil, j.blockedError(ctx, err)
 	}

@@ -376,3 +376,27 @@ func TestGiveUpByOperator(t *testing.T) {
 		})
 	}
 }
+
+// Only the rejection of one of the job's own actions ends it. A job with the same ID in another log is
+// another job.
+func TestJobEndsOnlyWithRecordedRejection(t *testing.T) {
+	for name, isSameLog := range map[string]bool{"same_log": true, "other_log": false} {
+		runBubble(t, name, func(t *testing.T) {
+			target := (&fakeService{}).next(refuse).target(receipt.Contract{})
+			w := open(t, memstore.New(nil), "a", target)
+			charger := w
+			if !isSameLog {
+				charger = open(t, memstore.New(nil), "b", target)
+			}
+
+			err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+				_, err := charger.Do(t.Context(), "order", "charge", pay(1))
+				return err
+			})
+			require.ErrorAs(t, err, new(*intentlog.RejectedError))
+
+			err = w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+			require.Equal(t, isSameLog, err != nil, "only a finished job keeps its rejection: %v", err)
+		})
+	}
+}

@@ -236,13 +236,24 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // if another process finished the job or gave it up during the run.
 //
 // Finish first resolves any open action. If it can't, it returns an [OpenError] and leaves the job
-// unfinished.
+// unfinished. If end names an action that the job doesn't have, it returns [ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	var ending Ending
 	err := p.write(ctx, completedEvent(end), func(j *history.Job) (bool, error) {
-		if j.Finished {
+		isMissing := func() bool { return end.Action != "" && j.Action(end.Action) == nil }
+		if isMissing() { // A call outside the run may have recorded it.
+			if err := p.j.read(ctx, complete); err != nil {
+				return false, err
+			}
+			j = p.j.state
+		}
+
+		switch {
+		case j.Finished:
 			ending = endingOf(j, j.End)
-		} else {
+		case isMissing():
+			return false, ErrNotRecorded // Such an end would read as a success.
+		default:
 			ending = endingOf(j, end)
 		}
 
