@@ -37,7 +37,7 @@ func resolveCommands(t *tool) (commands []*cobra.Command) {
 	for _, d := range []struct{ decision, short, effect string }{
 		{history.Confirm, "Record that held requests took effect", "Nothing is sent, and the jobs continue."},
 		{history.Reject, "Record that held requests didn't take effect and shouldn't be sent", "Nothing is sent, and the jobs continue without them."},
-		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, it can happen twice."},
+		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice."},
 	} {
 		r := &resolver{tool: t, resolution: history.Resolution{Decision: d.decision}}
 		cmd := &cobra.Command{
@@ -82,7 +82,7 @@ func (r *resolver) resolve(ctx context.Context, log store.Store, args []string) 
 
 	if r.resolution.Decision == history.Retry {
 		for _, risk := range slices.Sorted(maps.Keys(s.Risks)) {
-			r.printf("%s can happen twice. %s\n", explain.Requests(s.Risks[risk]), risk)
+			r.printf("%s may take effect twice. %s\n", explain.Requests(s.Risks[risk]), risk)
 		}
 	}
 

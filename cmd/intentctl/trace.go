@@ -83,7 +83,7 @@ func printChoices(t *tool, timeline *explain.Timeline, c *explain.Case) {
 			t.printf("    If %s shows an ID for it, add: --reference ID\n", c.Service)
 		}
 		if choice.Risk != "" {
-			t.printf("    It can happen twice. %s\n", choice.Risk)
+			t.printf("    This may create a duplicate. %s\n", choice.Risk)
 		}
 		t.printf("    %s\n", choice.IfWrong)
 	}

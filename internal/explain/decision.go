@@ -74,7 +74,7 @@ func ifDuplicateRemains(service string) string {
 func IfWrong(decision, service string) string {
 	switch decision {
 	case history.Confirm:
-		return "If it turns out not to have happened, do it by hand at " + service + ", because it won't be sent again."
+		return "If it turns out not to have happened, do it manually at " + service + ", because it won't be sent again."
 	case history.Reject:
 		return "If it turns out to have happened, undo it at " + service + "."
 	}

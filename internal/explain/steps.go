@@ -80,7 +80,7 @@ func (n *narrator) apply() error {
 	switch a := n.job.Action(n.record.ActionID); n.record.Type {
 	case store.Started:
 		if mayHaveSent && n.job.Call == callBefore {
-			n.add(Step{Text: "Sent it, but got no clear response."})
+			n.add(Step{Text: "Sent the request, but got no clear response."})
 		} else if mayHaveSent {
 			n.add(Step{Text: "No response was recorded. The request may have arrived.", Gap: true})
 		}
@@ -110,7 +110,7 @@ func (n *narrator) apply() error {
 		}
 		text, _ := describeHold(a.Hold.Reason, a.Target(), false)
 		if mayHaveSent && a.Hold.Reason != receipt.ReasonRestored {
-			text = "Sent it. " + text
+			text = "Sent the request. " + text
 		}
 		response, _ := a.Hold.Response() // validated when the event was applied
 		n.add(Step{Text: strings.TrimSpace(text + " " + evidenceOf(a, n.hide)), State: OnHold, Response: response})

@@ -148,7 +148,7 @@ func (f *form) checkSelection(s *explain.Selection) {
 		}
 	}
 	if unseen > 0 && f.Decision == history.Retry {
-		f.invalid("decision", explain.Requests(unseen)+" can happen twice. Read the new warning, then save again.")
+		f.invalid("decision", explain.Requests(unseen)+" may take effect twice. Read the new warning, then save again.")
 	}
 }
 

@@ -169,7 +169,7 @@ func (w *world) testClues(t *testing.T) {
 	require.NotContains(t, w.text(t), "c1/pay", "Cash has never seen it")
 	require.Contains(t, w.text(t), "The cash book of c1")
 	require.Contains(t, w.text(t), "It may have arrived.")
-	require.Contains(t, w.text(t), "It can happen twice. Cash is not known to detect duplicates")
+	require.Contains(t, w.text(t), "This may create a duplicate. Cash is not known to detect duplicates")
 	require.Contains(t, w.text(t), "If it happens twice, undo one of the two at Cash.")
 }
 
