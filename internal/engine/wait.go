@@ -51,7 +51,7 @@ func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 		s.reauthenticated = true // The token may have expired on the way, so Auth gets one more try.
 	case result.Proof == decide.Unprocessed && result.Reason == receipt.ReasonUnreachable:
 		s.backoffCause = result
-	default:
+	default: // This includes a success, after which there is no next request to delay.
 		s.backoffCause = result
 		s.sends++
 	}
