@@ -23,8 +23,8 @@ import (
 //
 // A nil error means that the request took effect. [ErrNoEffect] means that it didn't and never will.
 // A [PendingError] means that the service has accepted the request and will report the result later.
-// After any other error the outcome may be unknown, and [Worker.Run] will try to find out.
-// [IsPermanent] reports whether calling again can help.
+// After any other error the outcome may be unknown, so call Do again, unless [IsPermanent] is true.
+// [Worker.Run] also continues the action, but only if it was recorded before the error.
 //
 // The service receives JOB/NAME as the idempotency key, unless its contract sets HTTP.Key. in.Action
 // may be empty; if it is set, it must be JOB/NAME.
@@ -147,7 +147,8 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 // transaction, use sqlitestore.Enqueue or pgstore.Enqueue instead.
 //
 // The actions of a job run one at a time, in the order in which they were enqueued. If one is
-// rejected, the next still runs. If one is held or pending, the next waits.
+// rejected, the next still runs. If one is held or pending, the next waits. Unlike Do, Enqueue accepts a
+// new action for a job that [Worker.Job] has finished, and Run sends it.
 //
 // Enqueueing the same request again does nothing and returns nil, while a different request under the
 // same name returns [ErrMismatch]. After any other error the action may or may not be recorded, so

@@ -38,8 +38,8 @@
 // A nil error means that the request took effect. [ErrNoEffect] means that it didn't and never will,
 // so it is safe to try again under a new name. [receipt.ErrPending] means that the service has
 // accepted the request and will report the result later. After any other error the outcome may be
-// unknown: call again with the same names, or let [Worker.Run] find out. [IsPermanent] reports
-// whether calling again is pointless.
+// unknown: call again with the same names. [Worker.Run] also continues the action, but only if it was
+// recorded before the error. [IsPermanent] reports whether calling again is pointless.
 //
 // # Recovery
 //

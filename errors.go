@@ -16,7 +16,8 @@ import (
 
 // These errors are for use with errors.Is. A [Worker] and package recovery return the same error for
 // the same outcome. After any other error, such as a [HeldError] or a context's error, the request
-// may have taken effect: call again with the same names, or let recovery find out.
+// may have taken effect: call again with the same names. Recovery also continues the action, but only
+// if it was recorded before the error.
 //
 // These errors describe an action as a whole, however many requests it took. The errors of package
 // receipt are evidence about one request or lookup, and an outcome doesn't match them: a rejected
@@ -25,13 +26,14 @@ import (
 var (
 	// ErrNoEffect reports that the action had no effect and never will, so it is safe to try again
 	// under a new name. Every [RejectedError] matches it, and so does the error for an invalid
-	// request that was never recorded.
+	// request, if the call has established that the action isn't recorded.
 	ErrNoEffect = outcome.ErrNoEffect
 	// ErrAbandoned reports that the outcome can't be determined, and that the worker has stopped
 	// trying. It occurs only if the target sets [InDoubt].
 	ErrAbandoned = outcome.ErrAbandoned
-	// ErrMismatch reports that a different request is already recorded under this name. The call sent
-	// nothing. [Worker.Receipt] returns the outcome of the recorded request.
+	// ErrMismatch reports that a different request is already recorded under this name. The new
+	// request wasn't sent, but the recorded one may have been, even earlier in the same [Worker.Call].
+	// [Worker.Receipt] returns its outcome.
 	ErrMismatch = engine.ErrMismatch
 	// ErrActionReused reports that the name was already used for an effect in the
 	// same run of a job, or in the same [Worker.Call]. Use a new name for each

@@ -60,7 +60,7 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 			fmt.Fprintln(rw, "paid")
 		case errors.Is(err, intentlog.ErrNoEffect):
 			http.Error(rw, "not paid", http.StatusPaymentRequired)
-		default: // The outcome isn't known yet, and Run is working on it.
+		default: // The outcome isn't known yet. If the request is recorded, Run continues it.
 			http.Error(rw, "ask again later", http.StatusAccepted)
 		}
 	})
