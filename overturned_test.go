@@ -148,3 +148,68 @@ func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 		require.ErrorIs(t, lagging.Job(t.Context(), "order", charge), intentlog.ErrJobDone)
 	})
 }
+
+// slowView is a log whose View returns one earlier history until changesAt, and another one from then
+// on.
+type slowView struct {
+	store.Store
+	histories []store.History
+	changesAt time.Time
+}
+
+func (l *slowView) View(context.Context, string) (store.History, error) {
+	if time.Now().Before(l.changesAt) {
+		return l.histories[0], nil
+	}
+	return l.histories[1], nil
+}
+
+// A run that waits for another worker watches the job through Store.View. That view may have caught
+// up with a rejection, but not with the evidence that overturned it.
+func TestLaggingViewAfterWaitHidesNoOverturnedRejection(t *testing.T) {
+	charge := func(ctx context.Context, j *intentlog.Job) error {
+		_, err := j.Do(ctx, "charge", pay(1))
+		return err
+	}
+
+	// lagging returns a worker that sees the charge in flight, and then the job finished with its rejection.
+	lagging := func(t *testing.T) *intentlog.Worker {
+		log := memstore.New(nil)
+		view := &slowView{Store: log.Reopen(), changesAt: time.Now().Add(time.Second)}
+		snapshot := func() {
+			h, err := log.Load(t.Context(), "order")
+			assert.NoError(t, err)
+			view.histories = append(view.histories, h)
+		}
+		svc := (&fakeService{}).next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) {
+			snapshot()
+			return nil, receipt.ErrRejected
+		})
+
+		w := open(t, log, "a", svc.target(judgesPayments))
+		_ = w.Job(t.Context(), "order", charge)
+		snapshot()
+		overturn(t, w)
+		return open(t, view, "b", svc.target(judgesPayments))
+	}
+
+	runBubble(t, "action", func(t *testing.T) {
+		_ = lagging(t).Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			assert.NoError(t, charge(ctx, j))
+			return errors.New("crash")
+		})
+	})
+
+	runBubble(t, "end_of_job", func(t *testing.T) {
+		err := lagging(t).Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+		require.ErrorIs(t, err, intentlog.ErrJobDone)
+	})
+
+	runBubble(t, "end_of_job_without_waiting", func(t *testing.T) {
+		err := lagging(t).Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+			time.Sleep(2 * time.Second)
+			return nil
+		})
+		require.ErrorIs(t, err, intentlog.ErrJobDone)
+	})
+}

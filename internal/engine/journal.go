@@ -171,8 +171,15 @@ func (j *journal) await(ctx context.Context) error {
 		}
 
 		j.forget()
-		if err := j.read(ctx, recent); err != nil || j.state.Head != head || j.free() {
+		if err := j.read(ctx, recent); err != nil {
 			return err
+		}
+		if j.state.Head != head {
+			// The view may show an outcome, but not yet the evidence that has overturned it.
+			return j.read(ctx, complete)
+		}
+		if j.free() {
+			return nil
 		}
 	}
 	return j.busyError()

@@ -240,8 +240,10 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	var ending Ending
 	err := p.write(ctx, completedEvent(end), func(j *history.Job) (bool, error) {
+		// In these two cases nothing is appended, so no conflict would reveal that the state is missing
+		// late evidence, or an action that was recorded outside the run.
 		isMissing := func() bool { return end.Action != "" && j.Action(end.Action) == nil }
-		if isMissing() { // A call outside the run may have recorded it.
+		if j.Finished || isMissing() {
 			if err := p.j.read(ctx, complete); err != nil {
 				return false, err
 			}
