@@ -89,10 +89,6 @@ var (
 	ErrContradicted = decide.ErrContradicted
 )
 
-// errMisplaced reports a call from a function that isn't allowed to make it. It says nothing about
-// the action, which an earlier call may have performed.
-var errMisplaced = errors.New("call not allowed here")
-
 // IsPermanent reports whether calling again with the same arguments can't succeed. A queue consumer
 // should then acknowledge or dead-letter the message, instead of having it redelivered.
 //
@@ -108,7 +104,7 @@ func IsPermanent(err error) bool {
 	}
 	return slices.ContainsFunc([]error{
 		ErrNoEffect, ErrAbandoned, ErrMismatch, ErrActionReused, ErrUnexpectedRequest, ErrNoRequest, ErrJobDone, ErrJobDeleted, ErrJobCycle,
-		ErrActionRenamed, ErrGivenUp, ErrTooLate, ErrContradicted, intent.ErrInvalid, receipt.ErrNoBody, errMisplaced,
+		ErrActionRenamed, ErrGivenUp, ErrTooLate, ErrContradicted, intent.ErrInvalid, receipt.ErrNoBody, engine.ErrMisplaced,
 	}, func(final error) bool { return errors.Is(err, final) })
 }
 

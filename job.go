@@ -51,8 +51,9 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // The job finishes when no action is open and fn returns nil, a [RejectedError], [ErrAbandoned] or an
 // error from [GiveUp]. Later calls return the same result without running fn. After any other error
-// the job is unfinished, and [Worker.Unfinished] lists it until you call Job again. If an action is
-// still open when fn returns, Job returns that action's [HeldError] or [PendingError].
+// the job is unfinished, and you must call Job again. [Worker.Unfinished] lists such a job, provided
+// that one of its runs has recorded an action or a computation. If an action is still open when fn
+// returns, Job returns that action's [HeldError] or [PendingError].
 //
 // The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
@@ -147,7 +148,7 @@ type jobFunc func(context.Context, *Job) (result []byte, err error)
 // runJob runs fn unless the job has finished, and returns the job's recorded result.
 func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, error) {
 	if runOf(ctx, w, job) != nil {
-		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", errMisplaced, job)
+		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", engine.ErrMisplaced, job)
 	}
 	leave, err := w.enter()
 	if err != nil {
@@ -275,9 +276,9 @@ func (j *Job) ID() string { return j.id }
 func checkUse(ctx context.Context, j *Job) error {
 	switch {
 	case ctx.Value(computeKey{}) != nil:
-		return fmt.Errorf("%w: inside the function of Compute, which must have no effects; make the call after Compute returns", errMisplaced)
+		return fmt.Errorf("%w: inside the function of Compute, which must have no effects; make the call after Compute returns", engine.ErrMisplaced)
 	case j != nil && j.returned.Load():
-		return fmt.Errorf("%w: the function of job %q has returned; make it wait for its goroutines", errMisplaced, j.id)
+		return engine.ReturnedError(j.id)
 	}
 	return nil
 }

@@ -400,3 +400,17 @@ func TestJobEndsOnlyWithRecordedRejection(t *testing.T) {
 		})
 	}
 }
+
+// A name is recorded as JSON, which can't hold invalid UTF-8, so a later run would never find it.
+func TestComputeRefusesNameThatIsNotUTF8(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, memstore.New(nil), "a", (&fakeService{}).target(receipt.Contract{}))
+		for range 2 {
+			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				_, err := intentlog.Compute(ctx, j, "price of "+"é"[:1], func(context.Context) (int, error) { return 1, nil })
+				return errors.Join(err, errors.New("crash"))
+			})
+			require.ErrorIs(t, err, intent.ErrInvalid)
+		}
+	})
+}

@@ -756,3 +756,40 @@ func TestJobDoAgainAfterTimeout(t *testing.T) {
 		require.Equal(t, 1, svc.sent())
 	})
 }
+
+// A goroutine that outlives the job's function can't use the job, even if its call began in time. It
+// would claim the job after the run has released it, and keep other workers out for as long as this
+// one lives.
+func TestJobRefusesLeftoverGoroutines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New(nil)
+		svc := (&fakeService{}).next(respondLate("p1", func() { time.Sleep(time.Second) }))
+		a := open(t, log, "a", svc.target(receipt.Contract{}))
+		b := open(t, log.Reopen(), "b", svc.target(receipt.Contract{}))
+
+		leftovers := make(chan error, 2)
+		_ = a.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			ctx = context.WithoutCancel(ctx)
+			go func() { _, _ = j.Do(ctx, "charge", pay(1)) }()
+			go func() {
+				time.Sleep(time.Millisecond)
+				_, err := j.Do(ctx, "tip", pay(2)) // This waits for the charge.
+				leftovers <- err
+			}()
+			go func() {
+				time.Sleep(time.Millisecond)
+				_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
+				leftovers <- err
+			}()
+			time.Sleep(2 * time.Millisecond)
+			return errors.New("failed")
+		})
+
+		for range 2 {
+			require.ErrorContains(t, <-leftovers, "has returned")
+		}
+		require.Equal(t, "confirmed", recorded(t, b), "the request that was in flight")
+		require.Equal(t, 1, svc.sent())
+		require.NoError(t, b.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil }))
+	})
+}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
@@ -19,6 +21,16 @@ type Program struct {
 	j      *journal
 	unlock func()
 	asked  askedActions
+	ended  atomic.Bool // End has been called
+}
+
+// ErrMisplaced reports a call from a function that isn't allowed to make it. It says nothing about
+// the action, which an earlier call may have performed.
+var ErrMisplaced = errors.New("call not allowed here")
+
+// ReturnedError returns the error for a call that belongs to a run whose function has returned.
+func ReturnedError(job string) error {
+	return fmt.Errorf("%w: the function of job %q has returned; make it wait for its goroutines", ErrMisplaced, job)
 }
 
 // Begin starts a run. It waits until no other run of the job is active in this process. The
@@ -54,10 +66,19 @@ func runLock(job string) string { return "code of " + job }
 // lockJob waits until no other call in this process is processing the job, and locks it.
 func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func(), err error) {
 	ctx, unlock, err = p.j.locks.Lock(ctx, p.j.job)
-	if err == nil {
-		p.j.certainty = min(p.j.certainty, recent) // Other calls may have appended in the meantime.
+	if err != nil {
+		return ctx, nil, err
 	}
-	return ctx, unlock, err
+
+	// A goroutine of the function may get the lock only after End. If it claimed the job then, nothing
+	// would release that claim.
+	if p.ended.Load() {
+		unlock()
+		return ctx, nil, ReturnedError(p.j.job)
+	}
+
+	p.j.certainty = min(p.j.certainty, recent) // Other calls may have appended in the meantime.
+	return ctx, unlock, nil
 }
 
 // refresh discards the known state if it has an open or disputed action, because an operator, a
@@ -200,6 +221,9 @@ func (p *Program) Computed(ctx context.Context, name string) ([]byte, bool, erro
 	if name == "" {
 		return nil, false, fmt.Errorf("%w: computation name is empty; pass Compute a name that is unique in the job", intent.ErrInvalid)
 	}
+	if !utf8.ValidString(name) { // JSON would change it, and a later run wouldn't find the result.
+		return nil, false, fmt.Errorf("%w: computation name %q is not UTF-8; encode it, for example in hexadecimal", intent.ErrInvalid, name)
+	}
 	return p.compute(ctx, name, event{typ: store.ComputeStarted, detail: encode(history.Computation{Name: name})})
 }
 
@@ -299,10 +323,11 @@ func (p *Program) Open() (out Outcome, open bool) {
 	return out, false
 }
 
-// End waits for the run's last call and ends the run. If the job hasn't finished, End releases its
-// claim in the log.
+// End ends the run. It waits for a call that is in progress, and all later calls are refused. If the
+// job hasn't finished, End releases its claim in the log.
 func (p *Program) End(ctx context.Context) {
 	defer p.unlock()
+	p.ended.Store(true)
 
 	ctx, unlock, err := p.j.locks.LockPatiently(context.WithoutCancel(ctx), p.j.job)
 	if err != nil {
