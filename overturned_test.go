@@ -100,55 +100,6 @@ func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
 	})
 }
 
-// frozenView is a log whose View keeps returning an earlier history.
-type frozenView struct {
-	store.Store
-	history store.History
-}
-
-func (l frozenView) View(context.Context, string) (store.History, error) { return l.history, nil }
-
-// freezeView returns a log whose View misses all later events of the job "order".
-func freezeView(t *testing.T, log *memstore.Store) store.Store {
-	h, err := log.Load(t.Context(), "order")
-	require.NoError(t, err)
-	return frozenView{log.Reopen(), h}
-}
-
-// Store.View may miss another process's events, so it is no basis for reporting a rejection.
-func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
-	charge := func(ctx context.Context, j *intentlog.Job) error {
-		_, err := j.Do(ctx, "charge", pay(1))
-		return err
-	}
-
-	runBubble(t, "later_action_is_open", func(t *testing.T) {
-		svc := (&fakeService{}).next(refuse, throttle, throttle, throttle)
-		log := memstore.New(nil)
-		w := open(t, log, "a", svc.target(judgesPayments))
-		_, _ = w.Do(t.Context(), "order", "charge", pay(1))
-		_, _ = w.Do(t.Context(), "order", "other-card", pay(2))
-		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
-		overturn(t, w)
-
-		_ = lagging.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-			assert.NoError(t, charge(ctx, j))
-			return errors.New("crash")
-		})
-	})
-
-	runBubble(t, "job_has_finished", func(t *testing.T) {
-		svc := (&fakeService{}).next(refuse)
-		log := memstore.New(nil)
-		w := open(t, log, "a", svc.target(judgesPayments))
-		_ = w.Job(t.Context(), "order", charge)
-		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
-		overturn(t, w)
-
-		require.ErrorIs(t, lagging.Job(t.Context(), "order", charge), intentlog.ErrJobDone)
-	})
-}
-
 // slowView is a log whose View returns one earlier history until changesAt, and another one from then
 // on.
 type slowView struct {
@@ -164,49 +115,90 @@ func (l *slowView) View(context.Context, string) (store.History, error) {
 	return l.histories[1], nil
 }
 
+// freezeView returns a log whose View misses all later events of the job "order".
+func freezeView(t *testing.T, log *memstore.Store) store.Store {
+	h, err := log.Load(t.Context(), "order")
+	require.NoError(t, err)
+	return &slowView{Store: log.Reopen(), histories: []store.History{h, h}}
+}
+
+// chargeInJob is a job's function with the single action "charge".
+func chargeInJob(ctx context.Context, j *intentlog.Job) error {
+	_, err := j.Do(ctx, "charge", pay(1))
+	return err
+}
+
+// Store.View may miss another process's events, so it is no basis for reporting a rejection.
+func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
+	runBubble(t, "later_action_is_open", func(t *testing.T) {
+		svc := (&fakeService{}).next(refuse, throttle, throttle, throttle)
+		log := memstore.New(nil)
+		w := open(t, log, "a", svc.target(judgesPayments))
+		_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+		_, _ = w.Do(t.Context(), "order", "other-card", pay(2))
+		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
+		overturn(t, w)
+
+		_ = lagging.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			assert.NoError(t, chargeInJob(ctx, j))
+			return errors.New("crash")
+		})
+	})
+
+	runBubble(t, "job_has_finished", func(t *testing.T) {
+		svc := (&fakeService{}).next(refuse)
+		log := memstore.New(nil)
+		w := open(t, log, "a", svc.target(judgesPayments))
+		_ = w.Job(t.Context(), "order", chargeInJob)
+		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
+		overturn(t, w)
+
+		require.ErrorIs(t, lagging.Job(t.Context(), "order", chargeInJob), intentlog.ErrJobDone)
+	})
+}
+
+// openBehindOverturn returns a worker whose view shows the charge in flight, and a second later the job
+// finished with its rejection. In the log itself, that rejection is already overturned.
+func openBehindOverturn(t *testing.T) (*intentlog.Worker, *slowView) {
+	log := memstore.New(nil)
+	view := &slowView{Store: log.Reopen(), changesAt: time.Now().Add(time.Second)}
+	snapshot := func() {
+		h, err := log.Load(t.Context(), "order")
+		assert.NoError(t, err)
+		view.histories = append(view.histories, h)
+	}
+	svc := (&fakeService{}).next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) {
+		snapshot()
+		return nil, receipt.ErrRejected
+	})
+
+	w := open(t, log, "a", svc.target(judgesPayments))
+	_ = w.Job(t.Context(), "order", chargeInJob)
+	snapshot()
+	overturn(t, w)
+	return open(t, view, "b", svc.target(judgesPayments)), view
+}
+
 // A run that waits for another worker watches the job through Store.View. That view may have caught
 // up with a rejection, but not with the evidence that overturned it.
 func TestLaggingViewAfterWaitHidesNoOverturnedRejection(t *testing.T) {
-	charge := func(ctx context.Context, j *intentlog.Job) error {
-		_, err := j.Do(ctx, "charge", pay(1))
-		return err
-	}
-
-	// lagging returns a worker that sees the charge in flight, and then the job finished with its rejection.
-	lagging := func(t *testing.T) *intentlog.Worker {
-		log := memstore.New(nil)
-		view := &slowView{Store: log.Reopen(), changesAt: time.Now().Add(time.Second)}
-		snapshot := func() {
-			h, err := log.Load(t.Context(), "order")
-			assert.NoError(t, err)
-			view.histories = append(view.histories, h)
-		}
-		svc := (&fakeService{}).next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) {
-			snapshot()
-			return nil, receipt.ErrRejected
-		})
-
-		w := open(t, log, "a", svc.target(judgesPayments))
-		_ = w.Job(t.Context(), "order", charge)
-		snapshot()
-		overturn(t, w)
-		return open(t, view, "b", svc.target(judgesPayments))
-	}
-
 	runBubble(t, "action", func(t *testing.T) {
-		_ = lagging(t).Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-			assert.NoError(t, charge(ctx, j))
+		w, _ := openBehindOverturn(t)
+		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			assert.NoError(t, chargeInJob(ctx, j))
 			return errors.New("crash")
 		})
 	})
 
 	runBubble(t, "end_of_job", func(t *testing.T) {
-		err := lagging(t).Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+		w, _ := openBehindOverturn(t)
+		err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
 		require.ErrorIs(t, err, intentlog.ErrJobDone)
 	})
 
 	runBubble(t, "end_of_job_without_waiting", func(t *testing.T) {
-		err := lagging(t).Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+		w, _ := openBehindOverturn(t)
+		err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
 			time.Sleep(2 * time.Second)
 			return nil
 		})

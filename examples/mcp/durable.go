@@ -15,7 +15,7 @@ import (
 // Durable returns middleware that records each tool's outgoing request, so that repeating a tool
 // call doesn't repeat its effect.
 //
-// tools maps each tool's name to a pattern that matches the one request in which it has a side effect
+// tools maps each tool's name to a pattern that matches its only request with a side effect
 // (see [intentlog.Worker.Call]). The tool's handler must send that request with w.Client() and the
 // context that it was given. Tools that aren't listed are unaffected.
 //

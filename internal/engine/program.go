@@ -266,8 +266,7 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	err := p.write(ctx, completedEvent(end), func(j *history.Job) (bool, error) {
 		// In these two cases nothing is appended, so no conflict would reveal that the state is missing
 		// late evidence, or an action that was recorded outside the run.
-		isMissing := func() bool { return end.Action != "" && j.Action(end.Action) == nil }
-		if j.Finished || isMissing() {
+		if j.Finished || lacksActionOf(j, end) {
 			if err := p.j.read(ctx, complete); err != nil {
 				return false, err
 			}
@@ -277,7 +276,7 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 		switch {
 		case j.Finished:
 			ending = endingOf(j, j.End)
-		case isMissing():
+		case lacksActionOf(j, end):
 			return false, ErrNotRecorded // Such an end would read as a success.
 		default:
 			ending = endingOf(j, end)
@@ -289,6 +288,11 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 		return Ending{}, err // The closure may still be running, so don't read its result.
 	}
 	return ending, nil
+}
+
+// lacksActionOf reports whether end names an action that isn't recorded in the job.
+func lacksActionOf(j *history.Job, end history.End) bool {
+	return end.Action != "" && j.Action(end.Action) == nil
 }
 
 func completedEvent(end history.End) event {
