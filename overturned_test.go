@@ -106,6 +106,16 @@ type slowView struct {
 	store.Store
 	histories []store.History
 	changesAt time.Time
+	onLoad    func(context.Context) error // called before each Load; may be nil
+}
+
+func (l *slowView) Load(ctx context.Context, job string) (store.History, error) {
+	if l.onLoad != nil {
+		if err := l.onLoad(ctx); err != nil {
+			return store.History{}, err
+		}
+	}
+	return l.Store.Load(ctx, job)
 }
 
 func (l *slowView) View(context.Context, string) (store.History, error) {
@@ -203,5 +213,26 @@ func TestLaggingViewAfterWaitHidesNoOverturnedRejection(t *testing.T) {
 			return nil
 		})
 		require.ErrorIs(t, err, intentlog.ErrJobDone)
+	})
+}
+
+// If shutdown interrupts the read that would check a lagging view, the call must not fall back on the
+// rejection in that view.
+func TestShutdownReportsNoUncheckedRejection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, view := openBehindOverturn(t)
+		view.onLoad = func(ctx context.Context) error {
+			go w.Close()
+			<-ctx.Done()
+			return ctx.Err()
+		}
+
+		var err error
+		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			err = chargeInJob(context.WithoutCancel(ctx), j)
+			return err
+		})
+		require.ErrorIs(t, err, intentlog.ErrClosed)
+		require.NotErrorIs(t, err, intentlog.ErrNoEffect)
 	})
 }

@@ -96,7 +96,8 @@ func (j *journal) free() bool {
 	return claim.Incarnation == j.Incarnation || j.Ended(claim)
 }
 
-// read loads the job, unless its state is already known with the given certainty.
+// read loads the job, unless its state is already known with the given certainty. After an error the
+// journal has no state, so that nobody can report an outcome from one that wasn't certain enough.
 func (j *journal) read(ctx context.Context, need certainty) error {
 	if j.state != nil && j.certainty >= need {
 		return nil
@@ -111,6 +112,7 @@ func (j *journal) read(ctx context.Context, need certainty) error {
 		h, asked, err = j.fetch(ctx, need)
 	}
 	if err != nil {
+		j.forget()
 		return fmt.Errorf("read job %q: %w", j.job, err)
 	}
 	return j.adopt(&h, max(need, recent), asked)
