@@ -20,12 +20,15 @@ import (
 // An append ends in one of three ways, and callers need to distinguish no others:
 //
 //   - nil: the events are in the log, even if the store's acknowledgment was lost.
-//   - store.ErrConflict: they weren't found in the log, so read the job and decide again. This is the
-//     engine's general signal to start over, and the loops in [journal.do], [resolver.run] and
-//     [journal.update] act on it.
+//   - errStartOver: they weren't found in the log, so read the job and decide again.
 //   - Any other error: the call can't use the log, and the events may or may not be stored.
 //
 // After an error the journal has forgotten its state, so j.state is nil until the next read.
+
+// errStartOver means that the job has changed, or may have, so the call must decide again. The loops
+// that read a job act on it, and it never leaves the engine. It is distinct from [store.ErrConflict],
+// which the errors of user code may wrap.
+var errStartOver = errors.New("the job has changed")
 
 // event is an event to append, without its position.
 type event struct {
@@ -60,7 +63,7 @@ func (j *journal) workerClaim() history.Claim {
 // Without events, it always appends claim. That is how a call gets a new grant for a retry, or gives
 // up the one that it has.
 //
-// After ErrConflict, the caller must read the job and decide again. append also returns ErrConflict
+// After errStartOver, the caller must read the job and decide again. append also returns errStartOver
 // if the store failed and the events aren't in the log, although they may still be stored later.
 // After a nil error, the state may already include later events from other calls.
 func (j *journal) append(ctx context.Context, claim history.Claim, events ...event) error {
@@ -76,7 +79,7 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	after := j.state.Head
 	if after.Events == 0 && j.certainty == assumed && elapsed(j.begun) > store.MaxAppendDelay {
 		j.forget() // The job may have come and gone. See [journal.lostEvents].
-		return store.ErrConflict
+		return errStartOver
 	}
 
 	batch, err := j.applyLocally(events)
@@ -167,15 +170,15 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 // checkFailedAppend finds out what became of an append that returned an error. first is the ID of its
 // first event.
 //
-// Unless the error is ErrConflict, the events may have been stored and only the acknowledgment lost,
+// Unless the error is a conflict, the events may have been stored and only the acknowledgment lost,
 // so checkFailedAppend reads the job to see. It returns nil if they are there. If they aren't, it returns
-// ErrConflict, which makes the caller decide again. Any other error means that the log is
+// errStartOver, which makes the caller decide again. Any other error means that the log is
 // unavailable.
 func (j *journal) checkFailedAppend(ctx context.Context, first string, failure error) error {
 	j.forget()
 	if errors.Is(failure, store.ErrConflict) {
 		j.appended = true // This makes the next read complete, even if the append was only a verify.
-		return failure
+		return errStartOver
 	}
 
 	// Note the failure, for the time limit of this call and for the log messages of the worker.
@@ -204,7 +207,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 	}
 
 	_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, j.failures.count))
-	return store.ErrConflict
+	return errStartOver
 }
 
 // loadAfterFailure reads the job after an append has failed. The log is probably unavailable, so it keeps

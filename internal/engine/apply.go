@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -32,9 +31,8 @@ func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 	return p.s.applyPlan(ctx, p.Decision, p.s.seen)
 }
 
-// errOutdated reports that a plan no longer fits its job. Callers see it as [store.ErrConflict], but
-// here it must be distinct, because [journal.update] tries again after that error.
-var errOutdated = errors.New("the decision is out of date")
+// errOutdated reports that a plan no longer fits its job.
+var errOutdated = fmt.Errorf("%w: the decision is out of date; call Recover again", store.ErrConflict)
 
 // applyPlan takes a step that was planned when the job ended at head. It returns a claim if a request
 // is to be sent, and otherwise the action's outcome as an error.
@@ -58,8 +56,6 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 	}
 
 	switch {
-	case errors.Is(err, errOutdated):
-		return nil, actionError(s.action, fmt.Errorf("%w: %w; call Recover again", store.ErrConflict, err))
 	case err != nil:
 		return nil, actionError(s.action, err)
 	case claim != nil:

@@ -156,7 +156,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 			return j.blocked(want.Action), nil
 		case blocker != nil:
 			return blocker.blocking(want.Action), actionError(want.Action, err)
-		case err != nil && !errors.Is(err, store.ErrConflict):
+		case err != nil && !errors.Is(err, errStartOver):
 			return Outcome{}, actionError(want.Action, err)
 		}
 	}
@@ -279,7 +279,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		}
 
 		err := j.appendAsIs(ctx, events)
-		if errors.Is(err, store.ErrConflict) {
+		if errors.Is(err, errStartOver) {
 			conflicts++
 			if conflicts > 1 { // Another writer is busy with the job.
 				_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff, maxBackoff, conflicts-2))

@@ -6,7 +6,6 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/store"
 )
 
 // isOtherSending reports whether another action of the job may have a request in flight. Recording a
@@ -16,14 +15,14 @@ func (j *journal) isOtherSending(a *history.Action) bool {
 	return open != nil && open != a && open.Grant != 0
 }
 
-// awaitChange waits for the worker that is processing the job. It then returns ErrConflict, so that
+// awaitChange waits for the worker that is processing the job. It then returns errStartOver, so that
 // the caller reads the job and decides again.
 func (j *journal) awaitChange(ctx context.Context) error {
 	if err := j.await(ctx); err != nil {
 		return err
 	}
 	j.forget()
-	return store.ErrConflict
+	return errStartOver
 }
 
 // intervene reads a recorded action, asks choose what to do, and records that step. If the job

@@ -192,13 +192,13 @@ func (j *journal) busyError() error {
 }
 
 // update reads the job if necessary and calls change, and repeats both for as long as change returns
-// ErrConflict.
+// errStartOver.
 func (j *journal) update(ctx context.Context, need certainty, change func() error) error {
 	for {
 		if err := j.read(ctx, need); err != nil {
 			return err
 		}
-		if err := change(); !errors.Is(err, store.ErrConflict) {
+		if err := change(); !errors.Is(err, errStartOver) {
 			return err
 		}
 

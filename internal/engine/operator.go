@@ -39,7 +39,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
 		case a == nil && j.certainty < complete: // The view may be missing the hold.
-			return cmp.Or(j.read(ctx, complete), store.ErrConflict)
+			return cmp.Or(j.read(ctx, complete), errStartOver)
 		case a == nil:
 			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from Worker.Holds", ErrNotHeld, r.Hold)
 		}

@@ -204,7 +204,7 @@ func (j *journal) writeWhenFree(ctx context.Context, ev event, isDone func(*hist
 			out := j.blocked(ids.Action(j.job, ""))
 			out.Waiting = ""
 			return &OpenError{out}
-		case errors.Is(err, store.ErrConflict):
+		case errors.Is(err, errStartOver):
 		case err != nil:
 			return err
 		case blocker != nil:

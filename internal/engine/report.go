@@ -9,7 +9,6 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // Report records a result that the service delivered by itself, typically in a webhook. The
@@ -35,7 +34,7 @@ func (e *Engine) Report(ctx context.Context, job, name string, object []byte) (O
 }
 
 // report returns the step that records a report. If another action of the job has a request in
-// flight, it waits for that request and returns ErrConflict, so that the caller starts over.
+// flight, it waits for that request and returns errStartOver, so that the caller starts over.
 func (s *resolver) report(ctx context.Context, a *history.Action, report *decide.Result) (decide.Step, error) {
 	step, err := decide.Report(s.facts(a), report)
 	switch {
@@ -49,7 +48,7 @@ func (s *resolver) report(ctx context.Context, a *history.Action, report *decide
 
 		unlock()
 		s.forget()
-		return decide.Step{}, store.ErrConflict
+		return decide.Step{}, errStartOver
 	case !s.free():
 		return decide.Step{}, s.awaitChange(ctx)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // role says who started a resolver, which determines what it waits for.
@@ -65,7 +64,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 
 		// The loop continues unless a case returns. In particular, a conflict overrides done.
 		switch {
-		case errors.Is(err, store.ErrConflict):
+		case errors.Is(err, errStartOver):
 			// The next step reads the job again. Another call may have sent a request since the lookup.
 			// An object that the lookup found still exists, but an absence proves nothing any more.
 			if s.lookup != nil && s.lookup.Receipt == nil {

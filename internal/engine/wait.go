@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // This file decides how long a call waits and how often it tries before it leaves an action to a
@@ -226,7 +225,7 @@ func (s *resolver) releasingGrantIfSlow(ctx context.Context, a *history.Action, 
 		uncanceled := context.WithoutCancel(ctx)
 		noWorker := history.Claim{Program: s.program}
 		err = s.append(uncanceled, noWorker)
-		if errors.Is(err, store.ErrConflict) {
+		if errors.Is(err, errStartOver) {
 			// An Enqueue changes the job without ending the grant, so try again. The conflict is
 			// still reported, because the caller's view of the action is out of date.
 			err = cmp.Or(s.release(uncanceled, noWorker), err)
