@@ -552,3 +552,23 @@ func TestStorePanics(t *testing.T) {
 		require.ErrorContains(t, all[0].Err, "the store panicked")
 	})
 }
+
+// FindTarget may use a store of its own, whose conflicts are no reason to read the job again.
+func TestConflictFromUserCodeIsReturned(t *testing.T) {
+	calls := 0
+	w := open(t, memstore.New(nil), "w", (&fakeService{}).target(keysForDay), func(o *intentlog.Options) {
+		o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
+			calls++
+			return intentlog.Target{}, store.ErrConflict
+		}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+
+	charge := intent.POST("tenant", "/charges", nil)
+	_, err := w.Do(ctx, "order", "charge", charge)
+	require.ErrorIs(t, err, intentlog.ErrUnknownTarget)
+	require.NoError(t, w.Enqueue(ctx, "order", "charge", charge))
+	require.ErrorIs(t, w.Report(ctx, "order", "charge", []byte(`{}`)), intentlog.ErrUnknownTarget)
+	require.Equal(t, 3, calls)
+}

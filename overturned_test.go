@@ -106,16 +106,6 @@ type slowView struct {
 	store.Store
 	histories []store.History
 	changesAt time.Time
-	onLoad    func(context.Context) error // called before each Load; may be nil
-}
-
-func (l *slowView) Load(ctx context.Context, job string) (store.History, error) {
-	if l.onLoad != nil {
-		if err := l.onLoad(ctx); err != nil {
-			return store.History{}, err
-		}
-	}
-	return l.Store.Load(ctx, job)
 }
 
 func (l *slowView) View(context.Context, string) (store.History, error) {
@@ -169,7 +159,7 @@ func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 
 // openBehindOverturn returns a worker whose view shows the charge in flight, and a second later the job
 // finished with its rejection. In the log itself, that rejection is already overturned.
-func openBehindOverturn(t *testing.T) (*intentlog.Worker, *slowView) {
+func openBehindOverturn(t *testing.T) *intentlog.Worker {
 	log := memstore.New(nil)
 	view := &slowView{Store: log.Reopen(), changesAt: time.Now().Add(time.Second)}
 	snapshot := func() {
@@ -186,14 +176,13 @@ func openBehindOverturn(t *testing.T) (*intentlog.Worker, *slowView) {
 	_ = w.Job(t.Context(), "order", chargeInJob)
 	snapshot()
 	overturn(t, w)
-	return open(t, view, "b", svc.target(judgesPayments)), view
+	return open(t, view, "b", svc.target(judgesPayments))
 }
 
-// A run that waits for another worker watches the job through Store.View. That view may have caught
-// up with a rejection, but not with the evidence that overturned it.
-func TestLaggingViewAfterWaitHidesNoOverturnedRejection(t *testing.T) {
+// A view may catch up with a rejection during a run, but not with the evidence that overturned it.
+func TestChangingViewHidesNoOverturnedRejection(t *testing.T) {
 	runBubble(t, "action", func(t *testing.T) {
-		w, _ := openBehindOverturn(t)
+		w := openBehindOverturn(t)
 		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 			assert.NoError(t, chargeInJob(ctx, j))
 			return errors.New("crash")
@@ -201,13 +190,13 @@ func TestLaggingViewAfterWaitHidesNoOverturnedRejection(t *testing.T) {
 	})
 
 	runBubble(t, "end_of_job", func(t *testing.T) {
-		w, _ := openBehindOverturn(t)
+		w := openBehindOverturn(t)
 		err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
 		require.ErrorIs(t, err, intentlog.ErrJobDone)
 	})
 
 	runBubble(t, "end_of_job_without_waiting", func(t *testing.T) {
-		w, _ := openBehindOverturn(t)
+		w := openBehindOverturn(t)
 		err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
 			time.Sleep(2 * time.Second)
 			return nil
@@ -216,23 +205,45 @@ func TestLaggingViewAfterWaitHidesNoOverturnedRejection(t *testing.T) {
 	})
 }
 
-// If shutdown interrupts the read that would check a lagging view, the call must not fall back on the
-// rejection in that view.
-func TestShutdownReportsNoUncheckedRejection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w, view := openBehindOverturn(t)
-		view.onLoad = func(ctx context.Context) error {
-			go w.Close()
-			<-ctx.Done()
-			return ctx.Err()
+// If the log can't confirm a rejection that the worker remembers, the call must not report it.
+func TestUnconfirmedRejectionIsNotReported(t *testing.T) {
+	// askTwice has the charge rejected and then overturned, and asks for it again while the log is silent.
+	askTwice := func(ctx context.Context, t *testing.T, w *intentlog.Worker, log *silentStore, shutsDown bool) {
+		_, err := w.Do(ctx, "order", "charge", pay(1))
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
+		overturn(t, w)
+
+		log.silent.Store(true)
+		want := context.DeadlineExceeded
+		if shutsDown {
+			want = intentlog.ErrClosed
+			time.AfterFunc(time.Second, func() { _ = w.Close() })
 		}
 
-		var err error
-		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-			err = chargeInJob(context.WithoutCancel(ctx), j)
-			return err
-		})
-		require.ErrorIs(t, err, intentlog.ErrClosed)
+		_, err = w.Do(context.WithoutCancel(ctx), "order", "charge", pay(1))
+		require.ErrorIs(t, err, want)
 		require.NotErrorIs(t, err, intentlog.ErrNoEffect)
-	})
+	}
+
+	for name, tt := range map[string]struct{ inJob, shutsDown bool }{
+		"Do/outage":    {},
+		"Do/shutdown":  {shutsDown: true},
+		"Job/outage":   {inJob: true},
+		"Job/shutdown": {inJob: true, shutsDown: true},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			log := &silentStore{Store: memstore.New(nil)}
+			w := open(t, log, "a", (&fakeService{}).next(refuse).target(judgesPayments))
+			if !tt.inJob {
+				askTwice(t.Context(), t, w, log, tt.shutsDown)
+				return
+			}
+
+			err := w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+				askTwice(ctx, t, w, log, tt.shutsDown)
+				return errReset
+			})
+			require.ErrorIs(t, err, errReset)
+		})
+	}
 }

@@ -77,7 +77,7 @@ func (j *journal) append(ctx context.Context, claim history.Claim, events ...eve
 // appendAsIs is like append, but adds no claim.
 func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	after := j.state.Head
-	if after.Events == 0 && j.certainty == assumed && elapsed(j.begun) > store.MaxAppendDelay {
+	if after.Events == 0 && j.isAssumed && elapsed(j.begun) > store.MaxAppendDelay {
 		j.forget() // The job may have come and gone. See [journal.lostEvents].
 		return errStartOver
 	}
@@ -145,7 +145,7 @@ func (j *journal) nextID() string {
 	return ids.Event(j.job, attempt, j.id, step)
 }
 
-// write calls Store.Append, and updates the clock and the certainty if it succeeds.
+// write calls Store.Append. A success confirms the journal's state, and updates its clock.
 func (j *journal) write(ctx context.Context, after store.Head, batch []store.Event, index store.Index) error {
 	asked := time.Now()
 	var now time.Time
@@ -159,7 +159,7 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 
 	j.state.Stamp(now.UnixMilli())
 	j.clock.set(now, asked)
-	j.certainty = complete
+	j.isAssumed = false
 	j.failures.startOver()
 	if len(batch) > 0 {
 		j.noteAppend(ctx, nil)
@@ -177,7 +177,6 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 func (j *journal) checkFailedAppend(ctx context.Context, first string, failure error) error {
 	j.forget()
 	if errors.Is(failure, store.ErrConflict) {
-		j.appended = true // This makes the next read complete, even if the append was only a verify.
 		return errStartOver
 	}
 
@@ -195,7 +194,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 		j.failures.startOver()
 		j.noteAppend(ctx, nil)
 		j.appendedAt = time.Time{} // The time of the append is unknown, so it must not count as recent.
-		return j.adopt(&h, complete, asked)
+		return j.adopt(&h, asked)
 	}
 
 	// The events may still be stored later, for up to store.MaxAppendDelay. If the call appended
@@ -215,7 +214,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 // append.
 func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.History, asked time.Time, err error) {
 	for tries := 0; isTransient(failure) && !j.hasFailedTooLong(); tries++ {
-		h, asked, err = j.fetch(ctx, complete)
+		h, asked, err = j.load(ctx)
 		if !isTransient(err) {
 			return h, asked, err
 		}
@@ -231,7 +230,7 @@ func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.
 func (j *journal) hasFailedTooLong() bool {
 	patience := maxStoreCall
 	if j.Lifetime.Open.Err() != nil {
-		patience = 2 * time.Second
+		patience = maxWhileClosing
 	}
 	return time.Since(j.failures.first) > patience
 }

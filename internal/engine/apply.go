@@ -44,12 +44,12 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 	var claim *Claim
 	var err error
 	if planned == decide.Send {
-		err = s.update(ctx, complete, func() error { return s.claimPlanned(ctx, head) })
+		err = s.update(ctx, func() error { return s.claimPlanned(ctx, head) })
 	}
 
 	// Decide again, because the idempotency key or the intent may have expired during that append.
 	if err == nil {
-		err = s.update(ctx, complete, func() (err error) {
+		err = s.update(ctx, func() (err error) {
 			claim, err = s.recordPlanned(ctx, planned, head)
 			return err
 		})
@@ -120,8 +120,9 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 
 	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
 	j := e.newJournal(job)
-	j.state = &history.Job{ID: job}
-	err = j.update(ctx, certaintyFor(want, invalid), func() error {
+	j.assumeNew()
+	j.needClockFor(want)
+	err = j.update(ctx, func() error {
 		switch a, open := j.state.Action(in.Action), j.state.Open(); {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil

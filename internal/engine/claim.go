@@ -155,7 +155,7 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
 	if elapsed(c.issued) > moment {
-		err := s.update(ctx, complete, func() error { return s.verify(ctx) })
+		err := s.update(ctx, func() error { return s.verify(ctx) })
 		if err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	s := c.s
 	s.noteResponse(c.grant, c.result)
 	s.failures.startOver()
-	err := s.update(ctx, complete, func() error {
+	err := s.update(ctx, func() error {
 		a := s.state.Action(s.action)
 		step, ok := c.nextStep(a)
 		if !ok {

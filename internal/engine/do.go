@@ -51,7 +51,7 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 	defer unlock()
 	defer j.close()
 
-	j.assume(&e.doCache)
+	j.assume(e.doCache.take(job))
 	out, err := j.do(ctx, want)
 	if j.state != nil && j.state.Open() == nil && j.state.Urgent() == nil { // Any other job is likely to change soon.
 		e.doCache.put(j.state, j.clock)
@@ -69,18 +69,20 @@ func (e *Engine) afterShutdown(ctx context.Context, action string, out Outcome, 
 
 	if out.Request.Intent.Action != action { // The call was waiting for something else.
 		job, _ := ids.Split(action)
-		state, readErr := e.View(ctx, job)
-		if readErr != nil {
+		j := e.newJournal(job)
+		ctx, cancel := context.WithTimeout(ctx, maxWhileClosing)
+		defer cancel()
+		if err := j.read(ctx); err != nil {
 			return Outcome{}, actionError(action, ErrClosed)
 		}
 
 		// The call hasn't compared its request with the recorded one, so it must not report that
 		// request's outcome. It may only warn that something is still to be sent under this name.
-		a := state.Action(action)
+		a := j.state.Action(action)
 		if a == nil || !a.Status.Open() || a.Status == history.Pending {
 			return Outcome{}, actionError(action, ErrClosed)
 		}
-		out = Recorded(state, a)
+		out = Recorded(j.state, a)
 	}
 	out.Cause = ErrClosed
 	return out, nil
@@ -93,85 +95,81 @@ func checkNames(job, name string) error {
 	return nil
 }
 
-// do records an action if it is new, and then resolves it. A new action takes two iterations of the
-// loop. The first reaches the default case, and appends the request. The second finds the action
-// recorded, and passes it to resolveFor, which sends it.
+// do records an action if it is new, and then resolves it.
 //
-// If the job isn't as the journal assumed, the append fails with a conflict, and the next iteration
-// reads the job. That is how a repeated call finds the recorded outcome.
+// If the job isn't as the journal assumed, the append fails with a conflict, and the transaction starts
+// over with the job as it is. That is how a repeated call finds the recorded outcome.
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
 	svc, noTarget := j.Service(ctx, want.Target)
 	request, invalid := j.requestEvent(ctx, svc, want)
 	invalid = cmp.Or(invalid, noTarget)
-	need := certaintyFor(want, invalid)
-	uncanceled := context.WithoutCancel(ctx)
-	for {
-		if err := j.read(uncanceled, need); err != nil {
-			return Outcome{}, err
-		}
+	j.needClockFor(want)
 
-		a := j.state.Action(want.Action)
-		var blocker *Outcome // an earlier action that is still open or disputed
-		var err error
+	uncanceled := context.WithoutCancel(ctx)
+	return transact(uncanceled, j, func() (Outcome, error) {
 		switch {
-		case j.certainty == assumed && (a != nil || j.state.Finished):
-			// Don't answer from memory without asking the store: the job may have been deleted.
-			err = j.verify(uncanceled)
-		case j.certainty < complete && a != nil && !a.Status.Open() && a.Status != history.Confirmed:
-			// Only a confirmation is final. Late evidence may have overturned any other outcome.
-			err = j.verify(uncanceled)
-		case a != nil: // The action is recorded, by this call or an earlier one.
-			if err := svc.checkSame(a, want); err != nil {
-				return Outcome{}, err
-			}
-			if !a.Status.Open() || a.Disputed() {
-				return Recorded(j.state, a), nil
-			}
-			if a == j.state.Open() && j.state.Blocker() == nil {
-				return j.resolveFor(ctx, want, svc)
-			}
-			_, blocker, err = j.unblock(ctx) // An earlier action comes first.
+		case j.state.Action(want.Action) != nil:
+			return j.doRecorded(ctx, want, svc)
 		case invalid != nil:
 			return Outcome{}, invalid
 		case j.state.Finished:
 			return Outcome{}, fmt.Errorf("action %q: %w; use a new job ID for new actions", want.Action, finishedError(j.state.End))
 		case j.Lifetime.Open.Err() != nil:
 			return Outcome{}, ErrClosed
-		default: // The action is new.
-			var ready bool
-			ready, blocker, err = j.unblock(ctx)
-			if ready {
-				if err := want.asked.checkRenamed(j.state, svc, want); err != nil {
-					return Outcome{}, err
-				}
-				err = j.append(uncanceled, j.workerClaim(), request)
-			}
+		case j.isBlocked():
+			blocker, err := j.unblock(ctx, want.Action)
+			return blocker, actionError(want.Action, err)
+		case ctx.Err() != nil:
+			return Outcome{}, actionError(want.Action, j.withAppendError(ctx.Err()))
 		}
 
-		// Unless one of these cases ends the call, it has made progress or met a conflict, and the loop
-		// looks at the job again.
-		switch {
-		case errors.Is(err, ErrJobBusy):
-			return j.blocked(want.Action), nil
-		case blocker != nil:
-			return blocker.blocking(want.Action), actionError(want.Action, err)
-		case err != nil && !errors.Is(err, errStartOver):
+		if err := want.asked.checkRenamed(j.state, svc, want); err != nil {
+			return Outcome{}, err
+		}
+		if err := j.append(uncanceled, j.workerClaim(), request); err != nil {
 			return Outcome{}, actionError(want.Action, err)
 		}
-	}
+		return j.doRecorded(ctx, want, svc)
+	})
 }
 
-// certaintyFor returns how well a call must know its job before it records a request.
-//
-// Usually an assumption is enough, because the append fails if it was wrong. There are two
-// exceptions. Only a complete history proves that an invalid request was never recorded, and an
-// intent with an expiry needs a real reading of the store's clock.
-func certaintyFor(want *Request, invalid error) certainty {
-	if invalid != nil || !want.Expires.IsZero() {
-		return complete
+// doRecorded continues with an action that is recorded, by this call or an earlier one. It returns the
+// action's outcome if it has one, and otherwise resolves it.
+func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
+	a := j.state.Action(want.Action)
+	if err := svc.checkSame(a, want); err != nil {
+		return Outcome{}, err
 	}
-	return assumed
+
+	switch {
+	case !a.Status.Open() || a.Disputed():
+		return Recorded(j.state, a), nil
+	case a != j.state.Open() || j.state.Blocker() != nil: // An earlier action comes first.
+		blocker, err := j.unblock(ctx, want.Action)
+		return blocker, actionError(want.Action, err)
+	}
+
+	s := j.newResolver(want.Action, forCaller)
+	s.client = want.Client
+	s.isSDKRetry = want.IsSDKRetry
+	if a.Target() == want.Target {
+		s.svc = svc
+	}
+
+	out, err := s.run(ctx)
+	if errors.Is(err, ErrJobBusy) {
+		return j.blocked(want.Action), nil
+	}
+	return out, actionError(want.Action, err)
+}
+
+// needClockFor makes the call begin with a read if the request has an expiry. That is checked against
+// the store's clock, and the time that an append returns may be too early.
+func (j *journal) needClockFor(want *Request) {
+	if !want.Expires.IsZero() {
+		j.forget()
+	}
 }
 
 func actionError(action string, err error) error {
@@ -201,42 +199,32 @@ func (e *Engine) requestEvent(ctx context.Context, svc *Service, want *Request) 
 	return event{typ: store.ActionRequested, action: req.Action, digest: intent.Digest(req.Payload), detail: detail}, err
 }
 
-// resolveFor runs the resolver for the action that the caller asked for.
-func (j *journal) resolveFor(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
-	s := j.newResolver(want.Action, forCaller)
-	s.client = want.Client
-	s.isSDKRetry = want.IsSDKRetry
-	if j.state.Action(want.Action).Target() == want.Target {
-		s.svc = svc
-	}
-
-	out, err := s.run(ctx)
-	if errors.Is(err, ErrJobBusy) {
-		return j.blocked(want.Action), nil
-	}
-	return out, actionError(want.Action, err)
+// isBlocked reports whether the job can't take a new step yet, because it has an open or disputed
+// action, or another worker is processing it.
+func (j *journal) isBlocked() bool {
+	return j.state.Open() != nil || j.state.Blocker() != nil || !j.free()
 }
 
-// unblock reports whether the call may append a new event: the job has no open or disputed action,
-// and no other worker is processing it. Otherwise unblock takes one step toward that, by resolving
-// the open action or waiting for the worker. If an action still blocks the job, it is returned as
-// blocker.
-func (j *journal) unblock(ctx context.Context) (ready bool, blocker *Outcome, err error) {
+// unblock tries to remove what blocks the job, by resolving its open action or waiting for the other
+// worker. If it makes progress, it returns errStartOver. Otherwise it returns the outcome that the wanted
+// action has to wait for.
+func (j *journal) unblock(ctx context.Context, wanted string) (blocker Outcome, err error) {
 	switch open := j.state.Open(); {
 	case j.state.Blocker() != nil:
-		return false, new(Recorded(j.state, j.state.Blocker())), nil
+		blocker = Recorded(j.state, j.state.Blocker())
 	case open != nil:
-		out, err := j.newResolver(open.ID, forCaller).run(ctx)
-		if out.Status.Open() {
-			blocker = &out
-		}
-		return false, blocker, err
-	case ctx.Err() != nil:
-		return false, nil, j.withAppendError(ctx.Err())
-	case !j.free():
-		return false, nil, j.await(ctx)
+		blocker, err = j.newResolver(open.ID, forCaller).run(ctx)
+	default:
+		err = j.await(ctx)
 	}
-	return true, nil, nil
+
+	switch {
+	case errors.Is(err, ErrJobBusy):
+		return j.blocked(wanted), nil
+	case blocker.Status.Open():
+		return blocker.blocking(wanted), err
+	}
+	return Outcome{}, cmp.Or(err, errStartOver)
 }
 
 // Enqueue records an action for any worker to perform. It doesn't take the job from a worker that is
@@ -260,13 +248,9 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		return err
 	}
 
-	j.assume(&e.enqueueCache)
-	if j.state.Action(in.Action) != nil {
-		j.forget() // The cached job may have been deleted.
-	}
-
+	j.assume(e.enqueueCache.take(job))
 	conflicts := 0
-	err = j.update(ctx, assumed, func() error {
+	err = j.update(ctx, func() error {
 		if a := j.state.Action(in.Action); a != nil {
 			return svc.checkSame(a, want)
 		}

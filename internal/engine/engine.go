@@ -57,12 +57,13 @@ var (
 
 // Time limits within a call.
 const (
-	maxLookup      = 10 * time.Second      // for one lookup
-	maxBusy        = 20 * time.Second      // for a service that is busy or unreachable
-	maxOtherWorker = time.Minute           // for another worker that processes the job
-	maxStoreCall   = 30 * time.Second      // for one call of the store, and for appends that keep failing
-	minBackoff     = 50 * time.Millisecond // first wait between requests, then doubling
-	maxBackoff     = 2 * time.Second       // longest wait between requests
+	maxLookup       = 10 * time.Second      // for one lookup
+	maxBusy         = 20 * time.Second      // for a service that is busy or unreachable
+	maxOtherWorker  = time.Minute           // for another worker that processes the job
+	maxStoreCall    = 30 * time.Second      // for one call of the store, and for appends that keep failing
+	maxWhileClosing = 2 * time.Second       // for a log that is unavailable during shutdown
+	minBackoff      = 50 * time.Millisecond // first wait between requests, then doubling
+	maxBackoff      = 2 * time.Second       // longest wait between requests
 )
 
 // Options configures an [Engine]. The zero Options is enough to read jobs and to record operators'

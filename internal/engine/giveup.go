@@ -60,7 +60,7 @@ func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
 	defer unlock()
 
 	j := e.newJournal(job)
-	err = j.update(ctx, complete, func() error {
+	err = j.update(ctx, func() error {
 		switch open := j.state.Open(); {
 		case j.state.Events == 0:
 			return decide.Mark(errors.New("the job is not in the log; check the job ID"), ErrNotRecorded)

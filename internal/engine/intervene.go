@@ -15,16 +15,6 @@ func (j *journal) isOtherSending(a *history.Action) bool {
 	return open != nil && open != a && open.Grant != 0
 }
 
-// awaitChange waits for the worker that is processing the job. It then returns errStartOver, so that
-// the caller reads the job and decides again.
-func (j *journal) awaitChange(ctx context.Context) error {
-	if err := j.await(ctx); err != nil {
-		return err
-	}
-	j.forget()
-	return errStartOver
-}
-
 // intervene reads a recorded action, asks choose what to do, and records that step. If the job
 // changes in between, it starts over. It sends no request, so its claim names no worker.
 func (e *Engine) intervene(ctx context.Context, job, name string, choose func(*resolver, *history.Action) (decide.Step, error)) (Outcome, error) {
@@ -34,7 +24,7 @@ func (e *Engine) intervene(ctx context.Context, job, name string, choose func(*r
 
 	j := e.newJournal(job)
 	id := ids.Action(job, name)
-	err := j.update(ctx, complete, func() error {
+	err := j.update(ctx, func() error {
 		a := j.state.Action(id)
 		if a == nil {
 			return ErrNotRecorded

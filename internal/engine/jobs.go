@@ -40,7 +40,7 @@ func (e *Engine) Actions(ctx context.Context, job string) ([]Outcome, error) {
 	}
 
 	j := e.newJournal(job)
-	if err := j.read(ctx, complete); err != nil {
+	if err := j.read(ctx); err != nil {
 		return nil, err
 	}
 
@@ -61,9 +61,20 @@ func (e *Engine) Action(ctx context.Context, job, name string) (Outcome, error) 
 // View returns the state of a job, for display. It may be missing the latest events of other
 // processes.
 func (e *Engine) View(ctx context.Context, job string) (*history.Job, error) {
-	j := e.newJournal(job)
-	err := j.read(ctx, recent)
-	return j.state, err
+	var h store.History
+	err := e.callStore(ctx, func(ctx context.Context) (err error) {
+		h, err = e.store.View(ctx, job)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read job %q: %w", job, err)
+	}
+
+	state, err := history.Read(&h)
+	if err != nil {
+		return nil, fmt.Errorf("read history: %w", err)
+	}
+	return state, nil
 }
 
 // List calls fn for every index entry that matches the filter. A job that changes during the listing

@@ -16,6 +16,15 @@ import (
 
 // journal reads and appends the events of one job on behalf of one call. It is not safe for
 // concurrent use.
+//
+// A journal only ever holds a complete history, never the result of [store.Store.View]. That history
+// can be out of date, and each of its three uses is protected in one place:
+//
+//   - Before events are stored, the store checks that the job is unchanged.
+//   - Before a request is sent, [resolver.secureClaim] has the store make the same check.
+//   - Before a result is returned, [transact] makes sure that it was true at some moment of the call.
+//
+// So code that waits doesn't have to remember that the job may change in the meantime.
 type journal struct {
 	*Engine
 	job     string
@@ -30,42 +39,34 @@ type journal struct {
 	usedGrant int32 // the last grant under which a request of this call may have been processed
 
 	state     *history.Job // including the call's own appends; nil if it must be read
-	certainty certainty
-	seen      store.Head // the end of the last history that was read or written
+	isAssumed bool         // state dates from before the call, and the store hasn't confirmed it yet
+	seen      store.Head   // the end of the last history that was read or written
 	clock     clock
 
-	// appended reports that the call has tried to append, or has met a conflict. From then on it may
-	// have a claim to release, and its reads must be complete.
-	appended   bool
+	appended   bool      // the call has tried to append, so it may have a claim to release
 	appendedAt time.Time // when the store acknowledged the call's last append
 	failures   failedAppends
 }
-
-// certainty is how well a journal knows its job.
-//
-// It describes the moment of the last read or append, and doesn't decay while the call waits. That is
-// safe for appends and requests: the store refuses an append that is based on an old state, and
-// [resolver.secureClaim] checks the state before a request is sent. But code that only reads the state
-// after a wait must forget it or lower its certainty first, as [journal.await] and [Program] do.
-type certainty uint8
-
-const (
-	assumed  certainty = iota // empty or cached; the first append fails if that is wrong
-	recent                    // may be missing the latest events of other processes
-	complete                  // included every acknowledged event when it was read
-)
 
 func (e *Engine) newJournal(job string) *journal {
 	return &journal{Engine: e, job: job, id: uuid.NewString(), begun: time.Now()}
 }
 
-// assume starts from the cached job, or from an empty one, so that the common case needs no read.
-func (j *journal) assume(k *cache) { j.state, j.clock = k.take(j.job) }
+// assume starts a call from a guess about its job, so that the common case needs no read. The guess
+// is an empty job, or the state that an earlier call left behind. If it is nil, the job will be read.
+func (j *journal) assume(state *history.Job, c clock) {
+	j.state = state
+	j.clock = c
+	j.isAssumed = state != nil
+}
+
+// assumeNew starts a call from the guess that its job has no events.
+func (j *journal) assumeNew() { j.assume(&history.Job{ID: j.job}, clock{}) }
 
 // forget discards the known state, so that the next read goes to the store.
 func (j *journal) forget() {
 	j.state = nil
-	j.certainty = assumed
+	j.isAssumed = false
 }
 
 // hasClaim reports whether the job's latest claim was made under the call's current ID.
@@ -96,43 +97,72 @@ func (j *journal) free() bool {
 	return claim.Incarnation == j.Incarnation || j.Ended(claim)
 }
 
-// read loads the job, unless its state is already known with the given certainty. After an error the
-// journal has no state, so that nobody can report an outcome from one that wasn't certain enough.
-func (j *journal) read(ctx context.Context, need certainty) error {
-	if j.state != nil && j.certainty >= need {
-		return nil
-	}
-	if j.appended { // A view may be missing the events that caused a conflict.
-		need = complete
-	}
+// transact runs an optimistic transaction on the job. It calls try, which examines j.state and may
+// append to it, and calls it again with the new state for as long as it returns errStartOver.
+//
+// A result never rests on an assumed state. If try has appended or read, the store has confirmed the
+// state along the way. If it hasn't, transact asks the store before it lets the result stand. Otherwise
+// a call could report a rejection that an operator overturned before the call began, and the program
+// would charge a second card.
+func transact[T any](ctx context.Context, j *journal, try func() (T, error)) (T, error) {
+	var none T
+	for {
+		if j.state == nil {
+			if err := j.read(ctx); err != nil {
+				return none, err
+			}
+		}
 
-	h, asked, err := j.fetch(ctx, need)
-	if err == nil && need < complete && j.lostEvents(&h) { // The view may just be stale.
-		need = complete
-		h, asked, err = j.fetch(ctx, need)
+		result, err := try()
+		if j.isAssumed {
+			if unconfirmed := j.verify(ctx); unconfirmed != nil {
+				result = none
+				err = unconfirmed
+			}
+		}
+
+		if !errors.Is(err, errStartOver) {
+			return result, err
+		}
+		if ctx.Err() != nil {
+			return none, j.withAppendError(ctx.Err())
+		}
 	}
-	if err != nil {
-		j.forget()
-		return fmt.Errorf("read job %q: %w", j.job, err)
-	}
-	return j.adopt(&h, max(need, recent), asked)
 }
 
-func (j *journal) fetch(ctx context.Context, need certainty) (h store.History, asked time.Time, err error) {
-	load := j.store.View
-	if need >= complete {
-		load = j.store.Load
+// update is like [transact] for a function whose only result is an error.
+func (j *journal) update(ctx context.Context, try func() error) error {
+	_, err := transact(ctx, j, func() (struct{}, error) { return struct{}{}, try() })
+	return err
+}
+
+// read loads the job, unless the store has already confirmed its state during this call. After an
+// error the journal has no state.
+func (j *journal) read(ctx context.Context) error {
+	if j.state != nil && !j.isAssumed {
+		return nil
 	}
+
+	j.forget()
+	h, asked, err := j.load(ctx)
+	if err != nil {
+		return fmt.Errorf("read job %q: %w", j.job, err)
+	}
+	return j.adopt(&h, asked)
+}
+
+// load calls Store.Load. asked is when it did so.
+func (j *journal) load(ctx context.Context) (h store.History, asked time.Time, err error) {
 	asked = time.Now()
 	err = j.callStore(ctx, func(ctx context.Context) (err error) {
-		h, err = load(ctx, j.job)
+		h, err = j.store.Load(ctx, j.job)
 		return err
 	})
 	return h, asked, err
 }
 
-// adopt replaces the journal's state with a history. asked is when the read of h began.
-func (j *journal) adopt(h *store.History, c certainty, asked time.Time) error {
+// adopt replaces the journal's state with a complete history. asked is when the read of h began.
+func (j *journal) adopt(h *store.History, asked time.Time) error {
 	j.forget()
 	state, err := history.Read(h)
 	if err != nil {
@@ -143,7 +173,6 @@ func (j *journal) adopt(h *store.History, c certainty, asked time.Time) error {
 	}
 
 	j.state = state
-	j.certainty = c
 	j.seen = state.Head
 	j.clock.set(h.Now, asked)
 	j.clock.setBack = j.clock.setBack || state.SetBack(h.Now)
@@ -163,7 +192,8 @@ func (j *journal) lostEvents(h *store.History) bool {
 	return h.Events == 0 && age > store.MaxAppendDelay && !h.Deleted.Before(h.Now.Add(-age))
 }
 
-// await waits until the job has changed, or can be taken over from another worker.
+// await waits until the job has changed, or can be taken over from another worker, and then returns
+// errStartOver. If neither happens in time, it returns [ErrJobBusy].
 func (j *journal) await(ctx context.Context) error {
 	head := j.state.Head
 	begun := time.Now()
@@ -173,15 +203,11 @@ func (j *journal) await(ctx context.Context) error {
 		}
 
 		j.forget()
-		if err := j.read(ctx, recent); err != nil {
+		if err := j.read(ctx); err != nil {
 			return err
 		}
-		if j.state.Head != head {
-			// The view may show an outcome, but not yet the evidence that has overturned it.
-			return j.read(ctx, complete)
-		}
-		if j.free() {
-			return nil
+		if j.state.Head != head || j.free() {
+			return errStartOver
 		}
 	}
 	return j.busyError()
@@ -191,27 +217,10 @@ func (j *journal) busyError() error {
 	return fmt.Errorf("%w: worker %s is processing %q; try again later", ErrJobBusy, j.state.Claim.Worker, j.job)
 }
 
-// update reads the job if necessary and calls change, and repeats both for as long as change returns
-// errStartOver.
-func (j *journal) update(ctx context.Context, need certainty, change func() error) error {
-	for {
-		if err := j.read(ctx, need); err != nil {
-			return err
-		}
-		if err := change(); !errors.Is(err, errStartOver) {
-			return err
-		}
-
-		if ctx.Err() != nil {
-			return j.withAppendError(ctx.Err())
-		}
-	}
-}
-
 // release replaces the call's claim with one that names no worker, so that others can take the job.
 // It does nothing if the call's claim isn't blocking anyone.
 func (j *journal) release(ctx context.Context, claim history.Claim) error {
-	return j.update(ctx, recent, func() error {
+	return j.update(ctx, func() error {
 		if !j.madeClaim() || j.state.Idle() {
 			return nil
 		}
@@ -219,12 +228,17 @@ func (j *journal) release(ctx context.Context, claim history.Claim) error {
 	})
 }
 
+// mayHaveClaim reports whether a claim of this call may be blocking other workers, now or once a
+// delayed append is stored.
+func (j *journal) mayHaveClaim() bool {
+	isUnsure := j.state == nil || j.failures.count > 0
+	return j.appended && (isUnsure || j.madeClaim() && !j.state.Idle())
+}
+
 // close ends the call. If its claim may still be in force, close queues the job for
 // [Engine.Release].
 func (j *journal) close() {
-	isUnsure := j.state == nil || j.failures.count > 0
-	mayHaveClaim := isUnsure || j.madeClaim() && !j.state.Idle()
-	if j.appended && mayHaveClaim {
+	if j.mayHaveClaim() {
 		j.forget()
 		j.queueRelease()
 	}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -31,15 +30,12 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	}
 	defer unlock()
 
-	// A recent view is usually enough. On Fluss, a complete read would cost a write.
 	j := e.newJournal(job)
-	return j.update(ctx, recent, func() error {
+	return j.update(ctx, func() error {
 		a := j.state.HeldBy(r.Hold)
 		switch {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
-		case a == nil && j.certainty < complete: // The view may be missing the hold.
-			return cmp.Or(j.read(ctx, complete), errStartOver)
 		case a == nil:
 			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from Worker.Holds", ErrNotHeld, r.Hold)
 		}
@@ -49,7 +45,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 			return actionError(a.ID, err)
 		}
 		if s.isOtherSending(a) && !s.free() {
-			return s.awaitChange(ctx)
+			return s.await(ctx)
 		}
 
 		return j.append(ctx, history.Claim{}, eventAbout(a, store.HoldResolved, r))
@@ -76,7 +72,7 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 
 	return e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
 		if a.Status.Open() && a.Sent == 0 && !s.free() {
-			return decide.Step{}, s.awaitChange(ctx)
+			return decide.Step{}, s.await(ctx)
 		}
 
 		return decide.Cancel(s.facts(a), by, why)
@@ -89,7 +85,7 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 func (e *Engine) HoldRestored(ctx context.Context, job string) error {
 	hold := history.Hold{Reason: receipt.ReasonRestored, Message: "the log was restored from an older copy", Manual: true, MayHaveArrived: true}
 	j := e.newJournal(job)
-	return j.update(ctx, complete, func() error {
+	return j.update(ctx, func() error {
 		for actions := range slices.Chunk(j.state.Unsent(), store.MaxEvents-1) {
 			var events []event
 			for _, a := range actions {

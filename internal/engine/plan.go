@@ -31,7 +31,7 @@ type Plan struct {
 // began.
 func (e *Engine) Plans(h *store.History, asked time.Time, audit bool) (plans []*Plan, err error) {
 	j := e.newJournal(h.Job)
-	if err := j.adopt(h, complete, asked); err != nil {
+	if err := j.adopt(h, asked); err != nil {
 		return nil, err
 	}
 

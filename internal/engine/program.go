@@ -47,12 +47,7 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 
 	j := e.newJournal(job)
 	j.program = true
-	err = j.read(ctx, recent)
-	if err == nil && j.state.Finished {
-		// The run will append nothing, so no conflict would reveal that late evidence is missing.
-		err = j.read(ctx, complete)
-	}
-	if err != nil {
+	if err := j.read(ctx); err != nil {
 		unlock()
 		return ctx, nil, err
 	}
@@ -77,16 +72,9 @@ func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func()
 		return ctx, nil, ReturnedError(p.j.job)
 	}
 
-	p.j.certainty = min(p.j.certainty, recent) // Other calls may have appended in the meantime.
+	// Each step is a call of its own, and the job may have changed since the last one.
+	p.j.assume(p.j.state, p.j.clock)
 	return ctx, unlock, nil
-}
-
-// refresh discards the known state if it has an open or disputed action, because an operator, a
-// report or another worker may have resolved that action since.
-func (p *Program) refresh() {
-	if p.j.state != nil && (p.j.state.Open() != nil || p.j.state.Disputed() != nil) {
-		p.j.forget()
-	}
 }
 
 // Ending describes how a job finished. The zero Ending is a success without a result.
@@ -96,14 +84,15 @@ type Ending struct {
 	GivenUp error    // wraps [ErrGivenUp] if the job was given up
 }
 
-// endingOf interprets end, which is or will be the end of the job. While one of the job's actions is
+// endingOf describes how a finished job has ended. While one of the job's actions is
 // disputed, the job's result is in question too, so the ending has only that action's hold.
-func endingOf(job *history.Job, end history.End) Ending {
+func endingOf(job *history.Job) Ending {
 	if a := job.Disputed(); a != nil {
 		return Ending{Refusal: new(Recorded(job, a))}
 	}
 
 	var ending Ending
+	end := job.End
 	if result, _ := end.Bytes(); len(result) > 0 { // It was validated with its event.
 		ending.Result = result
 	}
@@ -119,7 +108,7 @@ func endingOf(job *history.Job, end history.End) Ending {
 
 // Ended reports whether the job had finished when the run began, and how.
 func (p *Program) Ended() (ending Ending, finished bool) {
-	return endingOf(p.j.state, p.j.state.End), p.j.state.Finished
+	return endingOf(p.j.state), p.j.state.Finished
 }
 
 // Ask notes that the run's function has asked for the action with this name. See [askedActions].
@@ -140,7 +129,6 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 		return Outcome{}, err
 	}
 	defer unlock()
-	p.refresh()
 
 	want.asked = &p.asked
 	return p.j.do(ctx, want)
@@ -151,68 +139,53 @@ type OpenError struct{ Outcome Outcome }
 
 func (e *OpenError) Error() string { return fmt.Sprintf("job %q is blocked", e.Outcome.Request.Job) }
 
-// write appends an event for the run, as soon as no action is open and no other worker is processing
-// the job. Before each attempt it calls isDone with the current state, and stops if that returns
-// true.
-//
-// If ctx ends, write returns at once but the attempt continues in the background, so isDone may
-// still be called afterward.
-func (p *Program) write(ctx context.Context, ev event, isDone func(*history.Job) (bool, error)) error {
+// runStep locks the job, and runs a transaction for a step that isn't an action: a computation, or the
+// end of the job. If ctx ends, runStep returns at once, and the transaction finishes in the background.
+func runStep[T any](ctx context.Context, p *Program, try func(context.Context) (T, error)) (T, error) {
+	var result, none T
 	ctx, unlock, err := p.lockJob(ctx)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	result := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		err := ErrGoexit
 		defer func() {
 			unlock()
-			result <- err
+			done <- err
 		}()
-		p.refresh()
-		err = p.j.writeWhenFree(ctx, ev, isDone)
+		result, err = transact(context.WithoutCancel(ctx), p.j, func() (T, error) { return try(ctx) })
 	}()
 
 	select {
-	case err := <-result:
-		return err
+	case err := <-done:
+		return result, err
 	case <-ctx.Done():
-		return ctx.Err()
+		return none, ctx.Err()
 	}
 }
 
 // ErrGoexit reports that user code ended the goroutine with runtime.Goexit, as t.FailNow does.
 var ErrGoexit = errors.New("call ended without a result; a callback may have called runtime.Goexit, as t.FailNow does")
 
-func (j *journal) writeWhenFree(ctx context.Context, ev event, isDone func(*history.Job) (bool, error)) error {
-	for {
-		if err := j.read(context.WithoutCancel(ctx), recent); err != nil {
+// appendIfUnblocked appends an event for the run. If the job is blocked, it tries to unblock it instead,
+// and returns errStartOver if that made progress, or an [OpenError] if it didn't.
+func (p *Program) appendIfUnblocked(ctx context.Context, ev event) error {
+	j := p.j
+	if j.isBlocked() {
+		blocker, err := j.unblock(ctx, ids.Action(j.job, ""))
+		if err != nil {
 			return err
 		}
-		if done, err := isDone(j.state); done || err != nil {
-			return err
-		}
-
-		ready, blocker, err := j.unblock(ctx)
-		if ready {
-			err = j.append(context.WithoutCancel(ctx), j.workerClaim(), ev)
-		}
-
-		switch {
-		case errors.Is(err, ErrJobBusy):
-			out := j.blocked(ids.Action(j.job, ""))
-			out.Waiting = ""
-			return &OpenError{out}
-		case errors.Is(err, errStartOver):
-		case err != nil:
-			return err
-		case blocker != nil:
-			return &OpenError{*blocker}
-		case ready:
-			return nil
-		}
+		blocker.Waiting = "" // What is waiting isn't an action.
+		return &OpenError{blocker}
 	}
+
+	if ctx.Err() != nil {
+		return j.withAppendError(ctx.Err())
+	}
+	return j.append(context.WithoutCancel(ctx), j.workerClaim(), ev)
 }
 
 // Computed returns the recorded result of a computation. If there is none, it returns false and
@@ -240,20 +213,22 @@ func (p *Program) Record(ctx context.Context, name string, result []byte) ([]byt
 
 // compute returns the recorded result of a computation. If there is none, it appends ev.
 func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, bool, error) {
-	var result []byte
-	var known bool
-	err := p.write(ctx, ev, func(j *history.Job) (_ bool, err error) {
-		result, known, err = j.Result(name)
-		if err == nil && !known && j.Finished {
-			err = fmt.Errorf("computation %q: %w", name, finishedError(j.End))
-		}
-
-		return known, err
-	})
-	if err != nil {
-		return nil, false, err // The closure may still be running, so don't read its results.
+	type recorded struct {
+		result []byte
+		known  bool
 	}
-	return result, known, nil
+	got, err := runStep(ctx, p, func(ctx context.Context) (recorded, error) {
+		job := p.j.state
+		result, known, err := job.Result(name)
+		switch {
+		case known || err != nil:
+			return recorded{result, known}, err
+		case job.Finished:
+			return recorded{}, fmt.Errorf("computation %q: %w", name, finishedError(job.End))
+		}
+		return recorded{}, p.appendIfUnblocked(ctx, ev)
+	})
+	return got.result, got.known, err
 }
 
 // Finish records that the job has finished, and returns the recorded ending. That differs from end
@@ -262,37 +237,19 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // Finish first resolves any open action. If it can't, it returns an [OpenError] and leaves the job
 // unfinished. If end names an action that the job doesn't have, it returns [ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
-	var ending Ending
-	err := p.write(ctx, completedEvent(end), func(j *history.Job) (bool, error) {
-		// In these two cases nothing is appended, so no conflict would reveal that the state is missing
-		// late evidence, or an action that was recorded outside the run.
-		if j.Finished || lacksActionOf(j, end) {
-			if err := p.j.read(ctx, complete); err != nil {
-				return false, err
-			}
-			j = p.j.state
+	return runStep(ctx, p, func(ctx context.Context) (Ending, error) {
+		switch job := p.j.state; {
+		case job.Finished:
+			return endingOf(job), nil
+		case end.Action != "" && job.Action(end.Action) == nil:
+			return Ending{}, ErrNotRecorded // Such an end would read as a success.
 		}
 
-		switch {
-		case j.Finished:
-			ending = endingOf(j, j.End)
-		case lacksActionOf(j, end):
-			return false, ErrNotRecorded // Such an end would read as a success.
-		default:
-			ending = endingOf(j, end)
+		if err := p.appendIfUnblocked(ctx, completedEvent(end)); err != nil {
+			return Ending{}, err
 		}
-
-		return j.Finished, nil
+		return endingOf(p.j.state), nil
 	})
-	if err != nil {
-		return Ending{}, err // The closure may still be running, so don't read its result.
-	}
-	return ending, nil
-}
-
-// lacksActionOf reports whether end names an action that isn't recorded in the job.
-func lacksActionOf(j *history.Job, end history.End) bool {
-	return end.Action != "" && j.Action(end.Action) == nil
 }
 
 func completedEvent(end history.End) event {
@@ -339,10 +296,9 @@ func (p *Program) End(ctx context.Context) {
 	}
 	defer unlock()
 
-	if !p.j.appended {
+	if !p.j.mayHaveClaim() {
 		return
 	}
-	p.j.certainty = min(p.j.certainty, recent)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // After that, Engine.Release keeps trying.
 	defer cancel()
 

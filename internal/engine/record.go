@@ -134,7 +134,7 @@ func (s *resolver) recordOrphan(ctx context.Context) Outcome {
 	uncanceled := context.WithoutCancel(ctx)
 	got := s.response.Receipt
 	again := s.newJournal(s.job).newResolver(s.action, forRun)
-	err := again.update(uncanceled, complete, func() error {
+	err := again.update(uncanceled, func() error {
 		a := again.state.Action(s.action)
 		if a == nil || a.Digest != got.Digest || s.svc.checkSame(a, &Request{Request: s.req}) != nil {
 			return fmt.Errorf("job %q: %w", s.job, ErrJobDeleted)

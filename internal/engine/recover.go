@@ -36,7 +36,7 @@ func (e *Engine) BeginRecovery(ctx context.Context, job string, waits bool) (con
 // Outcome.
 func (r *Recovery) ResolveNext(ctx context.Context) (Outcome, error) {
 	j := r.j
-	if err := j.read(context.WithoutCancel(ctx), complete); err != nil { // A view may be older than the index.
+	if err := j.read(context.WithoutCancel(ctx)); err != nil {
 		return Outcome{}, err
 	}
 	if a := j.state.Open(); a != nil && j.state.Blocker() == nil {

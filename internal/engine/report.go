@@ -50,7 +50,7 @@ func (s *resolver) report(ctx context.Context, a *history.Action, report *decide
 		s.forget()
 		return decide.Step{}, errStartOver
 	case !s.free():
-		return decide.Step{}, s.awaitChange(ctx)
+		return decide.Step{}, s.await(ctx)
 	}
 	return step, nil // The worker that sent the other request is gone.
 }

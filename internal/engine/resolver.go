@@ -91,7 +91,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 // only gather evidence, and a later step records what follows from it.
 func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	uncanceled := context.WithoutCancel(ctx) // Results are recorded even if the caller has left.
-	if err := s.read(uncanceled, recent); err != nil {
+	if err := s.read(uncanceled); err != nil {
 		return true, err
 	}
 
