@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -382,6 +383,37 @@ func TestDoJobDeletedDuringCall(t *testing.T) {
 		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
 		require.Equal(t, 1, svc.effectCount("order/charge"))
 	})
+}
+
+// As above, but the first call pauses after it has read the job and found it empty.
+func TestDoJobDeletedAfterRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := &fakeService{}
+		st := memstore.New(nil)
+		charge := pay(1)
+		charge.Expires = time.Now().Add(24 * time.Hour) // This makes the call begin with a read.
+
+		log := &pausingLoad{Store: st.Reopen(), pause: sync.OnceFunc(func() {
+			time.Sleep(time.Hour)
+			_, err := open(t, st.Reopen(), "other", svc.target(receipt.Contract{})).Do(t.Context(), "order", "charge", charge)
+			require.NoError(t, err)
+			deleteJobs(t, st, "order")
+		})}
+		_, err := open(t, log, "w", svc.target(receipt.Contract{})).Do(t.Context(), "order", "charge", charge)
+		require.Equal(t, 1, svc.effectCount("order/charge"))
+		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
+	})
+}
+
+// pausingLoad is a log that calls pause after each Load.
+type pausingLoad struct {
+	store.Store
+	pause func()
+}
+
+func (l *pausingLoad) Load(ctx context.Context, job string) (store.History, error) {
+	defer l.pause()
+	return l.Store.Load(ctx, job)
 }
 
 // restorable is a log whose histories a test can replace by an older copy.

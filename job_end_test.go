@@ -124,9 +124,9 @@ func TestJobResult(t *testing.T) {
 
 	runBubble(t, "finished_elsewhere_meanwhile", func(t *testing.T) {
 		svc, st, w := jobWorld(t)
-		other := open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))
 		got, err := intentlog.JobResult(t.Context(), w, "run", func(context.Context, *intentlog.Job) (string, error) {
-			_, err := intentlog.JobResult(t.Context(), other, "run", returning("first"))
+			successor := open(t, st.Reopen(), "w", svc.target(receipt.Contract{})) // It takes the job over.
+			_, err := intentlog.JobResult(t.Context(), successor, "run", returning("first"))
 			return "second", err
 		})
 		require.NoError(t, err)

@@ -649,6 +649,61 @@ func TestJobDeletedDuringRun(t *testing.T) {
 	})
 }
 
+// A function may take a long time to get to its first action, and jobs may be deleted in the meantime.
+func TestJobSlowToStart(t *testing.T) {
+	runBubble(t, "other_job_deleted", func(t *testing.T) {
+		st := memstore.New(nil)
+		w := open(t, st.Reopen(), "w", (&fakeService{}).target(receipt.Contract{}))
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			time.Sleep(time.Hour)
+			require.NoError(t, w.Job(t.Context(), "other", chargeInJob))
+			deleteJobs(t, st, "other")
+
+			charge := pay(1)
+			charge.Expires = time.Now().Add(time.Hour)
+			_, err := j.Do(ctx, "charge", charge)
+			return err
+		}))
+	})
+
+	for _, delay := range []time.Duration{time.Second, time.Hour} {
+		runBubble(t, "same_job_deleted/"+delay.String(), func(t *testing.T) {
+			svc := &fakeService{}
+			st := memstore.New(nil)
+			w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
+			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				time.Sleep(delay)
+				successor := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
+				require.NoError(t, successor.Job(t.Context(), "order", chargeInJob))
+				deleteJobs(t, st, "order")
+				return chargeInJob(ctx, j)
+			})
+			require.Equal(t, 1, svc.effectCount("order/charge"))
+			require.ErrorIs(t, err, intentlog.ErrJobDeleted)
+		})
+	}
+}
+
+func TestJobFailsBeforeFirstAction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := &fakeService{}
+		st := memstore.New(nil)
+		first := open(t, st.Reopen(), "first", svc.target(receipt.Contract{}))
+		for _, job := range []string{"hopeless", "order"} {
+			require.ErrorIs(t, first.Job(t.Context(), job, func(context.Context, *intentlog.Job) error { return errReset }), errReset)
+		}
+
+		second := open(t, st.Reopen(), "second", svc.target(receipt.Contract{}))
+		unfinished, err := second.Unfinished(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"hopeless", "order"}, unfinished)
+
+		require.NoError(t, second.Job(t.Context(), "order", chargeInJob))
+		require.NoError(t, second.GiveUp(t.Context(), "hopeless", intentlog.Cancellation{}))
+		deleteJobs(t, st, "hopeless", "order")
+	})
+}
+
 // An errgroup cancels its context with the first error as the cause. That error is the outcome
 // of another action.
 func TestDoCanceledByRefusal(t *testing.T) {

@@ -77,11 +77,6 @@ func (j *journal) append(ctx context.Context, claim history.Claim, events ...eve
 // appendAsIs is like append, but adds no claim.
 func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	after := j.state.Head
-	if after.Events == 0 && j.isAssumed && elapsed(j.begun) > store.MaxAppendDelay {
-		j.forget() // The job may have come and gone. See [journal.lostEvents].
-		return errStartOver
-	}
-
 	batch, err := j.applyLocally(events)
 	if err != nil {
 		return err
@@ -147,6 +142,12 @@ func (j *journal) nextID() string {
 
 // write calls Store.Append. A success confirms the journal's state, and updates its clock.
 func (j *journal) write(ctx context.Context, after store.Head, batch []store.Event, index store.Index) error {
+	// The store can't tell a job that is still empty from one that was performed and deleted while
+	// this call was stalled. A read can: see [journal.lostEvents].
+	if after.Events == 0 && elapsed(j.readAt) > store.MaxAppendDelay {
+		return store.ErrConflict
+	}
+
 	asked := time.Now()
 	var now time.Time
 	err := j.callStore(ctx, func(ctx context.Context) (err error) {

@@ -41,6 +41,7 @@ type journal struct {
 	state     *history.Job // including the call's own appends; nil if it must be read
 	isAssumed bool         // state dates from before the call, and the store hasn't confirmed it yet
 	seen      store.Head   // the end of the last history that was read or written
+	readAt    time.Time    // when the last read began, or the call if it hasn't read yet
 	clock     clock
 
 	appended   bool      // the call has tried to append, so it may have a claim to release
@@ -49,7 +50,8 @@ type journal struct {
 }
 
 func (e *Engine) newJournal(job string) *journal {
-	return &journal{Engine: e, job: job, id: uuid.NewString(), begun: time.Now()}
+	now := time.Now()
+	return &journal{Engine: e, job: job, id: uuid.NewString(), begun: now, readAt: now}
 }
 
 // assume starts a call from a guess about its job, so that the common case needs no read. The guess
@@ -174,6 +176,7 @@ func (j *journal) adopt(h *store.History, asked time.Time) error {
 
 	j.state = state
 	j.seen = state.Head
+	j.readAt = asked
 	j.clock.set(h.Now, asked)
 	j.clock.setBack = j.clock.setBack || state.SetBack(h.Now)
 	return nil

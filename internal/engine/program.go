@@ -40,6 +40,10 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 		return ctx, nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 
+	if err := ctx.Err(); err != nil {
+		return ctx, nil, err
+	}
+
 	locked, unlock, err := e.locks.Lock(ctx, runLock(job))
 	if err != nil {
 		return ctx, nil, err
@@ -47,11 +51,27 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 
 	j := e.newJournal(job)
 	j.program = true
-	if err := j.read(ctx); err != nil {
+	if err := j.claimIfNew(ctx); err != nil {
+		j.close()
 		unlock()
 		return ctx, nil, err
 	}
 	return locked, &Program{j: j, unlock: unlock}, nil
+}
+
+// claimIfNew claims a job that has no events yet, and only reads any other.
+//
+// A job's function may take hours to get to its first action. If the job stayed empty until then,
+// another worker could run it to the end, it could be deleted, and this run would find it empty again and
+// repeat its effects. With one event to look for, [journal.lostEvents] notices the deletion.
+func (j *journal) claimIfNew(ctx context.Context) error {
+	j.assumeNew()
+	return j.update(ctx, func() error {
+		if j.state.Events > 0 {
+			return nil
+		}
+		return j.append(ctx, j.workerClaim())
+	})
 }
 
 // runLock returns the name of the lock that a run holds from Begin to End. It differs from the job's
