@@ -331,8 +331,9 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns it and records
 // no result.
 //
-// Each computation needs its own name. If the name has already returned a result in this run,
-// Compute returns [ErrActionReused], because a loop would otherwise get its first result forever.
+// Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already returned a
+// result in this run, Compute returns [ErrActionReused], because a loop would otherwise get its first
+// result forever.
 func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Context) (T, error)) (T, error) {
 	var zero T
 	if err := checkUse(ctx, j); err != nil {

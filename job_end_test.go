@@ -414,3 +414,18 @@ func TestComputeRefusesNameThatIsNotUTF8(t *testing.T) {
 		}
 	})
 }
+
+func TestComputeNameLimit(t *testing.T) {
+	w := open(t, memstore.New(nil), "a", (&fakeService{}).target(receipt.Contract{}))
+	largest := func(context.Context) (string, error) { return strings.Repeat(`"`, intent.MaxPayload/2-1), nil }
+	longest := strings.Repeat("\x01", 1024) // JSON needs six bytes for each of these.
+
+	require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		_, err := intentlog.Compute(ctx, j, longest+"x", largest)
+		require.ErrorIs(t, err, intent.ErrInvalid)
+		require.True(t, intentlog.IsPermanent(err))
+
+		_, err = intentlog.Compute(ctx, j, longest, largest)
+		return err
+	}))
+}

@@ -211,13 +211,23 @@ func (p *Program) appendIfUnblocked(ctx context.Context, ev event) error {
 // Computed returns the recorded result of a computation. If there is none, it returns false and
 // records that the computation has started.
 func (p *Program) Computed(ctx context.Context, name string) ([]byte, bool, error) {
-	if name == "" {
-		return nil, false, fmt.Errorf("%w: computation name is empty; pass Compute a name that is unique in the job", intent.ErrInvalid)
-	}
-	if !utf8.ValidString(name) { // JSON would change it, and a later run wouldn't find the result.
-		return nil, false, fmt.Errorf("%w: computation name %q is not UTF-8; encode it, for example in hexadecimal", intent.ErrInvalid, name)
+	if err := checkComputationName(name); err != nil {
+		return nil, false, err
 	}
 	return p.compute(ctx, name, event{typ: store.ComputeStarted, detail: encode(history.Computation{Name: name})})
+}
+
+func checkComputationName(name string) error {
+	const maxLength = 1024 // so that the name fits in one event with the largest result
+	switch {
+	case name == "":
+		return fmt.Errorf("%w: computation name is empty; pass Compute a name that is unique in the job", intent.ErrInvalid)
+	case len(name) > maxLength:
+		return fmt.Errorf("%w: computation name has %d bytes, but the limit is %d; use a step number or a hash instead", intent.ErrInvalid, len(name), maxLength)
+	case !utf8.ValidString(name): // JSON would change it, and a later run wouldn't find the result.
+		return fmt.Errorf("%w: computation name %q is not UTF-8; encode it, for example in hexadecimal", intent.ErrInvalid, name)
+	}
+	return nil
 }
 
 // Record records the result of a computation. If a result is already recorded, Record returns that
