@@ -84,6 +84,22 @@ func TestDuplicateReturnsFirstReceipt(t *testing.T) {
 	})
 }
 
+// The response doesn't name the payment, but a webhook that arrived before it does.
+func TestFirstCallAndReplayReturnSameReference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := &fakeService{}
+		w := open(t, memstore.New(nil), "a", svc.target(judgesPayments))
+		svc.next(respondLate("", func() {
+			assert.NoError(t, w.Report(t.Context(), "order", "charge", []byte(`{"id":"p1","state":"paid"}`)))
+		}))
+		for range 2 {
+			got, err := w.Do(t.Context(), "order", "charge", pay(1))
+			require.NoError(t, err)
+			require.Equal(t, "p1", got.Reference)
+		}
+	})
+}
+
 // The operator cancels the second card before confirming the first, as docs/operations.md advises.
 func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -307,8 +307,12 @@ func (s *resolver) ownReceipt(a *history.Action) *receipt.Receipt {
 
 	isConfirmed := s.response.Proof == decide.Confirmed && a.Status == history.Confirmed && !a.IsOther(s.response.Receipt.Reference)
 	isPending := s.response.Proof == decide.Pending && a.Status == history.Pending
-	if isConfirmed || isPending {
-		return s.response.Receipt
+	if !isConfirmed && !isPending {
+		return nil
 	}
-	return nil
+
+	// A webhook or an operator may have named the object that the response doesn't name.
+	own := *s.response.Receipt
+	own.Reference = cmp.Or(own.Reference, a.Reference, a.OperatorReference)
+	return &own
 }
