@@ -139,7 +139,7 @@ func (f Facts) hold(reason receipt.Reason) Step {
 // keepHold leaves the action's hold as it is.
 func (f Facts) keepHold() Step {
 	h := f.Action.Hold
-	return Step{Reason: h.Reason, Message: h.Message, Recorded: true, Manual: h.Manual, Wait: f.holdWait(h.Reason)}
+	return Step{Reason: h.Reason, Message: h.Message, From: h.From, Recorded: true, Manual: h.Manual, Wait: f.holdWait(h.Reason)}
 }
 
 func (f Facts) heldFor(reason receipt.Reason) bool {

@@ -129,9 +129,6 @@ func (out *Outcome) explain(a *history.Action) {
 		out.HoldID = a.HoldID
 		out.Since = time.UnixMilli(a.HeldMS)
 		out.AutoResolves = decide.AutoResolves(h.Reason, h.Manual)
-		if h.From == history.FromLookup {
-			out.Message = aboutLookup(h.Message)
-		}
 	case history.Rejected:
 		out.Decision = decide.Reject
 		if a.Why != "" {
@@ -141,12 +138,18 @@ func (out *Outcome) explain(a *history.Action) {
 		return
 	}
 
+	out.Message = withSource(h.From, h.Message)
 	out.OthersMayHaveArrived = a.Sent > 1 || h.Unsent && a.Sent > 0
 }
 
-// aboutLookup labels a hold's message as the result of a lookup. Otherwise a message such as
+// withSource labels a hold's message if it comes from a lookup. Otherwise a message such as
 // "status 503" would look like the response to the request.
-func aboutLookup(message string) string { return decide.Clip("lookup: " + message) }
+func withSource(from, message string) string {
+	if from == history.FromLookup {
+		return decide.Clip("lookup: " + message)
+	}
+	return message
+}
 
 // blocked returns the outcome of a call that gave up waiting for another worker.
 func (j *journal) blocked(wanted string) Outcome {

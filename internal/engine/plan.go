@@ -91,10 +91,7 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 	case decide.Send:
 		p.Message = ""
 	case decide.Hold:
-		keepsMessage := next.Recorded && next.Message == a.Hold.Message
-		if next.From == history.FromLookup || keepsMessage && a.Hold.From == history.FromLookup {
-			p.Message = aboutLookup(next.Message)
-		}
+		p.Message = withSource(next.From, next.Message)
 	case decide.Confirm, decide.Pend:
 		if !next.Recorded {
 			p.Receipt = next.Evidence.Receipt

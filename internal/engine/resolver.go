@@ -275,7 +275,7 @@ func (s *resolver) outcome() Outcome {
 	if s.lookup != nil {
 		out.Checked = time.Now()
 		if message := s.lookup.Message(); a.Status == history.Held && a.Hold.From == history.FromLookup && message != "" {
-			out.Message = aboutLookup(message) // It is newer than the recorded message.
+			out.Message = withSource(history.FromLookup, message) // It is newer than the recorded message.
 		}
 	}
 	if !s.endedWithResponse() {
