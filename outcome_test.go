@@ -219,3 +219,33 @@ func TestIntentOfAnotherAction(t *testing.T) {
 	_, err = w.Do(t.Context(), "order", "charge", in)
 	require.NoError(t, err)
 }
+
+func TestErrorMessages(t *testing.T) {
+	runBubble(t, "send_times_out", func(t *testing.T) {
+		svc := (&fakeService{}).next(func(ctx context.Context, _ receipt.Request, _ func()) (*receipt.Receipt, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		_, err := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{})).Do(t.Context(), "order", "charge", pay(1))
+		require.ErrorContains(t, err, "context deadline exceeded; if Send needs longer than 30s, raise Target.Timeout")
+	})
+
+	runBubble(t, "abandoned_after_lookup", func(t *testing.T) {
+		svc := (&fakeService{}).next(loseRequest)
+		target := svc.target(receipt.Contract{Lookup: svc.lookup})
+		target.InDoubt = intentlog.AtMostOnce
+		_, err := open(t, memstore.New(nil), "w", target).Do(t.Context(), "order", "charge", pay(1))
+		require.ErrorIs(t, err, intentlog.ErrAbandoned)
+		require.ErrorContains(t, err, "lookup: no record")
+	})
+
+	runBubble(t, "job_runs_elsewhere", func(t *testing.T) {
+		svc, st, w := jobWorld(t)
+		other := open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))
+		require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+			err := other.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+			require.EqualError(t, err, "job order is held (in_flight): worker w is processing the job")
+			return nil
+		}))
+	})
+}

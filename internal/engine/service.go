@@ -147,14 +147,7 @@ func (s *Service) prepare(ctx context.Context, out httpcall.Outgoing) (p *httpca
 // of a redirect. See [httpcall.Service.Send].
 func (s *Service) send(ctx context.Context, p *httpcall.Prepared, r receipt.Request) (result *decide.Result, location *url.URL) {
 	if s.HTTP == nil {
-		// Send may modify its argument, and a retry needs the original.
-		r.Intent.Payload = bytes.Clone(r.Intent.Payload)
-		r.Intent.Header = r.Intent.Header.Clone()
-
-		return callWithTimeout(ctx, cmp.Or(max(s.SendTimeout, 0), 30*time.Second), "Target.Send", func(ctx context.Context) *decide.Result {
-			got, err := s.Send(ctx, r)
-			return decide.OfSend(s.Contract, r, got, err)
-		}), nil
+		return s.callSend(ctx, r), nil
 	}
 
 	result = protectResult("the transport or a function of the contract", func() (result *decide.Result) {
@@ -164,6 +157,25 @@ func (s *Service) send(ctx context.Context, p *httpcall.Prepared, r receipt.Requ
 		return result
 	})
 	return result, location
+}
+
+// callSend sends one request with the target's Send function.
+func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Result {
+	// Send may modify its argument, and a retry needs the original.
+	r.Intent.Payload = bytes.Clone(r.Intent.Payload)
+	r.Intent.Header = r.Intent.Header.Clone()
+
+	timeout := cmp.Or(max(s.SendTimeout, 0), 30*time.Second)
+	begun := time.Now()
+	result := callWithTimeout(ctx, timeout, "Target.Send", func(ctx context.Context) *decide.Result {
+		got, err := s.Send(ctx, r)
+		return decide.OfSend(s.Contract, r, got, err)
+	})
+
+	if result.Is(decide.Unknown) && result.Err != nil && time.Since(begun) >= timeout {
+		result.Err = fmt.Errorf("%w; if Send needs longer than %v, raise Target.Timeout", result.Err, timeout)
+	}
+	return result
 }
 
 // lookUp calls the contract's lookup. missing names the secrets that were left out of the recorded

@@ -64,10 +64,11 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	// The client's own timeouts apply. This one only keeps a silent service from blocking forever.
 	const idleTimeout = 10 * time.Minute
 	s := &Service{
-		Contract:  c,
-		Base:      req.URL.Scheme + "://" + req.URL.Host,
-		Transport: clientTransport{client},
-		Timeout:   max(client.Timeout, idleTimeout),
+		Contract:    c,
+		Base:        req.URL.Scheme + "://" + req.URL.Host,
+		Transport:   clientTransport{client},
+		Timeout:     max(client.Timeout, idleTimeout),
+		isOwnClient: true,
 
 		// Auth is the last step of Prepare, so it can substitute the program's exact URL, whose query
 		// may hold credentials.

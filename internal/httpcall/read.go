@@ -228,16 +228,21 @@ type idleTimer struct {
 	expired     atomic.Pointer[error] // why the request was canceled
 }
 
-func newIdleTimer(limit, total time.Duration, cancel func()) *idleTimer {
-	t := &idleTimer{limit: limit}
-	after := func(d time.Duration, why string) *time.Timer {
+// startTimer starts the timer for one request. When a limit is reached, the timer calls cancel.
+func (s *Service) startTimer(forSDK bool, cancel func()) *idleTimer {
+	t := &idleTimer{limit: s.timeout(forSDK)}
+	after := func(d time.Duration, what, option string) *time.Timer {
 		return time.AfterFunc(d, func() {
-			t.expired.CompareAndSwap(nil, new(errors.New(why+d.String())))
+			err := fmt.Errorf("%s %v", what, d)
+			if !s.isOwnClient {
+				err = fmt.Errorf("%w; if it needs longer, raise %s", err, option)
+			}
+			t.expired.CompareAndSwap(nil, &err)
 			cancel()
 		})
 	}
-	t.idle = after(limit, "no data from the service for ")
-	t.total = after(total, "the response took longer than ")
+	t.idle = after(t.limit, "no data from the service for", "Target.Timeout")
+	t.total = after(s.MaxDuration, "the response took longer than", "Target.MaxDuration")
 	return t
 }
 

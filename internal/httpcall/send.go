@@ -148,7 +148,7 @@ func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (_ *
 	}
 	sending.Identify(s.KeyHeader(), p.body)
 	sending.BeginBy(p.beginBy)
-	timer := newIdleTimer(s.timeout(p.client != nil), s.MaxDuration, sending.End)
+	timer := s.startTimer(p.client != nil, sending.End)
 	defer timer.stop()
 
 	resp, err := s.Transport.RoundTrip(sending.Request())

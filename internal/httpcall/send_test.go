@@ -185,7 +185,7 @@ func TestSendResponseLost(t *testing.T) {
 			require.Equal(t, decide.Unknown, a.Proof, how)
 			require.Equal(t, receipt.ReasonTransport, a.Reason, how)
 			if strings.HasPrefix(how, "silent") {
-				require.Contains(t, a.Message(), "no data from the service for 50ms")
+				require.Contains(t, a.Message(), "no data from the service for 50ms; if it needs longer, raise Target.Timeout")
 			}
 		}
 	})

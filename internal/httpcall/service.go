@@ -32,6 +32,8 @@ type Service struct {
 
 	base   *url.URL
 	prefix string // escaped path of base, without a trailing slash
+
+	isOwnClient bool // the Service comes from [Own], so a Target's options don't apply
 }
 
 // Check validates the settings and fills in the defaults.
@@ -193,7 +195,7 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 		return receipt.Response{}, err
 	}
 
-	timer := newIdleTimer(s.timeout(false), s.MaxDuration, cancel)
+	timer := s.startTimer(false, cancel)
 	defer timer.stop()
 	resp, err := s.Transport.RoundTrip(req)
 	if err != nil {

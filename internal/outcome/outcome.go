@@ -78,10 +78,16 @@ func Held(h Hold, waiting string, cause error) *HeldError {
 }
 
 func (e *HeldError) Error() string {
-	text := "action " + e.Hold.String()
-	if e.Waiting != "" {
+	var text string
+	switch {
+	case e.Waiting != "":
 		text = fmt.Sprintf("action %q is waiting: %s", e.Waiting, e.Hold)
+	case e.Intent.Action == "":
+		text = "job " + e.Hold.String()
+	default:
+		text = "action " + e.Hold.String()
 	}
+
 	if e.cause != nil && !strings.Contains(text, e.cause.Error()) {
 		text += "; " + e.cause.Error()
 	}
