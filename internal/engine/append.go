@@ -161,7 +161,7 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 	j.state.Stamp(now.UnixMilli())
 	j.clock.set(now, asked)
 	j.isAssumed = false
-	j.failures.startOver()
+	j.failures.reset()
 	if len(batch) > 0 {
 		j.noteAppend(ctx, nil)
 	}
@@ -192,7 +192,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 	h, asked, err := j.loadAfterFailure(ctx, failure)
 	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first })
 	if isStored {
-		j.failures.startOver()
+		j.failures.reset()
 		j.noteAppend(ctx, nil)
 		j.appendedAt = time.Time{} // The time of the append is unknown, so it must not count as recent.
 		return j.adopt(&h, asked)
@@ -250,8 +250,8 @@ func (f *failedAppends) add() {
 	f.count++
 }
 
-// startOver resets the count, so that the next failure starts a new timeout.
-func (f *failedAppends) startOver() { f.count = 0 }
+// reset clears the count, so that the next failure starts a new timeout.
+func (f *failedAppends) reset() { f.count = 0 }
 
 // isTransient reports whether err is a store error that may go away on a retry.
 func isTransient(err error) bool {

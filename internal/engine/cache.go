@@ -8,7 +8,7 @@ import (
 )
 
 // cache keeps recently used jobs, so that the next call for a job can start without reading it. A
-// stale entry is harmless: the call's append fails with a conflict, and the call then reads the job.
+// stale entry is harmless: [transact] finds out, and reads the job.
 type cache struct {
 	mu    sync.Mutex
 	jobs  map[string]cached

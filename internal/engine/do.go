@@ -53,7 +53,10 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 
 	j.assume(e.doCache.take(job))
 	out, err := j.do(ctx, want)
-	if j.state != nil && j.state.Open() == nil && j.state.Urgent() == nil { // Any other job is likely to change soon.
+
+	// A job with an open action must not be cached. It could be deleted before the next call, whose
+	// resolver would then be working on an action that no longer exists.
+	if j.state != nil && j.state.Open() == nil && j.state.Urgent() == nil {
 		e.doCache.put(j.state, j.clock)
 	}
 	return out, err
@@ -98,7 +101,8 @@ func checkNames(job, name string) error {
 // do records an action if it is new, and then resolves it.
 //
 // If the job isn't as the journal assumed, the append fails with a conflict, and the transaction starts
-// over with the job as it is. That is how a repeated call finds the recorded outcome.
+// over with the job as it is. That is how a repeated call finds the recorded outcome, unless the
+// job is still cached.
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
 	svc, noTarget := j.Service(ctx, want.Target)
@@ -227,9 +231,10 @@ func (j *journal) unblock(ctx context.Context, wanted string) (blocker Outcome, 
 	return Outcome{}, cmp.Or(err, errStartOver)
 }
 
-// Enqueue records an action for any worker to perform. It doesn't take the job from a worker that is
-// processing it, so it doesn't need to wait. If the action is already recorded with the same
-// request, Enqueue returns nil.
+// Enqueue records an action for any worker to perform. It never ends another call's grant, so it
+// doesn't need to wait for that call. If there is no grant, it appends a claim that names no worker, and a
+// Worker.Job that is running claims the job again with its next event. If the action is already recorded
+// with the same request, Enqueue returns nil.
 func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {
 	if err := checkNames(job, name); err != nil {
 		return err

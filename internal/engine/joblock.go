@@ -7,8 +7,9 @@ import (
 )
 
 // jobLocks serializes the calls for each job within a process, and detects deadlocks between jobs.
-// Safety doesn't depend on it: it only avoids conflicts that the store would otherwise detect, as it
-// does between processes. The zero value is ready to use.
+// Between separate calls it only avoids conflicts that the store would otherwise detect, as it does
+// between processes. Within a [Program] it also guards the journal that the run's goroutines share.
+// The zero value is ready to use.
 type jobLocks struct {
 	open <-chan struct{} // closed when shutdown begins, which ends all waits
 

@@ -22,7 +22,8 @@ import (
 //
 //   - Before events are stored, the store checks that the job is unchanged.
 //   - Before a request is sent, [resolver.secureClaim] has the store make the same check.
-//   - Before a result is returned, [transact] makes sure that it was true at some moment of the call.
+//   - Before an outcome is returned, the store must have confirmed the history during the call. A
+//     read does that, and [transact] sees to it if the call began without one.
 //
 // So code that waits doesn't have to remember that the job may change in the meantime.
 type journal struct {
@@ -39,7 +40,7 @@ type journal struct {
 	usedGrant int32 // the last grant under which a request of this call may have been processed
 
 	state     *history.Job // including the call's own appends; nil if it must be read
-	isAssumed bool         // state dates from before the call, and the store hasn't confirmed it yet
+	isAssumed bool         // state is a guess that the store hasn't confirmed yet; see [journal.assume]
 	seen      store.Head   // the end of the last history that was read or written
 	readAt    time.Time    // when the last read began, or the call if it hasn't read yet
 	clock     clock

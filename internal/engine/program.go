@@ -59,7 +59,8 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 	return locked, &Program{j: j, unlock: unlock}, nil
 }
 
-// claimIfNew claims a job that has no events yet, and only reads any other.
+// claimIfNew tries to claim the job as a new one. If the job has events, that append conflicts, and the
+// job is read but not claimed.
 //
 // A job's function may take hours to get to its first action. If the job stayed empty until then,
 // another worker could run it to the end, it could be deleted, and this run would find it empty again and
@@ -92,7 +93,7 @@ func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func()
 		return ctx, nil, ReturnedError(p.j.job)
 	}
 
-	// Each step is a call of its own, and the job may have changed since the last one.
+	// The job may have changed while it was unlocked, so the store must confirm the run's state again.
 	p.j.assume(p.j.state, p.j.clock)
 	return ctx, unlock, nil
 }
@@ -159,9 +160,9 @@ type OpenError struct{ Outcome Outcome }
 
 func (e *OpenError) Error() string { return fmt.Sprintf("job %q is blocked", e.Outcome.Request.Job) }
 
-// runStep locks the job, and runs a transaction for a step that isn't an action: a computation, or the
-// end of the job. If ctx ends, runStep returns at once, and the transaction finishes in the background.
-func runStep[T any](ctx context.Context, p *Program, try func(context.Context) (T, error)) (T, error) {
+// lockAndTransact locks the job, and runs the transaction for a computation or for the end of the job.
+// If ctx ends, it returns at once, and the transaction finishes in the background.
+func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Context) (T, error)) (T, error) {
 	var result, none T
 	ctx, unlock, err := p.lockJob(ctx)
 	if err != nil {
@@ -247,7 +248,7 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 		result []byte
 		known  bool
 	}
-	got, err := runStep(ctx, p, func(ctx context.Context) (recorded, error) {
+	got, err := lockAndTransact(ctx, p, func(ctx context.Context) (recorded, error) {
 		job := p.j.state
 		result, known, err := job.Result(name)
 		switch {
@@ -267,7 +268,7 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // Finish first resolves any open action. If it can't, it returns an [OpenError] and leaves the job
 // unfinished. If end names an action that the job doesn't have, it returns [ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
-	return runStep(ctx, p, func(ctx context.Context) (Ending, error) {
+	return lockAndTransact(ctx, p, func(ctx context.Context) (Ending, error) {
 		switch job := p.j.state; {
 		case job.Finished:
 			return endingOf(job), nil

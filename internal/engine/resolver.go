@@ -14,7 +14,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// role says who started a resolver, which determines what it waits for.
+// role says who started a resolver, which determines what its loop waits for. Resolvers that never run
+// the loop, such as those of plans and webhooks, use forRun.
 type role uint8
 
 const (
@@ -40,8 +41,9 @@ type resolver struct {
 	svc      *Service
 	noTarget error
 
-	// The evidence that this call has gathered: the results of its last request and of a lookup since
-	// then, or nil. Steps leave their results here, and the next decision gets them as [decide.Facts].
+	// The evidence that this call has gathered, or nil: the result of its last request, and that of a
+	// lookup since the last request that may have been processed. Steps leave their results here, and the
+	// next decision gets them as [decide.Facts].
 	response, lookup *decide.Result
 	askedAt          time.Time
 
@@ -62,7 +64,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 		done, err := s.step(ctx)
 		isLogUnavailable := s.state == nil && isTransient(err) // After a failed append, there is no state until a read succeeds.
 
-		// The loop continues unless a case returns. In particular, a conflict overrides done.
+		// The loop continues unless a case returns. After errStartOver it continues even if done is true.
 		switch {
 		case errors.Is(err, errStartOver):
 			// The next step reads the job again. Another call may have sent a request since the lookup.
@@ -78,7 +80,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 			// The log is unavailable, and the service's verdict exists only in this process. That is
 			// worth waiting for as long as the worker lives.
 			_ = backoff.Sleep(s.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, failures))
-			s.failures.startOver()
+			s.failures.reset()
 			failures++
 
 		case done || err != nil:

@@ -124,7 +124,7 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 const moment = 100 * time.Millisecond
 
 // secureClaim makes the store confirm that the call knows the job's whole history. If the call has no
-// unused grant, as before a retry, it does that by appending a new claim. However long the call has
+// unused grant, as before a retry, it does that with the append that grants one. However long the call has
 // waited before, this is its last use of the store before it sends.
 //
 // A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
@@ -149,8 +149,8 @@ func (s *resolver) secureClaim(ctx context.Context) error {
 	}
 }
 
-// appendClaim appends the events that give this call a grant for one request: a new claim and, if the
-// action is held, the resolution of that hold.
+// appendClaim appends the events that give this call a grant for one request. Usually that is a new
+// claim. For a held action it is the resolution of the hold, preceded by a claim if the call lacks one.
 func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
 	claim := s.workerClaim()
 	claim.Absent = next.ProvenAbsent

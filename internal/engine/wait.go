@@ -31,7 +31,7 @@ type attempts struct {
 	backoffCause *decide.Result
 	redirect     *url.URL // where the last response said to send the request
 
-	sends           int // requests that reached the service, or may have
+	sends           int // requests that count toward MaxSends; see noteAttempt
 	backoffs        int
 	redirects       int
 	reauthenticated bool
@@ -91,8 +91,8 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 		return true, s.leaveForLater(ctx, a)
 	}
 
-	// Don't sleep for long on an unused grant: see [maxClaimedWait]. The hold that leaveForLater records
-	// ends the grant, and this call still continues after the wait.
+	// Before a long sleep, record a hold to give an unused grant back: see [maxClaimedWait]. After the
+	// sleep, appendClaim resolves that hold to get a new grant.
 	delay := delayOf(s.backoffCause)
 	if s.hasUnusedGrant(a) && (delay != nil || elapsed(s.appendedAt)+wait > maxClaimedWait) {
 		if err := s.leaveForLater(ctx, a); err != nil {
