@@ -112,3 +112,10 @@ func TestFrozenCoversEveryDetail(t *testing.T) {
 		}
 	}
 }
+
+// Decisions depend on these values, and a renamed one would still decode without an error.
+func TestFrozenValues(t *testing.T) {
+	require.Equal(t, []string{"lookup", "report"}, []string{FromLookup, FromReport})
+	require.Equal(t, []string{"lookup", "setting"}, []string{ByLookup, BySetting})
+	require.Equal(t, []string{"retry", "confirm", "reject", "give_up"}, []string{Retry, Confirm, Reject, GiveUp})
+}

@@ -1,6 +1,8 @@
 package flussstore_test
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/test/frozen"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -33,6 +36,24 @@ func fillRuns(t *testing.T, st *flussstore.Store, runs int) {
 	}
 	require.NoError(t, st.Checkpoint(t.Context()))
 	require.Equal(t, [2]int{0, runs}, st.Summaries())
+}
+
+// The frozen logs are too small to have a run, so this test pins the bytes of one, and the others check that
+// the store reads what it writes. If a hash or the layout changed, the ended jobs of a released log would
+// look new, and a redelivery would send their requests again.
+func TestFrozenRun(t *testing.T) {
+	onFake(t, func(t *testing.T, _ *flusstest.Fake, st *flussstore.Store) {
+		var records []store.Record
+		for i, e := range frozen.Release("v0.1.0").Events(t) {
+			records = append(records, store.Record{CommitMS: e.EmittedAtMS + int64(i), Event: e})
+		}
+		blocks, err := st.RunBlocks(t.Context(), records)
+		require.NoError(t, err)
+
+		const released = "5b499926e6d07e5f8f5dcd1aa67a94e6f1eee35ea065e5dfcd23f90f647dd421"
+		require.Equal(t, released, fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(blocks, "")))),
+			"the format of a run has changed: give its blocks new kinds, and keep reading the released ones")
+	})
 }
 
 func TestAppendToJobInRun(t *testing.T) {

@@ -1,7 +1,9 @@
 package flussstore
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
@@ -56,3 +58,36 @@ func (s *Store) RecheckProperties(ctx context.Context) { s.recheckProperties(ctx
 // WatchDaily makes the store check its tables once a day, so that a test can simulate months. Call
 // it before the first append.
 func (s *Store) WatchDaily() { s.watchEvery = 24 * time.Hour }
+
+// RunBlocks writes a run of the jobs in records, as if those were the whole log of bucket 0. It returns the
+// rows of the table of ended jobs, each as its kind followed by its data.
+func (s *Store) RunBlocks(ctx context.Context, records []store.Record) (blocks []string, err error) {
+	all := newJobs(0)
+	for offset, r := range records {
+		all.add(keyOf(r.JobID), &logRecord{int64(offset), r})
+	}
+
+	var list []endedJob
+	for k, j := range all.open {
+		list = append(list, endedJob{k, j.summary()})
+	}
+	slices.SortFunc(list, func(x, y endedJob) int { return bytes.Compare(x.key[:], y.key[:]) })
+
+	b := s.buckets[0]
+	r, err := s.writeRun(ctx, b, list)
+	if err != nil {
+		return nil, err
+	}
+
+	err = s.ended.use(ctx, false, func(t table) error {
+		for offset := range r.Filter.Offset + 1 {
+			found, err := blockAt(ctx, t, b, offset)
+			if err != nil {
+				return err
+			}
+			blocks = append(blocks, found.kind+found.data)
+		}
+		return nil
+	})
+	return blocks, err
+}
