@@ -88,6 +88,9 @@ func (e *HeldError) Error() string {
 		text = "action " + e.Hold.String()
 	}
 
+	if e.Reason == receipt.ReasonUnclearRefusal {
+		text += "; the contract doesn't declare this response final (see HTTP.FinalStatuses), so check it and resolve the hold with Worker.Resolve or intentctl"
+	}
 	if e.cause != nil && !strings.Contains(text, e.cause.Error()) {
 		text += "; " + e.cause.Error()
 	}

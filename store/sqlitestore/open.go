@@ -286,7 +286,7 @@ func (s *Store) checkLog(ctx context.Context) (at position, err error) {
 	case version > formatVersion:
 		return at, fmt.Errorf("%w: the log was written by a newer version (format %d, and this program reads %d): upgrade intentlog", store.ErrVersion, version, formatVersion)
 	case version != formatVersion:
-		return at, fmt.Errorf("%w: the log has version %d, want %d", store.ErrVersion, version, formatVersion)
+		return at, fmt.Errorf("%w: the log is in format %d, and this program reads %d: open it with the version of intentlog that wrote it", store.ErrVersion, version, formatVersion)
 	}
 
 	for _, m := range regexp.MustCompile(`(?m)^CREATE (\w+) (\w+)`).FindAllStringSubmatch(schema, -1) {
