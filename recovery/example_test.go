@@ -42,7 +42,7 @@ func chargeOrder(ctx context.Context, log store.Store) error {
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
 	claim, err := recovery.Record(ctx, log, in, contract, nil)
 	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-		return before.Err // This is a redelivery. Nil means that the charge took effect.
+		return before.Err // Already recorded. Err is nil if the charge took effect.
 	}
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func send(ctx context.Context, claim *recovery.Claim) error {
 
 func afterRestart(ctx context.Context, log store.Store) error {
 	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
-	decisions, failed := recovery.Recover(ctx, log, lookup, &recovery.Options{
+	decisions, errs := recovery.Recover(ctx, log, lookup, &recovery.Options{
 		Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}},
 		Alone:   true,
 	})
@@ -71,9 +71,9 @@ func afterRestart(ctx context.Context, log store.Store) error {
 		if claim != nil {
 			err = send(ctx, claim) // the same key and bytes
 		}
-		failed = errors.Join(failed, err)
+		errs = errors.Join(errs, err)
 	}
-	return failed
+	return errs
 }
 
 // A queue delivers the same order twice. The second delivery sends nothing, and gets the recorded

@@ -129,7 +129,7 @@ func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request
 func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, httpcall.Outgoing, error) {
 	contract := c.s.svc.Contract
 	if c.s.svc.TrustLog {
-		// The log has the contract's promises, but not its functions. Without them, an error that
+		// The contract's promises are recorded, but not its functions. Without them, an error that
 		// comes with status 200 would pass for a receipt.
 		return nil, httpcall.Outgoing{}, fmt.Errorf("Claim.Do needs the contract of target %q: pass it to Recover in Options.Targets", c.Request.Intent.Target)
 	}

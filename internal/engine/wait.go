@@ -111,7 +111,7 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 	return false, nil
 }
 
-// awaitHold waits for the end of a hold that only needs a little time, and reports whether it did.
+// awaitHold waits out a hold that only needs a little time, and reports whether it did.
 // That is so while the service is still processing the request, or has asked for a pause.
 func (s *resolver) awaitHold(ctx context.Context, hold decide.Step) bool {
 	var cause *decide.Result

@@ -66,7 +66,7 @@ func (r *Redactor) remember(req *http.Request) {
 }
 
 // Redact removes the credentials of the requests from a result's error and response. recorded is
-// the action's request as the log has it. r may be nil.
+// the action's request as it was recorded. r may be nil.
 //
 // Redact runs after the contract has judged the response, so it can't change an outcome. It leaves
 // a success alone, because the caller needs that exactly as it was, and never changes a reference.
@@ -172,7 +172,7 @@ func fieldsOf(contentType string, body []byte) url.Values {
 // credentials is a list of texts to redact.
 type credentials []string
 
-// addUnrecorded adds the values of a header, parameter or field that the log doesn't have.
+// addUnrecorded adds the values of a header, parameter or field that weren't recorded.
 func (c *credentials) addUnrecorded(name string, values, recorded []string) {
 	minLength := minOtherSecret
 	if headers.Secret(name) {

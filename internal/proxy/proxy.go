@@ -402,7 +402,7 @@ func (p *proxy) cancel(ctx context.Context, job, name string, body []byte) error
 	return p.worker.Cancel(ctx, job, name, intentlog.Cancellation{By: note.By, Reason: note.Why})
 }
 
-// writeRecorded relays a response whose outcome is recorded. If the log doesn't have the body, the
+// writeRecorded relays a response whose outcome is recorded. If the body wasn't recorded, the
 // client gets an empty one, and a header that says so.
 func writeRecorded(w http.ResponseWriter, status int, outcome string, resp *http.Response) {
 	body := bufio.NewReader(resp.Body)

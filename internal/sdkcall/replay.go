@@ -21,7 +21,7 @@ import (
 
 // replay builds the response for an SDK from what the log has recorded about an action.
 //
-// If the log has no body that the SDK could use, reading the response's body fails. For a confirmed
+// If no body that the SDK could use is recorded, reading the response's body fails. For a confirmed
 // action, noBody then says why, and matches [receipt.ErrNoBody].
 func (c *Call) replay(req *http.Request, out engine.Outcome) (resp *http.Response, noBody error) {
 	recorded := out.Response
