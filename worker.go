@@ -54,8 +54,8 @@ type Options struct {
 	// jobs. Open jobs are never deleted.
 	//
 	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a value
-	// longer than the time in which your queue can redeliver a message, and longer than the KeyTTL of
-	// every target.
+	// longer than the time in which your queue can redeliver a message, longer than the KeyTTL of every
+	// target, and at least a minute.
 	//
 	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own retention,
 	// which applies even if this field is zero, and [Open] refuses a different value.
@@ -217,7 +217,9 @@ func (w *Worker) Log() store.Store { return w.log.Store }
 // [store.ErrJobOpen] and says how to end them. If the store can't delete jobs, the error matches
 // errors.ErrUnsupported.
 //
-// Don't reuse the ID of a deleted job, because the worker would perform its actions again.
+// Don't reuse the ID of a deleted job, because the worker would perform its actions again. For the same
+// reason, wait at least a minute ([store.MaxAppendDelay]) after the last call for a job before you delete
+// it: a write that seemed to fail can reach the log that late, and would start the job again.
 //
 // A Fluss log only hides the events from readers, and they stay in the table until its TTL has
 // passed. See docs/fluss.md for that, and docs/operations.md for other copies that may remain.
