@@ -315,6 +315,8 @@ func (s *resolver) ownReceipt(a *history.Action) *receipt.Receipt {
 
 	// A webhook or an operator may have named the object that the response doesn't name.
 	own := *s.response.Receipt
-	own.Reference = cmp.Or(own.Reference, a.Reference, a.OperatorReference)
+	if own.Reference == "" && cmp.Or(a.Reference, a.OperatorReference) != "" {
+		own.Reference = Recorded(s.state, a).Receipt.Reference
+	}
 	return &own
 }
