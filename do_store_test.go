@@ -604,3 +604,33 @@ func TestConflictFromUserCodeIsReturned(t *testing.T) {
 	require.ErrorIs(t, w.Report(ctx, "order", "charge", []byte(`{}`)), intentlog.ErrUnknownTarget)
 	require.Equal(t, 3, calls)
 }
+
+// corruptOnLoad is a log that notices damage only when it reads a whole job.
+type corruptOnLoad struct{ store.Store }
+
+func (corruptOnLoad) Load(context.Context, string) (store.History, error) {
+	return store.History{}, store.ErrCorrupt
+}
+
+// The events that are lost may include a valid request of the same name.
+func TestInvalidRequestInDamagedJob(t *testing.T) {
+	w := open(t, corruptOnLoad{memstore.New(nil)}, "w", (&fakeService{}).target(keysForDay))
+	_, err := w.Do(t.Context(), "order", "charge", intent.POST("bank", "/payments", func() {}))
+	require.ErrorIs(t, err, store.ErrCorrupt)
+	require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+}
+
+func TestCanceledDoDoesNotWaitForLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &silentStore{Store: memstore.New(nil)}
+		w := open(t, log, "w", (&fakeService{}).target(keysForDay))
+		log.silent.Store(true)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err := w.Do(ctx, "order", "charge", pay(1))
+		require.ErrorIs(t, err, context.Canceled)
+
+		synctest.Wait()
+		require.NoError(t, w.Close())
+	})
+}

@@ -183,6 +183,9 @@ func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, er
 		}
 	}()
 
+	if err := run.ClaimIfNew(locked); err != nil {
+		return nil, err
+	}
 	if ending, finished := run.Ended(); finished {
 		return ending.Result, errorOfEnding(ending)
 	}

@@ -92,6 +92,7 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 
 	j.seen = j.state.Head
 	j.appendedAt = time.Now()
+	j.hasStrayAppend = false
 	if j.Appended != nil {
 		j.Appended(j.job, j.state.Last, j.clock.reading)
 	}
@@ -192,6 +193,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 	h, asked, err := j.loadAfterFailure(ctx, failure)
 	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first })
 	if isStored {
+		j.hasStrayAppend = false
 		j.failures.reset()
 		j.noteAppend(ctx, nil)
 		j.appendedAt = time.Time{} // The time of the append is unknown, so it must not count as recent.
@@ -202,6 +204,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 	// other events under the same IDs, it couldn't tell which of the two it finds in the log.
 	j.formerIDs = append(j.formerIDs, j.id)
 	j.id = uuid.NewString()
+	j.hasStrayAppend = true
 	if err != nil {
 		return err
 	}

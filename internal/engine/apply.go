@@ -120,8 +120,9 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 
 	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
 	j := e.newJournal(job)
-	j.assumeNew()
-	j.needClockFor(want)
+	if !needsRead(want, invalid) {
+		j.assume(&history.Job{ID: job}, clock{})
+	}
 	err = j.update(ctx, func() error {
 		switch a, open := j.state.Action(in.Action), j.state.Open(); {
 		case j.madeClaim(): // An unacknowledged append was stored after all.

@@ -108,7 +108,9 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	svc, noTarget := j.Service(ctx, want.Target)
 	request, invalid := j.requestEvent(ctx, svc, want)
 	invalid = cmp.Or(invalid, noTarget)
-	j.needClockFor(want)
+	if needsRead(want, invalid) {
+		j.forget()
+	}
 
 	uncanceled := context.WithoutCancel(ctx)
 	return transact(uncanceled, j, func() (Outcome, error) {
@@ -168,13 +170,11 @@ func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (
 	return out, actionError(want.Action, err)
 }
 
-// needClockFor makes the call begin with a read if the request has an expiry. That is checked against
-// the store's clock, and the time that an append returns may be too early.
-func (j *journal) needClockFor(want *Request) {
-	if !want.Expires.IsZero() {
-		j.forget()
-	}
-}
+// needsRead reports whether a call must read its job instead of starting from an assumption. An invalid
+// request is reported as having no effect, and only a read proves that nothing is recorded under its name,
+// because a read also detects damage. An expiry needs the store's clock, and the time that an append
+// returns may be too early.
+func needsRead(want *Request, invalid error) bool { return invalid != nil || !want.Expires.IsZero() }
 
 func actionError(action string, err error) error {
 	if err == nil {

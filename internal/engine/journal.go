@@ -48,6 +48,10 @@ type journal struct {
 	appended   bool      // the call has tried to append, so it may have a claim to release
 	appendedAt time.Time // when the store acknowledged the call's last append
 	failures   failedAppends
+
+	// hasStrayAppend reports that a failed append may be stored without the call noticing. Only a later
+	// append that adds events rules that out, because it takes the same position or follows it.
+	hasStrayAppend bool
 }
 
 func (e *Engine) newJournal(job string) *journal {
@@ -62,9 +66,6 @@ func (j *journal) assume(state *history.Job, c clock) {
 	j.clock = c
 	j.isAssumed = state != nil
 }
-
-// assumeNew starts a call from the guess that its job has no events.
-func (j *journal) assumeNew() { j.assume(&history.Job{ID: j.job}, clock{}) }
 
 // forget discards the known state, so that the next read goes to the store.
 func (j *journal) forget() {
@@ -117,7 +118,7 @@ func transact[T any](ctx context.Context, j *journal, try func() (T, error)) (T,
 		}
 
 		result, err := try()
-		if j.isAssumed {
+		if j.isAssumed && !isInterruption(err) {
 			if unconfirmed := j.verify(ctx); unconfirmed != nil {
 				result = none
 				err = unconfirmed
@@ -235,7 +236,7 @@ func (j *journal) release(ctx context.Context, claim history.Claim) error {
 // mayHaveClaim reports whether a claim of this call may be blocking other workers, now or once a
 // delayed append is stored.
 func (j *journal) mayHaveClaim() bool {
-	isUnsure := j.state == nil || j.failures.count > 0
+	isUnsure := j.state == nil || j.hasStrayAppend
 	return j.appended && (isUnsure || j.madeClaim() && !j.state.Idle())
 }
 

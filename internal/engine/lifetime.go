@@ -54,6 +54,11 @@ func (e *Engine) interruption(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// isInterruption reports whether err only says that a call stopped early, and nothing about its job.
+func isInterruption(err error) bool {
+	return errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
 // sleep waits until d has passed or early is closed. early may be nil. If the call is interrupted
 // first, sleep returns why.
 func (e *Engine) sleep(ctx context.Context, d time.Duration, early <-chan struct{}) error {

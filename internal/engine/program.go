@@ -40,39 +40,41 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 		return ctx, nil, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 
-	if err := ctx.Err(); err != nil {
-		return ctx, nil, err
-	}
-
+	j := e.newJournal(job) // This must precede any wait. See [journal.lostEvents].
+	j.program = true
 	locked, unlock, err := e.locks.Lock(ctx, runLock(job))
 	if err != nil {
 		return ctx, nil, err
 	}
 
-	j := e.newJournal(job)
-	j.program = true
-	if err := j.claimIfNew(ctx); err != nil {
-		j.close()
+	if err := j.read(ctx); err != nil {
 		unlock()
 		return ctx, nil, err
 	}
 	return locked, &Program{j: j, unlock: unlock}, nil
 }
 
-// claimIfNew tries to claim the job as a new one. If the job has events, that append conflicts, and the
-// job is read but not claimed.
+// ClaimIfNew claims the job if it has no events yet. Call it right after Begin.
 //
 // A job's function may take hours to get to its first action. If the job stayed empty until then,
 // another worker could run it to the end, it could be deleted, and this run would find it empty again and
 // repeat its effects. With one event to look for, [journal.lostEvents] notices the deletion.
-func (j *journal) claimIfNew(ctx context.Context) error {
-	j.assumeNew()
-	return j.update(ctx, func() error {
-		if j.state.Events > 0 {
-			return nil
+func (p *Program) ClaimIfNew(ctx context.Context) error {
+	j := p.j
+	if j.state.Events > 0 {
+		return nil
+	}
+
+	_, err := lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
+		if err := j.interruption(ctx); err != nil {
+			return none, j.withAppendError(err)
 		}
-		return j.append(ctx, j.workerClaim())
+		if j.state.Events > 0 { // Another call was faster.
+			return none, nil
+		}
+		return none, j.append(context.WithoutCancel(ctx), j.workerClaim())
 	})
+	return err
 }
 
 // runLock returns the name of the lock that a run holds from Begin to End. It differs from the job's
@@ -95,6 +97,7 @@ func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func()
 
 	// The job may have changed while it was unlocked, so the store must confirm the run's state again.
 	p.j.assume(p.j.state, p.j.clock)
+	p.j.failures.reset()
 	return ctx, unlock, nil
 }
 
@@ -160,7 +163,7 @@ type OpenError struct{ Outcome Outcome }
 
 func (e *OpenError) Error() string { return fmt.Sprintf("job %q is blocked", e.Outcome.Request.Job) }
 
-// lockAndTransact locks the job, and runs the transaction for a computation or for the end of the job.
+// lockAndTransact locks the job, and runs a transaction that isn't about an action, such as a computation.
 // If ctx ends, it returns at once, and the transaction finishes in the background.
 func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Context) (T, error)) (T, error) {
 	var result, none T

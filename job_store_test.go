@@ -1,0 +1,131 @@
+package intentlog_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// In these tests, the log fails or loses a job while Worker.Job is using it.
+
+// appendFault delays an append, and then makes it fail before or after its events are stored.
+type appendFault struct {
+	delay         time.Duration
+	before, after error
+}
+
+// faultyPair returns two workers on one log, and a function that makes the next append of events fail.
+func faultyPair(t *testing.T) (w, other *intentlog.Worker, failNext func(appendFault)) {
+	var next atomic.Pointer[appendFault]
+	st := memstore.New(&memstore.Options{Fault: func(_, _ string, events []store.Event) (before, after error) {
+		if len(events) == 0 {
+			return nil, nil
+		}
+		f := next.Swap(nil)
+		if f == nil {
+			return nil, nil
+		}
+		time.Sleep(f.delay)
+		return f.before, f.after
+	}})
+
+	target := (&fakeService{}).target(receipt.Contract{})
+	return open(t, st.Reopen(), "w", target), open(t, st.Reopen(), "other", target), func(f appendFault) { next.Store(&f) }
+}
+
+// A step times out while its append is delayed, and the claim in that append is stored later.
+func TestJobAfterDelayedAppend(t *testing.T) {
+	// rerun runs an unfinished job whose first step times out, and which then continues with rest.
+	rerun := func(t *testing.T, w *intentlog.Worker, failNext func(appendFault), rest func(context.Context, *intentlog.Job) error) error {
+		require.Error(t, w.Job(t.Context(), "order", doThen("reserve", pay(2), errReset)))
+		return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(50 * time.Second)})
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := intentlog.Compute(short, j, "price", func(context.Context) (int, error) { return 1, nil })
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+
+			time.Sleep(40 * time.Second)
+			return rest(ctx, j)
+		})
+	}
+
+	runBubble(t, "claim_is_released", func(t *testing.T) {
+		w, other, failNext := faultyPair(t)
+		require.ErrorIs(t, rerun(t, w, failNext, doThen("reserve", pay(2), errReset)), errReset)
+		time.Sleep(time.Hour)
+		requireUnfinished(t, other, "order")
+		require.NoError(t, other.Job(t.Context(), "order", chargeInJob))
+	})
+
+	runBubble(t, "next_step_has_its_own_timeout", func(t *testing.T) {
+		w, _, failNext := faultyPair(t)
+		require.NoError(t, rerun(t, w, failNext, func(ctx context.Context, j *intentlog.Job) error {
+			failNext(appendFault{after: errDisk})
+			return chargeInJob(ctx, j)
+		}))
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestJobInterruptedBeforeItsFunction(t *testing.T) {
+	mustNotRun := func(context.Context, *intentlog.Job) error { return errReset }
+
+	runBubble(t, "deadline", func(t *testing.T) {
+		w, other, failNext := faultyPair(t)
+		failNext(appendFault{delay: 2 * time.Second, after: errDisk})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, w.Job(ctx, "order", mustNotRun), context.DeadlineExceeded)
+
+		time.Sleep(2 * time.Second)
+		requireUnfinished(t, other, "order")
+	})
+
+	runBubble(t, "shutdown", func(t *testing.T) {
+		w, _, failNext := faultyPair(t)
+		failNext(appendFault{delay: 2 * time.Second, before: errDisk})
+		time.AfterFunc(time.Second, func() { _ = w.Close() })
+		require.ErrorIs(t, w.Job(t.Context(), "order", mustNotRun), intentlog.ErrClosed)
+	})
+}
+
+func TestFinishedJobAppendsNothing(t *testing.T) {
+	w, other, failNext := faultyPair(t)
+	require.NoError(t, w.Job(t.Context(), "order", chargeInJob))
+	failNext(appendFault{before: store.ErrReadOnly})
+	require.NoError(t, other.Job(t.Context(), "order", chargeInJob))
+}
+
+// A duplicate call waits for a run that hangs. Meanwhile an operator gives the job up and deletes it.
+func TestJobDeletedWhileDuplicateWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st, w := jobWorld(t)
+		errs := make(chan error, 2)
+		for range 2 {
+			go func() {
+				errs <- w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+					defer time.Sleep(2 * time.Hour)
+					return chargeInJob(ctx, j)
+				})
+			}()
+		}
+
+		time.Sleep(time.Hour)
+		require.NoError(t, w.GiveUp(t.Context(), "order", intentlog.Cancellation{}))
+		deleteJobs(t, st, "order")
+		for range 2 {
+			require.ErrorIs(t, <-errs, intentlog.ErrJobDeleted)
+		}
+		require.Equal(t, 1, svc.effectCount("order/charge"))
+	})
+}
