@@ -634,3 +634,19 @@ func TestCanceledDoDoesNotWaitForLog(t *testing.T) {
 		require.NoError(t, w.Close())
 	})
 }
+
+// While an SDK backs off, Run sends its request, and the job is deleted.
+func TestCallJobDeletedBeforeRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := answering(reply(429, `{}`), reply(200, `{}`))
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) { o.Retention = 2 * time.Minute })
+		startRun(t, w)
+		err := w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
+			require.Error(t, send(ctx, w, "POST /payments", `{}`))
+			time.Sleep(15 * time.Minute)
+			return send(ctx, w, "POST /payments", `{}`)
+		})
+		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
+		require.Len(t, svc.received(), 2)
+	})
+}

@@ -58,6 +58,9 @@ var (
 	ErrGivenUp = engine.ErrGivenUp
 	// ErrJobDeleted reports that the job was deleted during the call, or lost events
 	// because an older copy of the log was restored.
+	//
+	// It is also returned if a deletion can't be ruled out: the call was delayed for more than a minute
+	// before it could record anything, and some job that was active in that time has been deleted already.
 	ErrJobDeleted = engine.ErrJobDeleted
 	// ErrJobCycle reports a deadlock: the functions of two jobs call each other's
 	// jobs.

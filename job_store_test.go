@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -106,26 +105,29 @@ func TestFinishedJobAppendsNothing(t *testing.T) {
 	require.NoError(t, other.Job(t.Context(), "order", chargeInJob))
 }
 
-// A duplicate call waits for a run that hangs. Meanwhile an operator gives the job up and deletes it.
+// An operator gives up a job whose function hangs, and deletes it while a duplicate call is waiting.
 func TestJobDeletedWhileDuplicateWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		svc, st, w := jobWorld(t)
-		errs := make(chan error, 2)
-		for range 2 {
-			go func() {
+	for name, delay := range map[string]time.Duration{"before_give_up": 0, "after_give_up": 2 * time.Minute} {
+		runBubble(t, name, func(t *testing.T) {
+			svc, st, w := jobWorld(t)
+			errs := make(chan error, 2)
+			run := func() {
 				errs <- w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 					defer time.Sleep(2 * time.Hour)
 					return chargeInJob(ctx, j)
 				})
-			}()
-		}
+			}
+			go run()
+			time.AfterFunc(delay, run)
 
-		time.Sleep(time.Hour)
-		require.NoError(t, w.GiveUp(t.Context(), "order", intentlog.Cancellation{}))
-		deleteJobs(t, st, "order")
-		for range 2 {
-			require.ErrorIs(t, <-errs, intentlog.ErrJobDeleted)
-		}
-		require.Equal(t, 1, svc.effectCount("order/charge"))
-	})
+			time.Sleep(time.Minute)
+			require.NoError(t, w.GiveUp(t.Context(), "order", intentlog.Cancellation{}))
+			time.Sleep(time.Hour)
+			deleteJobs(t, st, "order")
+			for range 2 {
+				require.ErrorIs(t, <-errs, intentlog.ErrJobDeleted)
+			}
+			require.Equal(t, 1, svc.effectCount("order/charge"))
+		})
+	}
 }

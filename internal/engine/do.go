@@ -24,6 +24,9 @@ type Request struct {
 	// IsSDKRetry reports that the service has already responded to the SDK within this Worker.Call.
 	// The SDK follows its own backoff then, so the target's pause and breaker don't apply.
 	IsSDKRetry bool
+	// WasRecorded reports that an earlier attempt of this Worker.Call saw the action in the log. If it
+	// is missing now, its job was deleted while the SDK was backing off.
+	WasRecorded bool
 
 	asked *askedActions // of the run that makes the request; nil outside of a Worker.Job
 }
@@ -117,6 +120,8 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		switch {
 		case j.state.Action(want.Action) != nil:
 			return j.doRecorded(ctx, want, svc)
+		case want.WasRecorded:
+			return Outcome{}, j.deletedError()
 		case invalid != nil:
 			return Outcome{}, invalid
 		case j.state.Finished:

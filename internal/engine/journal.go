@@ -173,7 +173,7 @@ func (j *journal) adopt(h *store.History, asked time.Time) error {
 		return fmt.Errorf("read history: %w", err)
 	}
 	if j.lostEvents(h) {
-		return fmt.Errorf("job %q: %w during the call, or a backup was restored; check with the service before you try again", j.job, ErrJobDeleted)
+		return j.deletedError()
 	}
 
 	j.state = state
@@ -195,6 +195,10 @@ func (j *journal) lostEvents(h *store.History) bool {
 	// the job in the meantime, and the job may already have been deleted.
 	age := elapsed(j.begun)
 	return h.Events == 0 && age > store.MaxAppendDelay && !h.Deleted.Before(h.Now.Add(-age))
+}
+
+func (j *journal) deletedError() error {
+	return fmt.Errorf("job %q: %w during the call, or a backup was restored; check with the service before you try again", j.job, ErrJobDeleted)
 }
 
 // await waits until the job has changed, or can be taken over from another worker, and then returns

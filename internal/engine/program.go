@@ -42,6 +42,16 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 
 	j := e.newJournal(job) // This must precede any wait. See [journal.lostEvents].
 	j.program = true
+
+	// Another run can take any time, and the job may be deleted before it ends. This run notices that
+	// only if it has seen the job's events before it waits.
+	if e.Running(job) {
+		if err := j.read(ctx); err != nil {
+			return ctx, nil, err
+		}
+		j.forget()
+	}
+
 	locked, unlock, err := e.locks.Lock(ctx, runLock(job))
 	if err != nil {
 		return ctx, nil, err

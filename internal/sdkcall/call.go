@@ -64,6 +64,7 @@ type attempts struct {
 	succeeded bool  // The SDK has received a successful response.
 	noBody    error // why that response had no body, if it had none
 	responded bool  // A response has come from the service, and not only from the log.
+	recorded  bool  // An attempt has recorded the action, or found it recorded.
 	failures  int   // the number of error responses that the SDK has received
 }
 
@@ -208,7 +209,9 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	c.attempts.made = true
 	c.attempts.err = engine.ErrGoexit // This remains only if Perform never returns.
 	want.IsSDKRetry = before.responded
+	want.WasRecorded = before.recorded
 	out, err := c.Perform(ctx, want)
+	c.attempts.recorded = before.recorded || out.Status != history.Unrequested && out.Waiting == ""
 
 	if errors.Is(err, engine.ErrClosed) && before.made && out.Status == history.Unrequested {
 		// The worker is shutting down and refused the SDK's retry, so the previous outcome stands.
