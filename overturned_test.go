@@ -12,6 +12,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -68,6 +69,16 @@ func TestJobDoesNotReturnOverturnedRejection(t *testing.T) {
 		require.NotErrorAs(t, err, new(*intentlog.RejectedError))
 		require.ErrorIs(t, err, intentlog.ErrJobDone)
 	})
+}
+
+func TestClaimSeesOverturnedRejection(t *testing.T) {
+	log := memstore.New(nil)
+	claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), judgesPayments, nil)
+	require.NoError(t, err)
+	require.ErrorIs(t, claim.Finish(t.Context(), nil, receipt.ErrRejected), intentlog.ErrNoEffect)
+
+	overturn(t, open(t, log, "a", (&fakeService{}).target(judgesPayments)))
+	require.NoError(t, claim.Finish(t.Context(), nil, receipt.ErrRejected))
 }
 
 func TestDuplicateReturnsFirstReceipt(t *testing.T) {

@@ -176,7 +176,7 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 
 	s := c.s
 	s.noteResponse(c.grant, c.result)
-	s.failures.reset()
+	s.resume()
 	err := s.update(ctx, func() error {
 		a := s.state.Action(s.action)
 		step, ok := c.nextStep(a)

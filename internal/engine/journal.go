@@ -67,6 +67,13 @@ func (j *journal) assume(state *history.Job, c clock) {
 	j.isAssumed = state != nil
 }
 
+// resume prepares the journal for another call, if it serves several, as those of a [Program] and a [Claim]
+// do. The job may have changed since the last one, so what the journal knows becomes an assumption.
+func (j *journal) resume() {
+	j.assume(j.state, j.clock)
+	j.failures.reset()
+}
+
 // forget discards the known state, so that the next read goes to the store.
 func (j *journal) forget() {
 	j.state = nil

@@ -105,9 +105,7 @@ func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func()
 		return ctx, nil, ReturnedError(p.j.job)
 	}
 
-	// The job may have changed while it was unlocked, so the store must confirm the run's state again.
-	p.j.assume(p.j.state, p.j.clock)
-	p.j.failures.reset()
+	p.j.resume()
 	return ctx, unlock, nil
 }
 
