@@ -131,3 +131,23 @@ func TestJobDeletedWhileDuplicateWaits(t *testing.T) {
 		})
 	}
 }
+
+// A read begins before a delayed claim is stored, and returns after the longest possible delay.
+func TestDelayedClaimIsReleasedAfterSlowReads(t *testing.T) {
+	for _, delay := range []time.Duration{8 * time.Second, 13 * time.Second, 20 * time.Second} {
+		runBubble(t, delay.String(), func(t *testing.T) {
+			_, other, failNext := faultyPair(t)
+			recovers := time.Now().Add(5 * time.Minute)
+			slow := &pausingLoad{Store: other.Log(), pause: func() { time.Sleep(min(delay, time.Until(recovers))) }}
+			w := open(t, slow, "slow", (&fakeService{}).target(receipt.Contract{}))
+
+			failNext(appendFault{before: memstore.Late(58 * time.Second)})
+			ctx, cancel := context.WithTimeout(t.Context(), delay+time.Second)
+			defer cancel()
+			require.Error(t, w.Job(ctx, "order", chargeInJob))
+
+			time.Sleep(time.Hour)
+			requireUnfinished(t, other, "order")
+		})
+	}
+}

@@ -175,9 +175,11 @@ func (e *Engine) Release(ctx context.Context) {
 			continue
 		}
 
+		// Only a read that begins after the longest delay shows whether a delayed claim was stored.
+		mayStillBeStored := time.Since(j.failures.last) < store.MaxAppendDelay
 		j.forget()
 		err := j.release(ctx, history.Claim{})
-		if isTransient(err) || time.Since(j.failures.last) < store.MaxAppendDelay { // A delayed claim may still be stored.
+		if isTransient(err) || mayStillBeStored {
 			j.queueRelease()
 		}
 		if isTransient(err) {
