@@ -135,10 +135,7 @@ func (w *Worker) perform(ctx context.Context, run *Job, job string, want engine.
 // gaveUp returns the error for a caller whose context has ended. It doesn't wrap the context's
 // cause, which may be the outcome of another action, as in an errgroup.
 func (w *Worker) gaveUp(ctx context.Context, action string) error {
-	if cause := w.engine.AppendError(); cause != nil {
-		return fmt.Errorf("action %q: %w: %w", action, ctx.Err(), cause)
-	}
-	return fmt.Errorf("action %q: %w", action, ctx.Err())
+	return fmt.Errorf("action %q: %w", action, w.engine.ContextError(ctx))
 }
 
 // Enqueue records an action for [Worker.Run] to perform, and returns without waiting for its outcome.

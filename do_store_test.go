@@ -555,6 +555,9 @@ func TestDoNamesFailingLog(t *testing.T) {
 				require.ErrorIs(t, w.Enqueue(ctx, jobID(n), "mail", pay(1)), errDisk)
 				cancel()
 			}
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			require.ErrorIs(t, w.Job(ctx, "order", chargeInJob), errDisk)
 			require.Less(t, time.Since(begun), 5*time.Minute)
 			require.NoError(t, w.Close())
 			require.Equal(t, 1, strings.Count(logged.String(), errDisk.Error()), logged.String())

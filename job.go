@@ -51,9 +51,12 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // The job finishes when no action is open and fn returns nil, a [RejectedError], [ErrAbandoned] or an
 // error from [GiveUp]. Later calls return the same result without running fn. After any other error
-// the job is unfinished, and you must call Job again. [Worker.Unfinished] lists such a job, even if
-// fn failed before its first action, so return [GiveUp] for input that can never succeed. If an action
-// is still open when fn returns, Job returns that action's [HeldError] or [PendingError].
+// the job is unfinished, and you must call Job again. If an action is still open when fn returns, Job
+// returns that action's [HeldError] or [PendingError].
+//
+// A new job is recorded before fn starts, so [Worker.Unfinished] lists it even if fn fails at once. Return
+// [GiveUp] for input that can never succeed. A job that [Worker.Do] or [Worker.Enqueue] has started is
+// listed only once fn has recorded something.
 //
 // The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls

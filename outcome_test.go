@@ -224,7 +224,7 @@ func TestErrorMessages(t *testing.T) {
 	runBubble(t, "unlisted_status", func(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", answering(reply(400, `{}`)).target(receipt.Contract{}))
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
-		require.ErrorContains(t, err, "status 400; the contract doesn't declare this response final (see HTTP.FinalStatuses)")
+		require.ErrorContains(t, err, "status 400; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses)")
 	})
 
 	runBubble(t, "send_times_out", func(t *testing.T) {

@@ -138,8 +138,16 @@ func New(log store.Store, opts Options) *Engine {
 	return e
 }
 
-// AppendError returns the error of the last append, or nil if it succeeded. A caller that times out
-// uses it to report that the log was the cause.
+// ContextError returns the error of a context that has ended, for a caller that has stopped waiting. If
+// appends are failing, it adds their error, because the log is then the likely cause.
+func (e *Engine) ContextError(ctx context.Context) error {
+	if cause := e.AppendError(); cause != nil {
+		return fmt.Errorf("%w: %w", ctx.Err(), cause)
+	}
+	return ctx.Err()
+}
+
+// AppendError returns the error of the last append, or nil if it succeeded.
 func (e *Engine) AppendError() error {
 	if err := e.appendErr.Load(); err != nil {
 		return *err

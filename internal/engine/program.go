@@ -194,7 +194,7 @@ func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Co
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return none, p.j.ContextError(ctx)
 	}
 }
 

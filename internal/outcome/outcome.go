@@ -89,7 +89,8 @@ func (e *HeldError) Error() string {
 	}
 
 	if e.Reason == receipt.ReasonUnclearRefusal {
-		text += "; the contract doesn't declare this response final (see HTTP.FinalStatuses), so check it and resolve the hold with Worker.Resolve or intentctl"
+		text += "; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses), " +
+			"so check with the service whether any request took effect, and use Worker.Resolve or intentctl"
 	}
 	if e.cause != nil && !strings.Contains(text, e.cause.Error()) {
 		text += "; " + e.cause.Error()
