@@ -100,6 +100,9 @@ func (p *process) program(ctx context.Context, job string) {
 		return
 	}
 	defer run.End(ctx)
+	if run.ClaimIfNew(ctx) != nil {
+		return
+	}
 	if _, finished := run.Ended(); finished {
 		return
 	}

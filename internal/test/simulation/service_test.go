@@ -82,8 +82,9 @@ type service struct {
 	*rng
 	webhook func(key string, p *payout) // called in a goroutine of its own when a payout is made, and when it ends
 
-	mu     sync.Mutex
-	ledger map[string][]*payout // by key, in order
+	mu          sync.Mutex
+	ledger      map[string][]*payout // by key, in order
+	lastArrival map[string]time.Time // when the last delayed request arrives, by key
 }
 
 // payout is an object of the service. Its fate is sealed when it is made.
@@ -188,6 +189,25 @@ func (s *service) gateway() *http.Response {
 
 var errReset = errors.New("connection reset")
 
+// deliverLate handles a request after its sender has stopped waiting.
+func (s *service) deliverLate(key string, handle func() *http.Response) {
+	delay := s.upTo(10 * time.Second)
+	time.AfterFunc(delay, func() { handle() })
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at := time.Now().Add(delay); at.After(s.lastArrival[key]) {
+		s.lastArrival[key] = at
+	}
+}
+
+// isInTransit reports whether a delayed request with the key has yet to arrive.
+func (s *service) isInTransit(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !time.Now().After(s.lastArrival[key])
+}
+
 // RoundTrip sends one request over the faulty network.
 func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
 	key := r.Header.Get("Idempotency-Key")
@@ -209,7 +229,7 @@ func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
 	case s.chance(12):
 		return s.gateway(), nil
 	case s.chance(10): // it arrives late
-		time.AfterFunc(s.upTo(10*time.Second), func() { handle() })
+		s.deliverLate(key, handle)
 		if s.chance(2) {
 			return s.gateway(), nil
 		}

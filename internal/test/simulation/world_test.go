@@ -55,7 +55,7 @@ func newWorld(t *testing.T, p promises, seed uint64) *world {
 		windows: map[string]int{}, verdicts: map[string]string{}, results: map[string]string{}, deleted: map[string]bool{}, seen: map[string]int{},
 	}
 	w.running, w.stop = context.WithCancel(context.Background())
-	w.service = &service{promises: p, rng: r, ledger: map[string][]*payout{}, webhook: w.webhook}
+	w.service = &service{promises: p, rng: r, ledger: map[string][]*payout{}, lastArrival: map[string]time.Time{}, webhook: w.webhook}
 	return w
 }
 
@@ -197,7 +197,10 @@ func (w *world) judge(r receipt.Request, reason receipt.Reason) (decision string
 	case mayRetry && w.intN(2) == 0:
 		return history.Retry, true
 	}
-	return history.Reject, ever == 0
+
+	// The ledger doesn't show a request that is still on its way, and rejecting that would be the
+	// operator's mistake. The explorer covers wrong decisions.
+	return history.Reject, ever == 0 && !w.isInTransit(r.Intent.Action)
 }
 
 // open returns the open jobs, except those that no operator can resolve.
