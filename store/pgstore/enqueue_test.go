@@ -140,6 +140,9 @@ func documentedGrants(t *testing.T, schema string) string {
 }
 
 // pagesOf runs a statement, and returns the number of pages that the server has read for it.
+//
+// The test needs a server of its own. Whenever another test creates a schema, PostgreSQL discards the
+// session's plans, and the pages that it reads to plan again would be counted too.
 func pagesOf(t *testing.T, c *pgx.Conn, sql string) int {
 	var plans []struct {
 		Plan struct {
@@ -155,12 +158,10 @@ func pagesOf(t *testing.T, c *pgx.Conn, sql string) int {
 // the log was empty.
 func TestEnqueueManyJobs(t *testing.T) {
 	t.Parallel()
-	s := share(t)
+	s := run(t, "autovacuum = off")
 	for _, analyzed := range []bool{false, true} {
 		schema := migrate(t, s)
 		c := connect(t, s.URL("postgres"))
-		_, err := c.Exec(t.Context(), fmt.Sprintf(`ALTER TABLE %[1]q.job_events SET (autovacuum_enabled = off); ALTER TABLE %[1]q.open_jobs SET (autovacuum_enabled = off)`, schema))
-		require.NoError(t, err)
 		if analyzed {
 			exec(t, s.URL("postgres"), fmt.Sprintf(`VACUUM ANALYZE %[1]q.job_events, %[1]q.open_jobs`, schema))
 		}
@@ -182,7 +183,7 @@ func TestEnqueueManyJobs(t *testing.T) {
 // The cost of an intent, in pages that the server reads, doesn't grow with its job.
 func TestEnqueueLongJob(t *testing.T) {
 	t.Parallel()
-	s := share(t)
+	s := run(t, "autovacuum = off")
 	schema := migrate(t, s)
 	st := open(t, asRole(s.URL("postgres")), schema)
 	c := connect(t, asRole(s.URL("postgres")))
