@@ -267,8 +267,8 @@ func isTransient(err error) bool {
 // withAppendError adds the last append error to a context's error, if failing appends are what
 // delayed the call.
 func (j *journal) withAppendError(err error) error {
-	if cause := j.AppendError(); err != nil && cause != nil && j.failures.count > 0 {
-		return fmt.Errorf("%w: %w", err, cause)
+	if err != nil && j.failures.count > 0 {
+		return j.ExplainDelay(err)
 	}
 	return err
 }

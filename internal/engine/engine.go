@@ -138,21 +138,13 @@ func New(log store.Store, opts Options) *Engine {
 	return e
 }
 
-// ContextError returns the error of a context that has ended, for a caller that has stopped waiting. If
-// appends are failing, it adds their error, because the log is then the likely cause.
-func (e *Engine) ContextError(ctx context.Context) error {
-	if cause := e.AppendError(); cause != nil {
-		return fmt.Errorf("%w: %w", ctx.Err(), cause)
+// ExplainDelay takes the error of a call that has stopped waiting. If appends are failing, it adds their
+// error, because the log is then the likely cause.
+func (e *Engine) ExplainDelay(err error) error {
+	if cause := e.appendErr.Load(); cause != nil {
+		return fmt.Errorf("%w: %w", err, *cause)
 	}
-	return ctx.Err()
-}
-
-// AppendError returns the error of the last append, or nil if it succeeded.
-func (e *Engine) AppendError() error {
-	if err := e.appendErr.Load(); err != nil {
-		return *err
-	}
-	return nil
+	return err
 }
 
 // noteAppend remembers the result of an append. It logs once when an outage of the log begins, and

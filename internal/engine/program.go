@@ -194,7 +194,7 @@ func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Co
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return none, p.j.ContextError(ctx)
+		return none, p.j.ExplainDelay(ctx.Err())
 	}
 }
 
