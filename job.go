@@ -62,8 +62,8 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
 // return [ErrJobDone].
 //
-// In addition to the commits of its actions, a job costs one when it first starts and one when a run
-// ends. Each action or computation that is already done costs one round trip to the log.
+// Starting a new job and ending a run each cost one commit, in addition to those of the job's actions
+// and computations. Replaying an action or a computation costs one round trip to the log.
 //
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
 func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *Job) error) error {

@@ -54,8 +54,8 @@ type Options struct {
 	// jobs. Open jobs are never deleted.
 	//
 	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a value
-	// longer than the time in which your queue can redeliver a message, longer than the KeyTTL of every
-	// target, and at least a minute.
+	// at least a minute longer than the time in which your queue can redeliver a message, and longer
+	// than the KeyTTL of every target. [Worker.DeleteJobs] explains the extra minute.
 	//
 	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own retention,
 	// which applies even if this field is zero, and [Open] refuses a different value.

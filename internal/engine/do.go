@@ -175,10 +175,12 @@ func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (
 	return out, actionError(want.Action, err)
 }
 
-// needsRead reports whether a call must read its job instead of starting from an assumption. An invalid
-// request is reported as having no effect, and only a read proves that nothing is recorded under its name,
-// because a read also detects damage. An expiry needs the store's clock, and the time that an append
-// returns may be too early.
+// needsRead reports whether a call must read its job instead of starting from a guess. There are two
+// such cases:
+//
+//   - The request is invalid. The caller will get ErrNoEffect, so the call must be sure that nothing is
+//     recorded under that name. An empty append might not notice that the job has lost events.
+//   - The intent expires. The call needs the store's clock, and an append may report too early a time.
 func needsRead(want *Request, invalid error) bool { return invalid != nil || !want.Expires.IsZero() }
 
 func actionError(action string, err error) error {

@@ -42,7 +42,7 @@ type journal struct {
 	state     *history.Job // including the call's own appends; nil if it must be read
 	isAssumed bool         // state is a guess that the store hasn't confirmed yet; see [journal.assume]
 	seen      store.Head   // the end of the last history that was read or written
-	readAt    time.Time    // when the last read began, or the call if it hasn't read yet
+	readAt    time.Time    // when the last read began; initially the same as begun
 	clock     clock
 
 	appended   bool      // the call has tried to append, so it may have a claim to release
@@ -67,8 +67,8 @@ func (j *journal) assume(state *history.Job, c clock) {
 	j.isAssumed = state != nil
 }
 
-// resume prepares the journal for another call, if it serves several, as those of a [Program] and a [Claim]
-// do. The job may have changed since the last one, so what the journal knows becomes an assumption.
+// resume prepares the journal for reuse. A [Program] or a [Claim] keeps one journal across several
+// calls, and the job may change between them, so the state from the last call counts only as a guess.
 func (j *journal) resume() {
 	j.assume(j.state, j.clock)
 	j.failures.reset()
