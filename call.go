@@ -80,9 +80,19 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 		return err
 	}
 
+	return run.useName(name, func() error {
+		outcome, others := w.call(ctx, run, job, name, request, fn)
+		_ = run.answer(step{name: name}, outcome)
+		return joinErrors(outcome, others)
+	})
+}
+
+// call runs the function of a [Worker.Call]. It returns the action's outcome, or else why there was no
+// request, and separately any other errors. run may be nil.
+func (w *Worker) call(ctx context.Context, run *Job, job, name string, request intent.Pattern, fn func(context.Context) error) (outcome, others error) {
 	call, err := w.newCall(ctx, ids.Action(job, name), request)
 	if err != nil {
-		return fmt.Errorf("action %q: %w", ids.Action(job, name), withoutNoEffect(err))
+		return fmt.Errorf("action %q: %w", ids.Action(job, name), withoutNoEffect(err)), nil
 	}
 	call.Perform = func(ctx context.Context, want engine.Request) (engine.Outcome, error) {
 		leave, err := w.enter()
@@ -98,28 +108,27 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 		return w.perform(ctx, run, job, want)
 	}
 
-	return run.useName(name, func() error {
-		result, fnErr := call.Run(ctx, fn)
-		outcome := result.Err
-		if !result.Made {
-			outcome = w.recordedOutcome(ctx, job, name, call)
-		}
+	result, fnErr := call.Run(ctx, fn)
+	others = joinErrors(withoutNoEffect(result.Refusal), withoutNoEffect(fnErr))
+	outcome = result.Err
+	if !result.Made {
+		outcome = w.recordedOutcome(ctx, job, name, call)
+	}
 
-		noRequest := errors.Is(outcome, ErrNoRequest)
-		switch {
-		case noRequest && ctx.Err() != nil:
-			// The context ended before the request was complete. ErrNoRequest would be permanent.
-			outcome = w.gaveUp(ctx, call.Action)
-		case noRequest && (fnErr != nil || result.Refusal != nil):
-			outcome = nil // Those errors explain why there was no request.
-		case result.NoBody != nil:
-			// Don't rely on fn to report this. Some SDKs ignore a body that they can't read.
-			outcome = fmt.Errorf("action %q took effect, but %w", call.Action, result.NoBody)
-		case outcome != nil && errors.Is(outcome, ctx.Err()):
-			outcome = w.gaveUp(ctx, call.Action)
-		}
-		return joinErrors(outcome, withoutNoEffect(result.Refusal), withoutNoEffect(fnErr))
-	})
+	noRequest := errors.Is(outcome, ErrNoRequest)
+	switch {
+	case noRequest && ctx.Err() != nil:
+		// The context ended before the request was complete. ErrNoRequest would be permanent.
+		outcome = w.gaveUp(ctx, call.Action)
+	case noRequest && others != nil:
+		return others, nil // They explain why there was no request.
+	case result.NoBody != nil:
+		// Don't rely on fn to report this. Some SDKs ignore a body that they can't read.
+		outcome = fmt.Errorf("action %q took effect, but %w", call.Action, result.NoBody)
+	case outcome != nil && errors.Is(outcome, ctx.Err()):
+		outcome = w.gaveUp(ctx, call.Action)
+	}
+	return outcome, others
 }
 
 // newCall parses the pattern of a [Worker.Call] and looks up its target.

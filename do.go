@@ -54,7 +54,7 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 	var got *receipt.Receipt
 	err := run.useName(name, func() (err error) {
 		got, err = w.performInBackground(ctx, run, job, name, in)
-		return err
+		return run.answer(step{name: name}, err)
 	})
 	if err != nil {
 		return nil, err
@@ -157,6 +157,13 @@ func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	if err := checkAction(job, name, in); err != nil {
 		return err
 	}
+
+	run := runOf(ctx, w, job) // nil outside of Worker.Job
+	run.ask(name)
+	return run.answer(step{name: name}, w.enqueue(ctx, job, name, in))
+}
+
+func (w *Worker) enqueue(ctx context.Context, job, name string, in intent.Intent) error {
 	leave, err := w.enter()
 	if err != nil {
 		return err
@@ -217,10 +224,21 @@ type Cancellation struct {
 //
 // Cancel blocks while another call is processing the job, for up to a minute if that call is in
 // another worker.
+//
+// In the function of [Worker.Job], nil and ErrNotRecorded both let the job finish without the action.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
-	return w.intervene(ctx, Span{Kind: SpanCancel, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
+	run := runOf(ctx, w, job) // nil outside of Worker.Job
+	err := w.intervene(ctx, Span{Kind: SpanCancel, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
+		if run != nil && !run.returned.Load() {
+			return run.run.Cancel(ctx, name, c.By, c.Reason)
+		}
 		return w.engine.Cancel(ctx, job, name, c.By, c.Reason)
 	})
+
+	if err == nil || errors.Is(err, ErrNotRecorded) {
+		_ = run.answer(step{name: name}, nil)
+	}
+	return err
 }
 
 // intervene runs a report or a cancellation, and traces it.

@@ -26,6 +26,7 @@ type Job struct {
 	returned atomic.Bool // the function has returned
 	done     sync.Map    // names of the actions that took effect in this run
 	computed sync.Map    // names of the computations that returned a result in this run
+	answers  answers
 }
 
 // jobKey is the context key of a *Job. Runs of different jobs may be nested.
@@ -53,6 +54,13 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // error from [GiveUp]. Later calls return the same result without running fn. After any other error
 // the job is unfinished, and you must call Job again. If an action is still open when fn returns, Job
 // returns that action's [HeldError] or [PendingError].
+//
+// The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
+// Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
+// HeldError, or a Compute couldn't use the log. Job then returns that error alone. So if fn ignores
+// the error of an email, a shutdown can't lose the email. To finish without such an action, call
+// [Worker.Cancel] for it in fn; both nil and [ErrNotRecorded] withdraw the step. Only calls for this job
+// count, and only if they use fn's context or its [Job].
 //
 // A new job is recorded before fn starts, so [Worker.Unfinished] lists it even if fn fails at once. Return
 // [GiveUp] for input that can never succeed. A job that [Worker.Do] or [Worker.Enqueue] has started is
@@ -112,8 +120,9 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 // the error's text. Only the text is recorded, so their error doesn't wrap err. Actions that took
 // effect are not undone.
 //
-// A job can't end while it has an open action. Worker.Job then returns that action's [HeldError] or
-// [PendingError], and the next call runs the function again.
+// A job can't end while it has an open action, or a step whose last error wasn't permanent. Worker.Job
+// then returns that error, such as a [HeldError], and the next call runs the function again. So call
+// [Worker.Cancel] for such an action before you give up.
 //
 // GiveUp never returns nil, even if err is nil.
 func GiveUp(err error) error {
@@ -224,6 +233,14 @@ func (j *Job) within(ctx context.Context) context.Context {
 // the result of the run.
 func (j *Job) finish(ctx context.Context, result []byte, fnErr error) ([]byte, error) {
 	end, isFinal := j.endFor(result, fnErr)
+	if name, err := j.unanswered(); err != nil {
+		if isFinal && !IsPermanent(err) {
+			j.w.logger.WarnContext(ctx, "job left unfinished, because a step has no final answer", "job", j.id, "step", name,
+				"hint", "run the job again, or have its function withdraw the action with Worker.Cancel")
+		}
+		return nil, withoutNoEffect(err)
+	}
+
 	if !isFinal {
 		if out, open := j.run.Open(); open {
 			return nil, joinErrors(errorOf(out, nil), withoutNoEffect(fnErr))
@@ -292,17 +309,19 @@ func checkUse(ctx context.Context, j *Job) error {
 	return nil
 }
 
-// useName calls perform, unless the name has been used for an effect in this run. j may be nil.
+// useName calls perform, unless the name has been used for an effect in this run. perform must pass the
+// action's outcome to [Job.answer]. j may be nil.
 func (j *Job) useName(name string, perform func() error) error {
 	if j == nil {
 		return perform()
 	}
-	j.run.Ask(name)
 
 	reused := fmt.Errorf("action %q of job %q: %w; give each action its own name, for example with a step number", name, j.id, ErrActionReused)
 	if _, done := j.done.Load(name); done {
 		return reused
 	}
+
+	j.ask(name)
 	if err := perform(); err != nil {
 		return err
 	}
@@ -320,6 +339,9 @@ func (j *Job) useName(name string, perform func() error) error {
 // name is new, but an earlier run recorded an equal request under a name that this run hasn't used,
 // Do returns [ErrActionRenamed]. Rejected requests don't count. The check can't recognize a request
 // whose body has changed too, so it is no substitute for [Compute].
+//
+// A function may make equal requests in parallel, so Do waits up to 3 seconds for the run to use the
+// other name. If the run uses it only later, the job stays unfinished.
 func (j *Job) Do(ctx context.Context, name string, in intent.Intent) (*receipt.Receipt, error) {
 	return j.w.Do(j.within(ctx), j.id, name, in)
 }
@@ -349,10 +371,12 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 		return zero, err
 	}
 	what := fmt.Sprintf("result of computation %q", name)
+	computation := step{name: name, isComputation: true}
 
 	text, known, err := j.run.Computed(ctx, name)
+	err = j.answer(computation, j.blockedError(ctx, err))
 	if err != nil {
-		return zero, j.blockedError(ctx, err)
+		return zero, err
 	}
 	if !known {
 		// The job isn't locked while fn runs, so Record may return another goroutine's result.
@@ -365,8 +389,9 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 			return zero, err
 		}
 		text, err = j.run.Record(ctx, name, text)
+		err = j.answer(computation, j.blockedError(ctx, err))
 		if err != nil {
-			return zero, j.blockedError(ctx, err)
+			return zero, err
 		}
 	}
 

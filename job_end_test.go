@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -150,10 +151,10 @@ func TestJobActionRenamed(t *testing.T) {
 	interrupted := func(t *testing.T, faults ...fault) (*fakeService, *intentlog.Worker) {
 		svc, _, w := jobWorld(t)
 		svc.next(faults...)
-		require.ErrorIs(t, w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+		require.ErrorContains(t, w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
 			_, _ = j.Do(ctx, "call_a1", pay(1))
 			return errInterrupted
-		}), errInterrupted)
+		}), "interrupted")
 		return svc, w
 	}
 
@@ -188,6 +189,49 @@ func TestJobActionRenamed(t *testing.T) {
 			return nil
 		}))
 		require.Equal(t, 3, svc.sent())
+	})
+
+	// inParallel makes the recorded request and an equal one, and asks for the recorded one after a delay.
+	inParallel := func(delay time.Duration) func(context.Context, *intentlog.Job) error {
+		return func(ctx context.Context, j *intentlog.Job) error {
+			second := make(chan error, 1)
+			go func() { second <- doThen("second", pay(1), nil)(ctx, j) }()
+			time.Sleep(delay)
+			return errors.Join(doThen("call_a1", pay(1), nil)(ctx, j), <-second)
+		}
+	}
+
+	runBubble(t, "parallel", func(t *testing.T) {
+		svc, w := interrupted(t)
+		require.NoError(t, w.Job(t.Context(), "run", inParallel(time.Second)))
+		require.Equal(t, map[string]int{"run/call_a1": 1, "run/second": 1}, svc.effectCounts())
+	})
+
+	runBubble(t, "parallel_and_slow", func(t *testing.T) {
+		svc, w := interrupted(t)
+		err := w.Job(t.Context(), "run", inParallel(time.Minute))
+		require.ErrorContains(t, err, "run the job again")
+		require.False(t, intentlog.IsPermanent(err))
+
+		require.NoError(t, w.Job(t.Context(), "run", inParallel(0)))
+		require.Equal(t, map[string]int{"run/call_a1": 1, "run/second": 1}, svc.effectCounts())
+	})
+
+	runBubble(t, "parallel_and_shutdown", func(t *testing.T) {
+		_, w := interrupted(t)
+		time.AfterFunc(time.Second, func() { _ = w.Close() })
+		err := w.Job(t.Context(), "run", doThen("second", pay(1), nil))
+		require.ErrorIs(t, err, intentlog.ErrClosed)
+		require.False(t, intentlog.IsPermanent(err))
+	})
+
+	runBubble(t, "earlier_one_enqueued", func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		require.NoError(t, w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+			require.NoError(t, w.Enqueue(ctx, "run", "first", pay(1)))
+			return doThen("second", pay(1), nil)(ctx, j)
+		}))
+		require.Equal(t, 2, svc.sent())
 	})
 
 	runBubble(t, "earlier_one_rejected", func(t *testing.T) {

@@ -41,6 +41,11 @@ func faultyPair(t *testing.T) (w, other *intentlog.Worker, failNext func(appendF
 	return open(t, st.Reopen(), "w", target), open(t, st.Reopen(), "other", target), func(f appendFault) { next.Store(&f) }
 }
 
+func computePrice(ctx context.Context, j *intentlog.Job) error {
+	_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
+	return err
+}
+
 // A step times out while its append is delayed, and the claim in that append is stored later.
 func TestJobAfterDelayedAppend(t *testing.T) {
 	// rerun runs an unfinished job whose first step times out, and which then continues with rest.
@@ -50,8 +55,7 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 			failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(50 * time.Second)})
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			_, err := intentlog.Compute(short, j, "price", func(context.Context) (int, error) { return 1, nil })
-			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.ErrorIs(t, computePrice(short, j), context.DeadlineExceeded)
 
 			time.Sleep(40 * time.Second)
 			return rest(ctx, j)
@@ -60,7 +64,7 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 
 	runBubble(t, "claim_is_released", func(t *testing.T) {
 		w, other, failNext := faultyPair(t)
-		require.ErrorIs(t, rerun(t, w, failNext, doThen("reserve", pay(2), errReset)), errReset)
+		require.ErrorIs(t, rerun(t, w, failNext, doThen("reserve", pay(2), errReset)), context.DeadlineExceeded)
 		time.Sleep(time.Hour)
 		requireUnfinished(t, other, "order")
 		require.NoError(t, other.Job(t.Context(), "order", chargeInJob))
@@ -70,7 +74,7 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 		w, _, failNext := faultyPair(t)
 		require.NoError(t, rerun(t, w, failNext, func(ctx context.Context, j *intentlog.Job) error {
 			failNext(appendFault{after: errDisk})
-			return chargeInJob(ctx, j)
+			return computePrice(ctx, j)
 		}))
 		time.Sleep(time.Minute)
 	})

@@ -146,13 +146,25 @@ func (p *Program) Ended() (ending Ending, finished bool) {
 // Ask notes that the run's function has asked for the action with this name. See [askedActions].
 func (p *Program) Ask(name string) { p.asked.add(ids.Action(p.j.job, name)) }
 
+// HasAsked reports whether the run's function has asked for the action with this ID.
+func (p *Program) HasAsked(action string) bool { return p.asked.has(action) }
+
 // Do performs one action of the job: see [Engine.Do].
 func (p *Program) Do(ctx context.Context, want Request) (Outcome, error) {
 	if err := checkNames(p.j.job, want.Name); err != nil {
 		return Outcome{}, err
 	}
-	out, err := p.lockAndDo(ctx, &want)
-	return p.j.afterShutdown(ctx, ids.Action(p.j.job, want.Name), out, err)
+
+	for {
+		out, err := p.lockAndDo(ctx, &want)
+		if refusal, isRenamed := errors.AsType[*RenamedError](err); isRenamed {
+			err = p.awaitOther(ctx, refusal)
+			if err == nil {
+				continue
+			}
+		}
+		return p.j.afterShutdown(ctx, ids.Action(p.j.job, want.Name), out, err)
+	}
 }
 
 func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error) {
@@ -164,6 +176,33 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 
 	want.asked = &p.asked
 	return p.j.do(ctx, want)
+}
+
+// Cancel is like [Engine.Cancel] for an action of the job.
+//
+// After ErrNotRecorded, the function will go on without the action. But the append that should have
+// recorded it may have failed only in appearance, and still be on its way. The run's next step would then
+// find an open action, and send it. So Cancel takes that append's place in the log, and looks again.
+func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, error) {
+	j := p.j
+	out, err := j.Engine.Cancel(ctx, j.job, name, by, why)
+	if !errors.Is(err, ErrNotRecorded) {
+		return out, err
+	}
+
+	_, err = lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
+		if j.state.Finished || j.isBlocked() {
+			return none, nil
+		}
+		if ctx.Err() != nil {
+			return none, j.withAppendError(ctx.Err())
+		}
+		return none, j.append(context.WithoutCancel(ctx), j.workerClaim())
+	})
+	if err != nil {
+		return Outcome{}, actionError(ids.Action(j.job, name), err)
+	}
+	return j.Engine.Cancel(ctx, j.job, name, by, why)
 }
 
 // OpenError reports that an open action, or another worker, blocks the job.

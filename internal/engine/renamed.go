@@ -1,15 +1,31 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
 )
 
 // ErrActionRenamed reports that a run has asked for a recorded request under a new name.
 var ErrActionRenamed = errors.New("an equal request is already recorded under another name")
+
+// RenamedError adds the names of both actions to [ErrActionRenamed].
+type RenamedError struct {
+	Action, Other string
+	status        history.Status // of Other
+}
+
+func (e *RenamedError) Error() string {
+	return fmt.Sprintf("action %q: %s: %q is %s, and this run hasn't asked for it; "+
+		"names must be the same in every run, so get values such as a model's tool-call IDs from intentlog.Compute",
+		e.Action, ErrActionRenamed, e.Other, e.status)
+}
+
+func (e *RenamedError) Unwrap() error { return ErrActionRenamed }
 
 // askedActions is the set of actions that one run of a job's function has asked for.
 //
@@ -31,6 +47,12 @@ func (s *askedActions) add(id string) {
 		s.ids = map[string]bool{}
 	}
 	s.ids[id] = true
+}
+
+func (s *askedActions) has(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ids[id]
 }
 
 // skipped returns the recorded actions that may have taken effect, and that the run hasn't asked for.
@@ -60,9 +82,23 @@ func (s *askedActions) checkRenamed(job *history.Job, svc *Service, want *Reques
 	}
 	for _, a := range s.skipped(job) {
 		if a.Target() == want.Target && svc.checkSame(a, want) == nil {
-			return fmt.Errorf("action %q: %w: %q is %s, and this run hasn't asked for it; "+
-				"names must be the same in every run, so get values such as a model's tool-call IDs from intentlog.Compute",
-				want.Action, ErrActionRenamed, a.ID, a.Status)
+			return &RenamedError{Action: want.Action, Other: a.ID, status: a.Status}
+		}
+	}
+	return nil
+}
+
+// awaitOther returns nil if the run disproves a refusal within a few seconds, by asking for the other
+// action too. A function may make two equal requests in parallel, and its goroutines needn't get to them
+// in the same order as in the last run.
+func (p *Program) awaitOther(ctx context.Context, refusal *RenamedError) error {
+	const patience, interval = 3 * time.Second, 10 * time.Millisecond
+	for begun := time.Now(); !p.asked.has(refusal.Other); {
+		if time.Since(begun) >= patience {
+			return refusal
+		}
+		if err := p.j.sleep(ctx, interval, nil); err != nil {
+			return actionError(refusal.Action, err)
 		}
 	}
 	return nil

@@ -1,0 +1,100 @@
+package intentlog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/ids"
+)
+
+// This file keeps a run from ending its job while a step has no final answer.
+//
+// The log can't show that. If a refund gets ErrClosed, it was never recorded, so the job looks
+// complete. If the function then returned the rejection that it was compensating for, the job would end,
+// and nobody would ever send the refund.
+
+// step identifies an action or a computation of a job. The two kinds have separate names.
+type step struct {
+	name          string
+	isComputation bool
+}
+
+// answer is what the function last received for a step.
+type answer struct {
+	step
+	err error // nil while the call is in progress
+}
+
+// answers holds the answers of one run that may keep it from ending the job. The zero value is ready to
+// use.
+type answers struct {
+	mu      sync.Mutex
+	list    []answer // in the order of the calls
+	deleted error    // the first answer that matches ErrJobDeleted
+}
+
+// set replaces the step's answer. If keep is false, it only removes the previous one.
+func (all *answers) set(a answer, keep bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	if all.deleted == nil && errors.Is(a.err, ErrJobDeleted) {
+		all.deleted = a.err
+	}
+
+	i := slices.IndexFunc(all.list, func(old answer) bool { return old.step == a.step })
+	switch {
+	case keep && i < 0:
+		all.list = append(all.list, a)
+	case keep:
+		all.list[i] = a
+	case i >= 0:
+		all.list = slices.Delete(all.list, i, i+1)
+	}
+}
+
+// ask notes that a call for an action has begun. j may be nil.
+func (j *Job) ask(name string) {
+	if j != nil {
+		j.run.Ask(name)
+		j.answers.set(answer{step: step{name: name}}, true)
+	}
+}
+
+// answer notes the result of a call for a step, and returns it. j may be nil.
+func (j *Job) answer(s step, err error) error {
+	if j != nil {
+		_, isRenamed := errors.AsType[*engine.RenamedError](err) // The rest of the run may disprove that.
+		j.answers.set(answer{s, err}, err != nil && !IsPermanent(err) || isRenamed)
+	}
+	return err
+}
+
+// unanswered returns an error if a step of the run has no final answer, and that step's name. The error
+// isn't permanent, so that the program calls Job again, unless the job no longer exists.
+func (j *Job) unanswered() (name string, _ error) {
+	j.answers.mu.Lock()
+	defer j.answers.mu.Unlock()
+
+	if j.answers.deleted != nil {
+		return "", j.answers.deleted // Another run would start a new job, and repeat its effects.
+	}
+
+	for _, a := range j.answers.list {
+		action := ids.Action(j.id, a.name)
+		renamed, isRenamed := errors.AsType[*engine.RenamedError](a.err)
+		switch {
+		case a.err == nil:
+			return a.name, fmt.Errorf("action %q: the job's function returned before the call did; make it wait for its goroutines", action)
+		case !isRenamed:
+			return a.name, a.err
+		case j.run.HasAsked(renamed.Other):
+			return a.name, fmt.Errorf("action %q wasn't sent, because it looked like a new name for %q, which the function asked for only later; "+
+				"run the job again, and request equal actions in a fixed order", action, renamed.Other)
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,269 @@
+package intentlog_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// In these tests, a job's function tries to end its job although a step has no final answer.
+
+// beginClose begins to close a worker from within a job's function.
+func beginClose(w *intentlog.Worker) {
+	go w.Close()
+	synctest.Wait()
+}
+
+// requireStillOpen checks that the error of a run makes a queue deliver the job again.
+func requireStillOpen(t *testing.T, err, cause error) {
+	t.Helper()
+	require.ErrorIs(t, err, cause)
+	require.False(t, intentlog.IsPermanent(err), err)
+}
+
+// The shipment is rejected, and the worker is closed before the refund.
+func TestJobStaysOpenForCompensation(t *testing.T) {
+	for name, refund := range map[string]func(context.Context, *intentlog.Worker) error{
+		"Do": func(ctx context.Context, w *intentlog.Worker) error {
+			_, err := w.Do(ctx, "order", "refund", pay(1))
+			return err
+		},
+		"Enqueue": func(ctx context.Context, w *intentlog.Worker) error { return w.Enqueue(ctx, "order", "refund", pay(1)) },
+		"Call": func(ctx context.Context, w *intentlog.Worker) error {
+			return w.Call(ctx, "order", "refund", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "a=1") })
+		},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			st := memstore.New(nil)
+			web := answering(reply(http.StatusBadRequest, "{}"), reply(http.StatusOK, "{}"))
+			target := web.target(receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{http.StatusBadRequest}}})
+			run := func(w *intentlog.Worker, meanwhile func(*intentlog.Worker)) error {
+				return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+					_, err := j.Do(ctx, "ship", intent.POST("bank", "/shipments", map[string]int{"parcels": 1}))
+					meanwhile(w)
+					return errors.Join(err, refund(ctx, w))
+				})
+			}
+
+			requireStillOpen(t, run(open(t, st.Reopen(), "old", target), beginClose), intentlog.ErrClosed)
+
+			next := open(t, st.Reopen(), "new", target)
+			requireUnfinished(t, next, "order")
+			require.ErrorAs(t, run(next, func(*intentlog.Worker) {}), new(*intentlog.RejectedError))
+			require.Equal(t, []string{"POST /shipments", "POST /payments"}, web.lines())
+			requireUnfinished(t, next)
+		})
+	}
+}
+
+func TestJobStaysOpenForIgnoredErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, st, w := jobWorld(t)
+		emails := func(ctx context.Context, j *intentlog.Job) error {
+			for i := range 10 {
+				if i == 2 {
+					beginClose(w)
+				}
+				_, _ = j.Do(ctx, fmt.Sprint("email-", i), pay(i))
+			}
+			return nil
+		}
+
+		requireStillOpen(t, w.Job(t.Context(), "newsletter", emails), intentlog.ErrClosed)
+		require.Equal(t, 2, svc.sent())
+
+		require.NoError(t, open(t, st.Reopen(), "new", svc.target(receipt.Contract{})).Job(t.Context(), "newsletter", emails))
+		require.Equal(t, 10, svc.sent())
+	})
+}
+
+// The function takes a throttled charge for a failed one.
+func TestJobDoesNotEndOnHeldAction(t *testing.T) {
+	for name, end := range map[string]func(error) (string, error){
+		"GiveUp": func(err error) (string, error) { return "", intentlog.GiveUp(err) },
+		"result": func(error) (string, error) { return "not paid", nil },
+	} {
+		run := func(t *testing.T, cancels bool) (*fakeService, *intentlog.Worker, error) {
+			svc, _, w := jobWorld(t)
+			svc.next(throttle, throttle, throttle)
+			_, err := intentlog.JobResult(t.Context(), w, "order", func(ctx context.Context, j *intentlog.Job) (string, error) {
+				_, err := j.Do(ctx, "charge", pay(1))
+				if cancels {
+					require.NoError(t, w.Cancel(ctx, j.ID(), "charge", intentlog.Cancellation{}))
+				}
+				return end(err)
+			})
+			require.Empty(t, svc.effectCounts())
+			return svc, w, err
+		}
+
+		runBubble(t, name, func(t *testing.T) {
+			svc, w, err := run(t, false)
+			require.Equal(t, receipt.ReasonThrottled, heldFor(err))
+			require.False(t, intentlog.IsPermanent(err))
+
+			got, err := intentlog.JobResult(t.Context(), w, "order", func(ctx context.Context, j *intentlog.Job) (string, error) {
+				return "paid", chargeInJob(ctx, j)
+			})
+			require.NoError(t, err)
+			require.Equal(t, "paid", got)
+			require.Equal(t, 1, svc.effectCount("order/charge"))
+		})
+
+		runBubble(t, name+"_after_Cancel", func(t *testing.T) {
+			_, w, err := run(t, true)
+			require.False(t, isHeld(err))
+			require.Equal(t, name == "GiveUp", errors.Is(w.Job(t.Context(), "order", mustNotRun(t)), intentlog.ErrGivenUp))
+		})
+	}
+}
+
+func TestJobStepWithoutFinalAnswer(t *testing.T) {
+	nowhere := intent.POST("nowhere", "/payments", 1)
+
+	runBubble(t, "only_the_last_answer_counts", func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		svc.next(throttle, throttle, throttle)
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.True(t, isHeld(chargeInJob(ctx, j)))
+			return chargeInJob(ctx, j)
+		}))
+	})
+
+	runBubble(t, "withdrawn_unrecorded", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			_, err := j.Do(ctx, "charge", nowhere)
+			require.ErrorIs(t, err, intentlog.ErrUnknownTarget)
+			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+			return nil
+		}))
+	})
+
+	runBubble(t, "too_late_to_withdraw", func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		svc.next(slowly(time.Second))
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			short, cancel := context.WithTimeout(ctx, time.Millisecond)
+			defer cancel()
+			err := chargeInJob(short, j)
+			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrTooLate)
+			return intentlog.GiveUp(err)
+		}), context.DeadlineExceeded)
+	})
+
+	// The append that recorded the charge seemed to fail, and reaches the log after the cancellation.
+	runBubble(t, "withdrawn_before_delayed_append", func(t *testing.T) {
+		w, _, failNext := faultyPair(t)
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(10 * time.Second)})
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			require.ErrorIs(t, chargeInJob(short, j), context.DeadlineExceeded)
+			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+
+			time.Sleep(time.Minute)
+			return nil
+		}))
+		_, err := w.Receipt(t.Context(), "order", "charge")
+		require.ErrorIs(t, err, intentlog.ErrNotRecorded)
+	})
+
+	runBubble(t, "operator_gives_up", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		hopeless := func(ctx context.Context, j *intentlog.Job) error {
+			return intentlog.GiveUp(doThen("charge", nowhere, nil)(ctx, j))
+		}
+		requireStillOpen(t, w.Job(t.Context(), "order", hopeless), intentlog.ErrUnknownTarget)
+
+		require.NoError(t, w.GiveUp(t.Context(), "order", adaGivesUp))
+		requireGivenUp(t, w.Job(t.Context(), "order", hopeless), "by ada")
+	})
+
+	runBubble(t, "goroutine_not_awaited", func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		svc.next(slowly(time.Second))
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			go chargeInJob(ctx, j)
+			synctest.Wait()
+			return nil
+		})
+		require.ErrorContains(t, err, "wait for its goroutines")
+		require.False(t, intentlog.IsPermanent(err))
+	})
+
+	runBubble(t, "job_deleted", func(t *testing.T) {
+		_, st, w := jobWorld(t)
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			_, _ = j.Do(ctx, "email", nowhere)
+			require.NoError(t, w.GiveUp(t.Context(), "order", adaGivesUp))
+			deleteJobs(t, st, "order")
+			return chargeInJob(ctx, j)
+		})
+		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
+	})
+
+	runBubble(t, "Compute_without_log", func(t *testing.T) {
+		w, _, failNext := faultyPair(t)
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) {
+				failNext(appendFault{before: store.ErrReadOnly})
+				return 1, nil
+			})
+			return intentlog.GiveUp(err)
+		}), store.ErrReadOnly)
+
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			failNext(appendFault{before: store.ErrReadOnly})
+			return intentlog.GiveUp(computePrice(ctx, j))
+		}), store.ErrReadOnly)
+	})
+
+	runBubble(t, "Compute_fails_by_itself", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		requireGivenUp(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 0, errInterrupted })
+			return intentlog.GiveUp(err)
+		}), "interrupted")
+	})
+}
+
+// The action's outcome decides whether the answer of a Call is final.
+func TestJobJudgesOutcomeOfCall(t *testing.T) {
+	for name, c := range map[string]struct {
+		status   int // zero if the function makes no request
+		fnErr    error
+		finishes bool
+	}{
+		"confirmed":  {http.StatusOK, errInterrupted, true},
+		"held":       {http.StatusTooManyRequests, intent.ErrInvalid, false},
+		"no_request": {0, errInterrupted, false},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			w := open(t, memstore.New(nil), "w", answering(reply(c.status, "{}")).target(receipt.Contract{}))
+			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				require.ErrorIs(t, j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
+					if c.status != 0 {
+						_ = send(ctx, w, "POST /payments", "a=1")
+					}
+					return c.fnErr
+				}), c.fnErr)
+				return nil
+			})
+			require.Equal(t, c.finishes, err == nil, err)
+			require.False(t, intentlog.IsPermanent(err))
+		})
+	}
+}
