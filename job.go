@@ -1,6 +1,7 @@
 package intentlog
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -83,9 +84,9 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 // The value is recorded when the job finishes, and later calls return it without running fn.
 //
 // The value must survive a round trip through encoding/json and take at most 1 MiB. Otherwise the
-// error matches intent.ErrInvalid and the job stays unfinished. Every call, even the first, returns
-// the value as decoded from the log. Like a request body, the value stays in the log until the job
-// is deleted.
+// error matches intent.ErrInvalid and the job stays unfinished. That includes a 64-bit ID in a
+// map[string]any, which would come back rounded. Every call, even the first, returns the value as
+// decoded from the log. Like a request body, the value stays in the log until the job is deleted.
 //
 // If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
 // error matches [ErrJobDone].
@@ -411,7 +412,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 func encodeResult[T any](what string, result T) ([]byte, error) {
 	text, err := json.Marshal(result)
 	if err == nil {
-		err = json.Unmarshal(text, new(T))
+		err = checkDecodes[T](text)
 	}
 	switch {
 	case err != nil:
@@ -421,6 +422,48 @@ func encodeResult[T any](what string, result T) ([]byte, error) {
 			intent.ErrInvalid, what, len(text), intent.MaxPayload)
 	}
 	return text, nil
+}
+
+// checkDecodes returns an error if text can't be decoded as a T, or if that would round a number.
+// encoding/json decodes a number in an interface value as a float64, which changes most 64-bit IDs.
+func checkDecodes[T any](text []byte) error {
+	var decoded T
+	if err := json.Unmarshal(text, &decoded); err != nil {
+		return err
+	}
+	lost := countLongNumbers(text)
+	if len(lost) == 0 {
+		return nil
+	}
+
+	again, err := json.Marshal(decoded)
+	if err != nil {
+		return err
+	}
+	kept := countLongNumbers(again)
+	for number, n := range lost {
+		if kept[number] < n {
+			return errors.New("a long number would be rounded to a float64; keep it in a string, a json.RawMessage or a field of type int64, rather than in an interface value")
+		}
+	}
+	return nil
+}
+
+// countLongNumbers counts the numbers in valid JSON that may be too long for a float64.
+func countLongNumbers(text []byte) map[json.Number]int {
+	const exactDigits = 15
+	counts := map[json.Number]int{}
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	for {
+		token, err := dec.Token()
+		if err != nil {
+			return counts
+		}
+		if number, ok := token.(json.Number); ok && len(number) > exactDigits {
+			counts[number]++
+		}
+	}
 }
 
 func decodeResult[T any](what string, text []byte) (T, error) {

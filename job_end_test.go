@@ -116,6 +116,28 @@ func TestJobResult(t *testing.T) {
 		require.Equal(t, "fixed", got)
 	})
 
+	runBubble(t, "long_numbers", func(t *testing.T) {
+		const id = int64(1<<60 + 1)
+		_, _, w := jobWorld(t)
+		_, err := intentlog.JobResult(t.Context(), w, "run", func(ctx context.Context, j *intentlog.Job) (map[string]any, error) {
+			_, err := intentlog.Compute(ctx, j, "id", func(context.Context) (any, error) { return id, nil })
+			require.ErrorIs(t, err, intent.ErrInvalid)
+			return map[string]any{"id": id}, nil
+		})
+		require.ErrorIs(t, err, intent.ErrInvalid)
+
+		type ticket struct {
+			ID     int64
+			Fields map[string]any
+		}
+		_, err = intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"id": id}}))
+		require.ErrorIs(t, err, intent.ErrInvalid)
+
+		got, err := intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"score": 1.0 / 3, "micros": int64(1798761600000001)}}))
+		require.NoError(t, err)
+		require.Equal(t, ticket{id, map[string]any{"score": 1.0 / 3, "micros": 1798761600000001.0}}, got)
+	})
+
 	runBubble(t, "finished_without_result", func(t *testing.T) {
 		_, _, w := jobWorld(t)
 		require.NoError(t, w.Job(t.Context(), "run", doThen("refund", pay(1), nil)))
