@@ -63,15 +63,15 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // [Worker.Cancel] for it in fn; both nil and [ErrNotRecorded] withdraw the step. Only calls for this job
 // count, and only if they use fn's context or its [Job].
 //
-// A new job is recorded before fn starts, so [Worker.Unfinished] lists it even if fn fails at once. Return
-// [GiveUp] for input that can never succeed. A job that [Worker.Do] or [Worker.Enqueue] has started is
-// listed only once fn has recorded something.
+// The run is recorded before fn starts, so [Worker.Unfinished] lists the job even if fn fails at once or
+// the process dies. That includes a job that [Worker.Do] or [Worker.Enqueue] began. Return [GiveUp] for
+// input that can never succeed.
 //
 // The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
 // return [ErrJobDone].
 //
-// Starting a new job and ending a run each cost one commit, in addition to those of the job's actions
+// Starting and ending a run each cost one commit, in addition to those of the job's actions
 // and computations. Replaying an action or a computation costs one round trip to the log.
 //
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
@@ -196,14 +196,14 @@ func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, er
 		}
 	}()
 
-	if err := run.ClaimIfNew(locked); err != nil {
-		return nil, err
+	j := &Job{w: w, id: job, run: run}
+	if err := run.Claim(locked); err != nil {
+		return nil, j.blockedError(ctx, err)
 	}
 	if ending, finished := run.Ended(); finished {
 		return ending.Result, errorOfEnding(ending)
 	}
 
-	j := &Job{w: w, id: job, run: run}
 	result, err := j.call(locked, fn)
 	return j.finish(locked, result, err)
 }

@@ -270,7 +270,8 @@ func TestUnconfirmedRejectionIsNotReported(t *testing.T) {
 				askTwice(ctx, t, w, log, tt.shutsDown)
 				return errReset
 			})
-			require.ErrorIs(t, err, errReset)
+			require.Error(t, err)
+			require.False(t, intentlog.IsPermanent(err))
 		})
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/google/uuid"
+
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -64,27 +66,63 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 	return locked, &Program{j: j, unlock: unlock}, nil
 }
 
-// ClaimIfNew claims the job if it has no events yet. Call it right after Begin.
+// Claim marks the job as that of a function, before the function starts. Call it right after Begin. If
+// another worker keeps sending a request of the job, Claim returns an [OpenError].
 //
-// A job's function may take hours to get to its first action. If the job stayed empty until then,
-// another worker could run it to the end, it could be deleted, and this run would find it empty again and
-// repeat its effects. With one event to look for, [journal.lostEvents] notices the deletion.
-func (p *Program) ClaimIfNew(ctx context.Context) error {
+// The mark keeps the job open. Otherwise a job that Enqueue began would end with its action, and a function
+// that crashed before it recorded anything would never run again.
+//
+// A new job needs the event for another reason too. Its function may take hours to get to its first
+// action. If the job stayed empty until then, another worker could run it to the end, it could be deleted,
+// and this run would find it empty again and repeat its effects. With one event to look for,
+// [journal.lostEvents] notices the deletion.
+func (p *Program) Claim(ctx context.Context) error {
 	j := p.j
-	if j.state.Events > 0 {
+	if !p.needsClaim() {
 		return nil
 	}
 
-	_, err := lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
+	_, err := lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, err error) {
 		if err := j.interruption(ctx); err != nil {
 			return none, j.withAppendError(err)
 		}
-		if j.state.Events > 0 { // Another call was faster.
+
+		switch {
+		case !p.needsClaim(): // Another call was faster.
 			return none, nil
+		case !j.isBlocked():
+			return none, j.append(context.WithoutCancel(ctx), j.workerClaim())
+		case j.free():
+			return none, p.claimForNobody(ctx)
 		}
-		return none, j.append(context.WithoutCancel(ctx), j.workerClaim())
+
+		// A claim would make the other worker's request look abandoned.
+		err = j.await(ctx)
+		if errors.Is(err, ErrJobBusy) {
+			blocker := j.blocked(ids.Action(j.job, ""))
+			blocker.Waiting = "" // What is waiting isn't an action.
+			return none, &OpenError{blocker}
+		}
+		return none, err
 	})
 	return err
+}
+
+// needsClaim reports whether [Program.Claim] has anything to record. A blocked job needs only the mark,
+// so that a queue that keeps redelivering it neither grows the log nor takes the job from another run.
+func (p *Program) needsClaim() bool {
+	j := p.j
+	return !j.state.Finished && !(j.state.Program && j.isBlocked())
+}
+
+// claimForNobody appends a claim that names no worker. One that did would carry a grant for the open
+// action, and a crash of the function would leave that action in doubt although nothing was sent.
+func (p *Program) claimForNobody(ctx context.Context) error {
+	if err := p.j.append(context.WithoutCancel(ctx), history.Claim{Program: true}); err != nil {
+		return err
+	}
+	p.j.id = uuid.NewString() // The run's next event needs a claim that names its worker.
+	return nil
 }
 
 // runLock returns the name of the lock that a run holds from Begin to End. It differs from the job's

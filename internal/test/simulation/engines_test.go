@@ -100,7 +100,7 @@ func (p *process) program(ctx context.Context, job string) {
 		return
 	}
 	defer run.End(ctx)
-	if run.ClaimIfNew(ctx) != nil {
+	if run.Claim(ctx) != nil {
 		return
 	}
 	if _, finished := run.Ended(); finished {
