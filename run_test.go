@@ -975,8 +975,8 @@ func TestTakeoverOnOneHost(t *testing.T) {
 		jobs, err := w.Unfinished(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, []string{"left"}, jobs)
-		require.Len(t, notified, 1)
-		require.Equal(t, "held", <-notified)
+		require.Len(t, notified, 2, "the sibling has no OnHold")
+		require.ElementsMatch(t, []string{"held", "held-by-sibling"}, []string{<-notified, <-notified})
 	})
 }
 

@@ -63,13 +63,17 @@ type Options struct {
 	// OnHold is called with held actions while [Worker.Run] is running. Use it to alert an operator.
 	// If it is nil, holds are only logged.
 	//
-	// A hold that needs a decision is reported within seconds, and one that may resolve automatically
-	// is reported after a minute. While new holds keep arriving, they are reported in batches up to 5
-	// minutes apart. Each hold is reported once, and again after a restart or if it later needs a
-	// decision.
+	// One such worker is enough for a log. It also reports the holds of workers that have stopped, that
+	// don't call Run, or that have no OnHold, and finds those within 30 seconds. Several such workers
+	// divide the holds among themselves.
 	//
-	// If OnHold panics, it is called again. When Run stops, it cancels the context and waits up to a
-	// second for OnHold to return.
+	// A hold that needs a decision is reported within seconds. One that may resolve automatically, or
+	// whose target another worker may know, is reported after a minute. While new holds keep arriving, they
+	// are reported in batches of up to about 1,000, up to 5 minutes apart. A hold is usually reported once,
+	// and again if it later needs a decision, after a restart, or when another worker has processed it.
+	//
+	// OnHold must return, because no other holds are reported until it does. If it panics, it is called
+	// again. When Run stops, it cancels the context and waits up to a second for OnHold to return.
 	OnHold func(context.Context, []Hold)
 	// Bookmark is the result of [Worker.Bookmark] in an earlier process. If it is set, [Open] returns
 	// [store.ErrLogRegressed] if the log has since been replaced by an older copy. Defaults to no

@@ -142,7 +142,7 @@ func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess fun
 			}
 		}
 
-		if err := b.try(ctx); err == nil {
+		if err := b.try(context.WithoutCancel(ctx)); err == nil {
 			ctx, cancel := context.WithTimeout(ctx, b.Expiry/8)
 			onSuccess(ctx)
 			cancel()
@@ -152,14 +152,19 @@ func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess fun
 
 // try sends a heartbeat with a timeout of its own, and logs a failure.
 func (b *Heartbeat) try(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(b.Expiry/4+time.Second, 10*time.Second))
+	ctx, cancel := context.WithTimeout(ctx, min(b.Expiry/4+time.Second, 10*time.Second))
 	defer cancel()
 
 	err := b.Beat(ctx, false)
-	if err != nil && !errors.Is(err, store.ErrClosed) {
+	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(ctx.Err(), context.Canceled) {
 		b.Logger.WarnContext(ctx, "heartbeat failed", "error", err)
 	}
 	return err
+}
+
+// Refresh sends a heartbeat now, which publishes the note and updates [Heartbeat.Others].
+func (b *Heartbeat) Refresh(ctx context.Context) {
+	_ = b.try(ctx) // try logs the error, and the last result still applies
 }
 
 // Wake sends a heartbeat if the last one is overdue. Calls use it before they claim a job, because
@@ -170,7 +175,7 @@ func (b *Heartbeat) Wake(ctx context.Context) {
 	b.mu.Unlock()
 
 	if overdue {
-		_ = b.try(ctx) // try logs the error, and the call can proceed without a heartbeat
+		b.Refresh(context.WithoutCancel(ctx))
 	}
 }
 
@@ -183,7 +188,7 @@ func (b *Heartbeat) Ended(claim history.Claim) bool {
 
 	askedAt := time.Now()
 	if b.isOutdated(claim.Incarnation) {
-		_ = b.try(context.Background()) // try logs the error, and the last result still applies
+		b.Refresh(context.Background())
 	}
 
 	b.mu.Lock()
@@ -220,29 +225,29 @@ func (b *Heartbeat) isOutdated(incarnation string) bool {
 	return other.Silent <= b.Expiry && !b.mayBeRunning(other)
 }
 
-// Alive reports whether another process with the given worker ID may be running.
-func (b *Heartbeat) Alive(worker string) bool {
+// Alive reports whether another process made a claim, and may still be running. Unlike [Heartbeat.Ended],
+// it doesn't wait to be sure of a silent process, because a worker that has just started must be able to
+// list the unfinished jobs.
+func (b *Heartbeat) Alive(claim history.Claim) bool {
+	if claim.Incarnation == b.Me.ID || b.Ended(claim) {
+		return false
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
-
-	for _, other := range b.others {
-		if other.Worker == worker && b.mayBeRunning(other) && !b.isPredecessor(other) {
-			return true
-		}
-	}
-	return false
+	other, known := b.others[claim.Incarnation]
+	return !known || b.mayBeRunning(other)
 }
 
-// Running returns the IDs of the other workers that may be running.
-func (b *Heartbeat) Running() map[string]bool {
+// Others returns the other processes that may be running, as of the last heartbeat.
+func (b *Heartbeat) Others() (running []store.Incarnation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	workers := map[string]bool{}
 	for _, other := range b.others {
-		if b.mayBeRunning(other) {
-			workers[other.Worker] = true
+		if b.mayBeRunning(other) && !b.isPredecessor(other) {
+			running = append(running, other)
 		}
 	}
-	return workers
+	return running
 }

@@ -8,7 +8,8 @@
 //   - A circuit breaker, which opens when the requests to one endpoint keep failing (breaker.go).
 //     Each worker has its own, because another may have newer credentials or a better network.
 //
-// Workers tell each other about all three in the notes of their heartbeats (note.go).
+// Workers tell each other about all three in the notes of their heartbeats (note.go). A note also
+// says whether its worker alerts operators to holds.
 //
 // Nothing here decides whether a request is safe, so this package may act on any signal. A mistake
 // delays a request or exceeds a limit; it never causes a duplicate.
@@ -33,6 +34,8 @@ type Set struct {
 	mu      sync.Mutex
 	targets map[string]*target
 	fleet   fleet // what the other workers reported in their last heartbeats
+
+	alerters int // see [Set.AnnounceAlerts]
 }
 
 // NewSet returns an empty Set. The logger is told when a circuit breaker opens or closes.

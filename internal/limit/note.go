@@ -18,6 +18,8 @@ type note struct {
 	// is the time left in the pause, in milliseconds.
 	Targets  map[string]int64 `json:"targets,omitempty"`
 	Breakers []breakerNote    `json:"breakers,omitempty"`
+	// Alerts reports that the worker is running with an OnHold.
+	Alerts bool `json:"alerts,omitempty"`
 }
 
 type breakerNote struct {
@@ -54,7 +56,7 @@ func (s *Set) Note() string {
 	defer s.mu.Unlock()
 	s.forgetUnused()
 
-	n := note{Targets: map[string]int64{}}
+	n := note{Targets: map[string]int64{}, Alerts: s.alerters > 0}
 	for name, t := range s.targets {
 		hasLimits := t.config.Parallel > 0 || t.config.PerSecond > 0
 		if left := t.pauseLeft(); left > 0 || hasLimits && time.Since(t.used) < sharedFor {
@@ -74,11 +76,39 @@ func (s *Set) Note() string {
 		n.Breakers = append(n.Breakers, breakerNote{Target: b.Target, Endpoint: endpoint, SinceMS: b.Since.UnixMilli()})
 	}
 
-	if len(n.Targets) == 0 && len(n.Breakers) == 0 {
+	if len(n.Targets) == 0 && len(n.Breakers) == 0 && !n.Alerts {
 		return ""
 	}
 	text, _ := json.Marshal(n) // Strings and numbers always encode.
 	return string(text)
+}
+
+// AnnounceAlerts makes this worker's note say that it alerts operators to holds, until stop is called.
+func (s *Set) AnnounceAlerts() (stop func()) {
+	count := func(change int) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.alerters += change
+	}
+
+	count(1)
+	return func() {
+		count(-1)
+		s.announce()
+	}
+}
+
+// IsAlerting reports whether [Set.AnnounceAlerts] is in effect.
+func (s *Set) IsAlerting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.alerters > 0
+}
+
+// Alerts reports whether a worker's note says that it alerts operators to holds.
+func Alerts(worker store.Incarnation) bool {
+	var n note
+	return json.Unmarshal([]byte(worker.Note), &n) == nil && n.Alerts
 }
 
 // ApplyNotes takes the notes of the other running workers. This worker reduces its quotas to an

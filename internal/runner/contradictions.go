@@ -26,7 +26,7 @@ type contradictionNotice struct {
 
 func isContradiction(out engine.Outcome) bool { return history.IsContradiction(out.Reason) }
 
-// add notes that a job has a contradiction. hold is its ID, or empty if that isn't known.
+// add notes that a job has a contradiction with the given hold ID.
 func (all *contradictions) add(job, hold string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -88,7 +88,7 @@ func (r *Runner) dueContradictions(ctx context.Context, limit int) (due []engine
 		if before.added == before.checked || len(due) >= limit {
 			continue
 		}
-		holds, err := r.holdsOf(ctx, job)
+		holds, _, err := r.holdsOf(ctx, job)
 		if err != nil {
 			continue // The next round tries again.
 		}

@@ -17,27 +17,95 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// notice tracks the alerts about one held action. Successive holds of the action share a notice even
-// if their reasons differ, so that operators aren't alerted repeatedly. An operator's retry starts a
-// new one.
-type notice struct {
-	job, action     string // action is empty until the hold was read
-	hold            string // ID of the last hold that was logged
-	operatorRetries int
-	since           time.Time // when the action was held
-	auto            bool      // may resolve automatically
+// urgency says when a hold is reported. Each action is reported at most once for each urgency.
+type urgency uint8
 
-	reportedAuto, reportedManual bool
+const (
+	mayResolve    urgency = iota // after a minute, because it may resolve automatically
+	lacksTarget                  // after a minute, because another worker may know the target
+	needsDecision                // at once
+)
+
+func urgencyOf(reason receipt.Reason, autoResolves bool) urgency {
+	switch {
+	case autoResolves:
+		return mayResolve
+	case reason == receipt.ReasonUnknownTarget:
+		return lacksTarget
+	}
+	return needsDecision
 }
 
-// isDue reports whether to report the hold now. A hold that needs manual review is reported at once,
-// and one that may resolve automatically only after it has lasted a minute.
+// notice tracks the alerts about the held action of a job. Successive holds of the action share a notice
+// even if their reasons differ, so that operators aren't alerted repeatedly. An operator's retry starts a
+// new one.
+type notice struct {
+	job     string
+	subject subject // zero until the hold was read
+	hold    string  // ID of the last hold that a call in this process returned; may be empty
+
+	isHeld   bool
+	urgency  urgency
+	since    time.Time // when the grace period began
+	reported [needsDecision + 1]bool
+
+	listed  version // the job's entry in the last sweep
+	isStale bool    // the job has changed since it was last read
+	leftTo  string  // the incarnation that reports the hold instead; may be empty
+}
+
+// subject is what a notice is about.
+type subject struct {
+	action          string
+	requested       time.Time
+	operatorRetries int
+}
+
+// replaces reports whether s needs a notice of its own. An action that was requested much later belongs
+// to a new job with the ID of a deleted one.
+func (s subject) replaces(old subject) bool {
+	return s.action != old.action || s.operatorRetries > old.operatorRetries || s.requested.Sub(old.requested) >= store.MaxAppendDelay
+}
+
+// version changes with each append to a job.
+type version struct {
+	events  int32
+	sinceMS int64
+}
+
+// isDue reports whether to report the hold now.
 func (n *notice) isDue() bool {
 	const grace = time.Minute
-	if n.reportedManual || !n.auto {
-		return !n.reportedManual
+	if !n.isHeld || n.leftTo != "" || n.reported[n.urgency] || n.reported[needsDecision] {
+		return false
 	}
-	return !n.reportedAuto && time.Since(n.since) >= grace
+	return n.urgency == needsDecision || time.Since(n.since) >= grace
+}
+
+// update brings the notice up to date with a hold.
+func (n *notice) update(h engine.Outcome) {
+	current := subject{h.Request.Intent.Action, h.Requested, h.OperatorRetries}
+	switch {
+	case n.subject.action == "":
+		n.subject = current
+	case current.replaces(n.subject):
+		*n = notice{job: n.job, subject: current, listed: n.listed}
+	}
+
+	urgency := urgencyOf(h.Reason, h.AutoResolves)
+	if n.since.IsZero() || urgency == lacksTarget && n.urgency != lacksTarget {
+		n.since = notAfterNow(h.Since)
+	}
+	n.isHeld = true
+	n.urgency = urgency
+}
+
+// notAfterNow corrects a time from the log, whose clock may be ahead of ours.
+func notAfterNow(t time.Time) time.Time {
+	if now := time.Now(); t.After(now) {
+		return now
+	}
+	return t
 }
 
 // notices tracks the holds that this worker reports. The zero value is ready to use.
@@ -48,36 +116,71 @@ type notices struct {
 	unreported []engine.Outcome          // damaged jobs that OnHold hasn't received yet
 }
 
-// add tracks a hold, and reports whether it is new. Without OnHold, the notices only serve to log
-// each hold once and nothing prunes them, so the caller sets limit to bound their number.
-func (all *notices) add(n notice, limit bool) (isNew bool) {
+// of returns the notice of a job, which it creates if necessary. The caller holds mu.
+func (all *notices) of(job string) *notice {
+	if all.byJob == nil {
+		all.byJob = map[string]*notice{}
+	}
+	if all.byJob[job] == nil {
+		all.byJob[job] = &notice{job: job}
+	}
+	return all.byJob[job]
+}
+
+// add tracks a hold that a call has returned, and reports whether it is new. Unless Run is calling
+// OnHold, the notices only serve to log each hold once and nothing prunes them, so the caller sets limit
+// to bound their number.
+func (all *notices) add(h engine.Outcome, limit bool) (isNew bool) {
 	const maxLogged = 10_000
 	all.mu.Lock()
 	defer all.mu.Unlock()
 
-	if all.byJob == nil || limit && len(all.byJob) >= maxLogged {
-		all.byJob = map[string]*notice{}
+	if limit && len(all.byJob) >= maxLogged {
+		all.byJob = nil
 	}
-	old := all.byJob[n.job]
-	if old == nil || n.operatorRetries > old.operatorRetries || isOtherAction(old.action, n.action) {
-		all.byJob[n.job] = &n
-		return true
+	n := all.of(h.Request.Job)
+	n.update(h)
+	if n.hold == h.HoldID {
+		return false
 	}
 
-	isNew = old.hold != n.hold
-	old.hold = cmp.Or(n.hold, old.hold)
-	old.auto = n.auto
-	return isNew
+	n.hold = h.HoldID
+	n.listed = version{} // The call's outcome may be older than the last sweep, so have the next one check.
+	return true
 }
 
-func isOtherAction(a, b string) bool { return a != "" && b != "" && a != b }
+// adopt tracks a held job that a sweep has found. since is used only if the hold is new.
+func (all *notices) adopt(e store.Entry, since time.Time, running alerters) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	isNew := all.byJob[e.Job] == nil
+	n := all.of(e.Job)
+	if n.leftTo != "" && !running.has(n.leftTo) {
+		n.leftTo = ""
+	}
+
+	listed := version{e.Events, e.Since.UnixMilli()}
+	if listed == n.listed {
+		return
+	}
+	n.listed = listed
+	n.isStale = !isNew
+
+	if isNew {
+		reason := receipt.Reason(e.Reason)
+		n.isHeld = true
+		n.urgency = urgencyOf(reason, decide.AutoResolves(reason, e.Due.IsZero()))
+		n.since = notAfterNow(since)
+	}
+}
 
 // remove forgets the hold of an action. It keeps the job's notice if that is about a different
 // action.
 func (all *notices) remove(job, action string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if n := all.byJob[job]; n != nil && n.action == action {
+	if n := all.byJob[job]; n != nil && n.subject.action == action {
 		delete(all.byJob, job)
 	}
 }
@@ -103,14 +206,13 @@ func (all *notices) addDamaged(out engine.Outcome) bool {
 // or forgets a hold that has ended.
 func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 	req := out.Request
-	n := notice{job: req.Job, action: req.Intent.Action, hold: out.HoldID, operatorRetries: out.OperatorRetries, since: out.Since, auto: out.AutoResolves}
 	switch {
 	case history.IsContradiction(out.Reason) && out.HoldID != "":
-		if r.OnHold != nil { // The engine has already logged it.
+		if r.Limits.IsAlerting() { // The engine has already logged it, and the first sweep would find it.
 			r.contradictions.add(req.Job, out.HoldID)
 		}
 	case out.Status == history.Held:
-		if r.notices.add(n, r.OnHold == nil) {
+		if r.notices.add(out, !r.Limits.IsAlerting()) {
 			r.Logger.WarnContext(ctx, "action held",
 				"action", req.Intent.Action, "target", req.Intent.Target, "reason", string(out.Reason), "status", out.Response.StatusCode)
 		}
@@ -125,7 +227,7 @@ func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 	var unread error
 	err = r.Engine.List(ctx, store.Filter{States: []store.State{store.Held}}, func(e store.Entry) {
-		holds, err := r.holdsOf(ctx, e.Job)
+		holds, _, err := r.holdsOf(ctx, e.Job)
 		all = append(all, holds...)
 		unread = cmp.Or(unread, err)
 	})
@@ -146,16 +248,16 @@ func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 	return all, cmp.Or(err, unread)
 }
 
-// holdsOf returns a job's actions with a contradiction, followed by its open action if that is held.
-// It returns nothing for a job that a newer version wrote, or for a damaged job, which it adds to
-// the notices.
-func (r *Runner) holdsOf(ctx context.Context, job string) (holds []engine.Outcome, _ error) {
+// holdsOf returns a job's actions with a contradiction, followed by its open action if that is held, and
+// the job itself. A job that a newer version wrote looks empty, and so does a damaged job, which holdsOf
+// adds to the notices.
+func (r *Runner) holdsOf(ctx context.Context, job string) (holds []engine.Outcome, _ *history.Job, _ error) {
 	j, err := r.Engine.View(ctx, job)
 	if err != nil {
 		if errors.Is(err, history.ErrUnsupported) || r.unreadable(ctx, job, err).Reason != "" {
-			return nil, nil
+			return nil, &history.Job{}, nil
 		}
-		return nil, err
+		return nil, nil, err
 	}
 
 	for _, a := range j.Contradicted() {
@@ -164,29 +266,14 @@ func (r *Runner) holdsOf(ctx context.Context, job string) (holds []engine.Outcom
 	if a := j.Open(); a != nil && a.Status == history.Held && a.Contradiction == nil {
 		holds = append(holds, engine.Recorded(j, a))
 	}
-	return holds, nil
+	return holds, j, nil
 }
 
 // notify calls OnHold with groups of holds, until ctx ends. While holds keep arriving, the
 // interval grows, so that a service outage causes few alerts.
 func (r *Runner) notify(ctx context.Context) {
 	const shortest, longest = time.Second, 5 * time.Minute
-	running := map[string]bool{}
-	r.inherit(ctx, "")
-	for interval, refreshed := shortest, time.Now(); backoff.Sleep(ctx, interval) == nil; {
-		now := r.Heartbeat.Running()
-		for worker := range running {
-			if !now[worker] {
-				r.inherit(ctx, worker)
-			}
-		}
-
-		running = now
-		if time.Since(refreshed) > longest {
-			refreshed = time.Now()
-			r.refreshNotices(ctx)
-		}
-
+	for interval := shortest; backoff.Sleep(ctx, interval) == nil; {
 		holds, markReported := r.dueHolds(ctx)
 		if len(holds) == 0 {
 			interval = max(shortest, interval/2)
@@ -200,102 +287,24 @@ func (r *Runner) notify(ctx context.Context) {
 	}
 }
 
-// inherit takes over alerting for the holds of a worker that has stopped. If worker is empty, it
-// does so for all stopped workers, including this worker's previous process.
-func (r *Runner) inherit(ctx context.Context, worker string) {
-	r.listHolds(ctx, store.Filter{States: []store.State{store.Held}, Worker: worker}, func(e store.Entry) { r.adopt(ctx, e) })
-}
-
-// adopt queues a held job for OnHold, unless another running worker reports it.
-func (r *Runner) adopt(ctx context.Context, e store.Entry) {
-	if taken, _ := r.elsewhere(ctx, e); taken {
-		return
-	}
-
-	// The index shows only the contradiction of a job that also has an ordinary hold.
-	reason := receipt.Reason(e.Reason)
-	if history.IsContradiction(reason) {
-		r.contradictions.add(e.Job, "")
-	}
-	r.notices.add(notice{job: e.Job, since: e.Since, auto: decide.AutoResolves(reason, e.Due.IsZero())}, false)
-}
-
-// listHolds is like [engine.Engine.List], but logs an error, and reports whether the list was complete.
-func (r *Runner) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
-	f.Limit = 1000
-	err := r.Engine.List(ctx, f, fn)
-	if err != nil && ctx.Err() == nil {
-		r.Logger.WarnContext(ctx, "listing holds failed", "error", err)
-	}
-	return err == nil
-}
-
-// refreshNotices removes the notices of jobs that operators or other workers have resolved. It also
-// adds any hold that needs manual review and has no notice. Such a job is never due again, so
-// nothing else would report it.
-func (r *Runner) refreshNotices(ctx context.Context) {
-	r.notices.mu.Lock()
-	ended := maps.Clone(r.notices.byJob)
-	r.notices.mu.Unlock()
-	resolved := r.contradictions.jobs()
-	open := store.Filter{States: []store.State{store.Active, store.Held}, Manual: len(ended)+len(resolved) == 0}
-	complete := r.listHolds(ctx, open, func(e store.Entry) {
-		delete(ended, e.Job)
-		delete(resolved, e.Job)
-		if e.State == store.Held && e.Due.IsZero() {
-			r.adopt(ctx, e)
-		}
-	})
-	if !complete {
-		return
-	}
-
-	r.contradictions.forget(resolved)
-	r.notices.mu.Lock()
-	defer r.notices.mu.Unlock()
-
-	maps.DeleteFunc(r.notices.byJob, func(job string, n *notice) bool { return ended[job] == n })
-}
+// maxGroup is about the largest number of holds in one call of OnHold.
+const maxGroup = 1000
 
 // dueHolds returns the holds to report now. The caller calls markReported after OnHold has received
 // them.
 func (r *Runner) dueHolds(ctx context.Context) (holds []engine.Outcome, markReported func()) {
-	const maxGroup = 1000
 	all := &r.notices
-	var due []*notice
 	all.mu.Lock()
-	for _, n := range all.byJob {
-		if n.isDue() && len(due) < maxGroup {
-			due = append(due, n)
-		}
-	}
 	holds = slices.Clone(all.unreported)
 	damaged := len(holds)
 	all.mu.Unlock()
 
-	var reported []*bool
-	for _, n := range due {
-		current, err := r.holdsOf(ctx, n.job) // The notice may be out of date.
-		if err != nil {
-			continue // The next round tries again.
-		}
-
-		current = slices.DeleteFunc(current, isContradiction)
-		all.mu.Lock()
-		if len(current) == 0 && all.byJob[n.job] == n {
-			delete(all.byJob, n.job)
-		} else if len(current) > 0 {
-			h := current[0]
-			n.action = h.Request.Intent.Action
-			n.auto = h.AutoResolves
-			flag := &n.reportedManual
-			if h.AutoResolves {
-				flag = &n.reportedAuto
-			}
+	var marks []func()
+	for _, n := range all.toRead() {
+		if h, mark := r.reread(ctx, n); mark != nil {
 			holds = append(holds, h)
-			reported = append(reported, flag)
+			marks = append(marks, mark)
 		}
-		all.mu.Unlock()
 	}
 
 	contradictions := r.dueContradictions(ctx, maxGroup)
@@ -310,8 +319,74 @@ func (r *Runner) dueHolds(ctx context.Context) (holds []engine.Outcome, markRepo
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		all.unreported = all.unreported[damaged:]
-		for _, flag := range reported {
-			*flag = true
+		for _, mark := range marks {
+			mark()
+		}
+	}
+}
+
+// toRead returns a group of notices that are due or stale. It prefers the newest, so that a new hold
+// doesn't wait behind the thousands that a restart may report again.
+func (all *notices) toRead() (group []*notice) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	for _, n := range all.byJob {
+		if n.isStale || n.isDue() {
+			group = append(group, n)
+		}
+	}
+	slices.SortFunc(group, func(a, b *notice) int { return b.since.Compare(a.since) })
+	return group[:min(len(group), maxGroup)]
+}
+
+// reread updates a notice from the log. If the hold is due, it returns the hold and a function that marks
+// it as reported, which must be called with the lock of the notices held.
+func (r *Runner) reread(ctx context.Context, n *notice) (h engine.Outcome, mark func()) {
+	all := &r.notices
+	all.mu.Lock()
+	before := *n
+	all.mu.Unlock()
+
+	current, j, err := r.holdsOf(ctx, before.job)
+	if err != nil {
+		return h, nil // The next round tries again.
+	}
+	for len(current) > 0 && isContradiction(current[0]) {
+		r.contradictions.add(before.job, current[0].HoldID)
+		current = current[1:]
+	}
+	owner := r.alerters().ownerOf(j.Claim)
+
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.byJob[n.job] != n || n.hold != before.hold || n.listed != before.listed {
+		return h, nil // The job has changed during the read, so the next round reads it again.
+	}
+
+	if j.Events < n.listed.events {
+		n.listed = version{} // A view may lag behind the index, so the next sweep has it read again.
+	}
+	n.isStale = false
+	n.isHeld = len(current) > 0
+	if !n.isHeld {
+		return h, nil
+	}
+
+	h = current[0]
+	n.update(h)
+	n.leftTo = ""
+	if n.hold == "" && owner != r.Heartbeat.Me.ID {
+		n.leftTo = owner
+	}
+	if !n.isDue() {
+		return h, nil
+	}
+
+	sent := *n
+	return h, func() {
+		if n.subject == sent.subject {
+			n.reported[sent.urgency] = true
 		}
 	}
 }
@@ -329,6 +404,13 @@ func (r *Runner) callOnHold(ctx context.Context, holds []engine.Outcome) bool {
 
 		returned <- err == nil && ctx.Err() == nil
 	}()
+
+	// No other hold is reported in the meantime, by this process or by the others.
+	stuck := time.AfterFunc(5*time.Minute, func() {
+		r.Logger.ErrorContext(ctx, "OnHold has not returned, so no holds are being reported", "hint", "give its requests a timeout")
+	})
+	defer stuck.Stop()
+
 	select {
 	case reported := <-returned:
 		return reported

@@ -1,5 +1,5 @@
 // Package runner implements Worker.Run. It finds the jobs that are due and hands them to the engine
-// (scheduler.go), alerts operators to holds (notices.go), and deletes old jobs.
+// (scheduler.go), alerts operators to holds (notices.go and sweep.go), and deletes old jobs.
 //
 // Nothing here decides whether a request is safe to send. At worst, a bug in this package delays a
 // job or repeats an alert.
@@ -71,6 +71,10 @@ func (r *Runner) Run(ctx context.Context) {
 	defer stop()
 
 	if r.OnHold != nil {
+		stopAlerts := r.Limits.AnnounceAlerts()
+		defer stopAlerts()
+
+		background.Go(func() { r.sweep(ctx) })
 		background.Go(func() { r.notify(ctx) })
 	}
 	if r.Retention > 0 {
@@ -264,34 +268,18 @@ func (r *Runner) unreadable(ctx context.Context, job string, err error) Result {
 func (r *Runner) Unfinished(ctx context.Context) (jobs []string, err error) {
 	var unread error
 	add := func(e store.Entry) {
-		if r.Engine.Running(e.Job) {
-			return
-		}
-
-		taken, err := r.elsewhere(ctx, e)
+		isUnfinished, err := r.isUnfinished(ctx, e)
 		unread = cmp.Or(unread, err)
-		if !taken {
+		if isUnfinished {
 			jobs = append(jobs, e.Job)
 		}
 	}
 
 	err = r.Engine.List(ctx, store.Filter{States: []store.State{store.Waiting}}, add)
 
-	// The index lists a job with a contradiction as held, so only its history shows whether it is
-	// also unfinished.
+	// The index lists a job with a contradiction as held, even if it is also unfinished.
 	for _, reason := range []receipt.Reason{receipt.ReasonContradicted, receipt.ReasonDuplicateEffect} {
-		held := store.Filter{States: []store.State{store.Held}, Reason: string(reason)}
-		listErr := r.Engine.List(ctx, held, func(e store.Entry) {
-			j, err := r.Engine.View(ctx, e.Job)
-			unread = cmp.Or(unread, err)
-			if err != nil || j.Open() != nil || j.Over() {
-				return
-			}
-			if j.Idle() {
-				e.Worker = "" // That worker only recorded the evidence.
-			}
-			add(e)
-		})
+		listErr := r.Engine.List(ctx, store.Filter{States: []store.State{store.Held}, Reason: string(reason)}, add)
 		err = cmp.Or(err, listErr)
 	}
 
@@ -299,16 +287,23 @@ func (r *Runner) Unfinished(ctx context.Context) (jobs []string, err error) {
 	return slices.Compact(jobs), cmp.Or(err, unread)
 }
 
-// elsewhere reports whether the job belongs to another running worker. On an error it reports true.
-func (r *Runner) elsewhere(ctx context.Context, e store.Entry) (bool, error) {
-	alive := e.Worker != "" && r.Heartbeat.Alive(e.Worker)
-	if !alive || e.Worker != r.Engine.Worker {
-		return alive, nil
+// isUnfinished reports whether a job is waiting for its function, and no process is running that.
+func (r *Runner) isUnfinished(ctx context.Context, e store.Entry) (bool, error) {
+	switch {
+	case r.Engine.Running(e.Job):
+		return false, nil
+	case e.State == store.Waiting && e.Worker == "":
+		return true, nil
 	}
-	// Processes on one host share the default ID. Only the claim's incarnation distinguishes them.
+
+	// The worker's name doesn't show whether the run is alive: a pod restarts under the same name, and
+	// processes on one host share theirs. Only the claim names the process.
 	j, err := r.Engine.View(ctx, e.Job)
-	if err != nil {
-		return true, err
+	if errors.Is(err, history.ErrUnsupported) {
+		return false, nil // A worker of the newer version lists it.
 	}
-	return j.Claim.Incarnation != r.Engine.Incarnation && !r.Heartbeat.Ended(j.Claim), nil
+	if err != nil || j.Events == 0 || j.Open() != nil || j.Over() {
+		return false, err
+	}
+	return j.Idle() || !r.Heartbeat.Alive(j.Claim), nil
 }

@@ -193,7 +193,7 @@ func (s *scheduler) begin(ctx context.Context, entry store.Entry) {
 		}()
 		isBusy := s.recoverJob(ctx, entry.Job, false, func(result Result, nextTarget string) bool {
 			switch {
-			case errors.Is(result.Err, history.ErrUnsupported) && len(s.Heartbeat.Running()) > 0:
+			case errors.Is(result.Err, history.ErrUnsupported) && len(s.Heartbeat.Others()) > 0:
 				s.yield(ctx, entry)
 			case result.Reason == receipt.ReasonUnknownTarget:
 				s.avoid(ctx, result.Request.Intent.Target)

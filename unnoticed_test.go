@@ -1,0 +1,305 @@
+package intentlog_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// In these tests, one process leaves a hold or an unfinished job, and another has to notice it.
+
+// alerting starts a worker that runs with an OnHold.
+func alerting(t *testing.T, st *memstore.Store, name string, target intentlog.Target) (*intentlog.Worker, *holdRecorder) {
+	p := &holdRecorder{}
+	w := open(t, st.Reopen(), name, target, p.option)
+	startRun(t, w)
+	synctest.Wait()
+	return w, p
+}
+
+// totalCounts adds up the notifications of several workers.
+func totalCounts(recorders ...*holdRecorder) map[string]int {
+	total := map[string]int{}
+	for _, p := range recorders {
+		for action, n := range p.counts() {
+			total[action] += n
+		}
+	}
+	return total
+}
+
+// laggingView is a log whose views are empty until a given time.
+type laggingView struct {
+	store.Store
+	until time.Time
+}
+
+func (l laggingView) View(ctx context.Context, job string) (store.History, error) {
+	if time.Now().Before(l.until) {
+		return store.History{Job: job}, nil
+	}
+	return l.Store.View(ctx, job)
+}
+
+func TestOnHoldForOtherProcesses(t *testing.T) {
+	t.Setenv("POD_NAME", "")
+	hold := func(t *testing.T, w *intentlog.Worker, svc *fakeService, job, name string) *intentlog.HeldError {
+		svc.next(loseResponse)
+		_, err := w.Do(t.Context(), job, name, pay(1))
+		var held *intentlog.HeldError
+		require.ErrorAs(t, err, &held)
+		return held
+	}
+
+	// On one host, all processes have the same worker ID by default.
+	for name, ids := range map[string][]string{"own_names": {"web", "a", "b", "c"}, "one_name": {"", "", "", ""}} {
+		runBubble(t, name, func(t *testing.T) {
+			svc := &fakeService{}
+			st := memstore.New(nil)
+			target := withoutBreaker(svc.target(receipt.Contract{}))
+			web := open(t, st.Reopen(), ids[0], target, (&holdRecorder{}).option) // It never calls Run.
+
+			want := map[string]int{"web/charge": 1}
+			var recorders []*holdRecorder
+			for i, id := range ids[1:] {
+				w, p := alerting(t, st, id, target)
+				recorders = append(recorders, p)
+				hold(t, w, svc, jobID(i), "charge")
+				want[jobID(i)+"/charge"] = 1
+			}
+			hold(t, web, svc, "web", "charge")
+
+			for _, wait := range []time.Duration{45 * time.Second, time.Hour} {
+				time.Sleep(wait)
+				require.Equal(t, want, totalCounts(recorders...))
+			}
+		})
+	}
+
+	// The job is held in two successive sweeps, but for different actions.
+	runBubble(t, "held_again_between_sweeps", func(t *testing.T) {
+		svc, st, web := jobWorld(t)
+		_, p := alerting(t, st, "background", svc.target(receipt.Contract{}))
+
+		held := hold(t, web, svc, "order", "charge")
+		time.Sleep(40 * time.Second)
+		require.NoError(t, web.Resolve(t.Context(), held.ID, byAda(intentlog.Confirm)))
+		hold(t, web, svc, "order", "refund")
+
+		time.Sleep(time.Minute)
+		require.Equal(t, map[string]int{"order/charge": 1, "order/refund": 1}, p.counts())
+	})
+
+	for _, id := range []string{"stopped", ""} {
+		runBubble(t, "Run_stops/"+id, func(t *testing.T) {
+			svc := &fakeService{}
+			st := memstore.New(nil)
+			w := open(t, st.Reopen(), id, svc.target(receipt.Contract{}), (&holdRecorder{}).option)
+			stop := startRun(t, w)
+			_, p := alerting(t, st, "", svc.target(receipt.Contract{}))
+			hold(t, w, svc, "before", "charge")
+			time.Sleep(time.Minute)
+			require.Empty(t, p.counts())
+
+			stop()
+			hold(t, w, svc, "after", "charge")
+			time.Sleep(time.Minute)
+			require.Equal(t, map[string]int{"before/charge": 1, "after/charge": 1}, p.counts())
+		})
+	}
+
+	runBubble(t, "view_lags_behind_index", func(t *testing.T) {
+		svc, st, web := jobWorld(t)
+		hold(t, web, svc, "order", "charge")
+		p := &holdRecorder{}
+		startRun(t, open(t, laggingView{st.Reopen(), time.Now().Add(10 * time.Second)}, "background", svc.target(receipt.Contract{}), p.option))
+
+		time.Sleep(time.Minute)
+		require.Equal(t, map[string]int{"order/charge": 1}, p.counts())
+	})
+
+	runBubble(t, "sweeps_read_only_the_index", func(t *testing.T) {
+		var views atomic.Int32
+		st := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
+			if op == "View" {
+				views.Add(1)
+			}
+			return nil, nil
+		}})
+		svc := &fakeService{}
+		hold(t, open(t, st.Reopen(), "web", svc.target(receipt.Contract{})), svc, "order", "charge")
+		alerting(t, st, "background", svc.target(receipt.Contract{}))
+
+		time.Sleep(time.Hour)
+		require.EqualValues(t, 1, views.Load())
+	})
+}
+
+func TestOnHoldUnknownTarget(t *testing.T) {
+	t.Parallel()
+	runBubble(t, "another_worker_knows_it", func(t *testing.T) {
+		svc := &fakeService{}
+		st := memstore.New(nil)
+		bank, bankAlerts := alerting(t, st, "bank", svc.target(receipt.Contract{}))
+		mailAlerts := &holdRecorder{}
+		mail := open(t, st.Reopen(), "mail", intentlog.Target{}, mailAlerts.option, func(o *intentlog.Options) {
+			o.Targets = intentlog.Targets{"mail": svc.target(receipt.Contract{})}
+		})
+		startRun(t, mail)
+
+		for i := range 60 { // Enqueue wakes the wrong worker.
+			require.NoError(t, bank.Enqueue(t.Context(), fmt.Sprint("mail-", i), "send", intent.Intent{Target: "mail"}))
+			require.NoError(t, mail.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", pay(1)))
+			time.Sleep(time.Minute)
+		}
+		require.Len(t, svc.effectCounts(), 120)
+		require.Positive(t, countEvents(t, st, store.HoldUnknown))
+		require.Empty(t, totalCounts(bankAlerts, mailAlerts))
+	})
+
+	runBubble(t, "nobody_knows_it_yet", func(t *testing.T) {
+		svc := (&fakeService{}).next(loseResponse)
+		st := memstore.New(nil)
+		w, p := alerting(t, st, "bank", svc.target(receipt.Contract{}))
+		require.NoError(t, w.Enqueue(t.Context(), "order", "send", intent.Intent{Target: "mail"}))
+		time.Sleep(50 * time.Second)
+		require.Empty(t, p.counts())
+		time.Sleep(15 * time.Second)
+		require.Equal(t, map[string]int{"order/send": 1}, p.counts())
+
+		// The target is deployed, and the action then needs a decision.
+		startRun(t, open(t, st.Reopen(), "mail", intentlog.Target{}, func(o *intentlog.Options) {
+			o.Targets = intentlog.Targets{"mail": svc.target(receipt.Contract{})}
+		}))
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, map[string]int{"order/send": 2}, p.counts())
+	})
+}
+
+func TestOnHoldThatHangsIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged atomic.Int32
+		svc := &fakeService{}
+		w := open(t, memstore.New(nil), "w", slowTarget(svc), func(o *intentlog.Options) {
+			o.OnHold = func(ctx context.Context, _ []intentlog.Hold) { <-ctx.Done() }
+			o.Logger = slog.New(errorCounter{slog.DiscardHandler, &logged})
+		})
+		startRun(t, w)
+		leaveOpen(t, w, svc, "order")
+		time.Sleep(10 * time.Minute)
+		require.EqualValues(t, 1, logged.Load())
+	})
+}
+
+// mortal is a process's connection to the log, which it loses when it dies.
+type mortal struct {
+	store.Store
+	isDead atomic.Bool
+}
+
+func (m *mortal) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
+	if m.isDead.Load() {
+		return time.Time{}, store.ErrClosed
+	}
+	return m.Store.Append(ctx, job, after, events, x)
+}
+
+func (m *mortal) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
+	if m.isDead.Load() {
+		return nil, store.ErrClosed
+	}
+	return m.Store.Heartbeat(ctx, me)
+}
+
+func TestUnfinishedAfterCrash(t *testing.T) {
+	// crash runs a job on a worker named "pod", which dies as soon as the function starts.
+	crash := func(t *testing.T, st *memstore.Store, target intentlog.Target) {
+		log := &mortal{Store: st.Reopen()}
+		require.ErrorIs(t, open(t, log, "pod", target).Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+			log.isDead.Store(true)
+			return errInterrupted
+		}), errInterrupted)
+	}
+
+	runBubble(t, "restart_under_same_name", func(t *testing.T) {
+		svc, st, other := jobWorld(t)
+		crash(t, st, svc.target(receipt.Contract{}))
+		restarted := open(t, st.Reopen(), "pod", svc.target(receipt.Contract{}))
+		requireUnfinished(t, restarted, "order")
+		requireUnfinished(t, other)
+
+		time.Sleep(time.Minute + time.Second)
+		requireUnfinished(t, other, "order")
+		requireUnfinished(t, open(t, st.Reopen(), "new", svc.target(receipt.Contract{})), "order")
+	})
+
+	for name, begin := range map[string]func(*testing.T, *intentlog.Worker){
+		"begun_by_Enqueue": func(t *testing.T, w *intentlog.Worker) {
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+		},
+		"begun_by_Do": func(t *testing.T, w *intentlog.Worker) {
+			_, err := w.Do(t.Context(), "order", "charge", pay(1))
+			require.NoError(t, err)
+		},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			svc, st, other := jobWorld(t)
+			begin(t, other)
+			crash(t, st, svc.target(receipt.Contract{})) // Without keys, a request in doubt would be held.
+			startRun(t, other)
+
+			time.Sleep(2 * time.Minute)
+			require.Equal(t, 1, svc.effectCount("order/charge"))
+			requireUnfinished(t, other, "order")
+		})
+	}
+}
+
+func TestJobMarksExistingJob(t *testing.T) {
+	runBubble(t, "rerun_is_not_listed", func(t *testing.T) {
+		svc, st, other := jobWorld(t)
+		require.Error(t, other.Job(t.Context(), "order", doThen("charge", pay(1), errInterrupted)))
+
+		w := open(t, st.Reopen(), "started-later", svc.target(receipt.Contract{}))
+		require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+			requireUnfinished(t, other)
+			return nil
+		}))
+	})
+
+	runBubble(t, "request_in_flight_elsewhere", func(t *testing.T) {
+		svc, st, w := jobWorld(t)
+		sender := open(t, st.Reopen(), "sender", slowTarget(svc))
+		svc.next(slowly(90 * time.Second))
+		go sender.Do(t.Context(), "order", "charge", pay(1))
+		startRun(t, w)
+		time.Sleep(time.Second)
+
+		require.Equal(t, receipt.ReasonInFlight, heldFor(w.Job(t.Context(), "order", mustNotRun(t))))
+		require.NoError(t, w.Job(t.Context(), "order", doThen("ship", pay(2), nil)))
+		require.Zero(t, countEvents(t, st, store.HoldUnknown))
+	})
+
+	runBubble(t, "redelivery_of_held_job", func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		leaveOpen(t, w, svc, "order")
+		events := map[int]bool{}
+		for range 5 {
+			require.True(t, isHeld(w.Job(t.Context(), "order", chargeInJob)))
+			events[len(eventsOf(t, w, "order"))] = true
+		}
+		require.Len(t, events, 1, "the log grows")
+	})
+}
