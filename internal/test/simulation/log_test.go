@@ -141,6 +141,13 @@ func (h *handle) step() error {
 	return nil
 }
 
+// kill makes the process stop at its next step.
+func (h *handle) kill() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dead = true
+}
+
 func (h *handle) saw(job string, head store.Head, complete bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

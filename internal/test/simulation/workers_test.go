@@ -48,26 +48,35 @@ type incarnation struct {
 	*world
 }
 
+// worker starts a worker that runs until the end, unless it dies at a random step.
 func (w *world) worker(name string, dies bool) *incarnation {
-	log := newHandle(w.log, w.over, false)
-	target := intentlog.Target{Contract: w.contract(), InDoubt: w.inDoubt, Transport: network{w, log}}
-	var worker *intentlog.Worker
-	for err := errors.New("not yet"); err != nil; { // the log may fail
-		worker, err = intentlog.Open(w.Context(), log, &intentlog.Options{
-			WorkerID: name, TakeoverAfter: 20 * time.Second, Retention: 6 * time.Minute, Targets: intentlog.Targets{"bank": target},
-		})
-	}
+	p, log := w.openWorker(intentlog.Options{WorkerID: name, Retention: 6 * time.Minute})
 	log.mu.Lock()
 	log.dies = dies
 	log.mu.Unlock()
+	w.callers.Go(func() { _ = p.Run(w.running) })
+	return p
+}
+
+// openWorker opens a worker that is closed at the end, and returns its connection to the log too.
+func (w *world) openWorker(opts intentlog.Options) (*incarnation, *handle) {
+	log := newHandle(w.log, w.over, false)
+	opts.TakeoverAfter = 20 * time.Second
+	opts.Targets = intentlog.Targets{"bank": {Contract: w.contract(), InDoubt: w.inDoubt, Transport: network{w, log}}}
+
+	var worker *intentlog.Worker
+	for err := errors.New("not yet"); err != nil; { // the log may fail
+		worker, err = intentlog.Open(w.Context(), log, &opts)
+	}
 	w.callers.Go(func() {
-		run, stop := context.WithCancel(context.Background())
-		w.callers.Go(func() { _ = worker.Run(run) })
 		<-w.over
-		stop()
 		_ = worker.Close()
 	})
-	return &incarnation{worker, w}
+	return &incarnation{worker, w}, log
+}
+
+func patternOf(in intent.Intent) intent.Pattern {
+	return intent.Pattern{Target: in.Target, Request: in.Method + " " + in.Path, Expires: in.Expires}
 }
 
 // call makes one random call.
@@ -94,8 +103,7 @@ func (f *incarnation) call(job string) {
 		_, err := f.Receipt(ctx, job, name)
 		f.checkResult(action, err)
 	case 7, 8:
-		request := intent.Pattern{Target: in.Target, Request: in.Method + " " + in.Path, Expires: in.Expires}
-		f.checkResult(action, f.Call(ctx, job, name, request, func(ctx context.Context) error { return f.sdk(ctx, in.Path, in.Payload) }))
+		f.checkResult(action, f.Call(ctx, job, name, patternOf(in), func(ctx context.Context) error { return f.sdk(ctx, in.Path, in.Payload) }))
 	default:
 		_, err := f.Do(ctx, job, name, in)
 		f.checkResult(action, err)
@@ -138,15 +146,19 @@ func (f *incarnation) program(ctx context.Context, job string) {
 
 // finish resolves holds as an operator, and runs the unfinished jobs.
 func (f *incarnation) finish() {
+	f.resolveHolds()
+	jobs, _ := f.Unfinished(f.Context())
+	for _, job := range jobs {
+		f.program(f.Context(), job)
+	}
+}
+
+func (f *incarnation) resolveHolds() {
 	holds, _ := f.Holds(f.Context())
 	for _, h := range holds {
 		if decision, ok := f.judge(h.Request, h.Reason); ok && h.ID != "" {
 			_ = f.Resolve(f.Context(), h.ID, intentlog.Resolution{Verdict: intentlog.Verdict(decision), By: "ada", Reason: "asked"})
 		}
-	}
-	jobs, _ := f.Unfinished(f.Context())
-	for _, job := range jobs {
-		f.program(f.Context(), job)
 	}
 }
 
