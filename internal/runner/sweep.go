@@ -126,7 +126,7 @@ func (r *Runner) pruneNotices(ctx context.Context) {
 
 // listHolds is like [engine.Engine.List], but logs an error, and reports whether the list was complete.
 func (r *Runner) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
-	f.Limit = 1000
+	f.Limit = 10_000 // The Fluss store goes through its whole index for each page.
 	err := r.Engine.List(ctx, f, fn)
 	if err != nil && ctx.Err() == nil {
 		r.Logger.WarnContext(ctx, "listing holds failed", "error", err)
