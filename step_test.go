@@ -165,21 +165,29 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	})
 
 	// The append that recorded the charge seemed to fail, and reaches the log after the cancellation.
-	runBubble(t, "withdrawn_before_delayed_append", func(t *testing.T) {
-		w, _, failNext := faultyPair(t)
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-			failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(10 * time.Second)})
-			short, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			require.ErrorIs(t, chargeInJob(short, j), context.DeadlineExceeded)
-			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+	for name, isBehindEmail := range map[string]bool{"withdrawn_before_delayed_append": false, "withdrawn_behind_open_action": true} {
+		runBubble(t, name, func(t *testing.T) {
+			w, _, failNext := faultyPair(t)
+			require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				charge := chargeInJob
+				if isBehindEmail {
+					require.NoError(t, w.Enqueue(ctx, "order", "email", pay(2)))
+					charge = func(ctx context.Context, _ *intentlog.Job) error { return w.Enqueue(ctx, "order", "charge", pay(1)) }
+				}
 
-			time.Sleep(time.Minute)
-			return nil
-		}))
-		_, err := w.Receipt(t.Context(), "order", "charge")
-		require.ErrorIs(t, err, intentlog.ErrNotRecorded)
-	})
+				failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(10 * time.Second)})
+				short, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				require.Error(t, charge(short, j))
+				require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+
+				time.Sleep(time.Minute)
+				return nil
+			}))
+			_, err := w.Receipt(t.Context(), "order", "charge")
+			require.ErrorIs(t, err, intentlog.ErrNotRecorded)
+		})
+	}
 
 	runBubble(t, "operator_gives_up", func(t *testing.T) {
 		_, _, w := jobWorld(t)

@@ -82,22 +82,12 @@ func (p *Program) Claim(ctx context.Context) error {
 		return nil
 	}
 
-	_, err := lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, err error) {
-		if err := j.interruption(ctx); err != nil {
-			return none, j.withAppendError(err)
-		}
-
-		switch {
-		case !p.needsClaim(): // Another call was faster.
+	_, err := lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
+		if !p.needsClaim() { // Another call was faster.
 			return none, nil
-		case !j.isBlocked():
-			return none, j.append(context.WithoutCancel(ctx), j.workerClaim())
-		case j.free():
-			return none, p.claimForNobody(ctx)
 		}
 
-		// A claim would make the other worker's request look abandoned.
-		err = j.await(ctx)
+		err := p.appendClaim(ctx)
 		if errors.Is(err, ErrJobBusy) {
 			blocker := j.blocked(ids.Action(j.job, ""))
 			blocker.Waiting = "" // What is waiting isn't an action.
@@ -115,13 +105,27 @@ func (p *Program) needsClaim() bool {
 	return !j.state.Finished && !(j.state.Program && j.isBlocked())
 }
 
-// claimForNobody appends a claim that names no worker. One that did would carry a grant for the open
-// action, and a crash of the function would leave that action in doubt although nothing was sent.
-func (p *Program) claimForNobody(ctx context.Context) error {
-	if err := p.j.append(context.WithoutCancel(ctx), history.Claim{Program: true}); err != nil {
+// appendClaim appends a claim for the run, without disturbing the job's open action. If another worker is
+// processing the job, it waits instead, and returns errStartOver or [ErrJobBusy].
+func (p *Program) appendClaim(ctx context.Context) error {
+	j := p.j
+	if err := j.interruption(ctx); err != nil {
+		return j.withAppendError(err)
+	}
+
+	switch {
+	case !j.free(): // A claim would make that worker's request look abandoned.
+		return j.await(ctx)
+	case !j.isBlocked():
+		return j.append(context.WithoutCancel(ctx), j.workerClaim())
+	}
+
+	// A claim that named the worker would carry a grant for the open action. A crash of the function
+	// would then leave that action in doubt, although nothing was sent.
+	if err := j.append(context.WithoutCancel(ctx), history.Claim{Program: true}); err != nil {
 		return err
 	}
-	p.j.id = uuid.NewString() // The run's next event needs a claim that names its worker.
+	j.id = uuid.NewString() // The run's next event needs a claim that names its worker.
 	return nil
 }
 
@@ -229,13 +233,10 @@ func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, er
 	}
 
 	_, err = lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
-		if j.state.Finished || j.isBlocked() {
+		if j.state.Finished {
 			return none, nil
 		}
-		if ctx.Err() != nil {
-			return none, j.withAppendError(ctx.Err())
-		}
-		return none, j.append(context.WithoutCancel(ctx), j.workerClaim())
+		return none, p.appendClaim(ctx)
 	})
 	if err != nil {
 		return Outcome{}, actionError(ids.Action(j.job, name), err)
