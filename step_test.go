@@ -130,6 +130,21 @@ func TestJobDoesNotEndOnHeldAction(t *testing.T) {
 	}
 }
 
+// A later run gives up at once, while the charge of the first one is still held.
+func TestGiveUpSendsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		svc.next(throttle, throttle, throttle)
+		require.True(t, isHeld(w.Job(t.Context(), "order", chargeInJob)))
+
+		giveUp := func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(errInterrupted) }
+		require.True(t, isHeld(w.Job(t.Context(), "order", giveUp)))
+		require.NoError(t, w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{}))
+		requireGivenUp(t, w.Job(t.Context(), "order", giveUp), "interrupted")
+		require.Empty(t, svc.effectCounts())
+	})
+}
+
 func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	nowhere := intent.POST("nowhere", "/payments", 1)
 

@@ -363,6 +363,9 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 			return endingOf(job), nil
 		case end.Action != "" && job.Action(end.Action) == nil:
 			return Ending{}, ErrNotRecorded // Such an end would read as a success.
+		case end.GivenUp && job.Open() != nil && !p.asked.has(job.Open().ID):
+			// The function is giving up, and hasn't asked for this action, so don't send it on its behalf.
+			return Ending{}, &OpenError{Recorded(job, job.Open())}
 		}
 
 		if err := p.appendIfUnblocked(ctx, completedEvent(end)); err != nil {
