@@ -81,18 +81,19 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 	}
 
 	return run.useName(name, func() error {
-		outcome, others := w.call(ctx, run, job, name, request, fn)
-		_ = run.answer(step{name: name}, outcome)
-		return joinErrors(outcome, others)
+		answer, err := w.call(ctx, run, job, name, request, fn)
+		_ = run.answer(step{name: name}, answer)
+		return err
 	})
 }
 
-// call runs the function of a [Worker.Call]. It returns the action's outcome, or else why there was no
-// request, and separately any other errors. run may be nil.
-func (w *Worker) call(ctx context.Context, run *Job, job, name string, request intent.Pattern, fn func(context.Context) error) (outcome, others error) {
+// call runs the function of a [Worker.Call]. Besides the error of the Call, it returns the answer by which a
+// [Job] judges the step, which is normally the action's outcome alone. run may be nil.
+func (w *Worker) call(ctx context.Context, run *Job, job, name string, request intent.Pattern, fn func(context.Context) error) (answer, err error) {
 	call, err := w.newCall(ctx, ids.Action(job, name), request)
 	if err != nil {
-		return fmt.Errorf("action %q: %w", ids.Action(job, name), withoutNoEffect(err)), nil
+		err = fmt.Errorf("action %q: %w", ids.Action(job, name), withoutNoEffect(err))
+		return err, err
 	}
 	call.Perform = func(ctx context.Context, want engine.Request) (engine.Outcome, error) {
 		leave, err := w.enter()
@@ -109,8 +110,8 @@ func (w *Worker) call(ctx context.Context, run *Job, job, name string, request i
 	}
 
 	result, fnErr := call.Run(ctx, fn)
-	others = joinErrors(withoutNoEffect(result.Refusal), withoutNoEffect(fnErr))
-	outcome = result.Err
+	others := joinErrors(withoutNoEffect(result.Refusal), withoutNoEffect(fnErr))
+	outcome := result.Err
 	if !result.Made {
 		outcome = w.recordedOutcome(ctx, job, name, call)
 	}
@@ -121,14 +122,14 @@ func (w *Worker) call(ctx context.Context, run *Job, job, name string, request i
 		// The context ended before the request was complete. ErrNoRequest would be permanent.
 		outcome = w.gaveUp(ctx, call.Action)
 	case noRequest && others != nil:
-		return others, nil // They explain why there was no request.
+		return withoutRequest(call.Action, others, result.Refusal), others // They explain why there was no request.
 	case result.NoBody != nil:
 		// Don't rely on fn to report this. Some SDKs ignore a body that they can't read.
 		outcome = fmt.Errorf("action %q took effect, but %w", call.Action, result.NoBody)
 	case outcome != nil && errors.Is(outcome, ctx.Err()):
 		outcome = w.gaveUp(ctx, call.Action)
 	}
-	return outcome, others
+	return outcome, joinErrors(outcome, others)
 }
 
 // newCall parses the pattern of a [Worker.Call] and looks up its target.

@@ -372,13 +372,17 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 		return zero, err
 	}
 	what := fmt.Sprintf("result of computation %q", name)
-	computation := step{name: name, isComputation: true}
 
-	text, known, err := j.run.Computed(ctx, name)
-	err = j.answer(computation, j.blockedError(ctx, err))
+	var text []byte
+	var known bool
+	err := j.useLog(ctx, name, func() (err error) {
+		text, known, err = j.run.Computed(ctx, name)
+		return err
+	})
 	if err != nil {
 		return zero, err
 	}
+
 	if !known {
 		// The job isn't locked while fn runs, so Record may return another goroutine's result.
 		got, err := fn(context.WithValue(ctx, computeKey{}, true))
@@ -389,8 +393,10 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 		if err != nil {
 			return zero, err
 		}
-		text, err = j.run.Record(ctx, name, text)
-		err = j.answer(computation, j.blockedError(ctx, err))
+		err = j.useLog(ctx, name, func() (err error) {
+			text, err = j.run.Record(ctx, name, text)
+			return err
+		})
 		if err != nil {
 			return zero, err
 		}

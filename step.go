@@ -1,6 +1,7 @@
 package intentlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -69,6 +70,35 @@ func (j *Job) answer(s step, err error) error {
 	if j != nil {
 		_, isRenamed := errors.AsType[*engine.RenamedError](err) // The rest of the run may disprove that.
 		j.answers.set(answer{s, err}, err != nil && !IsPermanent(err) || isRenamed)
+	}
+	return err
+}
+
+// useLog calls use, which reads or records a computation, and notes its result.
+//
+// If ctx has already ended, the log isn't to blame for a failure. The function may have canceled the
+// computation on purpose, as an errgroup does, and would do so again in every run.
+func (j *Job) useLog(ctx context.Context, computation string, use func() error) error {
+	isCanceled := ctx.Err() != nil
+	err := j.blockedError(ctx, use())
+	if isCanceled {
+		return err
+	}
+	return j.answer(step{name: computation, isComputation: true}, err)
+}
+
+// withoutRequest returns the answer of a Call whose function failed before it made the request. err is
+// the error of the Call, and refusal that of the worker's client, if any.
+//
+// That err is permanent says little, because it may include the rejection that the action should have
+// compensated for. Only the worker's own refusal, or the function's [GiveUp], makes the answer final.
+func withoutRequest(action string, err, refusal error) error {
+	_, isGivenUp := errors.AsType[*finalError](err)
+	switch {
+	case isGivenUp || IsPermanent(refusal):
+		return nil
+	case IsPermanent(err):
+		return fmt.Errorf("action %q wasn't requested, because the function of its Call failed: %v", action, err)
 	}
 	return err
 }

@@ -254,6 +254,18 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 		}), store.ErrReadOnly)
 	})
 
+	runBubble(t, "Compute_is_canceled", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := intentlog.Compute(short, j, "tips", func(ctx context.Context) (string, error) { <-ctx.Done(); return "none", nil })
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.ErrorIs(t, computePrice(short, j), context.DeadlineExceeded)
+			return chargeInJob(ctx, j)
+		}))
+	})
+
 	runBubble(t, "Compute_fails_by_itself", func(t *testing.T) {
 		_, _, w := jobWorld(t)
 		requireGivenUp(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
@@ -270,19 +282,21 @@ func TestJobJudgesOutcomeOfCall(t *testing.T) {
 		fnErr    error
 		finishes bool
 	}{
-		"confirmed":  {http.StatusOK, errInterrupted, true},
-		"held":       {http.StatusTooManyRequests, intent.ErrInvalid, false},
-		"no_request": {0, errInterrupted, false},
+		"confirmed":                      {http.StatusOK, errInterrupted, true},
+		"held":                           {http.StatusTooManyRequests, intent.ErrInvalid, false},
+		"no_request":                     {0, errInterrupted, false},
+		"no_request_and_other_rejection": {0, errors.Join(errInterrupted, &intentlog.RejectedError{Action: "order/ship"}), false},
+		"no_request_and_GiveUp":          {0, intentlog.GiveUp(errInterrupted), true},
 	} {
 		runBubble(t, name, func(t *testing.T) {
 			w := open(t, memstore.New(nil), "w", answering(reply(c.status, "{}")).target(receipt.Contract{}))
 			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-				require.ErrorIs(t, j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
+				require.ErrorContains(t, j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
 					if c.status != 0 {
 						_ = send(ctx, w, "POST /payments", "a=1")
 					}
 					return c.fnErr
-				}), c.fnErr)
+				}), c.fnErr.Error())
 				return nil
 			})
 			require.Equal(t, c.finishes, err == nil, err)
