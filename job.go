@@ -1,10 +1,8 @@
 package intentlog
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -409,73 +407,6 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 	_, reused := j.computed.LoadOrStore(name, true)
 	if reused {
 		return zero, fmt.Errorf("computation %q of job %q: %w; give each computation its own name, for example with a step number", name, j.id, ErrActionReused)
-	}
-	return result, nil
-}
-
-// encodeResult encodes the result of a computation or a job. It refuses one that can't be decoded
-// again: once recorded, that would fail every later run, even after the program is fixed.
-func encodeResult[T any](what string, result T) ([]byte, error) {
-	text, err := json.Marshal(result)
-	if err == nil {
-		err = checkDecodes[T](text)
-	}
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("%w: %s must survive a round trip through encoding/json: %w", intent.ErrInvalid, what, err)
-	case len(text) > intent.MaxPayload:
-		return nil, fmt.Errorf("%w: %s has %d bytes, and at most %d can be recorded; store it elsewhere and return a reference",
-			intent.ErrInvalid, what, len(text), intent.MaxPayload)
-	}
-	return text, nil
-}
-
-// checkDecodes returns an error if text can't be decoded as a T, or if that would round a number.
-// encoding/json decodes a number in an interface value as a float64, which changes most 64-bit IDs.
-func checkDecodes[T any](text []byte) error {
-	var decoded T
-	if err := json.Unmarshal(text, &decoded); err != nil {
-		return err
-	}
-	lost := countLongNumbers(text)
-	if len(lost) == 0 {
-		return nil
-	}
-
-	again, err := json.Marshal(decoded)
-	if err != nil {
-		return err
-	}
-	kept := countLongNumbers(again)
-	for number, n := range lost {
-		if kept[number] < n {
-			return errors.New("a long number would be rounded to a float64; keep it in a string, a json.RawMessage or a field of type int64, rather than in an interface value")
-		}
-	}
-	return nil
-}
-
-// countLongNumbers counts the numbers in valid JSON that may be too long for a float64.
-func countLongNumbers(text []byte) map[json.Number]int {
-	const exactDigits = 15
-	counts := map[json.Number]int{}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	for {
-		token, err := dec.Token()
-		if err != nil {
-			return counts
-		}
-		if number, ok := token.(json.Number); ok && len(number) > exactDigits {
-			counts[number]++
-		}
-	}
-}
-
-func decodeResult[T any](what string, text []byte) (T, error) {
-	var result, zero T
-	if err := json.Unmarshal(text, &result); err != nil {
-		return zero, fmt.Errorf("the recorded %s can't be decoded as %T; use a type that is compatible with the earlier run's: %w", what, result, err)
 	}
 	return result, nil
 }

@@ -2,6 +2,7 @@ package intentlog_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -117,7 +118,7 @@ func TestJobResult(t *testing.T) {
 	})
 
 	runBubble(t, "long_numbers", func(t *testing.T) {
-		const id = int64(1<<60 + 1)
+		const id = int64(1790123456789012000) // The nearest float64 is printed with the same digits.
 		_, _, w := jobWorld(t)
 		_, err := intentlog.JobResult(t.Context(), w, "run", func(ctx context.Context, j *intentlog.Job) (map[string]any, error) {
 			_, err := intentlog.Compute(ctx, j, "id", func(context.Context) (any, error) { return id, nil })
@@ -133,9 +134,9 @@ func TestJobResult(t *testing.T) {
 		_, err = intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"id": id}}))
 		require.ErrorIs(t, err, intent.ErrInvalid)
 
-		got, err := intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"score": 1.0 / 3, "micros": int64(1798761600000001)}}))
+		got, err := intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"score": 1.0 / 3, "micros": int64(1798761600000001), "tax": json.Number("1.2500000000000000")}}))
 		require.NoError(t, err)
-		require.Equal(t, ticket{id, map[string]any{"score": 1.0 / 3, "micros": 1798761600000001.0}}, got)
+		require.Equal(t, ticket{id, map[string]any{"score": 1.0 / 3, "micros": 1798761600000001.0, "tax": 1.25}}, got)
 	})
 
 	runBubble(t, "finished_without_result", func(t *testing.T) {

@@ -1,0 +1,98 @@
+package intentlog
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/intentlog/intentlog/intent"
+)
+
+// encodeResult encodes the result of a computation or a job. It refuses one that can't be decoded
+// again: once recorded, that would fail every later run, even after the program is fixed.
+func encodeResult[T any](what string, result T) ([]byte, error) {
+	text, err := json.Marshal(result)
+	if err == nil {
+		err = checkDecodes[T](text)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: %s must survive a round trip through encoding/json: %w", intent.ErrInvalid, what, err)
+	case len(text) > intent.MaxPayload:
+		return nil, fmt.Errorf("%w: %s has %d bytes, and at most %d can be recorded; store it elsewhere and return a reference",
+			intent.ErrInvalid, what, len(text), intent.MaxPayload)
+	}
+	return text, nil
+}
+
+func decodeResult[T any](what string, text []byte) (T, error) {
+	var result, zero T
+	if err := json.Unmarshal(text, &result); err != nil {
+		return zero, fmt.Errorf("the recorded %s can't be decoded as %T; use a type that is compatible with the earlier run's: %w", what, result, err)
+	}
+	return result, nil
+}
+
+// checkDecodes returns an error if text can't be decoded as a T, or if that would round a number.
+// encoding/json decodes a number in an interface value as a float64, which changes most 64-bit IDs.
+func checkDecodes[T any](text []byte) error {
+	var decoded T
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	if err := dec.Decode(&decoded); err != nil {
+		return err
+	}
+
+	if hasRoundedNumber(reflect.ValueOf(&decoded)) {
+		return errors.New("a long number in an interface value would be rounded to a float64; use a string, or a field of type int64 or json.Number")
+	}
+	return nil
+}
+
+// hasRoundedNumber reports whether v contains an interface value with a number that a float64 can't hold.
+func hasRoundedNumber(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Interface:
+		if number, ok := v.Interface().(json.Number); ok {
+			return isRounded(number)
+		}
+		return hasRoundedNumber(v.Elem())
+	case reflect.Pointer:
+		return hasRoundedNumber(v.Elem())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, element := range v.Seq2() {
+			if hasRoundedNumber(element) {
+				return true
+			}
+		}
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			isEncoded := field.IsExported() || field.Anonymous && field.Type.Kind() == reflect.Struct
+			if isEncoded && field.Tag.Get("json") != "-" && hasRoundedNumber(value) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isRounded reports whether converting a number to a float64 changes it. An integer must be exact. Any other
+// number only has to keep its digits, as 0.1 does.
+func isRounded(number json.Number) bool {
+	f, err := number.Float64()
+	exact, ok := new(big.Rat).SetString(number.String())
+	if err != nil || !ok {
+		return true
+	}
+
+	got := new(big.Rat).SetFloat64(f)
+	if strings.ContainsAny(number.String(), ".eE") {
+		got.SetString(strconv.FormatFloat(f, 'g', -1, 64))
+	}
+	return got.Cmp(exact) != 0
+}
