@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -169,6 +170,26 @@ func TestOnHoldUnknownTarget(t *testing.T) {
 		require.Empty(t, totalCounts(bankAlerts, mailAlerts))
 	})
 
+	runBubble(t, "after_other_holds", func(t *testing.T) {
+		svc := &fakeService{}
+		st := memstore.New(nil)
+		bank, bankAlerts := alerting(t, st, "bank", withoutBreaker(svc.target(receipt.Contract{})))
+		mailAlerts := &holdRecorder{}
+		startRun(t, open(t, st.Reopen(), "mail", intentlog.Target{}, mailAlerts.option, func(o *intentlog.Options) { o.Targets = nil }))
+
+		for i := range 30 {
+			restore := svc.throttleAll()
+			require.NoError(t, bank.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", pay(1)))
+			time.Sleep(40 * time.Second)
+			restore()
+			time.Sleep(11 * time.Minute)
+		}
+		require.Len(t, svc.effectCounts(), 30)
+		for _, h := range slices.Concat(slices.Concat(bankAlerts.messages(), mailAlerts.messages())...) {
+			require.NotEqual(t, receipt.ReasonUnknownTarget, h.Reason)
+		}
+	})
+
 	runBubble(t, "nobody_knows_it_yet", func(t *testing.T) {
 		svc := (&fakeService{}).next(loseResponse)
 		st := memstore.New(nil)
@@ -243,6 +264,19 @@ func TestUnfinishedAfterCrash(t *testing.T) {
 		time.Sleep(time.Minute + time.Second)
 		requireUnfinished(t, other, "order")
 		requireUnfinished(t, open(t, st.Reopen(), "new", svc.target(receipt.Contract{})), "order")
+	})
+
+	runBubble(t, "damaged", func(t *testing.T) {
+		svc, st, other := jobWorld(t)
+		crash(t, st, svc.target(receipt.Contract{}))
+		h, err := st.Load(t.Context(), "order")
+		require.NoError(t, err)
+		foreign := store.Event{JobID: "order", EventID: "foreign", Attempt: 1, Step: h.Events + 1, Type: store.Completed}
+		_, err = st.Append(t.Context(), "order", h.Head, []store.Event{foreign}, store.Index{State: store.Waiting, Worker: "pod", Wait: store.Never})
+		require.NoError(t, err)
+
+		requireUnfinished(t, other)
+		require.Equal(t, receipt.ReasonCorruptHistory, mustHolds(t, other)[0].Reason)
 	})
 
 	for name, begin := range map[string]func(*testing.T, *intentlog.Worker){

@@ -298,10 +298,7 @@ func (r *Runner) isUnfinished(ctx context.Context, e store.Entry) (bool, error) 
 
 	// The worker's name doesn't show whether the run is alive: a pod restarts under the same name, and
 	// processes on one host share theirs. Only the claim names the process.
-	j, err := r.Engine.View(ctx, e.Job)
-	if errors.Is(err, history.ErrUnsupported) {
-		return false, nil // A worker of the newer version lists it.
-	}
+	_, j, err := r.holdsOf(ctx, e.Job) // That reports a damaged job as a hold, and it then looks empty.
 	if err != nil || j.Events == 0 || j.Open() != nil || j.Over() {
 		return false, err
 	}
