@@ -61,9 +61,10 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // [Worker.Cancel] for it in fn; both nil and [ErrNotRecorded] withdraw the step. Only calls for this job
 // count, and only if they use fn's context or its [Job].
 //
-// The run is recorded before fn starts, so [Worker.Unfinished] lists the job even if fn fails at once or
-// the process dies. That includes a job that [Worker.Do] or [Worker.Enqueue] began. Return [GiveUp] for
-// input that can never succeed.
+// The run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
+// once or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
+// don't acknowledge its message before Job has returned. Each run adds events to the job, so return
+// [GiveUp] for input that can never succeed.
 //
 // The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls

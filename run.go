@@ -89,9 +89,10 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 // can't resume them, because only your program knows the function, so call [Worker.Job] for each of
 // them, at startup and at intervals.
 //
-// Jobs that have an open action, and jobs that a running worker is processing, are omitted. The job of a
-// process that has died is listed after Options.TakeoverAfter at the latest. If Unfinished returns an
-// error, the list may be incomplete.
+// Jobs that have an open action, and jobs that a running worker has claimed, are omitted. The job of a
+// process that has died is listed after Options.TakeoverAfter at the latest. A job may be listed while
+// another process is running it, for example just after its function has called Enqueue, but two runs
+// don't repeat an action. If Unfinished returns an error, the list may be incomplete.
 func (w *Worker) Unfinished(ctx context.Context) ([]string, error) {
 	leave, err := w.enter()
 	if err != nil {
