@@ -162,8 +162,8 @@ func (c *Claim) Do(client *http.Client, req *http.Request) (*receipt.Receipt, er
 //   - [intentlog.HeldError]: the action stays open until [Recover] decides about it.
 //   - Any other error: the result couldn't be recorded. Finish may be called again.
 //
-// Finish records the result even if ctx is canceled, and gives up after 30 seconds. If another
-// process has taken over the job in the meantime, Finish records the result only if it is a receipt.
+// Finish records the result even if ctx is canceled, and gives up after 30 seconds. While another
+// process that has taken over the job is sending a request, Finish records only a receipt.
 func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) error {
 	out, err := c.claim.Finish(ctx, r, sendErr)
 	if err != nil {

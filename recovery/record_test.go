@@ -343,3 +343,68 @@ func TestFinishRejectedRetry(t *testing.T) {
 		})
 	}
 }
+
+var payouts = receipt.Contract{
+	Reference:   "id",
+	ParseObject: receipt.ByField("state", map[string]error{"open": receipt.ErrPending, "paid": nil, "failed": receipt.ErrRejected}),
+	HTTP:        receipt.HTTP{FinalStatuses: []int{402}},
+}
+
+func reportPayout(t *testing.T, log store.Store, id, state string) {
+	t.Helper()
+	object := fmt.Appendf(nil, `{"id":%q,"state":%q}`, id, state)
+	require.NoError(t, recovery.Report(t.Context(), log, "order", "charge", payouts, object))
+}
+
+// The service calls its webhook with "pending", and then declines the request.
+func TestWebhookOvertakesDecline(t *testing.T) {
+	for name, response := range map[string]struct {
+		status int
+		body   string
+	}{
+		"final status":  {402, `{}`},
+		"failed object": {200, `{"id":"po_1","state":"failed"}`},
+	} {
+		t.Run(name+"/Do", func(t *testing.T) {
+			log := memstore.New(nil)
+			client := &http.Client{Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+				reportPayout(t, log, "po_1", "open")
+				return respond(response.status, response.body), nil
+			})}
+
+			_, err := record(t, log, order, payouts).Do(client, newRequest(t, "POST", chargesURL, nil))
+			require.Equal(t, "no effect: rejected", outcomeOf(err))
+		})
+		t.Run(name+"/Finish", func(t *testing.T) {
+			log := memstore.New(nil)
+			claim := record(t, log, order, payouts)
+			reportPayout(t, log, "po_1", "open")
+
+			r, err := payouts.Judge(claim.Request, receipt.Response{StatusCode: response.status, Body: []byte(response.body)})
+			require.Equal(t, "no effect: rejected", outcomeOf(claim.Finish(t.Context(), r, err)))
+		})
+	}
+}
+
+// The first request may have arrived. The log doesn't count the second, which the program has called
+// unsent, so its rejection would pass for that of the only request.
+func TestFinishRejectedAfterUnsent(t *testing.T) {
+	log := memstore.New(nil)
+	record(t, log, order, keys)
+	retry, err := decisionOf(t, log, nil, alone).Apply(t.Context())
+	require.NoError(t, err)
+
+	require.Equal(t, "held: throttled", outcomeOf(retry.Finish(t.Context(), nil, receipt.ErrUnprocessed)))
+	require.Equal(t, "held: throttled", outcomeOf(retry.Finish(t.Context(), nil, receipt.ErrRejected)))
+}
+
+// A later lookup may no longer find the object, because some services omit those that have failed.
+func TestWebhookOvertakesFailedLookup(t *testing.T) {
+	log := memstore.New(nil)
+	require.Error(t, record(t, log, order, payouts).Finish(t.Context(), nil, errReset))
+	d := decisionOf(t, log, finds(receipt.ErrRejected, 0), withContract(payouts))
+	reportPayout(t, log, "po_1", "open")
+
+	_, err := d.Apply(t.Context())
+	require.Equal(t, "no effect: rejected", outcomeOf(err))
+}

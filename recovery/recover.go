@@ -306,7 +306,8 @@ func decisionOf(p *engine.Plan) Decision {
 //
 // If the job has changed since [Recover] read it, or if the decision was applied before, the error
 // matches [store.ErrConflict]; call Recover again. So if two processes recover at the same time,
-// only one of them gets a claim. A receipt is recorded even if the job has changed.
+// only one of them gets a claim. A receipt is recorded even if the job has changed, and so is a failure
+// that the lookup found, unless another request is being sent.
 //
 // Some decisions have nothing to record: those that are already in the log, and those about damaged
 // events, a duplicate effect, an audit or a missing contract. Apply then just returns the recorded

@@ -114,6 +114,9 @@ func (s Step) HasReceipt() bool {
 	return !s.Recorded && (s.Verb == Confirm || s.Verb == Pend || history.IsContradiction(s.Reason))
 }
 
+// HasFailure reports whether the step records that the action, or one of its objects, has failed.
+func (s Step) HasFailure() bool { return s.Verb == Reject || len(s.Objects.Failed) > 0 }
+
 // Next returns the next step for an action.
 func Next(f Facts) Step {
 	f = f.weighEvidence()

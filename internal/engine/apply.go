@@ -89,6 +89,8 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 	switch {
 	case next.HasReceipt():
 		return nil, s.record(ctx, a, next) // What the lookup has found is true whatever happened since.
+	case s.lookup.Is(decide.Rejected) && next.HasFailure() && a.Grant == 0:
+		return nil, s.record(ctx, a, next) // So is a failure, but it doesn't interrupt another call's request.
 	case s.changedSince(head):
 		return nil, errOutdated
 	case next.Verb == decide.Send && planned == decide.Send && s.mayBegin(a):

@@ -32,6 +32,9 @@ type Claim struct {
 	// unclaimed reports that a doubt has followed a result which said that the request had no effect,
 	// and that the doubt isn't recorded yet.
 	unclaimed bool
+	// wasUnsent reports that a result has said that the request wasn't processed, so that the log may not
+	// count it.
+	wasUnsent bool
 }
 
 func (s *resolver) newClaim(a *history.Action) *Claim {
@@ -174,6 +177,7 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxStoreCall)
 	defer cancel()
 
+	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)
 	s := c.s
 	s.noteResponse(c.grant, c.result)
 	s.resume()
@@ -207,13 +211,18 @@ func (c *Claim) nextStep(a *history.Action) (_ decide.Step, ok bool) {
 		return next, next.Verb != decide.Done
 	case next.Verb == decide.Done:
 		return next, false
-	case a.Grant == 0 || !c.s.madeClaim():
-		return next, false // The result is already recorded, or the job is now another call's.
-	case next.Verb == decide.Reject:
-		return next, true
+	case next.Verb != decide.Reject:
+		// A Worker would continue with a lookup or a retry. Here that is left to Recover, which may be given
+		// a lookup that the contract doesn't have.
+		next = decide.Later(facts, c.result)
 	}
 
-	// A Worker would continue with a lookup or a retry. Here that is left to Recover, which may be given
-	// a lookup that the contract doesn't have.
-	return decide.Later(facts, c.result), true
+	if a.Grant != 0 {
+		return next, c.s.madeClaim() // Otherwise another call may be sending a request.
+	}
+
+	// The end of the request is already recorded, for example by a webhook that overtook the response.
+	// A failure is still news, but only if the log counts the request. If it doesn't, this failure would
+	// pass for that of another request.
+	return next, next.HasFailure() && !c.wasUnsent
 }

@@ -345,7 +345,10 @@ func (x *explorer) advance(s *step) bool {
 				return false
 			}
 
-			w.calls[i].overrun = w.calls[i].id != 0
+			if c.id != 0 {
+				w.calls[i].overrun = true
+				w.calls[i].takenOver = c.takenOver || s.op == opStart || s.op == opAnswer
+			}
 		}
 	}
 	if s.after.status == history.Rejected || s.effect.status == history.Rejected {
@@ -435,7 +438,7 @@ func (x *explorer) await(s *step, slot uint8, t told) bool {
 	switch s.effect.wait {
 	case forNothing:
 		// A failure that arrives after a takeover may be dropped, so it doesn't count as told.
-		if s.caller.overrun {
+		if s.caller.takenOver {
 			t.failed &= s.after.failed
 		}
 		w.told.merge(t)

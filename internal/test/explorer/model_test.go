@@ -82,12 +82,13 @@ type world struct {
 
 // call is a call of the library that is waiting for a response or a lookup.
 type call struct {
-	id      callID  // zero if there is no such call
-	overrun bool    // others have appended to the log since it began to wait
-	waited  tick    // the longest time that has passed since then
-	request uint8   // the request whose response it is waiting for
-	seen    objects // the service's objects when its lookup began
-	told    told    // what it knows and may not have recorded yet
+	id        callID  // zero if there is no such call
+	overrun   bool    // others have appended to the log since it began to wait
+	takenOver bool    // one of them was another call, and not a webhook or an operator
+	waited    tick    // the longest time that has passed since then
+	request   uint8   // the request whose response it is waiting for
+	seen      objects // the service's objects when its lookup began
+	told      told    // what it knows and may not have recorded yet
 }
 
 type request struct {

@@ -135,7 +135,7 @@ func (s *step) progress() string {
 	}
 
 	// The sender of a request may drop a refusal that arrives after a takeover.
-	if w.wasRejected || s.caller.overrun {
+	if w.wasRejected || s.caller.takenOver {
 		return ""
 	}
 	isRefused := s.answer.kind == refused
