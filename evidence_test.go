@@ -325,7 +325,7 @@ func TestSuccessAfterRejection(t *testing.T) {
 			require.Empty(t, mustHolds(t, w), "the same evidence doesn't reopen the hold")
 			require.Equal(t, want, doCharge(t, w))
 			require.Len(t, svc.received(), 1)
-			require.NoError(t, w.DeleteJobs(ctx, "order"))
+			require.NoError(t, deleteSoon(t, w, "order"))
 		})
 	}
 }
@@ -352,7 +352,7 @@ func TestTwoObjectsSucceed(t *testing.T) {
 		r, err := w.Receipt(ctx, "order", "charge")
 		require.NoError(t, err)
 		require.Equal(t, "po_1", r.Reference)
-		require.NoError(t, w.DeleteJobs(ctx, "order"))
+		require.NoError(t, deleteSoon(t, w, "order"))
 	})
 }
 
@@ -450,7 +450,7 @@ func TestDisputeInFinishedJob(t *testing.T) {
 			err := run()
 			require.True(t, row.want(err), "got %v", err)
 			require.Equal(t, 1, runs)
-			require.NoError(t, w.DeleteJobs(t.Context(), "order"))
+			require.NoError(t, deleteSoon(t, w, "order"))
 		})
 	}
 }

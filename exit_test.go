@@ -218,12 +218,12 @@ func TestEveryStateHasAnExit(t *testing.T) {
 				require.Equal(t, job.reason, reason)
 
 				// The refusal names the way out.
-				err := w.DeleteJobs(t.Context(), "order")
+				err := deleteSoon(t, w, "order")
 				require.ErrorIs(t, err, store.ErrJobOpen)
 				require.Regexp(t, `Worker\.(Cancel|Resolve|GiveUp|Report)|intentctl delete`, err.Error())
 
 				require.NoError(t, exit.take(t.Context(), w))
-				require.NoError(t, w.DeleteJobs(t.Context(), "order"))
+				require.NoError(t, deleteSoon(t, w, "order"))
 				require.Zero(t, countEvents(t, st, ""))
 				require.Empty(t, mustHolds(t, w))
 			})

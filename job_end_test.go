@@ -339,7 +339,7 @@ func TestGiveUpByFunction(t *testing.T) {
 		_, err = other.Receipt(t.Context(), "run", "refund")
 		require.NoError(t, err)
 		requireUnfinished(t, other)
-		require.NoError(t, other.DeleteJobs(t.Context(), "run"))
+		require.NoError(t, deleteSoon(t, other, "run"))
 		require.Empty(t, eventsOf(t, other, "run"))
 	})
 
@@ -391,7 +391,7 @@ func TestGiveUpByOperator(t *testing.T) {
 		require.NoError(t, w.GiveUp(t.Context(), "run", intentlog.Cancellation{By: "bob"}))
 		requireGivenUp(t, w.Job(t.Context(), "run", mustNotRun(t)), "by ada: it loops")
 		requireUnfinished(t, w)
-		require.NoError(t, w.DeleteJobs(t.Context(), "run"))
+		require.NoError(t, deleteSoon(t, w, "run"))
 	})
 
 	runBubble(t, "refused", func(t *testing.T) {
@@ -439,7 +439,7 @@ func TestGiveUpByOperator(t *testing.T) {
 			})
 			requireGivenUp(t, err, "by ada")
 			require.Equal(t, 1, svc.sent())
-			require.NoError(t, operator.DeleteJobs(t.Context(), "run"))
+			require.NoError(t, deleteSoon(t, operator, "run"))
 		})
 	}
 }

@@ -51,11 +51,12 @@ type Options struct {
 	// Target.InDoubt allows it.
 	TakeoverAfter time.Duration
 	// Retention is how long the log keeps a job after it has ended. Defaults to zero, which keeps all
-	// jobs. Open jobs are never deleted.
+	// jobs. Open jobs are never deleted. Any other value must be at least 61 seconds, for the reason
+	// given at [Worker.DeleteJobs].
 	//
 	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a value
 	// at least a minute longer than the time in which your queue can redeliver a message, and longer
-	// than the KeyTTL of every target. [Worker.DeleteJobs] explains the extra minute.
+	// than the KeyTTL of every target.
 	//
 	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own retention,
 	// which applies even if this field is zero, and [Open] refuses a different value.
@@ -221,9 +222,11 @@ func (w *Worker) Log() store.Store { return w.log.Store }
 // [store.ErrJobOpen] and says how to end them. If the store can't delete jobs, the error matches
 // errors.ErrUnsupported.
 //
-// Don't reuse the ID of a deleted job, because the worker would perform its actions again. For the same
-// reason, wait at least a minute ([store.MaxAppendDelay]) after the last call for a job before you delete
-// it: a write that seemed to fail can reach the log that late, and would start the job again.
+// A job is also kept for 61 seconds after its last event, because a write that seemed to fail can reach
+// the log that late ([store.MaxAppendDelay]), and would start a deleted job again. The error then
+// matches store.ErrJobOpen too, and says when to try again.
+//
+// Don't reuse the ID of a deleted job, because the worker would perform its actions again.
 //
 // A Fluss log only hides the events from readers, and they stay in the table until its TTL has
 // passed. See docs/fluss.md for that, and docs/operations.md for other copies that may remain.

@@ -133,7 +133,7 @@ func TestDeleteJobs(t *testing.T) {
 			require.NoError(t, err)
 		}
 		for _, id := range []string{jobID(3), jobID(1), "unknown"} { // including the newest job
-			require.NoError(t, w.DeleteJobs(t.Context(), id))
+			require.NoError(t, deleteSoon(t, w, id))
 			require.NoError(t, other.DeleteJobs(t.Context(), id))
 		}
 		for i, left := range []bool{true, false, true, false} {
@@ -155,7 +155,7 @@ func TestDeleteJobs(t *testing.T) {
 		require.ErrorAs(t, err, &held)
 		require.ErrorIs(t, w.DeleteJobs(t.Context(), "order", "unknown"), store.ErrJobOpen)
 		require.NoError(t, w.Resolve(t.Context(), held.ID, byAda(intentlog.Confirm)))
-		require.NoError(t, w.DeleteJobs(t.Context(), "order"))
+		require.NoError(t, deleteSoon(t, w, "order"))
 		require.Empty(t, eventsOf(t, w, "order"))
 	})
 	runBubble(t, "job_running", func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestDeleteJobs(t *testing.T) {
 		require.Error(t, err)
 		_, err = other.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
-		require.NoError(t, other.DeleteJobs(t.Context(), "order"))
+		require.NoError(t, deleteSoon(t, other, "order"))
 		log.onAppend(nil)
 		_, err = a.Receipt(t.Context(), "order", "charge")
 		require.ErrorIs(t, err, intentlog.ErrNotRecorded)
@@ -207,7 +207,7 @@ func TestDeleteJobs(t *testing.T) {
 			require.NoError(t, err)
 			_, err = a.Do(ctx, "a-third", "charge", pay(1))
 			require.NoError(t, err)
-			require.NoError(t, other.DeleteJobs(ctx, "another"))
+			deleteJobs(t, st, "another")
 			_, err = a.Do(ctx, "a-fourth", "charge", pay(1))
 			require.NoError(t, err)
 			return &receipt.Receipt{Reference: "tx"}, nil
@@ -239,8 +239,10 @@ func TestDeleteJobs(t *testing.T) {
 	})
 }
 
-// Two workers run jobs, and each deletes the other's jobs as soon as they finish.
-func TestDeleteJobsConcurrent(t *testing.T) {
+// Two workers run jobs, and each deletes the other's jobs as soon as it may.
+func TestDeleteJobsConcurrent(t *testing.T) { synctest.Test(t, testDeleteJobsConcurrent) }
+
+func testDeleteJobsConcurrent(t *testing.T) {
 	svc := &fakeService{}
 	st := memstore.New(nil)
 	workers := []*intentlog.Worker{
@@ -255,8 +257,9 @@ func TestDeleteJobsConcurrent(t *testing.T) {
 				if _, err := w.Do(t.Context(), id, "charge", pay(1)); err != nil {
 					t.Error(err)
 				}
+				time.Sleep(time.Second) // Later calls coincide with the deletion of earlier jobs.
 				wg.Go(func() {
-					if err := workers[1-i].DeleteJobs(t.Context(), id); err != nil {
+					if err := deleteSoon(t, workers[1-i], id); err != nil {
 						t.Error(err)
 					}
 				})
@@ -273,7 +276,9 @@ func TestDeleteJobsConcurrent(t *testing.T) {
 }
 
 // A deleted job leaves no trace in the log's files.
-func TestDeleteJobsErasesData(t *testing.T) {
+func TestDeleteJobsErasesData(t *testing.T) { synctest.Test(t, testDeleteJobsErasesData) }
+
+func testDeleteJobsErasesData(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "intents.db")
 	st, err := sqlitestore.Open(t.Context(), path, nil)
 	require.NoError(t, err)
@@ -282,7 +287,7 @@ func TestDeleteJobsErasesData(t *testing.T) {
 		_, err := w.Do(t.Context(), id, "charge", pay(1))
 		require.NoError(t, err)
 	}
-	require.NoError(t, w.DeleteJobs(t.Context(), "order-of-ada"))
+	require.NoError(t, deleteSoon(t, w, "order-of-ada"))
 	require.NoError(t, errors.Join(w.Close(), st.Close()))
 	files, err := filepath.Glob(path + "*")
 	require.NoError(t, err)

@@ -99,6 +99,9 @@ type Store interface {
 	// are open, it deletes the others and returns [ErrJobOpen]. Both here and in Expire, a job with
 	// an [UndeliveredOutcome] counts as open.
 	//
+	// Neither method protects a job from a delayed append, which could start it again. Programs should
+	// use Worker.DeleteJobs and Options.Retention, which do.
+	//
 	// A store that can't delete returns errors.ErrUnsupported.
 	Delete(ctx context.Context, jobs ...string) error
 

@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -50,6 +51,18 @@ func (f file) run(ctx context.Context, want exitStatus, command string) string {
 	status := run(ctx, append(strings.Fields(command), "--log", f.path), &out, &out)
 	require.Equal(f.t, want, status, "%s: %s", command, &out)
 	return out.String()
+}
+
+// backdate makes all events of a SQLite log two minutes older, so that its jobs can be deleted.
+func backdate(path string) error {
+	db, err := sql.Open("sqlite", path+"?_pragma=busy_timeout(10000)")
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	_, err = db.Exec("UPDATE intentlog_job_events SET commit_ms = commit_ms - 120000, checksum = checksum - 120000")
+	return err
 }
 
 // interrupting is a log that interrupts intentctl when it appends.
@@ -310,6 +323,7 @@ func TestDeleteDamagedJob(t *testing.T) {
 		require.Contains(t, f.run(t.Context(), exitOK, "delete --damaged "+job), "Nothing was done")
 		require.Contains(t, f.run(t.Context(), exitOK, "delete --damaged --yes "+job), "no longer in the log")
 	}
+	require.NoError(t, backdate(f.path))
 	for _, job := range []string{"invoice-0", "newer"} {
 		require.Contains(t, f.run(t.Context(), exitFailure, "delete --damaged --yes "+job), "job is still open")
 	}
@@ -386,4 +400,22 @@ func TestTraceHoldChanged(t *testing.T) {
 	require.Contains(t, f.run(t.Context(), exitFailure, retry), `the hold of "eu/shop/j" has changed`)
 	require.Contains(t, f.run(t.Context(), exitUsage, "retry eu/shop/j"), "needs a name", "a job ID can look like that of a hold")
 	require.Contains(t, f.run(t.Context(), exitOK, suggested()), "1 decision saved")
+}
+
+func TestDeleteRecentJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		log := filled(t, 0)
+		claim, err := recovery.Record(ctx, log, intent.New("order", "charge", 1799), receipt.Contract{}, nil)
+		require.NoError(t, err)
+		require.NoError(t, claim.Finish(ctx, nil, nil))
+		time.Sleep(time.Minute)
+
+		require.Contains(t, log.run(ctx, exitOK, "delete order"), "try again in 1s")
+		require.Contains(t, log.run(ctx, exitFailure, "delete order --yes"), "try again in 1s")
+		require.Contains(t, log.run(ctx, exitUsage, "expire --older 30s --yes"), "at least 1m1s")
+
+		time.Sleep(time.Second)
+		require.Contains(t, log.run(ctx, exitOK, "delete order --yes"), "no longer in the log")
+	})
 }

@@ -25,6 +25,7 @@ func TestCloseContradictions(t *testing.T) {
 
 		f.run(ctx, exitOK, decision+" "+job+by)
 		require.NotContains(t, f.run(ctx, exitOK, "trace "+job), "intentctl "+decision+" "+job)
+		require.NoError(t, backdate(f.path))
 		f.run(ctx, exitOK, "delete "+job+" --yes")
 	}
 }

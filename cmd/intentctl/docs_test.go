@@ -92,6 +92,8 @@ func TestOperationsDoc(t *testing.T) {
 					require.NoError(t, err)
 				}
 				require.NoError(t, w.Enqueue(ctx, "invoice-20822", "payout", payout))
+			case strings.Contains(block, "## Erase a customer's data"):
+				time.Sleep(2 * time.Minute)
 			case strings.Contains(block, "## Damage"):
 				damaged := store.Event{JobID: "invoice-20819", EventID: "invoice-20819/1", Attempt: 1, Step: 1, Type: store.Started}
 				_, err := log.Append(ctx, damaged.JobID, store.Head{}, []store.Event{damaged}, store.Index{})

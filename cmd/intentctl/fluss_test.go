@@ -262,6 +262,9 @@ func TestFlussAccessControl(t *testing.T) {
 		require.NoError(t, err)
 		return len(rows)
 	}
+	st, err = open("worker") // Unlike intentctl, the store doesn't wait for the job to be a minute old.
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(st.Delete(t.Context(), "erased"), st.Close()))
 	require.Contains(t, runAt(t, as("worker"), exitOK, "delete", "erased", "--yes"), "DROP TABLE events_by_id")
 	require.Equal(t, 2, inEventsByID())
 	for _, table := range []string{"events_by_id", "jobs"} {

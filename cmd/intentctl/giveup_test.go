@@ -48,6 +48,7 @@ func TestGiveUp(t *testing.T) {
 	require.Contains(t, trace, "ada gave up the job: “loops” [Given up]")
 	require.NotContains(t, trace, "intentctl give-up")
 	require.ErrorIs(t, w.Job(ctx, "run", stuck), intentlog.ErrGivenUp)
+	require.NoError(t, backdate(f.path))
 	require.Contains(t, f.run(ctx, exitOK, "delete run --yes"), "no longer in the log")
 }
 

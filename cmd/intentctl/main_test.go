@@ -33,6 +33,8 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			// backdate makes the events in intents.db two minutes older.
+			"backdate": func(ts *testscript.TestScript, _ bool, _ []string) { ts.Check(backdate(ts.MkAbs("intents.db"))) },
 			// until-state JOB PATTERN waits until the job's trace begins with a state that matches.
 			"until-state": func(ts *testscript.TestScript, _ bool, args []string) {
 				for range 1200 {

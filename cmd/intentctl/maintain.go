@@ -128,6 +128,10 @@ Keep jobs for longer than your queues can redeliver a message, and longer than a
 remembers its idempotency keys.`,
 		Example: "  intentctl expire --older 30d\n  intentctl expire --older 30d --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
+			if time.Duration(older) < history.MinRetention {
+				return usageErrorf("--older must be at least %v, because a delayed write could start a more recent job again", history.MinRetention)
+			}
+
 			return t.withLog(ctx, writeIf(yes), func(log store.Store) error {
 				if !yes {
 					return countOld(ctx, t, log, older.ago())
@@ -184,7 +188,7 @@ func deleteCommand(t *tool) *cobra.Command {
 		Use:     "delete JOB...",
 		Args:    cobra.MinimumNArgs(1),
 		Short:   "Delete jobs that have ended, including their requests and receipts",
-		Long:    "Delete jobs that have ended, including their requests and receipts.\nThis can't be undone. If the program submits a deleted job again, its requests are sent again.",
+		Long:    "Delete jobs that have ended, including their requests and receipts.\nThis can't be undone. If the program submits a deleted job again, its requests are sent again.\nA job can be deleted about a minute after its last event.",
 		Example: "  intentctl delete order-1700\n  intentctl delete order-1700 --yes\n  intentctl delete order-1701 --damaged --yes",
 		RunE: t.run(func(ctx context.Context, jobs []string) error {
 			return t.withLog(ctx, writeIf(yes), func(log store.Store) error { return deleteJobs(ctx, t, log, jobs, damaged, yes) })
@@ -216,7 +220,7 @@ func deleteJobs(ctx context.Context, t *tool, log store.Store, jobs []string, da
 	for _, timeline := range timelines {
 		if !yes {
 			t.printf("%s  %s, %s.\n", timeline.ID, timeline.State(), explain.Count(len(timeline.Records), "event", "events"))
-			if next := nextStep(timeline); next != "" && timeline.State() != explain.Damaged {
+			if next := whyKept(timeline); next != "" {
 				t.printf("  It can't be deleted yet: %s\n", next)
 			}
 			continue
@@ -226,6 +230,8 @@ func deleteJobs(ctx context.Context, t *tool, log store.Store, jobs []string, da
 		switch {
 		case err == nil:
 			t.printf("%s  The job is no longer in the log.\n", timeline.ID)
+		case errors.Is(err, engine.ErrTooRecent):
+			errs = append(errs, err)
 		case errors.Is(err, store.ErrJobOpen) && nextStep(timeline) == "":
 			errs = append(errs, fmt.Errorf("job %q has ended, but its outcome is not yet delivered: make sure that the program "+
 				"that handles outcomes is running, and check intentctl list for its errors", timeline.ID))
@@ -243,12 +249,26 @@ func deleteJobs(ctx context.Context, t *tool, log store.Store, jobs []string, da
 	return errors.Join(errs...)
 }
 
+// whyKept says why deleteJob would refuse a job. It returns an empty string if the job's events show no
+// reason.
+func whyKept(timeline *explain.Timeline) string {
+	if timeline.State() == explain.Damaged {
+		return ""
+	}
+
+	err := engine.CheckDeletable(&store.History{Job: timeline.ID, Records: timeline.Records, Now: timeline.Now})
+	if next := nextStep(timeline); next != "" || err == nil {
+		return next
+	}
+	return err.Error()
+}
+
 // deleteJob deletes a job that has ended, or one that is damaged and so can't end.
 func deleteJob(ctx context.Context, log store.Store, timeline *explain.Timeline) error {
 	if purger, ok := store.As[store.Purger](log); ok && timeline.State() == explain.Damaged {
 		return purger.Purge(ctx, timeline.ID)
 	}
-	return log.Delete(ctx, timeline.ID)
+	return engine.New(log, engine.Options{}).Delete(ctx, timeline.ID)
 }
 
 func backupCommand(t *tool) *cobra.Command {

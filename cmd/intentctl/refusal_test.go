@@ -51,6 +51,7 @@ func TestRefusalsNameCommandThatWorks(t *testing.T) {
 
 		command := regexp.MustCompile(`\|failed`).ReplaceAllString(named.FindStringSubmatch(refusal)[1], "")
 		f.run(ctx, exitOK, command+tt.flags)
+		require.NoError(t, backdate(f.path))
 		f.run(ctx, exitOK, "delete "+tt.job+" --yes")
 	}
 	require.Contains(t, f.run(ctx, exitOK, "verify"), "0 events read")

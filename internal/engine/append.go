@@ -87,7 +87,7 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	err = j.write(ctx, after, batch, j.state.IndexAt(j.clock.earliest().UnixMilli()))
 	end(err)
 	if err != nil {
-		return j.checkFailedAppend(ctx, batch[0].EventID, err)
+		return j.checkFailedAppend(ctx, batch[0], err)
 	}
 
 	j.seen = j.state.Head
@@ -103,7 +103,7 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 // errors as append.
 func (j *journal) verify(ctx context.Context) error {
 	if err := j.write(ctx, j.state.Head, nil, store.Index{}); err != nil {
-		return j.checkFailedAppend(ctx, "", err) // There is no event to find, so this never returns nil.
+		return j.checkFailedAppend(ctx, store.Event{}, err) // There is no event to find, so this never returns nil.
 	}
 	return nil
 }
@@ -169,14 +169,14 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 	return nil
 }
 
-// checkFailedAppend finds out what became of an append that returned an error. first is the ID of its
-// first event.
+// checkFailedAppend finds out what became of an append that returned an error. first is its first
+// event.
 //
 // Unless the error is a conflict, the events may have been stored and only the acknowledgment lost,
 // so checkFailedAppend reads the job to see. It returns nil if they are there. If they aren't, it returns
 // errStartOver, which makes the caller decide again. Any other error means that the log is
 // unavailable.
-func (j *journal) checkFailedAppend(ctx context.Context, first string, failure error) error {
+func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, failure error) error {
 	j.forget()
 	if errors.Is(failure, store.ErrConflict) {
 		return errStartOver
@@ -191,7 +191,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 
 	// An append is atomic, so if its first event is in the log, only the acknowledgment was lost.
 	h, asked, err := j.loadAfterFailure(ctx, failure)
-	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first })
+	isStored := err == nil && slices.ContainsFunc(h.Records, func(r store.Record) bool { return r.EventID == first.EventID })
 	if isStored {
 		j.hasStrayAppend = false
 		j.failures.reset()
@@ -205,12 +205,43 @@ func (j *journal) checkFailedAppend(ctx context.Context, first string, failure e
 	j.formerIDs = append(j.formerIDs, j.id)
 	j.id = uuid.NewString()
 	j.hasStrayAppend = true
+
+	// If the job is still empty, any events that it gets will be recent enough.
+	isEmpty := err == nil && h.Events == 0
+	j.mayRestartJob = j.mayRestartJob || first.Step == 1 && !isEmpty
 	if err != nil {
+		return err
+	}
+	if err := j.postponeDeletion(ctx); err != nil {
 		return err
 	}
 
 	_ = backoff.Sleep(ctx, backoff.Exponential(minBackoff/10, time.Second, j.failures.count))
 	return errStartOver
+}
+
+// postponeDeletion keeps the job in the log for as long as a failed append could start it again.
+//
+// Suppose that a queue redelivers a job that ended yesterday. The call assumes that the job is new,
+// and its append times out. If the job were deleted now, that append could still be stored, and Run would
+// send the request a second time. So the call appends an empty claim, which restarts
+// [history.MinRetention]. An open job needs none, because its last event is still to come.
+func (j *journal) postponeDeletion(ctx context.Context) error {
+	if !j.mayRestartJob {
+		return nil
+	}
+
+	// The claim has a journal of its own, because this call would take it for a sign that its append
+	// was stored.
+	other := j.newJournal(j.job)
+	err := other.update(ctx, func() error {
+		if other.state.Index().State != store.Ended {
+			return nil
+		}
+		return other.append(ctx, history.Claim{})
+	})
+	j.mayRestartJob = err != nil
+	return err
 }
 
 // loadAfterFailure reads the job after an append has failed. The log is probably unavailable, so it keeps

@@ -285,6 +285,8 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	})
 	if err == nil {
 		e.enqueueCache.put(j.state, j.clock)
+	} else if j.mayRestartJob {
+		j.queueRelease()
 	}
 	return err
 }

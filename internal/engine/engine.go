@@ -166,6 +166,7 @@ func (e *Engine) Running(job string) bool { return e.locks.Held(runLock(job)) }
 
 // Release releases the claims that calls couldn't release themselves, because the log was
 // unavailable. Otherwise other workers would leave those jobs alone for as long as this worker runs.
+// It also does what those calls left undone of [journal.postponeDeletion].
 // Release stops at the first transient error, and the next call continues from there.
 func (e *Engine) Release(ctx context.Context) {
 	for range len(e.unreleased) {
@@ -178,7 +179,7 @@ func (e *Engine) Release(ctx context.Context) {
 		// Only a read that begins after the longest delay shows whether a delayed claim was stored.
 		mayStillBeStored := time.Since(j.failures.last) < store.MaxAppendDelay
 		j.forget()
-		err := j.release(ctx, history.Claim{})
+		err := errors.Join(j.postponeDeletion(ctx), j.release(ctx, history.Claim{}))
 		if isTransient(err) || mayStillBeStored {
 			j.queueRelease()
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
@@ -12,24 +13,69 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Delete deletes finished jobs. It returns [store.ErrJobOpen] for a job that is still open, or whose
-// function is running in this process, and continues with the others.
-func (e *Engine) Delete(ctx context.Context, jobs ...string) (err error) {
-	for _, job := range jobs {
-		if e.Running(job) {
-			err = errors.Join(err, fmt.Errorf("job %q: %w", job, store.ErrJobOpen))
-			continue
-		}
+// ErrTooRecent reports that a job has ended, but can't be deleted yet. Errors that match it also match
+// [store.ErrJobOpen].
+var ErrTooRecent = errors.New("job was written too recently")
 
-		e.doCache.take(job)
-		e.enqueueCache.take(job)
-		err = errors.Join(err, e.store.Delete(ctx, job))
+// Delete deletes finished jobs. It returns [store.ErrJobOpen] for a job that is still open, whose
+// function is running in this process, or that is too recent, and continues with the others.
+func (e *Engine) Delete(ctx context.Context, jobs ...string) error {
+	var all error
+	hasOpenJob := false
+	for _, job := range jobs {
+		err := e.deleteJob(ctx, job)
+		all = errors.Join(all, err)
+		hasOpenJob = hasOpenJob || errors.Is(err, store.ErrJobOpen) && !errors.Is(err, ErrTooRecent)
 	}
-	if errors.Is(err, store.ErrJobOpen) {
+
+	if hasOpenJob {
 		return fmt.Errorf("%w; end an unsent action with Worker.Cancel, a pending one with Worker.Report, a hold with Worker.Resolve "+
-			"and an unfinished Job with Worker.GiveUp, or remove a damaged job with intentctl delete --damaged", err)
+			"and an unfinished Job with Worker.GiveUp, or remove a damaged job with intentctl delete --damaged", all)
 	}
-	return err
+	return all
+}
+
+func (e *Engine) deleteJob(ctx context.Context, job string) error {
+	if e.Running(job) {
+		return fmt.Errorf("job %q: %w", job, store.ErrJobOpen)
+	}
+
+	// A job that is empty or open now must not be left for the store to judge, because it could end
+	// in the meantime. One whose events are damaged must be, because only the index can say.
+	h, _, err := e.newJournal(job).load(ctx)
+	switch {
+	case errors.Is(err, store.ErrCorrupt):
+	case err != nil:
+		return fmt.Errorf("read job %q: %w", job, err)
+	case h.Events == 0:
+		return nil
+	default:
+		if err := CheckDeletable(&h); err != nil {
+			return err
+		}
+	}
+
+	e.doCache.take(job)
+	e.enqueueCache.take(job)
+	return e.store.Delete(ctx, job)
+}
+
+// CheckDeletable returns [store.ErrJobOpen] if a history shows that its job is open, or that its last
+// event is younger than [history.MinRetention]. The history must not be empty.
+func CheckDeletable(h *store.History) error {
+	if index, err := history.IndexOf(h); err == nil && index.State != store.Ended {
+		return fmt.Errorf("job %q: %w", h.Job, store.ErrJobOpen)
+	}
+
+	last := time.UnixMilli(h.Records[len(h.Records)-1].CommitMS)
+	wait := last.Add(history.MinRetention).Sub(h.Now)
+	if wait <= 0 {
+		return nil
+	}
+
+	wait = (wait + time.Second - 1).Truncate(time.Second)
+	err := fmt.Errorf("%w: %q must stay in the log until a delayed write can no longer start it again; try again in %v", ErrTooRecent, h.Job, wait)
+	return decide.Mark(err, store.ErrJobOpen)
 }
 
 // Actions returns the actions of a job. The result reflects every append that was acknowledged

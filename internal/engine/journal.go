@@ -52,6 +52,9 @@ type journal struct {
 	// hasStrayAppend reports that a failed append may be stored without the call noticing. Only a later
 	// append that adds events rules that out, because it takes the same position or follows it.
 	hasStrayAppend bool
+	// mayRestartJob reports that such an append would be the job's first, and that nothing keeps the job
+	// from being deleted before it arrives. See [journal.postponeDeletion].
+	mayRestartJob bool
 }
 
 func (e *Engine) newJournal(job string) *journal {

@@ -160,6 +160,14 @@ func (j *Job) Over() bool {
 	return j.Finished || !j.Program && len(j.Actions) > 0
 }
 
+// MinRetention is how long a job must stay in the log after its last event.
+//
+// A call assumes that its job is new, so its first append expects an empty history. If that append
+// times out, it may still arrive within [store.MaxAppendDelay]. An existing job makes the store refuse
+// it, but a deleted one would be started again. The extra second allows for a commit time that is
+// early: see [store.Store.Append].
+const MinRetention = store.MaxAppendDelay + time.Second
+
 // SetBack reports whether now, by the store's clock, is more than a second before the last event.
 func (j *Job) SetBack(now time.Time) bool { return now.UnixMilli() < j.LastMS-1000 }
 

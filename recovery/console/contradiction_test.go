@@ -30,12 +30,12 @@ func TestCloseContradictions(t *testing.T) {
 		require.NotContains(t, page, `value="`+row.notOffered+`"`, job)
 
 		ask(t, w, "/decide", formOf(page, "decision", row.notOffered))
-		require.Error(t, w.DeleteJobs(ctx, job), "the hold is still open")
+		require.Error(t, w.Log().Delete(ctx, job), "the hold is still open")
 
 		ask(t, w, "/decide", formOf(page, "decision", row.decision))
 		_, err := w.Receipt(ctx, job, "payout")
 		require.ErrorIs(t, err, row.want, job)
-		require.NoError(t, w.DeleteJobs(ctx, job))
+		require.NoError(t, w.Log().Delete(ctx, job))
 	}
 }
 
@@ -49,7 +49,7 @@ func TestCloseDuplicatesInBulk(t *testing.T) {
 
 	_, page = ask(t, w, "/decide", formOf(page, "decision", "confirm", "scope", "all", "count", "1"))
 	require.Contains(t, page, "1 decision saved")
-	require.NoError(t, w.DeleteJobs(t.Context(), "twice"))
+	require.NoError(t, w.Log().Delete(t.Context(), "twice"))
 }
 
 // An action with a duplicate took effect at least once, so the advice to do it by hand doesn't apply.

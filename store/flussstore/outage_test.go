@@ -12,3 +12,8 @@ func TestOutageOfService(t *testing.T) {
 	t.Parallel()
 	outage.Run(t, newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{}).open())
 }
+
+func TestRedeliveryAfterFailedWrite(t *testing.T) {
+	t.Parallel()
+	outage.Redeliver(t, newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{}).open())
+}

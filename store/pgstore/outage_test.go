@@ -26,6 +26,12 @@ func TestOutageOfService(t *testing.T) {
 	outage.Run(t, open(t, asRole(s.URL("postgres")), migrate(t, s)))
 }
 
+func TestRedeliveryAfterFailedWrite(t *testing.T) {
+	t.Parallel()
+	s := share(t)
+	outage.Redeliver(t, open(t, s.URL("postgres"), migrate(t, s)))
+}
+
 // A program closes its worker and then its log, and both must fit into one grace period.
 func TestShutdownWhileServerIsSilent(t *testing.T) {
 	t.Parallel()

@@ -18,3 +18,11 @@ func TestOutageOfService(t *testing.T) {
 
 	outage.Run(t, log)
 }
+
+func TestRedeliveryAfterFailedWrite(t *testing.T) {
+	log, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
+	require.NoError(t, err)
+	defer log.Close()
+
+	outage.Redeliver(t, log)
+}

@@ -1,4 +1,5 @@
-// Package outage takes a worker through an outage of its service, on a real store and in real time.
+// Package outage takes a program through an outage of its service or its log, on a real store and in
+// real time.
 // The root package tests many more outages in simulated time.
 package outage
 
