@@ -48,7 +48,7 @@ linters:
         # Small helpers know nothing of intents.
         helpers:
           list-mode: strict
-          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/safelog/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
+          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/duration/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/safelog/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/headers
@@ -70,6 +70,7 @@ linters:
           files: ["${base-path}/intent/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "!$test"]
           allow:
             - $gostd
+            - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/headers
             - github.com/intentlog/intentlog/internal/httpbody
             - github.com/intentlog/intentlog/internal/ids
@@ -98,6 +99,7 @@ linters:
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/backoff
+            - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/ids
             - github.com/intentlog/intentlog/intent$
             - github.com/intentlog/intentlog/receipt$
@@ -149,6 +151,7 @@ linters:
             - github.com/intentlog/intentlog/store$
             - github.com/intentlog/intentlog/internal/history
             - github.com/intentlog/intentlog/internal/decide
+            - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/engine
             - golang.org/x/sync

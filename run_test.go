@@ -23,6 +23,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -1009,6 +1010,16 @@ func TestUnfinishedClaimUnreadable(t *testing.T) {
 
 var long = flag.Bool("long", false, "simulate outages of a day, and run TestRetentionUnderLoad for ten minutes")
 
+// expiringAfter is a log that expires jobs sooner than a worker may ask for.
+type expiringAfter struct {
+	store.Store
+	age time.Duration
+}
+
+func (l expiringAfter) Expire(ctx context.Context, _ time.Duration) (int, error) {
+	return l.Store.Expire(ctx, l.age)
+}
+
 // Retention deletes all jobs of a log that takes 10,000 calls a second. With -long, the
 // files must also stay below twice the size of the retained jobs.
 func TestRetentionUnderLoad(t *testing.T) {
@@ -1025,7 +1036,7 @@ func TestRetentionUnderLoad(t *testing.T) {
 	require.NoError(t, err)
 	defer st.Close()
 	var sent atomic.Int64
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Retention: keep, Targets: intentlog.Targets{"bank": {
+	w, err := intentlog.Open(t.Context(), expiringAfter{st, keep}, &intentlog.Options{Retention: history.MinRetention, Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			return &receipt.Receipt{Reference: fmt.Sprint(sent.Add(1))}, nil
 		},

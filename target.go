@@ -1,6 +1,7 @@
 package intentlog
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -177,12 +179,15 @@ type targets struct {
 	find   func(ctx context.Context, target string) (Target, error)
 	limits *limit.Set
 
-	logger *slog.Logger
-	warned sync.Map // names of the targets that warnReplacedCredential has reported
+	retention time.Duration // how long the log keeps a job that has ended; zero if forever
+
+	logger     *slog.Logger
+	warned     sync.Map // names of the targets that warnReplacedCredential has reported
+	warnedTTLs sync.Map // the values of KeyTTL that warnShortRetention has reported
 }
 
-func newTargets(opts *Options, limits *limit.Set, logger *slog.Logger) (*targets, error) {
-	all := &targets{named: map[string]*engine.Service{}, find: opts.FindTarget, limits: limits, logger: logger}
+func newTargets(opts *Options, retention time.Duration, limits *limit.Set, logger *slog.Logger) (*targets, error) {
+	all := &targets{named: map[string]*engine.Service{}, find: opts.FindTarget, limits: limits, retention: retention, logger: logger}
 	for name, t := range opts.Targets {
 		svc, err := all.newService(name, t)
 		if err != nil {
@@ -237,7 +242,11 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 		Equivalent:  t.Equivalent,
 	}
 
-	err := t.Contract.Check()
+	err := cmp.Or(
+		t.Contract.Check(),
+		duration.Check("Timeout", t.Timeout, time.Millisecond),
+		duration.Check("MaxDuration", t.MaxDuration, time.Millisecond),
+	)
 	if t.InDoubt > AtMostOnce {
 		err = fmt.Errorf("InDoubt has the unknown value %d; use AtLeastOnce, AtMostOnce or zero", t.InDoubt)
 	}
@@ -253,6 +262,7 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 		return nil, fmt.Errorf("target %q: %w", name, err)
 	}
 
+	all.warnShortRetention(name, t.Contract)
 	svc.Limiter = all.limits.Limiter(name, limit.Config{Parallel: t.Parallel, PerSecond: t.PerSecond, BreakerThreshold: t.BreakerThreshold})
 	return svc, nil
 }
@@ -266,4 +276,24 @@ func (all *targets) warnReplacedCredential(ctx context.Context, target, credenti
 	}
 	all.logger.WarnContext(ctx, "the SDK's credential differs from that of Target.Auth, which signs the action; "+
 		"give both the same one, or use Options.FindTarget to give each account its own target", "target", target, "credential", credential)
+}
+
+// warnShortRetention warns if jobs are deleted while the service still knows their keys. A job that is
+// delivered again after that looks new, so the worker takes its old key for a fresh one, and may retry
+// after the service has forgotten it. FindTarget may return thousands of targets with the same contract,
+// so there is one warning for each value of KeyTTL.
+func (all *targets) warnShortRetention(target string, c receipt.Contract) {
+	keyTTL := c.KeyTTL
+	for _, e := range c.Endpoints {
+		keyTTL = max(keyTTL, e.KeyTTL)
+	}
+	if all.retention == 0 || all.retention >= keyTTL {
+		return
+	}
+
+	_, warned := all.warnedTTLs.LoadOrStore(keyTTL, true)
+	if !warned {
+		all.logger.Warn("jobs are deleted before the service forgets their idempotency keys; raise Retention, or make sure that no job is delivered again after it",
+			"target", target, "retention", all.retention, "key_ttl", keyTTL)
+	}
 }

@@ -355,7 +355,6 @@ func TestLimitsNegative(t *testing.T) {
 		target := svc.target(keysForDay)
 		target.Parallel = -1
 		target.PerSecond = -1
-		target.Timeout = -1
 		target.MaxSends = -1
 		w := open(t, memstore.New(nil), "w", target)
 		svc.next(func(ctx context.Context, _ receipt.Request, _ func()) (*receipt.Receipt, error) {

@@ -13,7 +13,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/internal/runner"
@@ -44,7 +47,7 @@ type Options struct {
 	// locks tell them apart.
 	WorkerID string
 	// TakeoverAfter is how long another worker must go without a heartbeat before this worker takes
-	// over its jobs. Defaults to 1 minute.
+	// over its jobs. It must be at least a second, and defaults to 1 minute.
 	//
 	// A longer value delays recovery. A value that is too short treats a slow request as lost, which
 	// can cause an unnecessary hold. Even then, a request is retried only if the contract or
@@ -56,7 +59,7 @@ type Options struct {
 	//
 	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a value
 	// at least a minute longer than the time in which your queue can redeliver a message, and longer
-	// than the KeyTTL of every target.
+	// than the KeyTTL of every target. The worker logs a warning if it finds a longer KeyTTL.
 	//
 	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own retention,
 	// which applies even if this field is zero, and [Open] refuses a different value.
@@ -127,6 +130,10 @@ func open(ctx context.Context, log store.Store, id string, opts *Options) (*Work
 	if err := ids.Check("worker ID", id, ids.Max); err != nil {
 		return nil, err
 	}
+	err := cmp.Or(duration.Check("Retention", opts.Retention, history.MinRetention), duration.Check("TakeoverAfter", opts.TakeoverAfter, time.Second))
+	if err != nil {
+		return nil, err
+	}
 	if checker, ok := store.As[store.RetentionChecker](log); ok {
 		if err := checker.CheckRetention(opts.Retention); err != nil {
 			return nil, err
@@ -135,7 +142,7 @@ func open(ctx context.Context, log store.Store, id string, opts *Options) (*Work
 
 	logger := safelog.New(opts.Logger)
 	limits := limit.NewSet(logger)
-	targets, err := newTargets(opts, limits, logger)
+	targets, err := newTargets(opts, cmp.Or(opts.Retention, browse.Of(log).Retention), limits, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +156,7 @@ func open(ctx context.Context, log store.Store, id string, opts *Options) (*Work
 		lifetime: newLifetime(),
 	}
 	me := store.Incarnation{Worker: id, ID: uuid.NewString()}
-	takeoverAfter := cmp.Or(max(opts.TakeoverAfter, 0), time.Minute)
+	takeoverAfter := cmp.Or(opts.TakeoverAfter, time.Minute)
 	w.heartbeat = &engine.Heartbeat{
 		Log:      w.log,
 		Me:       me,

@@ -1,6 +1,7 @@
 package receipt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/pattern"
 )
@@ -231,13 +233,16 @@ func (c Contract) Key(action string) string {
 }
 
 // Check returns an error if the contract's fields are invalid or contradict each other.
-// intentlog.Open, recovery.Record and recovery.Recover call it for you.
+// intentlog.Open, recovery.Record and recovery.Recover call it for you. A duration is invalid if it is
+// so short that its unit was probably forgotten: less than a second, or for PollInterval less than a
+// millisecond. Zero is always valid.
 //
 // Check doesn't know whether a target uses HTTP, so it accepts Replays without HTTP.FromService,
 // for example. intentlog.Open refuses that for an HTTP target.
 func (c Contract) Check() error {
-	if min(c.PendingLimit, c.PollInterval) < 0 {
-		return errors.New("contract has a negative duration in PendingLimit or PollInterval; use zero for the default")
+	err := cmp.Or(duration.Check("PendingLimit", c.PendingLimit, time.Second), duration.Check("PollInterval", c.PollInterval, time.Millisecond))
+	if err != nil {
+		return fmt.Errorf("contract has an invalid duration: %w", err)
 	}
 
 	general := c.everyEndpoint()
@@ -269,9 +274,14 @@ func (e Endpoint) hasGuarantee() bool {
 }
 
 func (e Endpoint) check(c Contract) error {
+	err := cmp.Or(
+		duration.Check("KeyTTL", e.KeyTTL, time.Second),
+		duration.Check("Margin", e.Margin, time.Second),
+		duration.Check("SettlesWithin", e.SettlesWithin, time.Second),
+	)
 	switch {
-	case min(e.KeyTTL, e.Margin, e.SettlesWithin) < 0:
-		return errors.New("has a negative duration in KeyTTL, Margin or SettlesWithin; use zero for the default")
+	case err != nil:
+		return fmt.Errorf("has an invalid duration: %w", err)
 	case e.KeyTTL > 0 && e.Margin >= e.KeyTTL:
 		return fmt.Errorf("has a Margin of %s, which must be less than its KeyTTL of %s", e.Margin, e.KeyTTL)
 	case e.SettlesWithin > 0 && c.Lookup == nil:

@@ -30,7 +30,7 @@ import (
 //   - If the store failed, the intent may have been recorded anyway. Call Record again, and leave it
 //     to [Recover] if it was.
 func Record(ctx context.Context, log store.Store, in intent.Intent, contract receipt.Contract, opts *Options) (*Claim, error) {
-	if err := checkContract(contract); err != nil {
+	if err := cmp.Or(checkContract(contract), opts.check(), checkLog(log)); err != nil {
 		return nil, fmt.Errorf("record %q: %w", in.Action, err)
 	}
 
@@ -51,6 +51,14 @@ func checkContract(c receipt.Contract) error {
 		c.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ReasonNoLookup }
 	}
 	return c.Check()
+}
+
+// checkLog returns an error if the log deletes jobs too soon.
+func checkLog(log store.Store) error {
+	if checker, ok := store.As[store.RetentionChecker](log); ok {
+		return checker.CheckRetention(0)
+	}
+	return nil
 }
 
 // RecordedError is the error that [Record] returns if the action is already recorded with the same

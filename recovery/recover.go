@@ -13,6 +13,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
@@ -31,7 +32,8 @@ type ReceiptLookup = receipt.Lookup
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
 	// may still be in flight. Set it higher than your longest request. It only affects when a job is
-	// examined, never whether a retry is considered safe. Defaults to 1 minute.
+	// examined, never whether a retry is considered safe. It must be at least a second, and
+	// defaults to 1 minute.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor
@@ -62,10 +64,18 @@ type Options struct {
 	Timeout time.Duration
 }
 
+// check returns an error if a duration is invalid. opts may be nil.
+func (opts *Options) check() error {
+	if opts == nil {
+		return nil
+	}
+	return cmp.Or(duration.Check("Lease", opts.Lease, time.Second), duration.Check("Timeout", opts.Timeout, time.Millisecond))
+}
+
 // engine returns an engine for a program without a heartbeat. opts may be nil.
 func (opts *Options) engine(log store.Store, services func(context.Context, string) (*engine.Service, error)) *engine.Engine {
 	opts = cmp.Or(opts, &Options{})
-	return engine.New(log, engine.Options{Worker: "recovery", Lease: max(opts.Lease, 0), Alone: opts.Alone, Services: services})
+	return engine.New(log, engine.Options{Worker: "recovery", Lease: opts.Lease, Alone: opts.Alone, Services: services})
 }
 
 // Recover decides what to do about the unfinished actions in a log. It reads the log up to its
@@ -88,6 +98,10 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // [store.ErrCorrupt].
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
+	if err := opts.check(); err != nil {
+		return nil, fmt.Errorf("recover: %w", err)
+	}
+
 	services, err := opts.services(lookup)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)

@@ -168,3 +168,17 @@ func TestRecoverWithDamagedJob(t *testing.T) {
 	_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Audit: true})
 	require.ErrorIs(t, err, store.ErrCorrupt)
 }
+
+func TestShortDurationsAreRefused(t *testing.T) {
+	for _, d := range []time.Duration{60, -time.Minute} {
+		log := memstore.New(nil)
+		_, err := recovery.Record(t.Context(), log, order, keys, &recovery.Options{Lease: d})
+		require.ErrorContains(t, err, "Lease is "+d.String())
+		require.Zero(t, headOf(t, log))
+
+		_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Lease: d})
+		require.ErrorContains(t, err, "Lease is "+d.String())
+		_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Timeout: d})
+		require.ErrorContains(t, err, "Timeout is "+d.String())
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/fakeservice"
 	"github.com/intentlog/intentlog/internal/test/flinktest"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
@@ -76,7 +77,8 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 		l.options = flussstore.Options{Lake: true, Retention: 4 * time.Second, ReadRemote: flussstore.RemoteDir(l.fluss.RemoteDir())}
 	}
 	ddl := flussstore.DDL(&l.options)
-	if lake { // by default, the lakehouse lags by minutes
+	l.options.Retention = 0 // The table records it, and Open would refuse one that is so short.
+	if lake {               // by default, the lakehouse lags by minutes
 		ddl = strings.Replace(ddl, "'table.datalake.enabled' = 'true'", "'table.datalake.enabled' = 'true',\n  'table.datalake.freshness' = '5s'", 1)
 	}
 	_, err = l.session.Run(ctx, fmt.Sprintf("CREATE CATALOG fluss WITH ('type' = 'fluss', 'bootstrap.servers' = '%s'); "+
@@ -97,6 +99,10 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 	l.closers = append(l.closers, l.sink.Close)
 	return l, l.fill(ctx)
 }
+
+// anyRetention hides a log's retention from a worker. The lab has to see the table's TTL pass within
+// seconds, and a worker refuses such a log because it could repeat effects. Don't do this in a program.
+type anyRetention struct{ store.Store }
 
 // Close stops everything that the lab started.
 func (l *lab) Close() {
@@ -147,7 +153,7 @@ func (l *lab) fill(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w, err := ticket.Open(ctx, log, desk)
+		w, err := ticket.Open(ctx, anyRetention{log}, desk)
 		if err != nil {
 			return err
 		}
@@ -165,7 +171,7 @@ func (l *lab) fill(ctx context.Context) error {
 		_ = w.Close()
 	}
 
-	w, err := ticket.Open(ctx, l.log, desk)
+	w, err := ticket.Open(ctx, anyRetention{l.log}, desk)
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,5 @@
-// Package browse defines the reads that only the console and intentctl need. They are kept out of
-// the stores' exported methods so that they can change whenever the console does.
+// Package browse defines the reads that are needed only for the console, intentctl and warnings. They are
+// kept out of the stores' exported methods so that they can change whenever the console does.
 package browse
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Reader holds the additional reads that a store supports. Any of its fields may be nil. Only the
+// Reader holds the additional reads that a store supports. Any of its fields may be unset. Only the
 // SQL stores set ViewAll and ScanResolved; without them, callers get the same results from View
 // and Scan, only more slowly.
 type Reader struct {
@@ -23,6 +23,9 @@ type Reader struct {
 	// Workers returns the last heartbeat of each worker process that hasn't closed, without
 	// writing to the log. The result may include processes that have died, so check Silent.
 	Workers func(ctx context.Context) ([]store.Incarnation, error)
+
+	// Retention is how long a log that deletes jobs by itself keeps them.
+	Retention time.Duration
 }
 
 // Offer is how a store offers a [Reader]. It has no exported fields or methods, so a store that

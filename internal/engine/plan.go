@@ -58,7 +58,7 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 		return true
 	}
 
-	timeout = cmp.Or(max(timeout, 0), maxLookup)
+	timeout = cmp.Or(timeout, maxLookup)
 	a := s.state.Action(s.action)
 	_ = s.findService(ctx, a) // history.Read has validated the request.
 

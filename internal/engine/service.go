@@ -165,7 +165,7 @@ func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Resul
 	r.Intent.Payload = bytes.Clone(r.Intent.Payload)
 	r.Intent.Header = r.Intent.Header.Clone()
 
-	timeout := cmp.Or(max(s.SendTimeout, 0), 30*time.Second)
+	timeout := cmp.Or(s.SendTimeout, 30*time.Second)
 	begun := time.Now()
 	result := callWithTimeout(ctx, timeout, "Target.Send", func(ctx context.Context) *decide.Result {
 		got, err := s.Send(ctx, r)

@@ -18,6 +18,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/duration"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
@@ -50,6 +52,10 @@ func parseConfig(text []byte) (*config, error) {
 		Targets   map[string]targetJSON `json:"targets"`
 	}
 	if err := decodeStrictly(text, &file); err != nil {
+		return nil, err
+	}
+
+	if err := duration.Check("retention", time.Duration(file.Retention), history.MinRetention); err != nil {
 		return nil, err
 	}
 

@@ -467,6 +467,7 @@ func TestInvalidConfig(t *testing.T) {
 		`{}`:                                   "no token",
 		`{"token": "t"}`:                       "no targets",
 		`{"target": {}}`:                       `unknown field "target"`,
+		`{"retention": "30s"}`:                 "retention is 30s, but must be at least 1m1s",
 		`{"retention": "-1d"}`:                 "invalid duration",
 		`{"token": "t", "targets": {"-": {}}}`: "reserved",
 		contract(`{}`) + `{}`:                  "text follows",

@@ -81,7 +81,8 @@ func accept(context.Context, receipt.Request) (*receipt.Receipt, error) {
 }
 
 func openWorker(t *testing.T, st store.Store, id string, send send) *intentlog.Worker {
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{WorkerID: id, Targets: intentlog.Targets{"bank": {Send: send}}})
+	anyRetention := struct{ store.Store }{st} // Some tests have a retention that a worker would refuse.
+	w, err := intentlog.Open(t.Context(), anyRetention, &intentlog.Options{WorkerID: id, Targets: intentlog.Targets{"bank": {Send: send}}})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	return w

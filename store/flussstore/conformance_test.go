@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/storetest"
@@ -92,13 +93,16 @@ func newTable(t *testing.T, bootstrap string, o flussstore.Options) flussstore.O
 	for {
 		o.Database = "d" + uuid.NewString()[:8]
 		o.Table = "t" + uuid.NewString()[:8]
-		st, err := flussstore.Open(t.Context(), bootstrap, &o)
+		st, err := flussstore.OpenUnchecked(t.Context(), bootstrap, &o)
 		if errors.Is(err, flussstore.ErrNoLeader) {
 			t.Log(err)
 			continue
 		}
 		require.NoError(t, err)
 		require.NoError(t, st.Close())
+		if o.Retention < history.MinRetention {
+			o.Retention = 0 // Open would refuse it, and the table has recorded it.
+		}
 		return o
 	}
 }

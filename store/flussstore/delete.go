@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -231,8 +232,12 @@ func (s *Store) endedBefore(ctx context.Context, b *bucket, ms int64) (list []to
 }
 
 // CheckRetention implements [store.RetentionChecker]. It returns [ErrUnfit] unless d is zero or
-// the retention of the log.
+// the retention of the log. It also does so if the table has a retention that Options would refuse.
 func (s *Store) CheckRetention(d time.Duration) error {
+	if s.retention > 0 && s.retention < history.MinRetention {
+		err := unfit(s.log.Info(), propRetention, s.retention.String(), "at least "+history.MinRetention.String())
+		return fmt.Errorf("%w: change the property and the table's TTL as docs/fluss.md describes, or create a new log", err)
+	}
 	if _, err := retentionOf(s.log.Info(), d); err != nil {
 		return fmt.Errorf("%w: leave the worker's Retention zero, or set it to the same value as in flussstore.Options", err)
 	}

@@ -9,6 +9,12 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
+// OpenUnchecked is like Open, but accepts any Retention, so that a test can wait for a real TTL.
+func OpenUnchecked(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
+	o := opts.withDefaults()
+	return open(ctx, newClient(bootstrap, o), o)
+}
+
 // Checkpoint writes a checkpoint of each bucket that the store has read.
 func (s *Store) Checkpoint(ctx context.Context) error {
 	return s.eachBucket(func(b *bucket) error { return s.save(ctx, b) })

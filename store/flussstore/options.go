@@ -8,7 +8,9 @@ import (
 	"net"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/fluss"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
 )
@@ -38,7 +40,7 @@ type Options struct {
 	Replicas int // the replication factor of a new table; defaults to the cluster's
 
 	// Retention is how long the log keeps a job after it has ended. It defaults to the table's
-	// retention; a new table then keeps all jobs forever.
+	// retention; a new table then keeps all jobs forever. Any other value must be at least 61 seconds.
 	//
 	// A new table records the value, and gets a TTL three times as long. Open refuses a table with a
 	// different retention or a shorter TTL, and intentlog.Open refuses a worker with a different
@@ -100,8 +102,17 @@ func (o *Options) withDefaults() Options {
 	out.Table = cmp.Or(out.Table, DefaultTable)
 	out.Buckets = cmp.Or(out.Buckets, 1)
 	out.Logger = safelog.New(out.Logger)
-	if limit := store.MaxAppendDelay / 2; out.Timeout <= 0 || out.Timeout > limit {
+	if limit := store.MaxAppendDelay / 2; out.Timeout == 0 || out.Timeout > limit {
 		out.Timeout = limit
 	}
 	return out
+}
+
+// check returns an error if a duration is invalid.
+func (o *Options) check() error {
+	return cmp.Or(
+		duration.Check("Options.Retention", o.Retention, history.MinRetention),
+		duration.Check("Options.Timeout", o.Timeout, time.Millisecond),
+		duration.Check("Options.Require.CheckpointEvery", o.Require.CheckpointEvery, time.Millisecond),
+	)
 }

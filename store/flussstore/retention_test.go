@@ -1,6 +1,7 @@
 package flussstore_test
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -10,9 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -398,5 +402,51 @@ func TestReaderNeverWrites(t *testing.T) {
 			time.Sleep(day)
 		}
 		require.NoError(t, reader.Close())
+	})
+}
+
+func TestOpenRefusesShortDurations(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		for _, d := range []time.Duration{86_400, -time.Hour} {
+			for field, o := range map[string]flussstore.Options{
+				"Retention":       {Retention: d},
+				"Timeout":         {Timeout: d},
+				"CheckpointEvery": {Require: flussstore.Durability{CheckpointEvery: d}},
+			} {
+				o.Create = true
+				o.Dial = fake.Dial
+				_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
+				require.ErrorContains(t, err, field+" is "+d.String())
+			}
+		}
+	})
+}
+
+// A table that was created with SQL can have any retention. It can be inspected, but not written to.
+func TestTableWithShortRetention(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st := mustOpen(t, fake.Bootstrap(), newTable(t, fake.Bootstrap(), flussstore.Options{Retention: 30 * time.Second, Dial: fake.Dial}))
+
+		_, err := intentlog.Open(t.Context(), st, nil)
+		require.ErrorIs(t, err, flussstore.ErrUnfit)
+		require.ErrorContains(t, err, "intentlog.retention")
+
+		_, err = recovery.Record(t.Context(), st, intent.New("order", "charge", 1), receipt.Contract{}, nil)
+		require.ErrorIs(t, err, flussstore.ErrUnfit)
+	})
+}
+
+func TestRetentionOfLogShorterThanKeyTTL(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
+
+		var logged strings.Builder
+		w, err := intentlog.Open(t.Context(), st, &intentlog.Options{
+			Targets: intentlog.Targets{"bank": {Send: accept, Contract: receipt.Contract{KeyTTL: 2 * day}}},
+			Logger:  slog.New(slog.NewTextHandler(&logged, nil)),
+		})
+		require.NoError(t, err)
+		require.NoError(t, w.Close())
+		require.Contains(t, logged.String(), "retention=24h0m0s key_ttl=48h0m0s")
 	})
 }

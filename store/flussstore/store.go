@@ -80,6 +80,9 @@ var (
 // A store that is only used for View, List and Count never writes to the cluster.
 func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
 	o := opts.withDefaults()
+	if err := o.check(); err != nil {
+		return nil, fmt.Errorf("open log %s.%s: %w", o.Database, o.Table, err)
+	}
 	return open(ctx, newClient(bootstrap, o), o)
 }
 
@@ -109,7 +112,7 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	s.checkpoints = newSideTable(s.client, info, "checkpoints", checkpointsDescriptor(info, s.retention))
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
-	s.browsable = browse.NewOffer(browse.Reader{Workers: s.listWorkers})
+	s.browsable = browse.NewOffer(browse.Reader{Workers: s.listWorkers, Retention: s.retention})
 
 	// A side table that can't be described right now is checked again by watchProperties.
 	if err := s.checkProperties(ctx, info); errors.Is(err, ErrUnfit) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
 )
@@ -101,10 +102,12 @@ func (o *Options) orDefaults() (Options, error) {
 	}
 
 	all.Logger = safelog.New(all.Logger)
-	if all.Timeout < 0 || all.Timeout > maxTimeout {
-		return all, fmt.Errorf("Options.Timeout is %v, but must be positive and at most %v", all.Timeout, maxTimeout)
+	if all.Timeout > maxTimeout {
+		return all, fmt.Errorf("Options.Timeout is %v, but must be at most %v", all.Timeout, maxTimeout)
 	}
-	return all, nil
+
+	// The server counts in milliseconds, and takes zero to mean that statements have no time limit.
+	return all, duration.Check("Options.Timeout", all.Timeout, time.Millisecond)
 }
 
 // Durability describes which failures an acknowledged append survives.
