@@ -52,7 +52,7 @@ func (l *logFlags) openFluss(ctx context.Context, o flussstore.Options) (*flusss
 	if err := address.configure(&o); err != nil {
 		return nil, err
 	}
-	o.Logger = slog.New(slog.DiscardHandler) // the command reports its own errors
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)) // the command reports its own errors
 
 	log, err := flussstore.Open(ctx, address.hosts, &o)
 	switch {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -74,6 +75,8 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err 
 		log, err = l.openPostgres(ctx, mode)
 	case l.isFile():
 		log, err = l.openFile(ctx, mode)
+	case l.isFluss() && mode == runWorker: // The proxy needs the store's warnings, such as that of a single replica.
+		log, err = l.openFluss(ctx, flussstore.Options{Logger: slog.Default()})
 	case l.isFluss():
 		log, err = l.openFluss(ctx, flussstore.Options{})
 	default:

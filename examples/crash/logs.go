@@ -131,5 +131,6 @@ func openLog(ctx context.Context, address string, readOnly bool) (store.Store, e
 func openFluss(ctx context.Context, location string, create bool) (store.Store, error) {
 	database, rest, _ := strings.Cut(location, ",")
 	table, bootstrap, _ := strings.Cut(rest, ",")
-	return flussstore.Open(ctx, bootstrap, &flussstore.Options{Database: database, Table: table, Create: create})
+	oneServer := flussstore.Durability{Replicas: 1} // That is enough here, because only workers are killed.
+	return flussstore.Open(ctx, bootstrap, &flussstore.Options{Database: database, Table: table, Create: create, Require: oneServer})
 }

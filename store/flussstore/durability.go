@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -74,6 +76,20 @@ func (d Durability) meets(want Durability) error {
 func (s *Store) Durability() Durability {
 	d, _ := s.durability.current()
 	return d
+}
+
+// warnOfSingleReplica warns if the log is lost in part whenever one server is killed. That is a cluster's
+// default, so the warning must also reach a program that has set no options. opts may be nil.
+func (s *Store) warnOfSingleReplica(ctx context.Context, opts *Options) {
+	opts = cmp.Or(opts, &Options{})
+	if s.Durability().Replicas != 1 || opts.Require.Replicas == 1 {
+		return
+	}
+
+	logger := safelog.New(cmp.Or(opts.Logger, slog.Default()))
+	logger.WarnContext(ctx, "the log has a single replica: if its server is killed, the latest events are lost and their requests are sent again",
+		"table", s.log.Info().Path.String(),
+		"hint", "create the log with "+propReplicas+" 3 (flussstore.Options.Replicas), or set Options.Require.Replicas to 1 to accept the risk")
 }
 
 // durabilityCheck tracks the cluster's durability, which an operator can change at any time.

@@ -89,7 +89,7 @@ type Options struct {
 	Timeout time.Duration
 
 	// Logger receives the failures of work in the background, such as checkpoints. If nil,
-	// logging is disabled.
+	// logging is disabled, except for the warning of [Open] about a single replica.
 	Logger *slog.Logger
 }
 

@@ -73,6 +73,10 @@ var (
 // checkpoint covers them, store.ErrNotDurableEnough if the cluster doesn't meet Options.Require,
 // and [ErrNoLeader] if the table will never get a leader.
 //
+// If the table has a single replica, killing its server loses the latest events, and workers send their
+// requests again. Open warns of that, through [slog.Default] if Options.Logger is nil. To accept the risk
+// without a warning, set Options.Require.Replicas to 1.
+//
 // If a bucket loses acknowledged events while the store is open, all later calls for that
 // bucket return store.ErrLogRegressed. Open the log again to continue with the remaining
 // events.
@@ -83,7 +87,13 @@ func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) 
 	if err := o.check(); err != nil {
 		return nil, fmt.Errorf("open log %s.%s: %w", o.Database, o.Table, err)
 	}
-	return open(ctx, newClient(bootstrap, o), o)
+
+	s, err := open(ctx, newClient(bootstrap, o), o)
+	if err != nil {
+		return nil, err
+	}
+	s.warnOfSingleReplica(ctx, opts)
+	return s, nil
 }
 
 // open is like Open, but uses the given client. The store closes the client.
