@@ -66,6 +66,8 @@
 //		slog.Info("recovery", "decision", d, "error", err) // Nil means that the action took effect.
 //	}
 //
+// If you call several services, set the Contract.Lookup of each target, and pass a nil lookup.
+//
 // A failure never causes a Retry. If a lookup fails, or returns a receipt for a different request,
 // the decision is HoldUnknown, unless the request would be safe to send whatever the lookup said.
 //

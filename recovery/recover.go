@@ -85,9 +85,16 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // Recover only decides. It writes nothing and sends nothing but lookups, so it is safe to call at
 // any time. Use [Decision.Apply] to carry out each decision.
 //
-// lookup is called for each action whose request may have arrived, for up to 8 actions at a time. It
-// replaces the Lookup of every contract in opts.Targets. If it is nil, each contract's own Lookup is
-// used, and without one Recover decides from the log alone.
+// lookup is called for each action whose request may have arrived, for up to 8 actions at a time. If it
+// is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.
+//
+// A lookup can speak for only one service. If opts.Targets has several, set the Contract.Lookup of each
+// and pass nil. Recover returns an error if it is given a lookup together with several targets, or with
+// a contract that has its own.
+//
+// Without opts.Targets, lookup is called for the actions of every target in the log. It must then check
+// the request's Intent.Target, and return [receipt.ReasonNoLookup] for a service that it can't ask.
+// Returning [receipt.ErrAbsent] instead could cause a second effect.
 //
 // Recover also returns HoldUnknown for each action that may have taken effect twice, and for each
 // open job whose events are damaged, for example by a wrong checksum. A damaged job has the reason
@@ -226,11 +233,18 @@ func (r *findings) loadEach(ctx context.Context, log store.Store) error {
 
 // services validates the targets, and returns the function that an engine uses to find them.
 func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, string) (*engine.Service, error), error) {
+	if lookup != nil && len(opts.Targets) > 1 {
+		return nil, fmt.Errorf("one lookup can't serve the %d targets in Options.Targets; set the Contract.Lookup of each, and pass a nil lookup", len(opts.Targets))
+	}
+
 	all := map[string]*engine.Service{}
 	for name, t := range opts.Targets {
-		if lookup != nil {
+		if t.Contract.Lookup == nil {
 			t.Contract.Lookup = lookup
+		} else if lookup != nil {
+			return nil, fmt.Errorf("target %q has its own lookup; set Contract.Lookup to the one that you want, and pass a nil lookup", name)
 		}
+
 		all[name] = &engine.Service{Contract: t.Contract}
 		err := t.Contract.Check()
 		if err == nil && cmp.Or(t.Base, t.Contract.HTTP.Base) != "" {

@@ -182,3 +182,27 @@ func TestShortDurationsAreRefused(t *testing.T) {
 		require.ErrorContains(t, err, "Timeout is "+d.String())
 	}
 }
+
+// The lookup of one service would find no record of another's request, and Recover would offer a retry.
+func TestRecoverRefusesAmbiguousLookup(t *testing.T) {
+	mail := receipt.Contract{SettlesWithin: time.Minute, Lookup: finds(nil, 0)}
+	for name, targets := range map[string]intentlog.Targets{
+		"second target with a lookup":    {"payments": {Contract: keys}, "mail": {Contract: mail}},
+		"second target without a lookup": {"payments": {Contract: keys}, "mail": {}},
+		"only target with a lookup":      {"mail": {Contract: mail}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := memstore.New(nil)
+			record(t, log, intent.POST("mail", "/messages", 1).WithAction("order", "email"), targets["mail"].Contract)
+			opts := &recovery.Options{Alone: true, Targets: targets}
+
+			decisions, err := recovery.Recover(t.Context(), log, finds(receipt.ErrAbsent, 0), opts)
+			require.ErrorContains(t, err, "Contract.Lookup")
+			require.Empty(t, decisions)
+
+			decisions, err = recovery.Recover(t.Context(), log, nil, opts)
+			require.NoError(t, err)
+			require.Len(t, decisions, 1)
+		})
+	}
+}

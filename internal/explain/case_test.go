@@ -194,7 +194,7 @@ func TestLookupStatusIsLabeled(t *testing.T) {
 	require.Contains(t, explain.CaseOf(timeline).Known[1], "Detail: status 504.")
 
 	require.NoError(t, w.Close())
-	decisions, err := recovery.Recover(t.Context(), w.Log(), contract.Lookup, &recovery.Options{Targets: intentlog.Targets{"bank": target}, Alone: true})
+	decisions, err := recovery.Recover(t.Context(), w.Log(), nil, &recovery.Options{Targets: intentlog.Targets{"bank": target}, Alone: true})
 	require.NoError(t, err)
 	require.Equal(t, "lookup: status 503", decisions[0].Message)
 }
