@@ -175,39 +175,59 @@ func TestOutageCost(t *testing.T) {
 	}
 }
 
-// A breaker that ignores answers while it is open would take many times as long in every run.
-//
-// Ours can be unlucky too: once it is open and nothing is in flight, each failed probe doubles the
-// wait. Which request fails depends on the order of goroutines, so the test takes the best of
-// several runs.
+// The service fails half of its requests at random. The figures are those in docs/guarantees.md.
 func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
 	t.Parallel()
-	timeToDeliver := func(threshold int, seed uint64) (took time.Duration) {
-		synctest.Test(t, func(t *testing.T) {
-			random := rand.New(rand.NewPCG(1, seed))
-			svc := &mailService{failure: func(*http.Request) int { return 503 * random.IntN(2) }}
-			target := svc.target(keysForDay)
-			target.BreakerThreshold = threshold
-			w := open(t, memstore.New(nil), "w", target)
-			enqueueAll(t, w, "mail", 1000, "/mails")
 
-			begun := time.Now()
-			startRun(t, w)
-			for delivered := 0; delivered < 900; delivered, _ = svc.counts() {
-				time.Sleep(100 * time.Millisecond)
+	// timesToDeliver returns how long 1,000 emails take to yield a number of deliveries, once for each
+	// seed, shortest first.
+	timesToDeliver := func(t *testing.T, deliveries int, seeds uint64, settings intentlog.Target) (times []time.Duration) {
+		for seed := range seeds {
+			synctest.Test(t, func(t *testing.T) {
+				random := rand.New(rand.NewPCG(1, seed))
+				svc := &mailService{failure: func(*http.Request) int { return 503 * random.IntN(2) }}
+				target := settings
+				target.Base = bankURL
+				target.Transport = svc
+				w := open(t, memstore.New(nil), "w", target)
+				enqueueAll(t, w, "mail", 1000, "/mails")
+
+				begun := time.Now()
+				startRun(t, w)
+				for delivered := 0; delivered < deliveries; delivered, _ = svc.counts() {
+					time.Sleep(100 * time.Millisecond)
+				}
+				times = append(times, time.Since(begun))
+			})
+		}
+		return slices.Sorted(slices.Values(times))
+	}
+
+	// This is the worst case, because only a probe can close the breaker. It is also the one in which
+	// the seed alone decides how many requests fail in a row, so that the mean varies little between runs.
+	t.Run("one_at_a_time", func(t *testing.T) {
+		const seeds = 8
+		mean := func(threshold int) (mean time.Duration) {
+			for _, took := range timesToDeliver(t, 200, seeds, intentlog.Target{Parallel: 1, BreakerThreshold: threshold}) {
+				mean += took / seeds
 			}
-			took = time.Since(begun)
-		})
-		return took
-	}
+			return mean
+		}
 
-	var withBreaker []time.Duration
-	for seed := range uint64(8) {
-		withBreaker = append(withBreaker, timeToDeliver(0, seed))
-	}
-	without := timeToDeliver(-1, 0)
-	t.Logf("with the breaker: %v; without: %v", withBreaker, without)
-	require.Less(t, slices.Min(withBreaker), 3*without)
+		with := mean(0)
+		without := mean(-1)
+		t.Logf("the mean is %v with the breaker, and %v without", with, without)
+		require.Less(t, with, 3*without)
+	})
+
+	// A breaker that ignores answers while it is open would take many times as long in every run. Ours
+	// does in a few, and which ones depends on the order of goroutines.
+	t.Run("in_parallel", func(t *testing.T) {
+		with := timesToDeliver(t, 900, 21, intentlog.Target{Contract: keysForDay})
+		without := timesToDeliver(t, 900, 1, intentlog.Target{Contract: keysForDay, BreakerThreshold: -1})[0]
+		t.Logf("with the breaker: %v; without: %v", with, without)
+		require.Less(t, with[len(with)/2], 3*without)
+	})
 }
 
 func TestOutageOfOneEndpoint(t *testing.T) {

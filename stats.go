@@ -55,7 +55,7 @@ type BacklogStats struct {
 // own breakers. The breakers of other workers are reported as of their last heartbeat.
 type BreakerStats struct {
 	Worker   string
-	Target   string
+	Target   string    // or, if targets on one host share the breaker, a pattern such as "bank/tenant-*"
 	Endpoint string    // such as "POST /orders/*/refunds"; segments with a digit become *
 	Since    time.Time // when the breaker opened
 	Waiting  int       // jobs that wait to send a request to the target, at any of its endpoints

@@ -91,6 +91,9 @@ type Target struct {
 	// wait unsent, so that an outage doesn't turn a whole backlog into manual work. Defaults to 5.
 	// A negative value turns the breaker off.
 	//
+	// Targets whose Base has the same host share a second breaker, which delays only [Worker.Run]. It
+	// opens when that many of them in a row have had a 5xx or no response.
+	//
 	// The breaker has a cost. A test that fails a dozen actions in a row has to wait for probes,
 	// hundreds of bad requests at the head of a backlog delay the good ones, and if most requests to
 	// an endpoint always fail, its healthy ones are held too. See docs/guarantees.md for details.
@@ -263,7 +266,12 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 	}
 
 	all.warnShortRetention(name, t.Contract)
-	svc.Limiter = all.limits.Limiter(name, limit.Config{Parallel: t.Parallel, PerSecond: t.PerSecond, BreakerThreshold: t.BreakerThreshold})
+
+	config := limit.Config{Parallel: t.Parallel, PerSecond: t.PerSecond, BreakerThreshold: t.BreakerThreshold}
+	if svc.HTTP != nil {
+		config.Host = svc.HTTP.Host()
+	}
+	svc.Limiter = all.limits.Limiter(name, config)
 	return svc, nil
 }
 

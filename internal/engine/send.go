@@ -72,6 +72,9 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 		SafeRetry: isSafeRetry,
 		SDKRetry:  s.isSDKRetry,
 		Backlog:   s.role == forRun,
+
+		FirstOfCall:   s.role == forCaller && s.response == nil,
+		HadRetryAfter: a.HadRetryAfter || s.hadRetryAfter,
 	}
 }
 
@@ -203,15 +206,22 @@ func (s *resolver) noteResponse(grant int32, result *decide.Result) {
 
 // feedbackOf returns what the result of a request says about the health of the service.
 func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Result {
+	status := result.Response.StatusCode
+	isUnanswered := status == 0 && (result.Reason == receipt.ReasonTransport || result.Reason == receipt.ReasonUnreachable)
+	failure := limit.Result{Failure: result.Reason, IsOutage: status >= 500 || isUnanswered, RetryAfter: result.RetryAfter}
+
 	switch {
 	case s.redirect != nil:
 		return limit.Result{Answered: true}
 	case refusesCredentials(result) && !s.usesTargetCredentials():
 		return limit.Result{} // Other callers may have given their SDKs better ones.
 	case result.Proof == decide.Unprocessed:
-		return limit.Result{Failure: result.Reason, RetryableFor: receipt.Forever, RetryAfter: result.RetryAfter}
+		failure.RetryableFor = receipt.Forever
+		failure.IsRateLimit = result.Reason == receipt.ReasonThrottled && !failure.IsOutage
+		return failure
 	case result.Proof == decide.Unknown && result.Reason != receipt.ReasonUnclearRefusal:
-		return limit.Result{Failure: result.Reason, RetryableFor: s.facts(a).RetryableFor(), RetryAfter: result.RetryAfter}
+		failure.RetryableFor = s.facts(a).RetryableFor()
+		return failure
 	case result.Proof == decide.Unknown:
 		return limit.Result{Answered: true, RetryAfter: result.RetryAfter}
 	default:

@@ -35,12 +35,14 @@ type attempts struct {
 	backoffs        int
 	redirects       int
 	reauthenticated bool
+	hadRetryAfter   bool // a response has asked for a pause, which may not be recorded
 }
 
 // noteAttempt counts a request, and decides whether the next one must back off.
 func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 	const maxRedirects = 5
 
+	s.hadRetryAfter = s.hadRetryAfter || result.RetryAfter > 0
 	s.redirect = redirect
 	s.backoffCause = nil
 	switch {

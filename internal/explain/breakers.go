@@ -28,11 +28,11 @@ func openBreakers(ctx context.Context, log store.Store, q Query) ([]limit.Breake
 	}
 
 	running := slices.DeleteFunc(workers, func(w store.Incarnation) bool { return w.Silent > staleHeartbeat })
-	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !q.matchesTarget(b.Target) }), nil
+	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !q.matchesTarget(b.Target) && !b.Covers(q.Target) }), nil
 }
 
 func hasBreaker(breakers []limit.Breaker, target string) bool {
-	return slices.ContainsFunc(breakers, func(b limit.Breaker) bool { return b.Target == target })
+	return slices.ContainsFunc(breakers, func(b limit.Breaker) bool { return b.Covers(target) })
 }
 
 // describeBreakers returns one warning for each target that has an open breaker. Every worker has
@@ -54,7 +54,11 @@ func (o *Overview) describeBreakers(oldestFirst []limit.Breaker) []string {
 		}
 
 		failing := slices.Compact(slices.Sorted(slices.Values(endpoints[b.Target])))
-		warnings = append(warnings, targetName(b.Target)+" keeps failing ("+strings.Join(failing, ", ")+"). "+
+		name := targetName(b.Target)
+		if strings.HasSuffix(b.Target, "*") {
+			name = "The service of the targets " + Plain(b.Target)
+		}
+		warnings = append(warnings, name+" keeps failing ("+strings.Join(failing, ", ")+"). "+
 			"Its circuit breaker has been open since "+Clock(b.Since, time.Now())+", and "+
 			Count(b.Waiting(o.counts), "request is", "requests are")+" waiting. "+
 			"Sending resumes automatically once the service responds again.")

@@ -58,6 +58,26 @@ func TestBreakers(t *testing.T) {
 	})
 }
 
+func TestSharedBreaker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New(nil)
+		w := open(t, log, intentlog.Target{Send: lose})
+		for _, tenant := range []string{"acme", "bolt"} {
+			require.NoError(t, w.Enqueue(t.Context(), tenant, "send", intent.POST("mail/"+tenant, "/send", 1)))
+		}
+		time.Sleep(10 * time.Minute)
+		reportBreaker(t, log, "a", "mail/*", "POST /send")
+
+		for _, target := range []string{"", "mail", "mail/acme", "mail/a*"} {
+			require.Equal(t, []string{
+				"The service of the targets mail/* keeps failing (POST /send). Its circuit breaker has been open since 00:10 UTC, " +
+					"and 2 requests are waiting. Sending resumes automatically once the service responds again.",
+			}, warningsOf(t, log, target), target)
+		}
+		require.Empty(t, warningsOf(t, log, "bank"))
+	})
+}
+
 func TestBreakersOfManyTargets(t *testing.T) {
 	log := memstore.New(nil)
 	for i := range 25 {

@@ -73,6 +73,8 @@ type Action struct {
 	HoldID string // event ID of the last hold, including a Contradiction
 	HeldMS int64
 	Holds  int // number of holds
+	// HadRetryAfter reports that one of the holds has recorded a pause that the service asked for.
+	HadRetryAfter bool
 
 	// Accepted is the detail of ACTION_PENDING; empty if the action was never pending.
 	Accepted     string

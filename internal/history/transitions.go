@@ -92,6 +92,7 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	a.HoldID = r.EventID
 	a.HeldMS = r.CommitMS
 	a.Holds++
+	a.HadRetryAfter = a.HadRetryAfter || h.RetryAfterMS > 0
 	if a.Status.Open() {
 		a.Status = Held
 		a.Hold = h

@@ -105,6 +105,9 @@ func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 	return path, len(s.prefix) + len(s.base.RawQuery), true
 }
 
+// Host returns the host of the base URL, in a form that can be compared with those of other services.
+func (s *Service) Host() string { return strings.ToLower(hostPort(s.base)) }
+
 // hostPort returns the host without the scheme's default port.
 func hostPort(u *url.URL) string {
 	switch u.Scheme + ":" + u.Port() {

@@ -31,10 +31,17 @@ const (
 	otherEndpoints = "other endpoints"
 )
 
-// Breaker describes an open circuit breaker.
+// Breaker describes an open circuit breaker. If several targets share it, Target is the common prefix
+// of their names, followed by "*".
 type Breaker struct {
 	Worker, Target, Endpoint string
 	Since                    time.Time // when it opened
+}
+
+// Covers reports whether a target has the breaker's name, or matches its pattern.
+func (b Breaker) Covers(target string) bool {
+	prefix, isShared := strings.CutSuffix(b.Target, "*")
+	return target == b.Target || isShared && strings.HasPrefix(target, prefix)
 }
 
 // Waiting returns how many of a log's open jobs are waiting to send a request to the breaker's
@@ -42,7 +49,7 @@ type Breaker struct {
 func (b Breaker) Waiting(open []store.Group) (jobs int) {
 	for _, g := range open {
 		retriesItself := g.State == store.Held && decide.AutoResolves(receipt.Reason(g.Reason), g.Manual)
-		if g.Target == b.Target && (g.State == store.Active || retriesItself) {
+		if b.Covers(g.Target) && (g.State == store.Active || retriesItself) {
 			jobs += g.Jobs
 		}
 	}
@@ -62,7 +69,7 @@ func endpointOf(method, path string) string {
 	return strings.TrimSpace(method + " " + strings.Join(segments, "/"))
 }
 
-// breakers holds the breakers of one target. A healthy endpoint has none.
+// breakers holds the breakers of one target or one host. A healthy endpoint has none.
 type breakers struct {
 	failing map[string]*breaker // by endpoint
 }
@@ -74,6 +81,7 @@ type breaker struct {
 	firstFailure uint64 // sequence number of the earliest request that failed
 	lastFailure  Result
 	used         time.Time // when a request last failed, or was refused
+	toldHost     bool      // the host's breaker has counted one of the failures
 
 	// These fields are set while the breaker is open.
 	opened    time.Time
@@ -88,8 +96,16 @@ func (all *breakers) find(endpoint string) *breaker {
 	return cmp.Or(all.failing[endpoint], all.failing[otherEndpoints])
 }
 
+// findOpen is like find, but returns nil unless the breaker is open.
+func (all *breakers) findOpen(endpoint string) *breaker {
+	if b := all.find(endpoint); b != nil && b.isOpen() {
+		return b
+	}
+	return nil
+}
+
 // noteFailure counts a failed request. If that opens a breaker, it returns the breaker.
-func (all *breakers) noteFailure(endpoint string, sequence uint64, failure Result, threshold int) *Breaker {
+func (all *breakers) noteFailure(endpoint string, sequence uint64, failure Result, threshold int) *breaker {
 	b := all.find(endpoint)
 	if b == nil {
 		if len(all.failing) >= maxEndpoints {
@@ -113,11 +129,11 @@ func (all *breakers) noteFailure(endpoint string, sequence uint64, failure Resul
 	b.opened = time.Now()
 	b.lastProbe = b.opened
 	b.closed = make(chan struct{})
-	return b.describe()
+	return b
 }
 
 // noteAnswer resets the endpoint's breaker. If the breaker was open, it returns the breaker.
-func (all *breakers) noteAnswer(endpoint string, sequence uint64) *Breaker {
+func (all *breakers) noteAnswer(endpoint string, sequence uint64) *breaker {
 	b := all.find(endpoint)
 
 	// A slow request from before the outage says nothing about the service's state now.
@@ -130,7 +146,7 @@ func (all *breakers) noteAnswer(endpoint string, sequence uint64) *Breaker {
 		return nil
 	}
 	close(b.closed)
-	return b.describe()
+	return b
 }
 
 // forgetUnused drops the breakers of endpoints that are no longer requested. They would otherwise
@@ -143,12 +159,11 @@ func (all *breakers) forgetUnused() {
 
 func (b *breaker) isOpen() bool { return b.closed != nil }
 
-func (b *breaker) describe() *Breaker { return &Breaker{Endpoint: b.endpoint, Since: b.opened} }
-
-// delay returns why a request must wait for the open breaker, or nil if the next probe is due.
-func (b *breaker) delay() *DelayError {
+// delay returns why a request must wait for the open breaker, or nil if the next probe is due. For this
+// request, it is due at most longest after the last one.
+func (b *breaker) delay(longest time.Duration) *DelayError {
 	b.used = time.Now()
-	wait := time.Until(b.nextProbe())
+	wait := min(time.Until(b.nextProbe()), longest-time.Since(b.lastProbe))
 	if wait <= 0 {
 		return nil
 	}

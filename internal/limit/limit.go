@@ -7,6 +7,7 @@
 //     workers observe it (limiter.go).
 //   - A circuit breaker, which opens when the requests to one endpoint keep failing (breaker.go).
 //     Each worker has its own, because another may have newer credentials or a better network.
+//     Targets on the same host also share one (host.go).
 //
 // Workers tell each other about all three in the notes of their heartbeats (note.go). A note also
 // says whether its worker alerts operators to holds.
@@ -31,20 +32,24 @@ type Set struct {
 	logger  *slog.Logger
 	changed chan struct{}
 
-	mu      sync.Mutex
-	targets map[string]*target
-	fleet   fleet // what the other workers reported in their last heartbeats
+	mu       sync.Mutex
+	targets  map[string]*target
+	hosts    map[string]*host
+	admitted uint64 // requests admitted so far, which gives each one a sequence number
+	fleet    fleet  // what the other workers reported in their last heartbeats
 
 	alerters int // see [Set.AnnounceAlerts]
 }
 
 // NewSet returns an empty Set. The logger is told when a circuit breaker opens or closes.
 func NewSet(logger *slog.Logger) *Set {
-	return &Set{logger: logger, changed: make(chan struct{}, 1), targets: map[string]*target{}}
+	return &Set{logger: logger, changed: make(chan struct{}, 1), targets: map[string]*target{}, hosts: map[string]*host{}}
 }
 
-// Config holds the settings of a target. They are the fields of the same names in intentlog.Target.
+// Config holds the settings of a target. Except for Host, they are the fields of the same names in
+// intentlog.Target.
 type Config struct {
+	Host             string // of the target's Base; empty if it doesn't use HTTP
 	Parallel         int
 	PerSecond        float64
 	BreakerThreshold int
@@ -84,13 +89,22 @@ func (s *Set) target(l *Limiter) *target {
 	return t
 }
 
-// forgetUnused drops the targets and breakers that nobody has needed for a while. The caller holds
+// forgetUnused drops the targets, hosts and breakers that nobody has needed for a while. The caller holds
 // s.mu.
 func (s *Set) forgetUnused() {
 	maps.DeleteFunc(s.targets, func(_ string, t *target) bool {
 		t.breakers.forgetUnused()
 		isIdle := t.permits == 0 && len(t.breakers.failing) == 0 && t.pauseLeft() == 0
 		return isIdle && time.Since(t.used) > forgetAfter
+	})
+
+	inUse := map[string]bool{}
+	for _, t := range s.targets {
+		inUse[t.config.Host] = true
+	}
+	maps.DeleteFunc(s.hosts, func(name string, h *host) bool {
+		h.breakers.forgetUnused()
+		return !inUse[name] && len(h.breakers.failing) == 0
 	})
 }
 

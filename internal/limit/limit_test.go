@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	failed   = Result{Failure: receipt.ReasonTransport}
+	failed   = Result{Failure: receipt.ReasonTransport, IsOutage: true}
 	answered = Result{Answered: true}
 )
 
@@ -128,6 +128,42 @@ func TestFailingEndpointsBeyondTheLimitShareABreaker(t *testing.T) {
 	})
 }
 
+func TestSharedBreaker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set := newTestSet()
+		tenant := func(i int) *Limiter { return set.Limiter(fmt.Sprint("tenant-", i), Config{Host: "bank.example"}) }
+		backlog := Request{Method: "POST", Path: "/a", Backlog: true}
+		const healthy = 99
+
+		// However often a target fails, it counts once.
+		for i := range defaultThreshold - 1 {
+			send(t, tenant(i), 2, backlog, failed)
+		}
+		require.Zero(t, delayOf(t, tenant(healthy), backlog))
+
+		send(t, tenant(defaultThreshold), 1, backlog, failed)
+		require.Equal(t, firstProbeWait, delayOf(t, tenant(healthy), backlog))
+		require.Zero(t, delayOf(t, tenant(healthy), post("/a")))
+		require.Zero(t, delayOf(t, tenant(healthy), Request{Method: "POST", Path: "/b", Backlog: true}))
+		require.Zero(t, delayOf(t, set.Limiter("off", Config{Host: "bank.example", BreakerThreshold: -1}), backlog))
+
+		// Only the targets that have failed wait longer and longer.
+		for i := 10; i < 15; i++ {
+			time.Sleep(delayOf(t, tenant(i), backlog))
+			send(t, tenant(i), 1, backlog, failed)
+		}
+		require.Equal(t, 16*time.Second, delayOf(t, tenant(0), backlog))
+		require.Equal(t, healthyProbeWait, delayOf(t, tenant(healthy), backlog))
+
+		// Once an answer has closed it, the same broken targets can't open it again.
+		send(t, tenant(healthy), 1, post("/a"), answered)
+		for i := 10; i < 15; i++ {
+			send(t, tenant(i), 1, backlog, failed)
+		}
+		require.Empty(t, set.Breakers("w"))
+	})
+}
+
 func TestPauseIsSharedAndNeverShortened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newTestSet()
@@ -147,9 +183,9 @@ func TestUnusedTargetsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := newTestSet()
 		for i := range 1000 {
-			send(t, set.Limiter(fmt.Sprint("tenant-", i), Config{PerSecond: 10}), 1, post("/a"), answered)
+			send(t, set.Limiter(fmt.Sprint("tenant-", i), Config{PerSecond: 10, Host: fmt.Sprint(i)}), 1, post("/a"), answered)
 		}
-		send(t, set.Limiter("failing", Config{}), defaultThreshold, post("/a"), failed)
+		send(t, set.Limiter("failing", Config{Host: "bank.example"}), defaultThreshold, post("/a"), failed)
 		send(t, set.Limiter("paused", Config{}), 1, post("/a"), Result{RetryAfter: time.Hour})
 		inFlight, err := set.Limiter("slow", Config{}).Acquire(t.Context(), post("/a"))
 		require.NoError(t, err)
@@ -163,5 +199,6 @@ func TestUnusedTargetsAreForgotten(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.Empty(t, set.Note())
 		require.Empty(t, set.targets)
+		require.Empty(t, set.hosts)
 	})
 }

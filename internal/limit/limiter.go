@@ -28,11 +28,10 @@ type target struct {
 	quota    *quota
 	breakers breakers
 
-	pausedUntil time.Time // the end of the longest Retry-After that any worker has seen
+	pausedUntil time.Time // the end of the longest pause that any worker has begun
 
-	used     time.Time // when a request or a lookup last asked for admission
-	permits  int       // requests that are waiting for admission or in flight
-	admitted uint64    // requests admitted so far, which gives each one a sequence number
+	used    time.Time // when a request or a lookup last asked for admission
+	permits int       // requests that are waiting for admission or in flight
 
 	refused   int       // jobs of the backlog refused since the last rest or answer
 	restUntil time.Time // see [Set.Resting]
@@ -51,6 +50,12 @@ type Request struct {
 	SDKRetry bool
 	// Backlog marks a request of Run, for which no caller is waiting.
 	Backlog bool
+	// FirstOfCall marks the first request that a waiting caller makes. It ignores a breaker whose last
+	// failure was a rate limit, which may well apply to just one recipient, and costs no manual review.
+	FirstOfCall bool
+	// HadRetryAfter marks a request whose action was asked to wait before. Another Retry-After is
+	// probably about that action alone, so it doesn't pause the target unless the request is a probe.
+	HadRetryAfter bool
 }
 
 // DelayError reports that a request can't be sent yet.
@@ -67,7 +72,7 @@ type DelayError struct {
 func (e *DelayError) Error() string { return e.text }
 
 // Acquire waits for the target's quota and returns a permit for one request. If the target is paused
-// or the endpoint's breaker is open, Acquire doesn't wait, and returns a [DelayError].
+// or a breaker of the endpoint is open, Acquire doesn't wait, and returns a [DelayError].
 func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 	if l == nil {
 		return nil, nil
@@ -104,13 +109,14 @@ func (l *Limiter) ReserveLookup() time.Duration {
 type Permit struct {
 	limiter  *Limiter
 	target   *target
+	host     *host // may be nil
 	quota    *quota
 	request  Request
 	endpoint string
 
 	hasSlot  bool
 	sequence uint64
-	probe    *probe // nil unless the request tests an open breaker
+	probes   []*probe // one for each open breaker that the request tests
 }
 
 // newPermit returns a permit that is not admitted yet. It refuses a request that would only wait
@@ -121,6 +127,7 @@ func (l *Limiter) newPermit(req Request) (*Permit, error) {
 	l.set.mu.Lock()
 	defer l.set.mu.Unlock()
 	p.target = l.set.target(l)
+	p.host = l.set.host(l)
 	p.quota = p.target.quota
 	if err := p.check(); err != nil {
 		return nil, err
@@ -137,10 +144,12 @@ func (p *Permit) admit() error {
 		return err
 	}
 
-	p.target.admitted++
-	p.sequence = p.target.admitted
-	if b := p.openBreaker(); b != nil {
-		p.probe = b.startProbe()
+	p.limiter.set.admitted++
+	p.sequence = p.limiter.set.admitted
+	for _, b := range []*breaker{p.ownBreaker(), p.sharedBreaker()} {
+		if b != nil {
+			p.probes = append(p.probes, b.startProbe())
+		}
 	}
 	return nil
 }
@@ -149,16 +158,7 @@ func (p *Permit) admit() error {
 func (p *Permit) check() error {
 	t := p.target
 
-	var delay *DelayError
-	if left := t.pauseLeft(); left > 0 && !p.request.SDKRetry {
-		delay = &DelayError{
-			Reason: receipt.ReasonThrottled,
-			Wait:   left,
-			text:   fmt.Sprintf("not sent: the service asked for a pause, which ends in %s", left.Round(time.Millisecond)),
-		}
-	} else if b := p.openBreaker(); b != nil {
-		delay = b.delay()
-	}
+	delay := p.delay()
 	if delay == nil {
 		return nil
 	}
@@ -173,15 +173,47 @@ func (p *Permit) check() error {
 	return delay
 }
 
-// openBreaker returns the breaker that the request must obey, or nil if none is open.
-func (p *Permit) openBreaker() *breaker {
-	if !p.obeysBreaker() {
+// delay returns the first reason why the request may not be sent now, or nil.
+func (p *Permit) delay() *DelayError {
+	if left := p.target.pauseLeft(); left > 0 && !p.request.SDKRetry {
+		return &DelayError{
+			Reason: receipt.ReasonThrottled,
+			Wait:   left,
+			text:   fmt.Sprintf("not sent: the service asked for a pause, which ends in %s", left.Round(time.Millisecond)),
+		}
+	}
+
+	if own := p.ownBreaker(); own != nil {
+		if delay := own.delay(receipt.Forever); delay != nil {
+			return delay
+		}
+	}
+
+	shared := p.sharedBreaker()
+	switch {
+	case shared == nil:
+		return nil
+	case p.target.breakers.find(p.endpoint) == nil: // The target hasn't failed.
+		return shared.delay(healthyProbeWait)
+	}
+	return shared.delay(receipt.Forever)
+}
+
+// ownBreaker returns the target's breaker if it is open and the request must obey it, and otherwise nil.
+func (p *Permit) ownBreaker() *breaker {
+	b := p.target.breakers.findOpen(p.endpoint)
+	if b == nil || !p.obeysBreaker() || p.request.FirstOfCall && b.lastFailure.IsRateLimit {
 		return nil
 	}
-	if b := p.target.breakers.find(p.endpoint); b != nil && b.isOpen() {
-		return b
+	return b
+}
+
+// sharedBreaker is like ownBreaker for the breaker of the target's host.
+func (p *Permit) sharedBreaker() *breaker {
+	if p.host == nil || !p.obeysBreaker() || !p.request.Backlog {
+		return nil
 	}
-	return nil
+	return p.host.breakers.findOpen(p.endpoint)
 }
 
 func (p *Permit) obeysBreaker() bool {
@@ -195,6 +227,9 @@ type Result struct {
 	Answered bool
 	// Failure is why the request failed. It is empty if the request didn't fail.
 	Failure receipt.Reason
+	// IsOutage reports that the failure was a 5xx or a missing response, and IsRateLimit that the service
+	// declined to process the request because it gets too many, usually with a 429.
+	IsOutage, IsRateLimit bool
 	// RetryableFor is how long the failed request can be sent again without manual review.
 	RetryableFor time.Duration
 	// RetryAfter is the pause that the service asked for.
@@ -207,47 +242,66 @@ func (p *Permit) Release(result Result) {
 		return
 	}
 
+	if p.request.HadRetryAfter && len(p.probes) == 0 {
+		result.RetryAfter = 0
+	}
+
 	// The result must be noted before the slot is freed, or the next request would overtake it.
-	opened, closed := p.note(result)
+	changed := p.note(result)
 	p.quota.release(p.hasSlot)
 
 	set := p.limiter.set
-	switch {
-	case opened != nil:
-		set.logger.Warn("circuit breaker opened", "target", p.limiter.name, "endpoint", opened.Endpoint,
-			"reason", string(result.Failure), "since", opened.Since)
-	case closed != nil:
-		set.logger.Info("circuit breaker closed", "target", p.limiter.name, "endpoint", closed.Endpoint,
-			"duration", time.Since(closed.Since))
+	for _, b := range changed {
+		if result.Answered {
+			set.logger.Info("circuit breaker closed", "target", b.Target, "endpoint", b.Endpoint, "duration", time.Since(b.Since))
+		} else {
+			set.logger.Warn("circuit breaker opened", "target", b.Target, "endpoint", b.Endpoint, "reason", string(result.Failure), "since", b.Since)
+		}
 	}
-	if opened != nil || closed != nil || result.RetryAfter > time.Second {
+	if len(changed) > 0 || result.RetryAfter > time.Second {
 		set.announce()
 	}
 }
 
-// note applies a result to the target. It returns the breaker that the result has opened or closed.
-func (p *Permit) note(result Result) (opened, closed *Breaker) {
+// note applies a result to the target and its host. It returns the breakers that a failure has opened,
+// or that an answer has closed.
+func (p *Permit) note(result Result) (changed []Breaker) {
 	p.limiter.set.mu.Lock()
 	defer p.limiter.set.mu.Unlock()
 
 	t := p.target
 	t.permits--
 	t.pauseUntil(time.Now().Add(result.RetryAfter))
-	if p.probe != nil {
-		p.probe.end(result)
+	for _, probe := range p.probes {
+		probe.end(result)
 	}
 
-	switch {
+	add := func(name string, b *breaker) {
+		if b != nil {
+			changed = append(changed, Breaker{Target: name, Endpoint: b.endpoint, Since: b.opened})
+		}
+	}
+
+	switch threshold := p.limiter.config.BreakerThreshold; {
 	case result.Answered:
-		closed = t.breakers.noteAnswer(p.endpoint, p.sequence)
+		add(p.limiter.name, t.breakers.noteAnswer(p.endpoint, p.sequence))
+		if p.host != nil {
+			add(p.host.name(), p.host.breakers.noteAnswer(p.endpoint, p.sequence))
+		}
+
 		t.refused = 0
-		if closed != nil {
+		if len(changed) > 0 {
 			t.restUntil = time.Time{}
 		}
+
 	case result.Failure != "" && p.obeysBreaker():
-		opened = t.breakers.noteFailure(p.endpoint, p.sequence, result, p.limiter.config.BreakerThreshold)
+		add(p.limiter.name, t.breakers.noteFailure(p.endpoint, p.sequence, result, threshold))
+		if own := t.breakers.find(p.endpoint); p.host != nil && result.IsOutage && !own.toldHost {
+			own.toldHost = true
+			add(p.host.name(), p.host.breakers.noteFailure(p.endpoint, p.sequence, result, threshold))
+		}
 	}
-	return opened, closed
+	return changed
 }
 
 // pauseUntil extends the target's pause. Nothing ever shortens it.

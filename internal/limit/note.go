@@ -168,12 +168,19 @@ func BreakersOf(workers []store.Incarnation) []Breaker {
 
 // ownBreakers returns this worker's open breakers, oldest first. The caller holds s.mu.
 func (s *Set) ownBreakers(worker string) (open []Breaker) {
-	for name, t := range s.targets {
-		for _, b := range t.breakers.failing {
+	add := func(name string, all breakers) {
+		for _, b := range all.failing {
 			if b.isOpen() {
 				open = append(open, Breaker{Worker: worker, Target: name, Endpoint: b.endpoint, Since: b.opened})
 			}
 		}
+	}
+
+	for name, t := range s.targets {
+		add(name, t.breakers)
+	}
+	for _, h := range s.hosts {
+		add(h.name(), h.breakers)
 	}
 	return oldestFirst(open)
 }
