@@ -48,7 +48,7 @@ linters:
         # Small helpers know nothing of intents.
         helpers:
           list-mode: strict
-          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/duration/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/safelog/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
+          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/duration/*.go", "${base-path}/internal/faillog/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/safelog/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/headers
@@ -60,6 +60,7 @@ linters:
           files: ["${base-path}/internal/fluss/*.go", "${base-path}/internal/fluss/record/*.go", "${base-path}/internal/fluss/wire/*.go", "!$test"]
           allow:
             - $gostd
+            - github.com/intentlog/intentlog/internal/faillog
             - github.com/intentlog/intentlog/internal/fluss
             - github.com/klauspost/compress # batches of other writers
             - github.com/pierrec/lz4/v4
@@ -100,6 +101,7 @@ linters:
             - $gostd
             - github.com/intentlog/intentlog/internal/backoff
             - github.com/intentlog/intentlog/internal/duration
+            - github.com/intentlog/intentlog/internal/faillog
             - github.com/intentlog/intentlog/internal/ids
             - github.com/intentlog/intentlog/intent$
             - github.com/intentlog/intentlog/receipt$
@@ -123,6 +125,7 @@ linters:
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/backoff
+            - github.com/intentlog/intentlog/internal/faillog
             - github.com/intentlog/intentlog/internal/headers
             - github.com/intentlog/intentlog/internal/httpbody
             - github.com/intentlog/intentlog/internal/ids
