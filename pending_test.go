@@ -116,6 +116,50 @@ func TestPendingOverdue(t *testing.T) {
 	}
 }
 
+// A status that the contract marks as unclear doesn't wait for the time limit. The action is still
+// never sent again, and a later result ends the hold.
+func TestPendingUnclearStatus(t *testing.T) {
+	blocked := payout("po_1", "blocked")
+	contract := payouts()
+	contract.KeyTTL = receipt.Forever
+	contract.ParseObject = receipt.ByField("state", map[string]error{
+		"paid": nil, "processing": receipt.ErrPending, "blocked": receipt.ReasonUnclearRefusal,
+	})
+
+	for by, contract := range map[string]receipt.Contract{"poll": polled(contract), "report": contract} {
+		runBubble(t, by, func(t *testing.T) {
+			svc := answering(accepted, reply(200, blocked))
+			target := svc.target(contract)
+			target.InDoubt = intentlog.AtLeastOnce
+			var alerts atomic.Int32
+			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) { o.OnHold = func(context.Context, []intentlog.Hold) { alerts.Add(1) } })
+			startRun(t, w)
+			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+			if by == "report" {
+				require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(blocked)))
+			}
+
+			time.Sleep(10 * time.Second)
+			require.Equal(t, "in doubt: unclear_refusal", recorded(t, w))
+			require.EqualValues(t, 1, alerts.Load())
+			hold := mustHolds(t, w)[0]
+			require.Contains(t, hold.Message, "state is blocked")
+			require.ErrorContains(t, w.Resolve(t.Context(), hold.ID, byAda(intentlog.Resend)), "never sent again")
+
+			events := len(eventsOf(t, w, "order"))
+			time.Sleep(2 * time.Hour)
+			require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(blocked)))
+			require.Len(t, eventsOf(t, w, "order"), events)
+			require.EqualValues(t, 1, alerts.Load())
+
+			require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(payout("po_1", "paid"))))
+			require.ErrorIs(t, w.Report(t.Context(), "order", "charge", []byte(blocked)), receipt.ReasonUnexpectedResponse)
+			require.Equal(t, "confirmed", recorded(t, w))
+			require.Equal(t, 1, countPOSTs(svc))
+		})
+	}
+}
+
 func TestPendingDefaultLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", answering(accepted).target(payouts()))

@@ -194,7 +194,7 @@ func (f Facts) whileInDoubt() Step {
 		return f.send("a decision allows one more request")
 	case f.Terms.Repeatable:
 		return f.send("the contract declares the request repeatable")
-	case f.lookupFailed():
+	case f.Lookup.Failed():
 		return f.hold(f.Lookup.Reason)
 	case f.KeyLeft() > 0:
 		return f.send("the idempotency key is still valid")
@@ -222,6 +222,9 @@ func (f Facts) whilePending() Step {
 		return f.hold(receipt.ReasonConflict)
 	case a.Status == history.Held:
 		return f.keepHold()
+	case f.Lookup.isUnclear():
+		// The object has stopped in a state that only an operator can judge.
+		return f.hold(receipt.ReasonUnclearRefusal)
 	case !f.Now.Before(a.Overdue()):
 		step := f.hold(receipt.ReasonOverdue)
 		step.Message = "no result since " + time.UnixMilli(a.AcceptedMS).UTC().Format(time.RFC3339)
@@ -255,7 +258,7 @@ func Later(f Facts, cause *Result) Step {
 	later := f
 	if f.Action.Accepted != "" {
 		// cause may be the rejection of one request. That says nothing about the pending object.
-		later.Lookup = &Result{Reason: cause.Reason, RetryAfter: cause.RetryAfter}
+		later.Lookup = &Result{RetryAfter: cause.RetryAfter}
 		return f.addFailures(later.whilePending())
 	}
 

@@ -43,14 +43,6 @@ func (f Facts) wasForbidden() bool {
 	return f.heldFor(receipt.ReasonAuth) && !h.Unsent && aboutRequest
 }
 
-// lookupFailed reports whether the lookup gave no answer, but may give one next time.
-func (f Facts) lookupFailed() bool {
-	if !f.Lookup.Is(Unknown) {
-		return false
-	}
-	return f.Lookup.Reason != receipt.ReasonNoLookup && f.Lookup.Reason != receipt.ReasonKeyExpired
-}
-
 // nobodyCanLookUp reports whether it is pointless for a worker to check the action's hold. The
 // low-level API can't know that, unless a worker has said so.
 func (f Facts) nobodyCanLookUp() bool {
@@ -94,7 +86,7 @@ func (f Facts) stuck(reason receipt.Reason) Step {
 func (f Facts) bySetting(reason receipt.Reason) string {
 	hasRetried := f.Action.SettingRetries > 0 && !f.allowed()
 	switch {
-	case f.InDoubt == AskPerson || f.lookupFailed():
+	case f.InDoubt == AskPerson || f.Lookup.Failed():
 		return ""
 	case reason == receipt.ReasonForbidden:
 		return "" // Otherwise an hour of wrong credentials would abandon every action.
@@ -113,7 +105,7 @@ func (f Facts) hold(reason receipt.Reason) Step {
 	switch found := f.lookupMessage(); {
 	case reason == receipt.ReasonUnknownTarget && f.NoTarget != nil:
 		step.Message = Clip(f.NoTarget.Error())
-	case found != "" && (!reasons[reason].refusal || f.Lookup.Is(Conflict)): // A refusal's own message is more useful.
+	case found != "" && (!reasons[reason].refusal || f.Lookup.Is(Conflict) || f.Lookup.isUnclear()): // A refusal's own message is more useful.
 		step.From = history.FromLookup
 		step.Message = found
 	case step.Message == "" && a.Status == history.Held && a.Hold.Reason != receipt.ReasonUnknownTarget:

@@ -17,6 +17,8 @@ var ErrContradicted = errors.New("report contradicts the log")
 func Report(f Facts, report *Result) (Step, error) {
 	a := f.Action
 	switch {
+	case report.isUnclear():
+		return f.reportedUnclear(report)
 	case report.Receipt == nil:
 		return Step{}, fmt.Errorf("the report doesn't show whether the object is done, pending or failed: %w", report.Err)
 	case !f.MayHaveArrived():
@@ -41,6 +43,23 @@ func Report(f Facts, report *Result) (Step, error) {
 		return Step{Verb: Done}, nil
 	}
 	return f.addFailures(step), nil
+}
+
+// reportedUnclear decides about a report of a state that only an operator can judge. Like a poll, it
+// holds a pending action. The report may be stale, but a later result still ends the hold.
+func (f Facts) reportedUnclear(report *Result) (Step, error) {
+	switch a := f.Action; {
+	case a.Status == history.Pending:
+		f.Lookup = report
+		step := f.hold(receipt.ReasonUnclearRefusal)
+		step.From = history.FromReport
+		return step, nil
+	case a.Status == history.Held && a.Accepted != "":
+		return Step{Verb: Done}, nil
+	}
+
+	err := fmt.Errorf("the report doesn't show whether the object took effect, and the action isn't pending: %w", report.Err)
+	return Step{}, Mark(err, receipt.ReasonUnexpectedResponse)
 }
 
 // reportedFailure decides about a report that an object has failed.

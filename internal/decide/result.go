@@ -66,6 +66,15 @@ func (r *Result) Message() string {
 // Is reports whether r has the given proof. r may be nil.
 func (r *Result) Is(p Proof) bool { return r != nil && r.Proof == p }
 
+// Failed reports whether the result of a lookup is no answer, although the next may be one. r may be nil.
+func (r *Result) Failed() bool {
+	return r.Is(Unknown) && r.Reason != receipt.ReasonNoLookup && r.Reason != receipt.ReasonKeyExpired
+}
+
+// isUnclear reports whether the contract knows the state in r, but not whether it had an effect. r may
+// be nil.
+func (r *Result) isUnclear() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonUnclearRefusal }
+
 // NotSent returns the result of a request that was never sent.
 func NotSent(reason receipt.Reason, err error) *Result {
 	return &Result{Proof: Unprocessed, Reason: reason, Err: Mark(err, receipt.ErrUnprocessed)}
