@@ -560,7 +560,8 @@ func TestDoNamesFailingLog(t *testing.T) {
 			require.ErrorIs(t, w.Job(ctx, "order", chargeInJob), errDisk)
 			require.Less(t, time.Since(begun), 5*time.Minute)
 			require.NoError(t, w.Close())
-			require.Equal(t, 1, strings.Count(logged.String(), errDisk.Error()), logged.String())
+			require.Contains(t, logged.String(), errDisk.Error())
+			require.Equal(t, 1, strings.Count(logged.String(), "level=WARN"), logged.String())
 			require.Zero(t, svc.sent())
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
@@ -184,13 +185,15 @@ type targets struct {
 
 	retention time.Duration // how long the log keeps a job that has ended; zero if forever
 
-	logger     *slog.Logger
-	warned     sync.Map // names of the targets that warnReplacedCredential has reported
-	warnedTTLs sync.Map // the values of KeyTTL that warnShortRetention has reported
+	logger       *slog.Logger
+	warned       sync.Map    // names of the targets that warnReplacedCredential has reported
+	warnedTTLs   sync.Map    // the values of KeyTTL that warnShortRetention has reported
+	findFailures faillog.Log // by target
 }
 
 func newTargets(opts *Options, retention time.Duration, limits *limit.Set, logger *slog.Logger) (*targets, error) {
 	all := &targets{named: map[string]*engine.Service{}, find: opts.FindTarget, limits: limits, retention: retention, logger: logger}
+	all.findFailures = faillog.Log{Logger: logger, Message: "FindTarget failed", Subject: "target"}
 	for name, t := range opts.Targets {
 		svc, err := all.newService(name, t)
 		if err != nil {
@@ -222,8 +225,11 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 	case errors.Is(err, ErrUnknownTarget):
 		return nil, err
 	case err != nil:
+		// A pending action isn't held for this. Its polls would just stop, without anyone noticing.
+		all.findFailures.Failed(ctx, name, "error", err)
 		return nil, fmt.Errorf("%w: %q: %w", ErrUnknownTarget, name, err)
 	default:
+		all.findFailures.Succeeded(ctx, name)
 		return all.newService(name, t)
 	}
 }

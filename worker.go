@@ -148,7 +148,7 @@ func open(ctx context.Context, log store.Store, id string, opts *Options) (*Work
 	}
 
 	w := &Worker{
-		log:      &watchedLog{Store: log, logger: logger},
+		log:      watchLog(log, logger),
 		targets:  targets,
 		tracer:   opts.Tracer,
 		logger:   logger,

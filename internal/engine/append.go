@@ -164,7 +164,7 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 	j.isAssumed = false
 	j.failures.reset()
 	if len(batch) > 0 {
-		j.noteAppend(ctx, nil)
+		j.appendErr.Store(nil)
 	}
 	return nil
 }
@@ -182,11 +182,11 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 		return errStartOver
 	}
 
-	// Note the failure, for the time limit of this call and for the log messages of the worker.
+	// Note the failure, for the time limit of this call and for [Engine.ExplainDelay].
 	failure = fmt.Errorf("the log didn't acknowledge the write: %w", failure)
 	j.failures.add()
 	if isTransient(failure) && ctx.Err() == nil {
-		j.noteAppend(ctx, failure)
+		j.appendErr.Store(&failure)
 	}
 
 	// An append is atomic, so if its first event is in the log, only the acknowledgment was lost.
@@ -195,7 +195,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 	if isStored {
 		j.hasStrayAppend = false
 		j.failures.reset()
-		j.noteAppend(ctx, nil)
+		j.appendErr.Store(nil)
 		j.appendedAt = time.Time{} // The time of the append is unknown, so it must not count as recent.
 		return j.adopt(&h, asked)
 	}

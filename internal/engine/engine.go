@@ -147,17 +147,6 @@ func (e *Engine) ExplainDelay(err error) error {
 	return err
 }
 
-// noteAppend remembers the result of an append. It logs once when an outage of the log begins, and
-// once when it ends.
-func (e *Engine) noteAppend(ctx context.Context, err error) {
-	switch {
-	case err == nil && e.appendErr.Load() != nil && e.appendErr.Swap(nil) != nil:
-		e.Logger.InfoContext(ctx, "log available again")
-	case err != nil && e.appendErr.Swap(&err) == nil:
-		e.Logger.WarnContext(ctx, "log unavailable", "error", err)
-	}
-}
-
 // Busy reports whether a call in this process is processing the job.
 func (e *Engine) Busy(job string) bool { return e.locks.Held(job) }
 

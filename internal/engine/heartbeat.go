@@ -150,21 +150,17 @@ func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess fun
 	}
 }
 
-// try sends a heartbeat with a timeout of its own, and logs a failure.
+// try sends a heartbeat with a timeout of its own.
 func (b *Heartbeat) try(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, min(b.Expiry/4+time.Second, 10*time.Second))
 	defer cancel()
 
-	err := b.Beat(ctx, false)
-	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(ctx.Err(), context.Canceled) {
-		b.Logger.WarnContext(ctx, "heartbeat failed", "error", err)
-	}
-	return err
+	return b.Beat(ctx, false)
 }
 
 // Refresh sends a heartbeat now, which publishes the note and updates [Heartbeat.Others].
 func (b *Heartbeat) Refresh(ctx context.Context) {
-	_ = b.try(ctx) // try logs the error, and the last result still applies
+	_ = b.try(ctx) // After an error, the last result still applies.
 }
 
 // Wake sends a heartbeat if the last one is overdue. Calls use it before they claim a job, because

@@ -36,6 +36,8 @@ type Outcome struct {
 	Since           time.Time // when the action got its status
 	Checked         time.Time // time of the call's last lookup; zero if there was none
 
+	// Lookup is the result of the call's last lookup, or nil if there was none.
+	Lookup *decide.Result
 	// Decision is what the call did, or would do: Send, Confirm, Pend, Reject or Hold.
 	Decision decide.Verb
 	// Postponed reports that the target's limits kept the action waiting, and nothing was recorded.

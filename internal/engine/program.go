@@ -425,8 +425,6 @@ func (p *Program) End(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // After that, Engine.Release keeps trying.
 	defer cancel()
 
-	if err := p.j.release(ctx, history.Claim{Program: true}); isTransient(err) {
-		p.j.Logger.WarnContext(ctx, "job not released", "job", p.j.job, "error", err)
-	}
+	_ = p.j.release(ctx, history.Claim{Program: true}) // After an error, close queues the release.
 	p.j.close()
 }

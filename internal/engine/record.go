@@ -56,13 +56,10 @@ func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
 		return nil
 	}
 
-	err := s.callStore(ctx, func(ctx context.Context) error {
+	// After an error, the job is due again when its lease ends, and the outcome is still true.
+	_ = s.callStore(ctx, func(ctx context.Context) error {
 		return s.store.Postpone(ctx, s.job, s.state.Events, step.Wait)
 	})
-	if err != nil {
-		// The job is due again when its lease ends, and the outcome is still true.
-		s.Logger.WarnContext(ctx, "next check not scheduled", "action", s.action, "error", err)
-	}
 	return nil
 }
 

@@ -274,6 +274,7 @@ func (s *resolver) outcome() Outcome {
 
 	out := recordedWith(s.state, a, req, own)
 	out.Postponed = s.postponed
+	out.Lookup = s.lookup
 	if s.lookup != nil {
 		out.Checked = time.Now()
 		if message := s.lookup.Message(); a.Status == history.Held && a.Hold.From == history.FromLookup && message != "" {

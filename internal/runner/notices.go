@@ -399,7 +399,9 @@ func (r *Runner) callOnHold(ctx context.Context, holds []engine.Outcome) bool {
 		defer close(returned)
 		err := engine.Protect("OnHold", func() error { r.OnHold(ctx, holds); return nil })
 		if err != nil {
-			r.Logger.ErrorContext(ctx, "holds not reported", "error", err)
+			r.failures.onHold.FailedBadly(ctx, "", "error", err)
+		} else {
+			r.failures.onHold.Succeeded(ctx, "")
 		}
 
 		returned <- err == nil && ctx.Err() == nil

@@ -27,7 +27,7 @@ import (
 
 // Options configures a [Runner]. Only Retention and OnHold are optional.
 type Options struct {
-	Log       store.Store
+	Log       store.Store // logs its own failures, except those of Expire
 	Engine    *engine.Engine
 	Heartbeat *engine.Heartbeat
 	Limits    *limit.Set
@@ -44,12 +44,15 @@ type Runner struct {
 	Options
 	notices        notices
 	contradictions contradictions
+	failures       *failures
 	logNewer       sync.Once     // for the first job of a newer version
 	woken          chan struct{} // signals that a job may be due
 }
 
 // New returns a Runner.
-func New(opts Options) *Runner { return &Runner{Options: opts, woken: make(chan struct{}, 1)} }
+func New(opts Options) *Runner {
+	return &Runner{Options: opts, failures: newFailures(opts.Logger), woken: make(chan struct{}, 1)}
+}
 
 // Wake makes Run look for due jobs now.
 func (r *Runner) Wake() { wake(r.woken) }
@@ -112,12 +115,16 @@ func (r *Runner) expire(ctx context.Context) {
 	for pause, caughtUp := interval, time.Now(); backoff.Sleep(ctx, backoff.Jitter(pause)) == nil; {
 		begun := time.Now()
 		deleted, err := r.Log.Expire(ctx, r.Retention)
+		if err == nil {
+			r.failures.expiry.Succeeded(ctx, "")
+		}
+
 		switch {
 		case errors.Is(err, errors.ErrUnsupported):
 			r.Logger.WarnContext(ctx, "log does not support deletion", "error", err)
 			return
 		case err != nil && ctx.Err() == nil:
-			r.Logger.WarnContext(ctx, "expired jobs not deleted", "error", err)
+			r.failures.expiry.Failed(ctx, "", "error", err)
 			pause = interval
 		case deleted == 0:
 			pause = interval
@@ -193,6 +200,7 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 	for {
 		traced, end := r.Trace(ctx, job)
 		out, err := recovery.ResolveNext(traced)
+		r.failures.noteRecovery(ctx, job, out, err)
 		hasAction := out.Status != history.Unrequested
 		switch {
 		case errors.Is(err, engine.ErrJobBusy), err == nil && !hasAction: // There is nothing to do.
@@ -252,7 +260,7 @@ func (r *Runner) unreadable(ctx context.Context, job string, err error) Result {
 		})
 	}
 
-	if errors.Is(err, history.ErrMalformed) || errors.Is(err, store.ErrCorrupt) {
+	if isDamage(err) {
 		result.Status = history.Held
 		result.Reason = receipt.ReasonCorruptHistory
 		result.Message = decide.Clip(err.Error())
@@ -261,6 +269,10 @@ func (r *Runner) unreadable(ctx context.Context, job string, err error) Result {
 		}
 	}
 	return result
+}
+
+func isDamage(err error) bool {
+	return errors.Is(err, history.ErrMalformed) || errors.Is(err, store.ErrCorrupt)
 }
 
 // Unfinished returns the sorted IDs of the jobs whose function must be run again, except those that

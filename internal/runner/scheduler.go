@@ -87,11 +87,7 @@ func (s *scheduler) round(ctx context.Context) (more bool) {
 	s.pollPending(ctx, resting)
 	skip = append(skip, resting...)
 
-	due, err := s.Log.Due(ctx, room, s.Engine.Lease, skip)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrClosed) {
-		s.Logger.WarnContext(ctx, "due jobs not read", "error", err)
-	}
-
+	due, _ := s.Log.Due(ctx, room, s.Engine.Lease, skip) // After an error, the next round tries again.
 	for _, entry := range due {
 		s.begin(ctx, entry)
 	}

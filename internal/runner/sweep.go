@@ -124,12 +124,8 @@ func (r *Runner) pruneNotices(ctx context.Context) {
 	maps.DeleteFunc(r.notices.byJob, func(job string, n *notice) bool { return ended[job] == n })
 }
 
-// listHolds is like [engine.Engine.List], but logs an error, and reports whether the list was complete.
+// listHolds is like [engine.Engine.List], but only reports whether the list was complete.
 func (r *Runner) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
 	f.Limit = 10_000 // The Fluss store goes through its whole index for each page.
-	err := r.Engine.List(ctx, f, fn)
-	if err != nil && ctx.Err() == nil {
-		r.Logger.WarnContext(ctx, "listing holds failed", "error", err)
-	}
-	return err == nil
+	return r.Engine.List(ctx, f, fn) == nil
 }
