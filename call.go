@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -95,18 +96,18 @@ func (w *Worker) call(ctx context.Context, run *Job, job, name string, request i
 		err = fmt.Errorf("action %q: %w", ids.Action(job, name), withoutNoEffect(err))
 		return err, err
 	}
-	call.Perform = func(ctx context.Context, want engine.Request) (engine.Outcome, error) {
+	call.Perform = func(sdkCtx context.Context, want engine.Request) (engine.Outcome, error) {
 		leave, err := w.enter()
 		if err != nil {
 			return engine.Outcome{}, err
 		}
 		defer leave()
 
-		if err := checkUse(ctx, run); err != nil {
+		if err := checkUse(sdkCtx, run); err != nil {
 			return engine.Outcome{}, err
 		}
 		want.Name = name
-		return w.perform(ctx, run, job, want)
+		return w.perform(backoff.NoteDeadline(sdkCtx, ctx), run, job, want)
 	}
 
 	result, fnErr := call.Run(ctx, fn)

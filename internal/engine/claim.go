@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
@@ -174,7 +175,7 @@ func (c *Claim) checkValid(ctx context.Context) error {
 // record appends what the request has proved, and returns the action's outcome.
 func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	// The context may be the one that has ended the request.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxStoreCall)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)), maxStoreCall)
 	defer cancel()
 
 	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)

@@ -92,7 +92,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 // step asks [decide.Next] what to do, does it, and reports whether the resolver is done. Send and LookUp
 // only gather evidence, and a later step records what follows from it.
 func (s *resolver) step(ctx context.Context) (done bool, err error) {
-	uncanceled := context.WithoutCancel(ctx) // Results are recorded even if the caller has left.
+	uncanceled := context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)) // Results are recorded even if the caller has left.
 	if err := s.read(uncanceled); err != nil {
 		return true, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -19,6 +20,10 @@ const (
 	firstRetry   = time.Second
 	lastRetry    = 5 * time.Minute
 	closeTimeout = 5 * time.Second
+
+	// newPerRetry is how many times longer a dispatcher that is behind works on new outcomes than on
+	// retries, if there are enough of both.
+	newPerRetry = 3
 
 	// maxLag is how many outcomes a process may be ahead of its dispatcher before Throttle waits.
 	maxLag = 128
@@ -81,13 +86,17 @@ type Batch interface {
 type Dispatcher struct {
 	// Begin starts a transaction, and locks up to limit rows that are due and are the earliest of
 	// their jobs. It returns those with the fewest failures first, and a nil Batch if there are none.
-	Begin func(ctx context.Context, limit int) (Batch, []Delivery, error)
+	// If onlyRetries is set, it considers only the rows that a failure has postponed.
+	Begin func(ctx context.Context, limit int, onlyRetries bool) (Batch, []Delivery, error)
 	// Postpone records a failure that has rolled back its batch.
 	Postpone func(ctx context.Context, f Failure) error
 
 	MaxBatch int           // maximum number of outcomes in one transaction
 	Timeout  time.Duration // for one call of OnOutcome
 	Logger   *slog.Logger
+
+	unavailable faillog.Log
+	failing     faillog.Log // by job
 
 	lag     chan struct{} // an element for each outcome that Throttle has let through, until it is handled
 	wake    chan struct{}
@@ -100,6 +109,8 @@ type Dispatcher struct {
 func (d *Dispatcher) Start(n int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	d.cancel = cancel
+	d.unavailable = faillog.Log{Logger: d.Logger, Message: "undelivered outcomes unavailable"}
+	d.failing = faillog.Log{Logger: d.Logger, Message: "OnOutcome failed", Subject: "job"}
 	d.lag = make(chan struct{}, maxLag)
 	d.wake = make(chan struct{}, 1)
 	d.closing = make(chan struct{})
@@ -121,18 +132,37 @@ func (d *Dispatcher) run(ctx context.Context, poll <-chan time.Time) {
 			open = false
 		}
 
+		retryAt := time.Now().Add(newPerRetry * BatchTime)
 		for more := true; more; {
 			var err error
-			limit, more, err = d.deliverBatch(ctx, limit)
+			limit, more, err = d.deliverBatch(ctx, limit, false)
+			if more && err == nil && time.Now().After(retryAt) {
+				retryAt, err = d.retry(ctx)
+			}
 			if ctx.Err() != nil {
 				return
 			}
+
 			if err != nil {
-				d.Logger.WarnContext(ctx, "undelivered outcomes unavailable", "error", err)
+				d.unavailable.Failed(ctx, "", "error", err)
 				break
 			}
+			d.unavailable.Succeeded(ctx, "")
 		}
 	}
+}
+
+// retry delivers postponed outcomes that are due again, for about BatchTime. It returns when to call it
+// next.
+//
+// Batches take new outcomes first, so a backlog would keep the retries waiting until it is gone. But
+// retries can't simply go first either, because many that hang would keep everything else waiting.
+func (d *Dispatcher) retry(ctx context.Context) (next time.Time, err error) {
+	begun := time.Now()
+	for more := true; more && err == nil && time.Since(begun) < BatchTime; {
+		_, more, err = d.deliverBatch(ctx, 1, true)
+	}
+	return time.Now().Add(newPerRetry * max(time.Since(begun), BatchTime)), err
 }
 
 // deliverBatch delivers up to limit outcomes in one transaction. It returns the limit for the
@@ -141,9 +171,9 @@ func (d *Dispatcher) run(ctx context.Context, poll <-chan time.Time) {
 // The limit doubles while batches are full and finish in time, so a slow function doesn't lock
 // rows that another goroutine could deliver. It falls back to 1 when a batch is rolled back. That
 // isolates an outcome whose writes fail only at the commit, such as by a deferred constraint.
-func (d *Dispatcher) deliverBatch(ctx context.Context, limit int) (nextLimit int, more bool, err error) {
-	batch, due, err := d.Begin(ctx, limit)
-	if err == nil && len(due) < limit {
+func (d *Dispatcher) deliverBatch(ctx context.Context, limit int, onlyRetries bool) (nextLimit int, more bool, err error) {
+	batch, due, err := d.Begin(ctx, limit, onlyRetries)
+	if err == nil && len(due) < limit && !onlyRetries {
 		d.reduceLag(maxLag) // nothing else is due
 	}
 	if batch == nil {
@@ -155,6 +185,7 @@ func (d *Dispatcher) deliverBatch(ctx context.Context, limit int) (nextLimit int
 	}
 
 	var failures []Failure
+	var delivered []Delivery
 	begun := time.Now()
 	for i, delivery := range due {
 		// An outcome that has failed before may hang again, and must not take others with it.
@@ -179,6 +210,8 @@ func (d *Dispatcher) deliverBatch(ctx context.Context, limit int) (nextLimit int
 		}
 		if err != nil {
 			failures = append(failures, d.report(ctx, delivery, err))
+		} else {
+			delivered = append(delivered, delivery)
 		}
 
 		if time.Since(begun) >= BatchTime {
@@ -191,6 +224,9 @@ func (d *Dispatcher) deliverBatch(ctx context.Context, limit int) (nextLimit int
 	batch.Close(ctx)
 	switch {
 	case err == nil:
+		for _, delivery := range delivered {
+			d.failing.Succeeded(ctx, delivery.Job)
+		}
 		return limit, true, nil
 	case len(due) == 1:
 		return 1, true, d.postpone(ctx, due[0], err)
@@ -233,11 +269,11 @@ func (d *Dispatcher) postpone(ctx context.Context, delivery Delivery, cause erro
 // report logs a failure, and returns it for the store to record.
 func (d *Dispatcher) report(ctx context.Context, delivery Delivery, cause error) Failure {
 	failures := delivery.Failures + 1
-	level := slog.LevelWarn
-	if failures >= Persistent {
-		level = slog.LevelError
+	log := d.failing.Failed
+	if failures >= Persistent { // This count includes the failures in other processes.
+		log = d.failing.FailedBadly
 	}
-	d.Logger.Log(ctx, level, "OnOutcome failed", "job", delivery.Job, "action", delivery.Action, "failures", failures, "error", cause)
+	log(ctx, delivery.Job, "action", delivery.Action, "failures", failures, "error", cause)
 
 	return Failure{
 		Delivery: delivery,
@@ -266,7 +302,8 @@ func hasOutcome(events []store.Event) bool {
 
 // Throttle applies backpressure to a caller that has just stored events. If they include an outcome
 // and the dispatcher is far behind, it waits until another outcome has been handled, or for at most
-// maxThrottle. It does nothing if d is nil.
+// maxThrottle. The wait is shorter for a caller with a deadline, who would otherwise get a timeout in
+// place of the recorded outcome. Throttle does nothing if d is nil.
 //
 // Concurrent appends share a round trip to the server, while each call of OnOutcome needs its own.
 // Without backpressure, busy callers would record outcomes faster than they can ever be delivered.
@@ -277,7 +314,7 @@ func (d *Dispatcher) Throttle(ctx context.Context, events []store.Event) {
 
 	select {
 	case d.lag <- struct{}{}:
-	case <-time.After(maxThrottle):
+	case <-time.After(backoff.Affordable(ctx, maxThrottle)):
 	case <-ctx.Done():
 	}
 }

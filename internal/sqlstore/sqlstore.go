@@ -28,6 +28,16 @@ func Request(job, action string, in intent.Intent) (string, error) {
 	return history.Request{Intent: in}.Encode()
 }
 
+// MinDueMS returns the parameter of the condition "(failures, due_ms) >= (0, ?)", with which a store
+// implements the onlyRetries of [Dispatcher.Begin]. A new row has zero in both columns. A failure
+// also sets due_ms in the later rows of its job, so the condition finds those too, by the index.
+func MinDueMS(onlyRetries bool) int64 {
+	if onlyRetries {
+		return 1
+	}
+	return 0
+}
+
 // ParseState is the inverse of [store.State.String].
 func ParseState(name string) (store.State, error) {
 	for s := store.State(0); s.String() != "unknown"; s++ {

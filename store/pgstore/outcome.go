@@ -31,9 +31,11 @@ const (
 	// remains visible, and so blocks the later rows of its job.
 	firstOfJobSQL = `step = (SELECT min(step) FROM {schema}.undelivered_outcomes WHERE job_id = o.job_id)`
 
-	// Outcomes that have failed come last, so that they don't delay the others.
+	// Outcomes that have failed come last, so that they don't delay the others. See also
+	// [sqlstore.MinDueMS].
 	takeUndeliveredSQL = `SELECT job_id, step, action, failures FROM {schema}.undelivered_outcomes o
-WHERE due_ms <= {now} AND ` + firstOfJobSQL + ` ORDER BY failures, due_ms, since_ms LIMIT $1 FOR UPDATE SKIP LOCKED`
+WHERE (failures, due_ms) >= (0, $2::bigint) AND due_ms <= {now} AND ` + firstOfJobSQL + `
+ORDER BY failures, due_ms, since_ms LIMIT $1 FOR UPDATE SKIP LOCKED`
 
 	// The first two columns stand for those that scanEvent expects. The inner ORDER BY makes the
 	// planner read each action by the primary key.
@@ -89,7 +91,7 @@ func (s *Store) startDispatcher(ctx context.Context, config *pgxpool.Config) (er
 }
 
 // beginBatch is the Begin of [sqlstore.Dispatcher].
-func (s *Store) beginBatch(ctx context.Context, limit int) (sqlstore.Batch, []sqlstore.Delivery, error) {
+func (s *Store) beginBatch(ctx context.Context, limit int, onlyRetries bool) (sqlstore.Batch, []sqlstore.Delivery, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
 
@@ -107,7 +109,7 @@ func (s *Store) beginBatch(ctx context.Context, limit int) (sqlstore.Batch, []sq
 	}
 
 	b := &batch{s: s, conn: conn, socket: conn.Conn().PgConn().Conn(), tx: tx}
-	if err := b.take(ctx, limit); err != nil || len(b.due) == 0 {
+	if err := b.take(ctx, limit, onlyRetries); err != nil || len(b.due) == 0 {
 		b.Close(ctx)
 		return nil, nil, err
 	}
@@ -131,8 +133,8 @@ type batch struct {
 }
 
 // take locks the rows that are due, and reads the events of their actions.
-func (b *batch) take(ctx context.Context, limit int) (err error) {
-	rows, _ := b.tx.Query(ctx, b.s.text(takeUndeliveredSQL), pgx.QueryExecModeExec, limit) // rows has the error
+func (b *batch) take(ctx context.Context, limit int, onlyRetries bool) (err error) {
+	rows, _ := b.tx.Query(ctx, b.s.text(takeUndeliveredSQL), pgx.QueryExecModeExec, limit, sqlstore.MinDueMS(onlyRetries)) // rows has the error
 	b.due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[sqlstore.Delivery])
 	if err != nil || len(b.due) == 0 {
 		return err

@@ -23,9 +23,10 @@ const (
 const (
 	firstOfJobSQL = `NOT EXISTS (SELECT 1 FROM intentlog_undelivered_outcomes WHERE job_id = o.job_id AND step < o.step)`
 
-	// Outcomes that have failed come last, so that they don't delay the others.
+	// Outcomes that have failed come last, so that they don't delay the others. See also
+	// [sqlstore.MinDueMS].
 	dueOutcomesSQL = `SELECT job_id, step, action, failures FROM intentlog_undelivered_outcomes o INDEXED BY intentlog_undelivered_outcomes_due
-WHERE due_ms <= ? AND ` + firstOfJobSQL + ` ORDER BY failures, due_ms LIMIT ?`
+WHERE (failures, due_ms) >= (0, ?) AND due_ms <= ? AND ` + firstOfJobSQL + ` ORDER BY failures, due_ms LIMIT ?`
 	anyUndeliveredSQL = `SELECT count(*) > 0 FROM (` + dueOutcomesSQL + `)`
 
 	actionEventsSQL  = allEventsSQL + ` WHERE e.job_id = ? AND e.step <= ? AND action_id = ? ORDER BY e.step`
@@ -61,9 +62,10 @@ func (s *Store) startDispatcher(ctx context.Context) error {
 }
 
 // beginBatch is the Begin of [sqlstore.Dispatcher]. It takes the write lock only if an outcome is due.
-func (s *Store) beginBatch(ctx context.Context, limit int) (sqlstore.Batch, []sqlstore.Delivery, error) {
+func (s *Store) beginBatch(ctx context.Context, limit int, onlyRetries bool) (sqlstore.Batch, []sqlstore.Delivery, error) {
+	minDueMS := sqlstore.MinDueMS(onlyRetries)
 	var anyDue bool
-	if err := s.read(ctx, into(&anyDue), anyUndeliveredSQL, time.Now().UnixMilli(), 1); err != nil || !anyDue {
+	if err := s.read(ctx, into(&anyDue), anyUndeliveredSQL, minDueMS, time.Now().UnixMilli(), 1); err != nil || !anyDue {
 		return nil, nil, err
 	}
 
@@ -84,7 +86,7 @@ func (s *Store) beginBatch(ctx context.Context, limit int) (sqlstore.Batch, []sq
 		err := r.scan(&d.Job, &d.Step, &d.Action, &d.Failures)
 		due = append(due, d)
 		return err
-	}, dueOutcomesSQL, time.Now().UnixMilli(), limit)
+	}, dueOutcomesSQL, minDueMS, time.Now().UnixMilli(), limit)
 	if err != nil || len(due) == 0 { // another process may have been faster
 		t.end()
 		return nil, nil, err

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -88,6 +90,38 @@ func sharedTransactions(t *testing.T, l Log) {
 
 	require.ElementsMatch(t, want, l.Rows())
 	require.Less(t, l.Transactions.Count(), len(want)*3/4)
+}
+
+// A failed outcome is retried when its backoff ends, and its job's next outcome follows, although
+// others have been waiting for longer.
+func retryWhileBehind(t *testing.T, l Log) {
+	const others = 200
+	require.NoError(t, l.Open(insertAction, nil).Close()) // the log now notes outcomes
+	log := l.Open(nil, nil)
+	w := worker(t, log)
+	pay(t, w, "flaky", "charge")
+	pay(t, w, "flaky", "mail")
+	for i := range others {
+		Confirm(t, log, fmt.Sprint("job-", i))
+	}
+
+	var hasFailed, hasCaughtUp atomic.Bool
+	awaitFailures(t, l.Open(func(ctx context.Context, insert func(string) error, o store.Outcome) error {
+		switch {
+		case o.Job == "flaky" && !hasFailed.Load():
+			hasFailed.Store(true)
+			return errors.New("deadlock detected")
+		case o.Job == "flaky":
+			hasCaughtUp.Store(o.Name == "mail")
+		case !hasCaughtUp.Load():
+			time.Sleep(100 * time.Millisecond) // so the backlog outlasts the backoff many times over
+		}
+		return insertAction(ctx, insert, o)
+	}, nil), 0)
+
+	rows := l.Rows()
+	require.Len(t, rows, others+2)
+	require.Less(t, slices.Index(rows, "flaky/mail"), others*3/4)
 }
 
 type orderError struct{ cause error }

@@ -55,7 +55,7 @@ func Run(t *testing.T, newLog func(*testing.T) Log) {
 	for name, test := range map[string]func(*testing.T, Log){
 		"every_outcome": everyOutcome, "callback_fails": callbackFails, "callback_hangs": callbackHangs,
 		"shared_transactions": sharedTransactions, "failures_in_batch": failuresInBatch,
-		"commit_fails": commitFails, "callback_never_returns": callbackNeverReturns,
+		"retry_while_behind": retryWhileBehind, "commit_fails": commitFails, "callback_never_returns": callbackNeverReturns,
 		"other_process": otherProcess, "several_dispatchers": severalDispatchers, "no_callback": noCallback,
 		"enqueue_existing_job": enqueueExistingJob, "enqueue_other_request": enqueueOtherRequest,
 	} {
@@ -225,7 +225,8 @@ func callbackFails(t *testing.T, l Log) {
 	first := undelivered(t, log)[0]
 	require.Equal(t, "fails/charge: no such order", first.Job+"/"+first.Name+": "+first.LastError)
 	require.Less(t, first.Failures, 10, "the store heeds the pauses")
-	require.Regexp(t, `level=ERROR msg="OnOutcome failed" job=panics action=charge failures=\d error="panic: no such order"`, logged.String())
+	require.Regexp(t, `level=ERROR msg="OnOutcome failed" job=\w+ action=charge failures=3 error=".*no such order`, logged.String())
+	require.Equal(t, "panic: no such order", undelivered(t, log)[1].LastError)
 
 	require.ErrorIs(t, log.Delete(t.Context(), "fails"), store.ErrJobOpen)
 	n, err := log.Expire(t.Context(), 0)
