@@ -26,6 +26,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 )
 
@@ -70,6 +71,8 @@ type Client struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup // one for each connection
 
+	refusals faillog.Log // of Options.AllowAddr
+
 	mu          sync.Mutex
 	conns       map[string]*conn // by address
 	coordinator string           // empty while it is unknown
@@ -86,6 +89,7 @@ func New(o Options) *Client {
 	o.FetchBytes = cmp.Or(o.FetchBytes, 512<<10)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	c := &Client{opts: o, conns: map[string]*conn{}}
+	c.refusals = faillog.Log{Logger: o.Logger, Message: "address of a Fluss server refused", Subject: "addr"}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -255,9 +259,10 @@ func (c *Client) address(ctx context.Context, server *wire.MetadataResponse_Serv
 	addr := net.JoinHostPort(server.GetHost(), strconv.Itoa(int(server.GetPort())))
 	if c.opts.AllowAddr != nil {
 		if err := c.opts.AllowAddr(addr); err != nil {
-			c.opts.Logger.WarnContext(ctx, "address of a Fluss server refused", "addr", addr, "error", err)
+			c.refusals.Failed(ctx, addr, "error", err)
 			return ""
 		}
+		c.refusals.Succeeded(ctx, addr)
 	}
 	return addr
 }

@@ -85,7 +85,7 @@ func serve(ctx context.Context, log store.Store, config *config, listener net.Li
 		ReadHeaderTimeout: 10 * time.Second,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       -1, // The default, ReadTimeout, would race with clients that reuse a connection.
-		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
+		ErrorLog:          newErrorLog(logger),
 	}
 
 	logger.InfoContext(ctx, "proxy is listening", "url", "http://"+listener.Addr().String())

@@ -296,12 +296,16 @@ func (s *Store) poll(ctx context.Context, b *bucket) error {
 	caughtUp := b.caughtUp
 	s.mu.Unlock()
 	if !caughtUp {
-		return s.firstPoll(ctx, b)
+		err := s.firstPoll(ctx, b)
+		s.note(ctx, &s.failures.polls, b, err)
+		return err
 	}
+
 	end, err := s.endOf(ctx, b, pollTimeout)
 	if err == nil {
 		err = s.follow(ctx, b, end)
 	}
+	s.note(ctx, &s.failures.polls, b, err)
 	if needsOperator(err) || errors.Is(err, store.ErrClosed) {
 		return err
 	}

@@ -103,6 +103,8 @@ func (s *Store) save(ctx context.Context, b *bucket) error {
 	if err := s.writeCheckpoint(ctx, b, c.Last.Next, content.Bytes()); err != nil {
 		return fmt.Errorf("checkpoint of bucket %d: %w", b.id, err)
 	}
+	s.failures.checkpoints.Succeeded(ctx, b.name())
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.savedNext = max(b.savedNext, c.Last.Next)
@@ -143,7 +145,7 @@ func (s *Store) saveIfGrownLocked(b *bucket) {
 			err = s.save(ctx, b)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.logger.ErrorContext(ctx, "checkpoint not written", "bucket", b.id, "error", err)
+			s.failures.checkpoints.FailedBadly(ctx, b.name(), "error", err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -224,7 +226,7 @@ func (s *Store) renewCheckpoint(ctx context.Context, b *bucket, age time.Duratio
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	s.logger.ErrorContext(ctx, "checkpoint not written", "bucket", b.id, "error", err,
+	s.failures.checkpoints.FailedBadly(ctx, b.name(), "error", err,
 		"new_jobs_refused_in", max(s.retention-s.checkpointAge(b), 0).Round(time.Second))
 	b.renewal = failure{fmt.Errorf("%w: %w", ErrNoCheckpoint, err), time.Now()}
 	return b.renewal.err

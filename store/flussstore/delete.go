@@ -281,8 +281,10 @@ func (s *Store) maintain() {
 			err = errors.Join(err, expireErr)
 		}
 		pause = s.retention / 4
-		if err != nil && !s.closed.Load() {
-			s.logger.WarnContext(ctx, "could not renew checkpoints or delete expired jobs; will retry", "error", err)
+		if err == nil {
+			s.failures.maintenance.Succeeded(ctx, "")
+		} else if !s.closed.Load() {
+			s.failures.maintenance.Failed(ctx, "", "error", err)
 			pause = time.Minute
 		}
 	}

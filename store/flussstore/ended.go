@@ -286,8 +286,9 @@ func (s *Store) spillIfFullLocked(b *bucket) {
 		case !isWriter:
 			_ = backoff.Sleep(ctx, time.Minute) // until a worker has written a run
 		default:
-			if err := s.spill(ctx, b, runSize); err != nil && ctx.Err() == nil {
-				s.logger.WarnContext(ctx, "could not write to the table of ended jobs; keeping them in memory", "bucket", b.id, "error", err)
+			err := s.spill(ctx, b, runSize)
+			s.note(ctx, &s.failures.spills, b, err)
+			if err != nil {
 				_ = backoff.Sleep(ctx, time.Minute)
 			}
 		}

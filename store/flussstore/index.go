@@ -176,7 +176,9 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 		leftToOthers[b.id], err = s.pollForDue(ctx, b, lease)
 		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		return errors.Join(err, s.reindex(ctx, b))
+		indexErr := s.reindex(ctx, b)
+		s.note(ctx, &s.failures.indexing, b, indexErr)
+		return errors.Join(err, indexErr)
 	})
 
 	s.mu.Lock()
@@ -231,13 +233,11 @@ func (s *Store) pollForDue(ctx context.Context, b *bucket, lease time.Duration) 
 		return false, unreachable
 	case !hasReadClock:
 		_, err = s.barrier(ctx, b)
+		s.note(ctx, &s.failures.barriers, b, err)
 	case time.Since(polledAt) < lease && s.isLeftToOthers(ctx, b):
 		return true, nil
 	default:
 		err = s.poll(ctx, b)
-	}
-	if needsOperator(err) { // Due doesn't return this error, so log it
-		s.logger.ErrorContext(ctx, "could not read a bucket; its jobs are not being recovered", "bucket", b.id, "error", err)
 	}
 
 	s.mu.Lock()

@@ -43,8 +43,15 @@ func (s *Store) recheckProperties(ctx context.Context) {
 	}
 
 	// If the check itself failed, its previous result stands.
+	isChecked := err == nil || errors.Is(err, ErrUnfit)
+	if isChecked {
+		s.failures.properties.Succeeded(ctx, "")
+	} else if ctx.Err() == nil {
+		s.failures.properties.Failed(ctx, "", "error", err)
+	}
+
 	s.mu.Lock()
-	if err == nil || errors.Is(err, ErrUnfit) {
+	if isChecked {
 		s.altered = err
 	}
 	altered := s.altered
@@ -57,10 +64,12 @@ func (s *Store) recheckProperties(ctx context.Context) {
 		"error", altered, "hint", "undo the change with ALTER TABLE")
 
 	// The open jobs are still in memory. A checkpoint keeps them even if their events are removed.
-	err = s.eachBucket(func(b *bucket) error { return s.saveFinal(ctx, b) })
-	if err != nil && ctx.Err() == nil {
-		s.logger.ErrorContext(ctx, "checkpoint not written", "error", err)
-	}
+	_ = s.eachBucket(func(b *bucket) error {
+		if err := s.saveFinal(ctx, b); err != nil && ctx.Err() == nil {
+			s.failures.checkpoints.FailedBadly(ctx, b.name(), "error", err)
+		}
+		return nil
+	})
 }
 
 // requireFitTables returns an error if the store must refuse new jobs because a table was altered.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -178,13 +179,17 @@ func (w *sqlWriter) run(ctx context.Context) {
 		return w.write(ctx, &unwritten)
 	}
 
+	failures := faillog.Log{Logger: w.logger, Message: "could not update the SQL tables; will retry"}
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-w.wake:
 			for err := flush(ctx); err != nil && ctx.Err() == nil; err = flush(ctx) {
-				w.logger.WarnContext(ctx, "could not update the SQL tables; will retry", "error", err)
+				failures.Failed(ctx, "", "error", err)
 				_ = backoff.Sleep(ctx, 10*time.Second)
+			}
+			if ctx.Err() == nil {
+				failures.Succeeded(ctx, "")
 			}
 			_ = backoff.Sleep(ctx, flushInterval)
 		}

@@ -35,6 +35,7 @@ type Store struct {
 	durability  durabilityCheck
 
 	logger      *slog.Logger
+	failures    *failureLogs
 	timeout     time.Duration
 	readsRemote bool          // Options.ReadRemote is set
 	retention   time.Duration // how long ended jobs are kept; zero keeps all
@@ -99,7 +100,7 @@ func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) 
 // open is like Open, but uses the given client. The store closes the client.
 func open(ctx context.Context, c client, o Options) (*Store, error) {
 	s := &Store{
-		client: c, logger: o.Logger, timeout: o.Timeout, readsRemote: o.ReadRemote != nil,
+		client: c, logger: o.Logger, failures: newFailureLogs(o.Logger), timeout: o.Timeout, readsRemote: o.ReadRemote != nil,
 		indexer: history.IndexOf, checkpointEvery: 10_000, watchEvery: recheckInterval, runSize: maxRunSize, clock: clock{at: time.Now()},
 	}
 	s.background, s.stopBackground = context.WithCancel(context.Background())

@@ -87,7 +87,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 		return eachRow(ctx, t, func(r row) error {
 			e, err := scanEntry(r)
 			if err != nil { // a damaged job must not block the others
-				s.opts.Logger.Error("damaged job skipped", "file", s.path, "job", e.Job, "error", err)
+				s.damagedJobs.FailedBadly(ctx, e.Job, "file", s.path, "error", err)
 				return nil
 			}
 			due = append(due, e)

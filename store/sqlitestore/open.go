@@ -16,6 +16,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
 )
@@ -71,6 +72,7 @@ func New(ctx context.Context, db *sql.DB, opts *Options) (_ *Store, err error) {
 func newStore(opts *Options) *Store {
 	s := &Store{opts: *cmp.Or(opts, &Options{})}
 	s.opts.Logger = safelog.New(s.opts.Logger)
+	s.damagedJobs = faillog.Log{Logger: s.opts.Logger, Message: "damaged job skipped", Subject: "job"}
 	s.browsable = browse.NewOffer(browse.Reader{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers})
 	return s
 }
@@ -310,6 +312,7 @@ func (s *Store) checkLog(ctx context.Context) (at position, err error) {
 // startWriter makes the store writable. at is the log's position.
 func (s *Store) startWriter(ctx context.Context, db *sql.DB, at position) (err error) {
 	w := &writer{pool: pool{db: db}, borrowed: len(s.owned) == 0, path: s.path, logger: s.opts.Logger, position: at}
+	w.ackFailures = faillog.Log{Logger: s.opts.Logger, Message: "position of the log not recorded"}
 	w.wal.path = s.path
 	s.writer = w
 	w.start()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
@@ -45,8 +46,8 @@ type Options struct {
 	//
 	// A call fails if it returns an error, panics, or takes more than 2 seconds. It is retried with
 	// a backoff that grows from 1 second to 5 minutes, while other jobs' outcomes are still
-	// delivered. Every failure is logged, and intentctl list shows those that persist. A job is
-	// never deleted while it has an undelivered outcome.
+	// delivered. Failures are logged, as errors if they persist, and intentctl list then shows them.
+	// A job is never deleted while it has an undelivered outcome.
 	//
 	// SQLite allows one writer at a time, so appends wait while OnOutcome runs. Use only tx, and
 	// don't call other services. After 2 seconds, ctx is canceled and tx is rolled back, even if
@@ -74,6 +75,8 @@ type Store struct {
 	locks      workerLocks
 	dispatcher *sqlstore.Dispatcher // nil without OnOutcome
 	nextBatch  time.Time            // when the dispatcher may take the write lock again; only its goroutine uses this
+
+	damagedJobs faillog.Log
 
 	closing sync.Once
 	closed  atomic.Bool

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -41,6 +42,8 @@ type writer struct {
 	closed  bool
 	running sync.WaitGroup
 	giveUp  context.CancelFunc // fails the writes that are still waiting for txLock
+
+	ackFailures faillog.Log // of writes to acked
 
 	doubt atomic.Pointer[failedCommit] // nil unless the last commit is in doubt
 
@@ -428,7 +431,9 @@ func (t *transaction) commit() error {
 
 	w.position = position{t.position.logID, t.position.commits + 1}
 	if _, err := w.acked.WriteAt(w.position.encode(), 0); err != nil {
-		w.logger.Warn("position of the log not recorded", "error", err)
+		w.ackFailures.Failed(context.Background(), "", "error", err)
+	} else {
+		w.ackFailures.Succeeded(context.Background(), "")
 	}
 	return nil
 }
