@@ -26,7 +26,8 @@ import (
 //   - [ErrInFlight], [ErrPending], [ErrConflict] or [ErrRejected], as those errors describe.
 //   - [ReasonNoLookup], if this kind of request can't be looked up. The library then retries if the
 //     contract allows that, and otherwise holds the action.
-//   - Any other error, if the lookup failed. The library holds the action and asks again later.
+//   - Any other error, if the lookup failed. The library asks again later, and meanwhile holds the
+//     action, unless it is pending.
 //
 // The receipt must carry the service's Reference for the effect, or the Key under which the service
 // recorded it. A status of 200 isn't enough, since it may come with an empty list of results. If
@@ -140,7 +141,10 @@ type Contract struct {
 	//   - nil: the request took effect.
 	//   - [ErrPending]: the service has accepted the request, and the result comes later.
 	//   - [ErrRejected]: the object has failed, and can't succeed without a new request.
-	//   - Any other error: the outcome is unknown.
+	//   - [ReasonUnclearRefusal]: the object has stopped in a state that only an operator can judge,
+	//     such as "blocked". A pending action is held at once.
+	//   - Any other error: the outcome is unknown. A pending action stays pending, and the worker logs
+	//     that its polls fail.
 	//
 	// reference is the service's ID for the object. Return "" to use the field that Reference names.
 	//
@@ -306,7 +310,7 @@ func checkPatterns(patterns []string) error {
 
 // ByField returns a [Contract.ParseObject] function that decides by one field of a JSON object, such
 // as "status" or "payout.state". outcomes maps each value of the field to nil (the request took
-// effect), [ErrPending] or [ErrRejected]:
+// effect), [ErrPending], [ErrRejected] or [ReasonUnclearRefusal]:
 //
 //	receipt.ByField("status", map[string]error{
 //		"paid":       nil,

@@ -46,5 +46,5 @@
 // a response's. If the contract can't attribute the object to the action's request, as with the
 // result of an earlier attempt to pay, Report leaves the action unchanged and returns an error that
 // matches [receipt.ReasonUnexpectedResponse]. For Stripe and PayPal, log that error and acknowledge
-// the webhook, because the worker finds the outcome by polling.
+// the webhook, because the worker finds the outcome by a retry or by polling.
 package provider

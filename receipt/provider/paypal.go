@@ -33,8 +33,10 @@ import (
 // Creating an order takes effect even though the order is not paid yet. Once an order has a payment,
 // the contract judges that payment, because an order is COMPLETED even if its capture is DECLINED.
 // Likewise it judges a payout by its item, because a batch is a SUCCESS even if the item has FAILED.
-// An action is pending while its object is PENDING, or its payout is UNCLAIMED or ONHOLD. The
-// receipt's Reference is the ID of the order, payout batch, capture, authorization or refund.
+// An action is pending while its object is PENDING, or its payout is UNCLAIMED or ONHOLD. It is
+// held for manual review if its payout is BLOCKED or REVERSED, its capture has FAILED, or its
+// authorization is VOIDED. The receipt's Reference is the ID of the order, payout batch, capture,
+// authorization or refund.
 //
 // The lookup polls a pending object for up to 35 days. You can also pass the resource of a webhook
 // event to Worker.Report, but only for the requests that PayPal deduplicates. For a request about an
@@ -96,6 +98,7 @@ const (
 var payPalOutcomes = map[string]map[string]error{
 	authorizations: {
 		"CREATED": nil, "CAPTURED": nil, "PARTIALLY_CAPTURED": nil, "PENDING": receipt.ErrPending, "DENIED": receipt.ErrRejected,
+		"VOIDED": receipt.ReasonUnclearRefusal, // it may have been valid in between
 	},
 	captures: {
 		"COMPLETED": nil, "PARTIALLY_REFUNDED": nil, "REFUNDED": nil, "PENDING": receipt.ErrPending, "DECLINED": receipt.ErrRejected,
@@ -107,6 +110,7 @@ var payPalOutcomes = map[string]map[string]error{
 	payouts: {
 		"SUCCESS": nil, "REFUNDED": nil, "PENDING": receipt.ErrPending, "UNCLAIMED": receipt.ErrPending, "ONHOLD": receipt.ErrPending,
 		"FAILED": receipt.ErrRejected, "RETURNED": receipt.ErrRejected,
+		"BLOCKED": receipt.ReasonUnclearRefusal, "REVERSED": receipt.ReasonUnclearRefusal, // neither says where the money is
 	},
 }
 

@@ -132,10 +132,18 @@ func TestEndpointWithoutKeys(t *testing.T) {
 	}
 }
 
-// The search finds a PaymentIntent whose attempt has failed. Nothing shows whether the customer was
-// asked to authenticate and can still try again, so the action is pending.
+// The search finds a PaymentIntent whose attempt has failed. A decline is as final as the 402 that was
+// lost. But the action is pending if the customer may have been asked to authenticate, and so can still
+// pay, or if an update has erased the failure.
 func TestStripeSearchFindsFailedPayment(t *testing.T) {
-	for _, failure := range []string{`{"message":"Declined"}`, "null"} {
+	for failure, want := range map[string]string{
+		`{"message":"Declined"}`: "rejected",
+		`{"code":"card_declined","decline_code":"insufficient_funds"}`:      "rejected",
+		`{"code":"card_declined","decline_code":"authentication_required"}`: "pending pi_1",
+		`{"code":"payment_intent_authentication_failure"}`:                  "pending pi_1",
+		`{"code":"payment_intent_payment_attempt_failed"}`:                  "pending pi_1",
+		"null": "pending pi_1",
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &service{header: "Request-Id:req_1", keeps: isPOST, answer: func(int) (string, bool) { return "lost", false }}
 			s.get = func(r *http.Request) string {
@@ -148,10 +156,17 @@ func TestStripeSearchFindsFailedPayment(t *testing.T) {
 			require.Equal(t, "held transport", verdictOf(nil, err))
 			before := s.requests
 			recoverAfter(t, w, 25*time.Hour)
-			require.Equal(t, "pending pi_1", verdictOf(w.Receipt(t.Context(), job, name)))
+			require.Equal(t, want, verdictOf(w.Receipt(t.Context(), job, name)), failure)
 			require.Equal(t, before, s.requests, "the key has expired")
 		})
 	}
+}
+
+// The program has given a pending PaymentIntent a new payment method. That is no failed poll.
+func TestStripePaymentAwaitsConfirmation(t *testing.T) {
+	r := receipt.Request{Intent: row{request: charge}.intent(), Pending: &receipt.Receipt{Reference: "pi_1"}}
+	_, err := provider.Stripe().ParseObject(r, []byte(`{"object":"payment_intent","id":"pi_1","status":"requires_confirmation"}`))
+	require.ErrorIs(t, err, receipt.ErrPending)
 }
 
 // A response with status 2xx reports a failure.

@@ -34,14 +34,16 @@ import (
 //   - capturing a PaymentIntent or a charge, and paying an invoice
 //   - creating a charge, refund, payout or top-up, or a Treasury payment, transfer or reversal
 //
-// Any other request has taken effect once Stripe accepts it. For example, a PaymentIntent created
-// without confirm=true is not paid yet, and a new subscription may be incomplete.
+// Any other request has taken effect once Stripe accepts it.
 //
 // A payment is pending while it waits for the customer (requires_action) or the bank (processing).
-// It has taken effect if it only waits for your capture. If a PaymentIntent that was created with
-// confirm=true has required action, it stays pending until it succeeds or is canceled, even after
-// the customer fails 3-D Secure: they can still pass on a second try. To charge another card,
-// cancel it first, as shown in docs/recipes.md.
+// If a PaymentIntent that was created with confirm=true has required action, it stays pending until
+// it succeeds or is canceled, even after the customer fails 3-D Secure: they can still pass on a
+// second try. To charge another card, cancel it first, as shown in docs/recipes.md.
+//
+// A decline without such a step rejects the action, so don't give that PaymentIntent's client secret to
+// the customer. That includes a 402 with the code authentication_required, for which docs/recipes.md
+// shows how to start a new payment.
 //
 // A PaymentIntent or an invoice can be paid only once, and each request to /confirm or to
 // /v1/invoices/{id}/pay is one attempt to pay it. The action is rejected when that attempt fails or
@@ -49,17 +51,32 @@ import (
 // Attempts are told apart by their payment method, so name it in the request when you pay an
 // invoice.
 //
+// # A nil error doesn't always mean "paid"
+//
+// It means that the request has done what it asked for. In these states the money hasn't been
+// collected, or not all of it, so check the object's status before you ship:
+//
+//   - a PaymentIntent that was created without confirm=true, whatever its status
+//   - a PaymentIntent in requires_capture, and a charge with capture=false: the amount is only
+//     authorized, or only partly captured
+//   - a PaymentIntent in requires_confirmation with confirmation_method=manual: the customer has
+//     authenticated, and you must confirm it again in a new action
+//   - a new invoice, Checkout Session or subscription, which may be a draft, open or incomplete
+//
 // # Lookups and webhooks
 //
 // The lookup polls a pending object for up to 21 days. If a response was lost and the key has
 // expired, it searches for a charge, customer, invoice, PaymentIntent, price, product or
-// subscription, provided that one of the request's metadata values is the action's ID.
+// subscription, provided that one of the request's metadata values is the action's ID. If the
+// search finds a PaymentIntent that was declined, the action is rejected. After a failed or missing
+// authentication, it is pending.
 //
 // Pass an event's data.object to Worker.Report. Reports are accepted for the requests listed above
 // and for those that create a searchable object. Report returns an error for an event that can't be
 // attributed to the request, and polling then determines the outcome. Examples are
 // payment_intent.created, the result of another attempt, and invoice.paid, which doesn't say which
-// attempt has paid.
+// attempt has paid. Report also ignores payment_intent.payment_failed with such an error if the request
+// created the PaymentIntent and was never pending, because the response then decides.
 //
 // Sources: https://docs.stripe.com/api/idempotent_requests, https://docs.stripe.com/error-low-level,
 // https://docs.stripe.com/error-codes, https://docs.stripe.com/payments/paymentintents/lifecycle,

@@ -48,6 +48,9 @@ func judgeStripeIntent(r receipt.Request, intent []byte) error {
 		case status == "requires_payment_method" && failureOf(intent) == "":
 			// Every intent begins in this state, even with confirm=true.
 			err = errors.New("the object shows the intent before any attempt, as in payment_intent.created")
+		case status == "requires_payment_method" && isCreate && r.Pending == nil:
+			// Making the action pending would stop the retry, whose response may be a final 402.
+			err = errors.New("the failure doesn't show whether the customer can try again; the response to the request determines the result")
 		case isConfirm:
 			err = checkReportedAttempt(ownAttempt(r), intent)
 		}
@@ -61,18 +64,40 @@ func judgeStripeIntent(r receipt.Request, intent []byte) error {
 		return errors.New("the PaymentIntent is not captured")
 	case status == "requires_confirmation" && field(intent, "confirmation_method") == "manual":
 		return nil // the customer has authenticated, and the intent is waiting for our next request
+	case status == "requires_confirmation" && isCreate && r.Pending != nil:
+		return outcomef(receipt.ErrPending, "the intent has a new payment method, and can be confirmed again")
 	case status != "requires_payment_method":
 		_, err := receipt.ByField("status", stripeIntentOutcomes)(r, intent)
 		return err
 	}
 
 	// An attempt has failed. If the request created the intent, then sending it again would create a
-	// second one, while a customer who was asked to authenticate can still pay the first. Only if Stripe
-	// went straight to processing, as for a bank debit, is the failure as final as a 402.
-	if isCreate && field(pendingObject(r), "status") != "processing" {
+	// second one, so the failure is final only if the customer can't pay the first.
+	if isCreate && customerCanRetry(r, intent) {
 		return outcomef(receipt.ErrPending, "an attempt has failed, but the customer can try again until the intent is canceled")
 	}
 	return outcomef(receipt.ErrRejected, "%s", cmp.Or(failureOf(intent), "status is "+status))
+}
+
+// customerCanRetry reports whether the customer may still pay an intent that the request has created,
+// and whose attempt has failed.
+//
+// They need its client secret for that, which the program gives them when they have to authenticate. If
+// the action was never pending, the program got no such response or report, so a decline is as final as a
+// 402. So is the failure of a payment that went straight to processing, as a bank debit does.
+func customerCanRetry(r receipt.Request, intent []byte) bool {
+	if r.Pending != nil {
+		return field(r.Pending.Body, "status") != "processing"
+	}
+
+	for _, name := range []string{"last_payment_error", "last_setup_error"} {
+		// The codes that end in attempt_failed are for payment methods that redirect the customer.
+		codes := field(intent, name+".code") + " " + field(intent, name+".decline_code")
+		if containsAny(codes, []string{"authentication", "attempt_failed"}) {
+			return true
+		}
+	}
+	return failureOf(intent) == ""
 }
 
 // failureOf describes the intent's last failure, or returns "" if it shows none. Stripe clears the

@@ -81,7 +81,7 @@ func TestStripeMock(t *testing.T) {
 	})
 	t.Run("not paid", func(t *testing.T) { // the sample requires a payment method, and has a last_payment_error
 		_, err := charge(ctx, open(), key, &stripe.PaymentIntentCreateParams{Amount: amount, Currency: eur, Confirm: stripe.Bool(true)})
-		require.ErrorIs(t, err, receipt.ErrPending)
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
 	})
 	t.Run("payout", func(t *testing.T) { // the sample is in transit
 		w := open()
