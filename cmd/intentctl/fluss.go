@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/url"
 	"os"
 	"slices"
@@ -52,7 +51,7 @@ func (l *logFlags) openFluss(ctx context.Context, o flussstore.Options) (*flusss
 	if err := address.configure(&o); err != nil {
 		return nil, err
 	}
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)) // the command reports its own errors
+	o.Logger = l.logger
 
 	log, err := flussstore.Open(ctx, address.hosts, &o)
 	switch {

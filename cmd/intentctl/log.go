@@ -39,6 +39,10 @@ func writeIf(write bool) access {
 type logFlags struct {
 	flag, schema string
 
+	// logger receives what the store logs. It is nil for commands that report their own errors, which are
+	// all but the proxy.
+	logger *slog.Logger
+
 	// loss is set by open if the log is marked as having lost events.
 	loss error
 }
@@ -75,8 +79,6 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err 
 		log, err = l.openPostgres(ctx, mode)
 	case l.isFile():
 		log, err = l.openFile(ctx, mode)
-	case l.isFluss() && mode == runWorker: // The proxy needs the store's warnings, such as that of a single replica.
-		log, err = l.openFluss(ctx, flussstore.Options{Logger: slog.Default()})
 	case l.isFluss():
 		log, err = l.openFluss(ctx, flussstore.Options{})
 	default:
@@ -92,7 +94,7 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err 
 // openPostgres also opens a log that has lost events, because an operator needs intentctl to
 // inspect and repair it. The exception is the proxy, which sends requests.
 func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Store, error) {
-	log, err := pgstore.Open(ctx, l.address(), &pgstore.Options{Schema: l.schema})
+	log, err := pgstore.Open(ctx, l.address(), &pgstore.Options{Schema: l.schema, Logger: l.logger})
 	if !errors.Is(err, store.ErrLogRegressed) || mode == runWorker {
 		return log, err
 	}
@@ -102,7 +104,7 @@ func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Stor
 }
 
 func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {
-	return sqlitestore.Open(ctx, l.address(), &sqlitestore.Options{MustExist: mode != runWorker, ReadOnly: mode == readOnly})
+	return sqlitestore.Open(ctx, l.address(), &sqlitestore.Options{MustExist: mode != runWorker, ReadOnly: mode == readOnly, Logger: l.logger})
 }
 
 // displayName returns the address without user, password or query.

@@ -23,6 +23,13 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
+// Nobody receives the errors of a store's background work, so the proxy must pass on what it logs.
+func TestProxyShowsStoreLog(t *testing.T) {
+	url := pgtest.Run(t, nil).URL("postgres")
+	require.NotContains(t, runAt(t, url, exitOK, "migrate")+runAt(t, url, exitOK, "list"), "level=")
+	require.Contains(t, runAt(t, url, exitFailure, "proxy", "missing.json"), `level=WARN msg="log is on one server"`)
+}
+
 // Workers see what intentctl writes to their log.
 func TestPostgres(t *testing.T) {
 	url := pgtest.Run(t, nil).URL("postgres")

@@ -116,8 +116,9 @@ See docs/other-languages.md for its API and the format of CONFIG.`,
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM) // sent when a pod is terminated
 			defer stop()
 
+			t.log.logger = slog.New(slog.NewTextHandler(t.stderr, nil))
 			return t.withLog(ctx, runWorker, func(log store.Store) error {
-				return proxy.Serve(ctx, log, args[0], listen, slog.New(slog.NewTextHandler(t.stderr, nil)))
+				return proxy.Serve(ctx, log, args[0], listen, t.log.logger)
 			})
 		}),
 	}
