@@ -188,6 +188,7 @@ func (w *Worker) enqueue(ctx context.Context, job, name string, in intent.Intent
 //   - A failure rejects an open action, provided that its requests can have created only one object.
 //     Otherwise it holds the action.
 //   - "Pending" makes an open action pending.
+//   - A state for which ParseObject returns [receipt.ReasonUnclearRefusal] holds a pending action.
 //
 // A nil error means that the report is recorded or adds nothing new. It doesn't mean that the action
 // succeeded: use [Worker.Receipt], or the store's OnOutcome, to get the outcome.

@@ -84,8 +84,11 @@ type Options struct {
 	// check.
 	Bookmark string
 
-	Tracer Tracer       // if nil, tracing is disabled
-	Logger *slog.Logger // if nil, logging is disabled; a panic in its handler is recovered
+	Tracer Tracer // if nil, tracing is disabled
+	// Logger receives what happens in the background. A failure that repeats is logged as a warning at
+	// first, and as an error once it has lasted, so alert on errors. A panic in the logger's handler is
+	// recovered. If Logger is nil, logging is disabled.
+	Logger *slog.Logger
 }
 
 // Worker sends requests, records their outcomes, and recovers them after a crash. Create one with
