@@ -45,9 +45,9 @@ func judgeStripeIntent(r receipt.Request, intent []byte) error {
 			// A canceled intent is the end of every attempt.
 		case isCapture && status != "succeeded":
 			err = errors.New("the object may show the PaymentIntent before its capture")
-		case status == "requires_payment_method" && failureOf(intent) == "":
-			// Every intent begins in this state, even with confirm=true.
-			err = errors.New("the object shows the intent before any attempt, as in payment_intent.created")
+		case status == "requires_payment_method" && failureOf(intent) == "", status == "requires_confirmation":
+			// Every intent begins in one of these states, even with confirm=true.
+			err = errors.New("the object may show the intent before any attempt, as in payment_intent.created")
 		case status == "requires_payment_method" && isCreate && r.Pending == nil:
 			// Making the action pending would stop the retry, whose response may be a final 402.
 			err = errors.New("the failure doesn't show whether the customer can try again; the response to the request determines the result")
