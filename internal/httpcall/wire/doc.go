@@ -19,7 +19,7 @@
 //
 // Both are solved by watching the transport through [net/http/httptrace]. sending.go does the
 // watching, and is the file to read first. identity.go tells our request from others that the
-// transport makes, unprocessed.go recognizes HTTP/2's guarantees, and response.go detects truncated
+// transport makes and from dumps, unprocessed.go recognizes HTTP/2's guarantees, and response.go detects truncated
 // responses.
 //
 // A RoundTripper that reports no trace events is assumed to have sent the request. The package can't

@@ -2,6 +2,9 @@ package wire
 
 import (
 	"net/http"
+	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -9,32 +12,38 @@ import (
 // the token requests of Google's clients and of GitHub Apps. The trace hooks don't say which request
 // they are about, so it has to go by what was written.
 //
-// Mistaking our request for another one would let a duplicate through. A request therefore counts as
-// another one only if it was written completely, and the best available test rules ours out:
-//
-//  1. If our request has an idempotency key: the header wasn't written.
-//  2. Otherwise, if it has a body: that is still unread.
-//  3. Otherwise: a different path was written, and answered. Only HTTP/2 reports the path.
+// A transport may change any header of our request, and its URL too. So the only proof that a request
+// wasn't ours is that our body is still unread: see [identity.isOtherRequest]. Anything else is a
+// guess: see [identity.seemsOtherRequest].
 type identity struct {
 	// What our request looks like.
-	path      string
-	keyHeader string                 // empty if it has no key
-	body      interface{ Len() int } // reports how much of the body is unread
-	bodySize  int                    // zero if there is no body, or if an unread one proves nothing
+	path           string
+	length         string                 // its Content-Length; empty if it has no body
+	keyHeader, key string                 // empty if it has no key
+	body           interface{ Len() int } // reports how much of the body is unread
+	bodySize       int                    // zero if there is no body, or if an unread one proves nothing
 
-	// What the transport has written of its current request.
-	wroteKey       bool
-	wroteOtherPath bool
-	complete       chan struct{} // closed when all of it is written
+	wrote    marks         // of the transport's current request
+	complete chan struct{} // closed when all of that request is written
+}
+
+// marks is what the headers of a request show about its identity.
+type marks struct {
+	key       bool // A header has our key, perhaps under another name.
+	otherKey  bool // Our key's header has another value.
+	length    bool // It has our Content-Length.
+	path      bool // It has our path. Only HTTP/2 reports paths.
+	otherPath bool
 }
 
 // Identify sets how to recognize the request: by the name of its idempotency header, which may be
 // empty, and by the reader behind its body. The reader is observed and not wrapped, because for an
 // unfamiliar type of body net/http sends the headers in a separate packet.
 func (s *Sending) Identify(keyHeader string, body interface{ Len() int }) {
-	for name := range s.req.Header {
-		if strings.EqualFold(name, keyHeader) { // hideKeys may have changed its case.
+	for name, values := range s.req.Header {
+		if strings.EqualFold(name, keyHeader) && len(values) > 0 { // HideKeys may have changed its case.
 			s.identity.keyHeader = name
+			s.identity.key = values[0]
 		}
 	}
 
@@ -45,26 +54,49 @@ func (s *Sending) Identify(keyHeader string, body interface{ Len() int }) {
 	}
 }
 
+// KeyReplaced reports whether the transport has written the request without its idempotency key, or
+// with a second one. The same key under another header name doesn't count.
+func (s *Sending) KeyReplaced() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	id := &s.identity
+	isIntact := id.keyHeader == "" || id.wrote.key && !id.wrote.otherKey
+	return !isIntact && s.progress.writes > 0 && !id.isOtherRequest()
+}
+
 func identityOf(req *http.Request) identity {
 	id := identity{path: req.URL.RequestURI()}
+	if req.ContentLength > 0 {
+		id.length = strconv.FormatInt(req.ContentLength, 10)
+	}
 	id.reset()
 	return id
 }
 
 // reset prepares for the transport's next request.
 func (id *identity) reset() {
-	id.wroteKey = false
-	id.wroteOtherPath = false
+	id.wrote = marks{}
 	id.complete = make(chan struct{})
 }
 
 // noteHeader records a header that the transport has written.
 func (id *identity) noteHeader(name string, values []string) {
-	if strings.EqualFold(name, id.keyHeader) {
-		id.wroteKey = true
+	if id.keyHeader != "" && slices.Contains(values, id.key) {
+		id.wrote.key = true
 	}
-	if name == ":path" && len(values) == 1 && values[0] != id.path {
-		id.wroteOtherPath = true
+
+	for _, value := range values {
+		switch {
+		case strings.EqualFold(name, id.keyHeader) && value != id.key:
+			id.wrote.otherKey = true
+		case strings.EqualFold(name, "Content-Length") && value == id.length:
+			id.wrote.length = true
+		case name == ":path" && value == id.path:
+			id.wrote.path = true
+		case name == ":path":
+			id.wrote.otherPath = true
+		}
 	}
 }
 
@@ -85,14 +117,35 @@ func (id *identity) isComplete() bool {
 }
 
 // isOtherRequest reports whether the request that was written last is certainly not ours.
-func (id *identity) isOtherRequest(responded bool) bool {
-	switch {
-	case !id.isComplete():
-		return false
-	case id.keyHeader != "":
-		return !id.wroteKey
-	case id.bodySize > 0:
-		return id.body.Len() == id.bodySize
+func (id *identity) isOtherRequest() bool {
+	return id.isComplete() && !id.wrote.key && id.bodySize > 0 && id.body.Len() == id.bodySize
+}
+
+// seemsOtherRequest reports whether the request that was written last lacks our key or has another
+// path, and has nothing else in common with ours either.
+func (id *identity) seemsOtherRequest() bool {
+	differs := id.keyHeader != "" || id.wrote.otherPath
+	resembles := id.wrote.key || id.wrote.otherKey || id.wrote.length || id.wrote.path
+	return id.isComplete() && differs && !resembles
+}
+
+// isCalledByDump reports whether httputil.DumpRequestOut is calling the GetConn or GotConn hook.
+// Logging transports use that function, which sends the request through an http.Transport of its own
+// to a buffer, and so triggers every hook.
+//
+// The connection's type would show a dump too, but only in GotConn. By then GetConn would have stopped
+// the real request, or vouched for a transport that calls no hooks. If a Go release moves these calls
+// to another goroutine, dumps count as requests, and this package's tests fail.
+func isCalledByDump() bool {
+	var callers [48]uintptr // The hooks of each other tracer add several frames.
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
+	for {
+		frame, more := frames.Next()
+		if frame.Function == "net/http/httputil.DumpRequestOut" {
+			return true
+		}
+		if !more {
+			return false
+		}
 	}
-	return responded && id.wroteOtherPath
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -105,31 +106,93 @@ func TestSendingInnerRequests(t *testing.T) {
 	}
 }
 
-// beginKeyed begins a request that has an idempotency key and no body.
-func beginKeyed(t *testing.T, srv *httptest.Server) *wire.Sending {
+// beginKeyed begins a request that has an idempotency key.
+func beginKeyed(t *testing.T, srv *httptest.Server, text string) *wire.Sending {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL+effectPath, nil)
+	body := strings.NewReader(text)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.URL+effectPath, body)
 	require.NoError(t, err)
 	req.Header.Set("Idempotency-Key", "order-1/charge")
 	s, err := wire.Begin(req)
 	require.NoError(t, err)
-	s.Identify("Idempotency-Key", strings.NewReader(""))
+	s.Identify("Idempotency-Key", body)
 	return s
 }
 
+// Only an unread body proves that the request that was written wasn't ours.
 func TestSendingLoginFails(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
 		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 		srv.EnableHTTP2 = http2
 		srv.StartTLS()
-		s := beginKeyed(t, srv)
-		resp, err := login{srv.Client().Transport, srv.URL + "/login", 0}.RoundTrip(s.Request())
-		require.NoError(t, err)
-		require.NoError(t, resp.Body.Close())
-		unsent, _ := s.Failed(errors.New("the login was refused"))
-		require.True(t, unsent)
-		s.End()
+		for _, body := range []string{"", payload} {
+			s := beginKeyed(t, srv, body)
+			resp, err := login{srv.Client().Transport, srv.URL + "/login", 0}.RoundTrip(s.Request())
+			require.NoError(t, err)
+			require.NoError(t, resp.Body.Close())
+			unsent, _ := s.Failed(errors.New("the login was refused"))
+			require.Equal(t, body != "", unsent)
+			s.End()
+		}
 		srv.Close()
+	}
+}
+
+// A request that the transport has changed is still ours, whether its response is lost or the
+// transport turns it into an error.
+func TestSendingRewritten(t *testing.T) {
+	for name, rewrite := range map[string]func(*http.Request){
+		"key_renamed": func(r *http.Request) { r.Header = http.Header{"X-Request-Id": {"order-1/charge"}} },
+		"key_removed": func(r *http.Request) { r.Header = http.Header{} },
+		"all_changed": func(r *http.Request) {
+			r.Header = http.Header{}
+			r.URL.RawQuery = "signed=1"
+		},
+	} {
+		for variant := range 8 {
+			http2 := variant&1 != 0
+			isLost := variant&2 != 0
+			body := payload[:variant&4]
+			t.Run(fmt.Sprintf("%s/http2=%t/lost=%t/body=%s", name, http2, isLost, body), func(t *testing.T) {
+				var effects atomic.Int32
+				srv := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+					_, _ = io.Copy(io.Discard, r.Body)
+					effects.Add(1)
+					if isLost {
+						panic(http.ErrAbortHandler)
+					}
+				}))
+				srv.EnableHTTP2 = http2
+				srv.StartTLS()
+				defer srv.Close()
+
+				s := beginKeyed(t, srv, body)
+				defer s.End()
+				attempt := func() {
+					r := s.Request().Clone(s.Request().Context())
+					rewrite(r)
+					if body != "" { // as a transport does that can retry
+						_, _ = io.Copy(io.Discard, r.Body)
+						r.Body = io.NopCloser(strings.NewReader(body))
+					}
+					if resp, err := srv.Client().Transport.RoundTrip(r); err == nil {
+						_ = resp.Body.Close()
+					}
+				}
+
+				attempt()
+				unsent, _ := s.Failed(errors.New("it failed"))
+				require.False(t, unsent)
+
+				// A second attempt is stopped, unless the first looked just like a token request. It then
+				// counts, so that its rejection can't pass for that of both.
+				attempt()
+				if name == "key_renamed" || body != "" || isLost {
+					require.EqualValues(t, 1, effects.Load())
+				}
+				require.GreaterOrEqual(t, s.Times(), int(effects.Load()))
+			})
+		}
 	}
 }
 
@@ -155,7 +218,7 @@ func TestSendingRepeatedOnIdleConnection(t *testing.T) {
 	}}
 	defer transport.CloseIdleConnections()
 	for n := range int32(20) { // net/http chooses at random between the connection and the cancellation
-		s := beginKeyed(t, srv)
+		s := beginKeyed(t, srv, "")
 		_, err := login{transport, srv.URL + "/login", 2}.RoundTrip(s.Request()) //nolint:bodyclose // there is none
 		require.Equal(t, n+1, effects.Load())
 		unsent, err := s.Failed(err)

@@ -96,6 +96,7 @@ func TestBegin(t *testing.T) {
 		s, err := wire.Begin(req)
 		require.NoError(t, err)
 		defer s.End()
+		s.HideKeys()
 		require.Equal(t, "order-1729/charge", req.Header.Get("Idempotency-Key"))
 		small := strings.ToLower("Idempotency-Key")
 		require.Equal(t, []string{"order-1729/charge"}, s.Request().Header[small])

@@ -7,18 +7,19 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"sync"
 	"time"
 )
 
 // ErrResend reports that the transport tried to send the request a second time, and was stopped.
-var ErrResend = errors.New("the transport was stopped from sending the request a second time")
+var ErrResend = errors.New("the transport was stopped from sending a second request (turn off its retries, or fetch tokens in Target.Auth)")
 
 // ErrLate reports that the request expired before it could be written. See [Sending.BeginBy].
 var ErrLate = errors.New("the request expired before it had a connection")
 
-// A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify] and
-// [Sending.BeginBy], if at all, before the transport gets the request.
+// A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify],
+// [Sending.HideKeys] and [Sending.BeginBy], if at all, before the transport gets the request.
 //
 // For each attempt to send a request, net/http calls these trace hooks, in this order:
 //
@@ -34,9 +35,9 @@ var ErrLate = errors.New("the request expired before it had a connection")
 //   - If the sequence starts over after a header was written, the transport is about to resend the
 //     request, and must be stopped. See [Sending.stopIfNotAllowed].
 //
-// There is one complication. A transport may first make a request of its own under the same context,
-// usually for an access token, and the hooks report that one too. Once [identity] has shown that a
-// request wasn't ours, [Sending.forgetOtherRequest] discards what was recorded about it.
+// There are two complications. A transport may first make a request of its own under the same context,
+// usually for an access token, and the hooks report that one too: see [Sending.forgetOtherRequest]. And
+// it may dump the request for a log, which calls the hooks without sending anything: see [isCalledByDump].
 type Sending struct {
 	req     *http.Request // a copy whose context carries the hooks
 	cancel  context.CancelCauseFunc
@@ -48,6 +49,9 @@ type Sending struct {
 	isTraced bool // The transport has called a hook, so it supports httptrace.
 	progress progress
 	conn     connection
+
+	isDumping bool // The hooks are reporting a dump, and must be ignored.
+	guessed   int  // The number of earlier requests that seemed not to be ours, but may have been.
 
 	stopped       bool // stopIfNotAllowed has canceled the request, as a resend or as too late.
 	unsentAndLate bool // It was too late, and no part of it can have reached the server.
@@ -88,27 +92,30 @@ func Begin(req *http.Request) (*Sending, error) {
 	}))
 
 	// The hooks are only the last line of defense. First make the request one that net/http doesn't
-	// want to resend. If it has a body, the transport needs GetBody to rewind that. If it has none,
-	// the transport goes by the idempotency header. (An empty non-nil body would work too, but it
-	// causes chunked encoding, which some services refuse.)
+	// want to resend: to send a body again, it needs GetBody.
 	s.req.GetBody = nil
-	if req.Body == nil || req.Body == http.NoBody {
-		s.req.Header = hideKeys(req.Header)
-	}
 	return s, nil
 }
 
-// hideKeys returns h with the names of the idempotency headers in lowercase. A server treats them
-// the same, but http.Transport recognizes only the canonical spelling. h is not modified.
-func hideKeys(h http.Header) http.Header {
-	for canonical, lower := range map[string]string{"Idempotency-Key": "idempotency-key", "X-Idempotency-Key": "x-idempotency-key"} {
-		if values := h[canonical]; values != nil {
-			h = h.Clone()
-			delete(h, canonical)
-			h[lower] = values
+// HideKeys keeps net/http from wanting to resend a request that has no body. It decides that by the
+// idempotency headers, but recognizes only their canonical spelling, so HideKeys puts their names in
+// lowercase. (An empty non-nil body would work too, but it causes chunked encoding, which some services
+// refuse.)
+//
+// A server treats both spellings the same. But a transport that calls Header.Get no longer finds the
+// key, and may add one of its own.
+func (s *Sending) HideKeys() {
+	if s.req.Body != nil && s.req.Body != http.NoBody {
+		return
+	}
+
+	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if values := s.req.Header[name]; values != nil {
+			s.req.Header = s.req.Header.Clone()
+			delete(s.req.Header, name)
+			s.req.Header[strings.ToLower(name)] = values
 		}
 	}
-	return h
 }
 
 // BeginBy stops the request if it has no connection by t. Dialing, waiting in the transport's queue
@@ -121,11 +128,11 @@ func (s *Sending) Request() *http.Request { return s.req }
 // End cancels the request's context, which also aborts a response that is still being read.
 func (s *Sending) End() { s.cancel(nil) }
 
-// Times returns how many times the transport began to write the request.
+// Times returns how many times the transport may have begun to write the request.
 func (s *Sending) Times() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.progress.writes
+	return s.guessed + s.progress.writes
 }
 
 // Failed interprets the error of a transport that returned no response. It reports unsent only if
@@ -137,13 +144,16 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 
 	switch {
 	case s.unsentAndLate:
-		return true, ErrLate
+		return s.guessed == 0, ErrLate
 	case err == nil:
 		err = errors.New("the transport returned neither a response nor an error")
 	case s.stopped && !errors.Is(err, ErrResend):
 		err = fmt.Errorf("%w: %w", ErrResend, err)
 	}
 
+	if s.guessed > 0 {
+		return false, err
+	}
 	if !s.progress.connected {
 		// Without a connection nothing was sent. But the absence of GotConn means that only if the
 		// transport calls the hooks at all.
@@ -160,21 +170,37 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 func (s *Sending) onGetConn(string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forgetOtherRequest()
 
-	s.isTraced = true
-	s.stopIfNotAllowed()
+	s.noteAttempt()
+	if !s.isDumping {
+		s.stopIfNotAllowed()
+	}
 }
 
 func (s *Sending) onGotConn(info httptrace.GotConnInfo) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forgetOtherRequest()
 
+	s.noteAttempt()
+	if !s.isDumping {
+		s.progress.connected = true
+		s.conn = connection{Conn: info.Conn}
+		s.stopIfNotAllowed()
+	}
+}
+
+// noteAttempt records that the transport is starting an attempt or a dump. The caller holds mu, which
+// may be released briefly.
+func (s *Sending) noteAttempt() {
+	if isCalledByDump() {
+		s.awaitWroteRequest() // Otherwise the last request's hook could pass for the dump's.
+		s.isDumping = true
+		return
+	}
+
+	s.forgetOtherRequest()
+	s.isDumping = false
 	s.isTraced = true
-	s.progress.connected = true
-	s.conn = connection{Conn: info.Conn}
-	s.stopIfNotAllowed()
 }
 
 // stopIfNotAllowed cancels the attempt that is starting, if it would be a resend or is too late.
@@ -199,6 +225,9 @@ func (s *Sending) onHeaderField(name string, values []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	if s.isDumping {
+		return
+	}
 	if !s.conn.written {
 		s.conn.written = true
 		s.progress.writes++
@@ -223,7 +252,7 @@ func (s *Sending) onWroteRequest(info httptrace.WroteRequestInfo) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if info.Err == nil {
+	if info.Err == nil && !s.isDumping {
 		s.identity.noteComplete()
 	}
 }
@@ -233,28 +262,44 @@ func (s *Sending) onWroteRequest(info httptrace.WroteRequestInfo) {
 func (s *Sending) onResponse() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.progress.responded = true
+
+	if !s.isDumping {
+		s.progress.responded = true
+	}
 }
 
 // forgetOtherRequest resets the progress if the one request written so far wasn't ours. Otherwise a
 // token request would make our own request look like a resend, or make it look sent when the
 // transport failed before getting to it. The caller holds mu, which may be released briefly.
+//
+// For a request without a body there is no proof, and stopping it after every token request would
+// make such transports useless. So if the earlier request was answered and doesn't look like ours, the
+// transport may continue. That request still counts as one that may have taken effect.
 func (s *Sending) forgetOtherRequest() {
-	if s.progress.responded {
-		s.awaitWroteRequest()
+	s.awaitWroteRequest()
+
+	switch {
+	case s.progress.writes != 1 || s.stopped:
+		return
+	case s.identity.isOtherRequest():
+	case s.progress.responded && s.identity.seemsOtherRequest():
+		s.guessed++
+	default:
+		return
 	}
 
-	if s.progress.writes == 1 && !s.stopped && s.identity.isOtherRequest(s.progress.responded) {
-		s.progress = progress{}
-		s.conn.written = false
-		s.identity.reset()
-	}
+	s.progress = progress{}
+	s.conn.written = false
+	s.identity.reset()
 }
 
 // awaitWroteRequest gives the WroteRequest hook a moment to run. net/http calls it on the goroutine
 // that writes, so a fast response can overtake it, and a request can't be identified before it is
 // complete. If the wait times out, the request counts as ours, which is the safe assumption.
 func (s *Sending) awaitWroteRequest() {
+	if !s.progress.responded {
+		return
+	}
 	complete := s.identity.complete
 
 	s.mu.Unlock()
