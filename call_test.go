@@ -70,7 +70,7 @@ func TestCallSortsRequests(t *testing.T) {
 	} {
 		runBubble(t, name, func(t *testing.T) {
 			svc := answering(reply(200, "{}"))
-			w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{HTTP: receipt.HTTP{NoEffect: []string{"POST /login", "POST /reads/{rest...}"}}}))
+			w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{HTTP: receipt.HTTP{KeyHeader: keyHeader, NoEffect: []string{"POST /login", "POST /reads/{rest...}"}}}))
 			err := w.Call(t.Context(), "order", "charge", row.pattern, func(ctx context.Context) error {
 				for _, r := range row.requests {
 					_ = send(ctx, w, r.line, r.body, r.header...) // Call must return a refusal anyway
@@ -204,7 +204,7 @@ func TestCallInJob(t *testing.T) {
 		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 			runs++
 			call := func(name string) error {
-				return j.Call(ctx, name, intent.Match("bank", "POST /"+name), func(ctx context.Context) error { return send(ctx, w, "POST /"+name, "") })
+				return j.Call(ctx, name, intent.Match("bank", "POST /"+name), func(ctx context.Context) error { return send(ctx, w, "POST /"+name, "{}") })
 			}
 			require.NoError(t, call("create"))
 			require.ErrorIs(t, call("create"), intentlog.ErrActionReused, "a loop must not lose effects silently")
@@ -240,7 +240,7 @@ func TestCallSharedBase(t *testing.T) {
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"eu": {Base: srv.URL, Auth: intentlog.Bearer("eu")}, "us": {Base: srv.URL, Auth: intentlog.Bearer("us")}}})
 	for _, target := range []string{"us", "eu"} {
 		require.NoError(t, w.Call(t.Context(), "order", target, intent.Match(target, "POST /charges"), func(ctx context.Context) error {
-			return errors.Join(send(ctx, w, "GET "+srv.URL, ""), send(ctx, w, "POST "+srv.URL+"/charges", ""))
+			return errors.Join(send(ctx, w, "GET "+srv.URL, ""), send(ctx, w, "POST "+srv.URL+"/charges", "{}"))
 		}))
 	}
 	require.NoError(t, send(t.Context(), w, "GET "+srv.URL, ""))
@@ -265,12 +265,12 @@ func TestCallSecrets(t *testing.T) {
 	runBubble(t, "user_in_url", func(t *testing.T) {
 		svc := answering(reply(201, ""))
 		st := memstore.New(nil)
-		require.NoError(t, call(t, open(t, st, "w", svc.target(receipt.Contract{})), "POST https://ada:"+secret+"@bank.example/a", ""))
+		require.NoError(t, call(t, open(t, st, "w", svc.target(receipt.Contract{})), "POST https://ada:"+secret+"@bank.example/a", "{}"))
 		_, password, _ := svc.received()[0].BasicAuth()
 		require.Equal(t, secret, password)
 		require.NotContains(t, logText(t, st), secret)
 	})
-	listed := receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"routing_key"}}}
+	listed := receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "-", SecretFields: []string{"routing_key"}}}
 	for name, row := range map[string]struct {
 		line, body string
 		header     []string
@@ -362,7 +362,7 @@ func TestCallLongResponseReadSlowly(t *testing.T) {
 		const size = 40 << 20
 		w := open(t, memstore.New(nil), "w", answering(reply(200, strings.Repeat("x", size))).target(receipt.Contract{}))
 		require.NoError(t, w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
-			resp, err := w.ClientFor(ctx).Post(bankURL, "", nil)
+			resp, err := w.ClientFor(ctx).Post(bankURL, "", strings.NewReader("{}"))
 			require.NoError(t, err)
 			defer resp.Body.Close()
 			var read, n int64
@@ -390,7 +390,7 @@ func TestCallEndlessStream(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{HTTP: receipt.HTTP{StreamEnd: "-"}}))
 		var resp *http.Response
 		require.NoError(t, w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) (err error) {
-			resp, err = w.ClientFor(ctx).Post(bankURL, "", nil)
+			resp, err = w.ClientFor(ctx).Post(bankURL, "", strings.NewReader("{}"))
 			return err
 		}))
 		require.Equal(t, "confirmed", recorded(t, w))
@@ -405,7 +405,7 @@ func TestCallSDKHidesRefusal(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{400}}})
 	pay.Next(intenttest.Respond(400, "bad"))
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
-	a := callSDK(t.Context(), w, "mail", pay.URL(), "")
+	a := callSDK(t.Context(), w, "mail", pay.URL(), "{}")
 	require.NoError(t, a.sdk)
 	require.ErrorIs(t, a.err, intentlog.ErrNoEffect)
 }
@@ -449,7 +449,7 @@ func TestCallTransportGoexit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", intentlog.Target{Base: "http://bank.example", Transport: goexitTransport{}})
 		require.Error(t, w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
-			_, err := w.ClientFor(ctx).Post("http://bank.example/", "", nil) //nolint:bodyclose // there is none
+			_, err := w.ClientFor(ctx).Post("http://bank.example/", "", strings.NewReader("{}")) //nolint:bodyclose // there is none
 			return err
 		}))
 	})
@@ -642,10 +642,10 @@ func TestCallOversizedResponse(t *testing.T) {
 	}))
 	defer srv.Close()
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: keysForHour}}})
-	a := callSDK(t.Context(), w, "answer", srv.URL, "")
+	a := callSDK(t.Context(), w, "answer", srv.URL, "{}")
 	require.NoError(t, a.err)
 	require.Equal(t, long, a.text)
-	a = callSDK(t.Context(), w, "answer", srv.URL, "")
+	a = callSDK(t.Context(), w, "answer", srv.URL, "{}")
 	require.Equal(t, 200, a.status, "the effect exists")
 	require.ErrorIs(t, a.err, receipt.ErrNoBody)
 	require.True(t, intentlog.IsPermanent(a.err))
@@ -660,7 +660,7 @@ func TestCallLongResponseWithinMaxResponse(t *testing.T) {
 	target.MaxResponse = int64(len(long))
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
 	for range 2 {
-		a := callSDK(t.Context(), w, "charge", pay.URL(), "")
+		a := callSDK(t.Context(), w, "charge", pay.URL(), "{}")
 		require.NoError(t, a.err)
 		require.Equal(t, long, a.text)
 	}
@@ -674,8 +674,8 @@ func TestCallOversizedRefusal(t *testing.T) {
 	}))
 	defer srv.Close()
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}}}}})
-	require.NoError(t, callSDK(t.Context(), w, "charge", srv.URL, "").sdk)
-	a := callSDK(t.Context(), w, "charge", srv.URL, "")
+	require.NoError(t, callSDK(t.Context(), w, "charge", srv.URL, "{}").sdk)
+	a := callSDK(t.Context(), w, "charge", srv.URL, "{}")
 	require.Equal(t, 402, a.status)
 	require.Equal(t, "rejected", a.outcome)
 	require.ErrorContains(t, a.sdk, "the body of the response isn't recorded")
@@ -723,7 +723,7 @@ func TestCallStreamNeverRead(t *testing.T) {
 		})
 		go func() {
 			_ = w.Call(t.Context(), "order", "chat", anyPOST, func(ctx context.Context) error {
-				_, err := w.ClientFor(ctx).Post("http://bot.test/", "", nil) //nolint:bodyclose // never read or closed
+				_, err := w.ClientFor(ctx).Post("http://bot.test/", "", strings.NewReader("{}")) //nolint:bodyclose // never read or closed
 				return err
 			})
 		}()
@@ -1008,7 +1008,7 @@ func (b statusTransport) RoundTrip(*http.Request) (*http.Response, error) {
 
 func TestClientStatusOnlyResponse(t *testing.T) {
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: "http://pay.test", Transport: statusTransport(204)}}})
-	a := callSDK(t.Context(), w, "charge", "http://pay.test", "")
+	a := callSDK(t.Context(), w, "charge", "http://pay.test", "{}")
 	require.NoError(t, a.err)
 	require.Equal(t, 204, a.status)
 	require.Equal(t, "confirmed", a.outcome)
@@ -1025,7 +1025,7 @@ func TestClientIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := intentlog.Target{Base: "https://pay.example", Transport: hangingTransport{}}
 		w := open(t, memstore.New(nil), "w", target)
-		err := callSDK(t.Context(), w, "charge", "https://pay.example/charges", "").sdk
+		err := callSDK(t.Context(), w, "charge", "https://pay.example/charges", "{}").sdk
 		require.ErrorContains(t, err, "no data from the service for 10m")
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	})

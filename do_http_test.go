@@ -122,10 +122,10 @@ func TestDoCanceledInFlight(t *testing.T) {
 	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: srv.URL})
 	ctx, leave := leaving()
 	defer leave()
-	_, err := w.Do(ctx, "order", "charge", intent.POST("bank", "/charges", nil))
+	_, err := w.Do(ctx, "order", "charge", intent.POST("bank", "/charges", 1))
 	require.ErrorIs(t, err, context.Canceled)
 	release <- true
-	_, err = w.Do(t.Context(), "order", "charge", intent.POST("bank", "/charges", nil))
+	_, err = w.Do(t.Context(), "order", "charge", intent.POST("bank", "/charges", 1))
 	require.NoError(t, err)
 
 	err = w.Call(t.Context(), "order-1", "charge", anyPOST, func(ctx context.Context) error {
@@ -164,7 +164,7 @@ func TestDoStatusConflict(t *testing.T) {
 			l := &throttlingService{throttled: 1000, respond: respondWith(409, "X", "", `{"message":"exists"}`)}
 			w := open(t, memstore.New(nil), "w", intentlog.Target{Base: "http://pay.test", Contract: receipt.Contract{HTTP: row.http}, Transport: l})
 			says := "done"
-			_, err := w.Do(t.Context(), "order-1", "charge", intent.POST("bank", "/charges", nil))
+			_, err := w.Do(t.Context(), "order-1", "charge", intent.POST("bank", "/charges", 1))
 			if held, ok := errors.AsType[*intentlog.HeldError](err); ok {
 				says = fmt.Sprintf("held: %t, %s", held.AutoResolves, string(held.Reason))
 			} else if err != nil {
@@ -172,7 +172,7 @@ func TestDoStatusConflict(t *testing.T) {
 				says = "refused"
 			}
 			require.Equal(t, row.says, says)
-			a := callSDK(t.Context(), w, "charge-2", "http://pay.test/charges", "")
+			a := callSDK(t.Context(), w, "charge-2", "http://pay.test/charges", "{}")
 			if row.says != "held: false, unclear_refusal" {
 				require.Equal(t, 409, a.status, "the SDK gets the service's response")
 			}

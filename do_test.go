@@ -929,7 +929,7 @@ func TestDoThrottled(t *testing.T) {
 		runBubble(t, name+"/Do_waits", func(t *testing.T) {
 			l := &throttlingService{throttled: 1, respond: row.respond}
 			w := open(t, memstore.New(nil), "w", target(l))
-			_, err := w.Do(t.Context(), "order-1", "charge", intent.POST("bank", "/charges", nil))
+			_, err := w.Do(t.Context(), "order-1", "charge", intent.POST("bank", "/charges", 1))
 			require.NoError(t, err)
 			require.Len(t, l.at, 2)
 			require.GreaterOrEqual(t, l.at[1].Sub(l.at[0]), row.wait)
@@ -957,7 +957,7 @@ func TestDoThrottled(t *testing.T) {
 			w := open(t, st, "w", target(l))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			_, err := w.Do(ctx, "order-1", "charge", intent.POST("bank", "/charges", nil))
+			_, err := w.Do(ctx, "order-1", "charge", intent.POST("bank", "/charges", 1))
 			require.Error(t, err)
 			synctest.Wait()
 			holds, err := w.Holds(t.Context())
@@ -992,7 +992,7 @@ func TestDoThrottledDeadline(t *testing.T) {
 				ctx, cancel = context.WithTimeout(ctx, row.deadline)
 				defer cancel()
 			}
-			_, err := w.Do(ctx, "order-1", "charge", intent.POST("bank", "/charges", nil))
+			_, err := w.Do(ctx, "order-1", "charge", intent.POST("bank", "/charges", 1))
 			require.Equal(t, row.effects == 0, isHeld(err), "%v", err)
 			require.Equal(t, row.effects, l.effects)
 		})
@@ -1140,7 +1140,7 @@ func TestDoHTTPCallbackPanics(t *testing.T) {
 				require.ErrorAs(t, err, new(*intentlog.HeldError))
 				require.NotContains(t, err.Error(), "secret")
 			}
-			_ = callSDK(t.Context(), w, "charge", srv.URL+"/charges", "")
+			_ = callSDK(t.Context(), w, "charge", srv.URL+"/charges", "{}")
 			_, err := w.Actions(t.Context(), "order-1")
 			require.NoError(t, err)
 		})

@@ -109,7 +109,7 @@ func ExampleWorker_Enqueue() {
 	w, stop := openBank(http.StatusCreated, `{"id": "tr_1", "status": "paid"}`)
 	defer stop()
 	ctx := context.Background()
-	fmt.Println("enqueued:", w.Enqueue(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", nil)))
+	fmt.Println("enqueued:", w.Enqueue(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", map[string]int{"amount": 1799})))
 	if _, err := w.RunOnce(ctx); err != nil {
 		panic(err)
 	}
@@ -126,7 +126,7 @@ func ExampleWorker_Report() {
 	w, stop := openBank(http.StatusAccepted, `{"id": "tr_1", "status": "processing"}`)
 	defer stop()
 	ctx := context.Background()
-	_, err := w.Do(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", nil))
+	_, err := w.Do(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", map[string]int{"amount": 1799}))
 	if pending, ok := errors.AsType[*intentlog.PendingError](err); ok {
 		fmt.Println("pending as", pending.Receipt.Reference)
 	}
@@ -147,7 +147,7 @@ func ExampleWorker_Cancel() {
 	w, stop := openBank(http.StatusBadGateway, "")
 	defer stop()
 	ctx := context.Background()
-	payout := intent.POST("bank", "/payouts", nil)
+	payout := intent.POST("bank", "/payouts", map[string]int{"amount": 1799})
 	if err := w.Enqueue(ctx, "invoice-7", "payout", payout); err != nil {
 		panic(err)
 	}
@@ -169,7 +169,7 @@ func ExampleWorker_Resolve() {
 	w, stop := openBank(http.StatusBadGateway, "")
 	defer stop()
 	ctx := context.Background()
-	_, err := w.Do(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", nil))
+	_, err := w.Do(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", map[string]int{"amount": 1799}))
 	if held, ok := errors.AsType[*intentlog.HeldError](err); ok {
 		fmt.Println("may have arrived:", held.MayHaveArrived)
 		fmt.Println(w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "on the statement", Reference: "tr_1"}))

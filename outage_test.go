@@ -88,7 +88,7 @@ func downBetween(start, end time.Time, code int) *mailService {
 func enqueueAll(t *testing.T, w *intentlog.Worker, prefix string, n int, path string) {
 	t.Helper()
 	for i := range n {
-		require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint(prefix, "-", i), "send", intent.POST("bank", path, nil)))
+		require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint(prefix, "-", i), "send", intent.POST("bank", path, 1)))
 	}
 	time.Sleep(time.Millisecond) // Whatever is enqueued next is due later.
 }
@@ -253,7 +253,7 @@ func TestOutageOfOneEndpoint(t *testing.T) {
 
 		// A caller doesn't wait for another endpoint's breaker either.
 		begun := time.Now()
-		_, err := w.Do(t.Context(), "order", "send", intent.POST("bank", "/mails", nil))
+		_, err := w.Do(t.Context(), "order", "send", intent.POST("bank", "/mails", 1))
 		require.NoError(t, err)
 		require.Less(t, time.Since(begun), time.Second)
 
@@ -280,7 +280,7 @@ func TestPoisonRequests(t *testing.T) {
 
 		for i := range 100 {
 			begun := time.Now()
-			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "send", intent.POST("bank", "/mails", nil))
+			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "send", intent.POST("bank", "/mails", 1))
 			require.NoError(t, err)
 			require.Less(t, time.Since(begun), time.Second)
 			time.Sleep(30 * time.Second)
@@ -314,10 +314,10 @@ func TestWhileBreakerIsOpen(t *testing.T) {
 		}
 
 		// Waiting actions can be canceled, and they expire.
-		late := intent.POST("bank", "/mails", nil)
+		late := intent.POST("bank", "/mails", 1)
 		late.Expires = time.Now().Add(time.Minute)
 		require.NoError(t, w.Enqueue(t.Context(), "late", "send", late))
-		require.NoError(t, w.Enqueue(t.Context(), "withdrawn", "send", intent.POST("bank", "/mails", nil)))
+		require.NoError(t, w.Enqueue(t.Context(), "withdrawn", "send", intent.POST("bank", "/mails", 1)))
 		require.NoError(t, w.Cancel(t.Context(), "withdrawn", "send", intentlog.Cancellation{}))
 		time.Sleep(3 * time.Minute)
 		_, err := w.Receipt(t.Context(), "late", "send")
@@ -326,14 +326,14 @@ func TestWhileBreakerIsOpen(t *testing.T) {
 		// A caller waits for 20 seconds at most, and continues as soon as a probe succeeds.
 		begun := time.Now()
 		require.Equal(t, "unsent: throttled", outcomeOf(func() error {
-			_, err := w.Do(t.Context(), "early", "send", intent.POST("bank", "/mails", nil))
+			_, err := w.Do(t.Context(), "early", "send", intent.POST("bank", "/mails", 1))
 			return err
 		}()))
 		require.LessOrEqual(t, time.Since(begun), 21*time.Second)
 
 		time.Sleep(time.Until(end))
 		for i := 0; ; i++ {
-			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "send", intent.POST("bank", "/mails", nil))
+			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "send", intent.POST("bank", "/mails", 1))
 			if err == nil {
 				break
 			}

@@ -194,7 +194,7 @@ func TestSameRefusalFromDoAndRecord(t *testing.T) {
 			e.w = open(t, memstore.New(nil), "w", answering(nil).target(receipt.Contract{}))
 			require.ElementsMatch(t, []string{"ErrInvalid", "ErrNoEffect", "permanent"}, matches(call(e)))
 
-			e.in = intent.POST("bank", "/charges", nil)
+			e.in = intent.POST("bank", "/charges", 1)
 			_, err := e.w.Do(t.Context(), "order", "earlier", e.in)
 			require.Error(t, err)
 

@@ -182,7 +182,7 @@ func TestPendingInJob(t *testing.T) {
 		run := func() error {
 			return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 				_ = j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
-					require.NoError(t, send(ctx, w, "POST /payouts", ""), "the SDK gets the service's response")
+					require.NoError(t, send(ctx, w, "POST /payouts", "{}"), "the SDK gets the service's response")
 					return nil
 				})
 				_, err := j.Do(ctx, "mail", pay(2))
@@ -365,7 +365,7 @@ func TestExpires(t *testing.T) {
 					case "Call":
 						request := anyPOST
 						request.Expires = in.Expires
-						return w.Call(t.Context(), "order", "charge", request, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "") })
+						return w.Call(t.Context(), "order", "charge", request, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "{}") })
 					}
 					return w.Enqueue(t.Context(), "order", "charge", in)
 				}

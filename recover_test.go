@@ -215,7 +215,7 @@ func TestRecoverSecretInQuery(t *testing.T) {
 				require.NotContains(t, e.Detail, secret)
 			}
 			require.NoError(t, callSDK(t.Context(), w, "purge", "http://pay.test/purge?"+row.query, "{}").err)
-			_, err = w.Do(t.Context(), "other", "purge", intent.POST("bank", "/purge?code="+secret, nil))
+			_, err = w.Do(t.Context(), "other", "purge", intent.POST("bank", "/purge?code="+secret, 1))
 			require.ErrorIs(t, err, intent.ErrInvalid)
 		})
 	}
@@ -290,7 +290,7 @@ func TestOwnLoopLacksSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		w := open(t, st, "w", answering(reply(429, "")).target(receipt.Contract{}))
-		require.Error(t, w.Call(t.Context(), "cache", "purge", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /purge?key=a", "") }))
+		require.Error(t, w.Call(t.Context(), "cache", "purge", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /purge?key=a", "{}") }))
 		decisions, err := recovery.Recover(t.Context(), st, nil, nil)
 		require.NoError(t, err)
 		claim, err := decisions[0].Apply(t.Context())

@@ -140,7 +140,7 @@ func TestAuthLoginThroughWorker(t *testing.T) {
 	}}
 	w = open(t, memstore.New(nil), "w", target)
 	require.NoError(t, callSDK(t.Context(), w, "mail", g.URL+"/mails", "hello").err)
-	_, err := w.Do(t.Context(), "order-2", "mail", intent.POST("bank", "/mails", nil))
+	_, err := w.Do(t.Context(), "order-2", "mail", intent.POST("bank", "/mails", 1))
 	require.NoError(t, err)
 	require.EqualValues(t, 2, g.effects.Load())
 }
@@ -248,7 +248,7 @@ func TestTransportFetchesToken(t *testing.T) {
 			w = open(t, memstore.New(nil), "w", intentlog.Target{Base: g.URL, Contract: c, MaxSends: 1, Transport: tokenTransport{g.URL + "/login", 1}})
 			_, err = w.Do(t.Context(), "order-1", "mail", intent.POST("bank", "/mails", map[string]int{"a": 1}))
 			require.True(t, isHeld(err), "%v", err)
-			require.ErrorContains(t, err, "stopped from sending the request a second time")
+			require.ErrorContains(t, err, "stopped from sending a second request")
 			require.EqualValues(t, 2, g.effects.Load())
 		})
 	}

@@ -322,12 +322,12 @@ func TestReceiptAs(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
 	for range 2 {
-		e, err := receipt.As[effect](w.Do(t.Context(), "order-1", "charge", intent.POST("pay", "/charges", nil)))
+		e, err := receipt.As[effect](w.Do(t.Context(), "order-1", "charge", intent.POST("pay", "/charges", 1)))
 		require.NoError(t, err)
 		require.Equal(t, "effect-1", e.ID)
 	}
 	pay.Next(intenttest.LoseResponse)
-	_, err := receipt.As[effect](w.Do(t.Context(), "order-2", "charge", intent.POST("pay", "/charges", nil)))
+	_, err := receipt.As[effect](w.Do(t.Context(), "order-2", "charge", intent.POST("pay", "/charges", 1)))
 	held, ok := errors.AsType[*intentlog.HeldError](err)
 	require.True(t, ok, "%v", err)
 	require.NoError(t, w.Resolve(t.Context(), held.ID, byAda(intentlog.Confirm)))

@@ -124,7 +124,7 @@ func TestCancelJob(t *testing.T) {
 	require.NoError(t, err)
 	defer w.Close()
 	for _, action := range [][2]string{{"j", "pay"}, {"j", "mail"}, {"invoice-0", "mail"}} {
-		require.NoError(t, w.Enqueue(t.Context(), action[0], action[1], intent.POST("bank", "/", nil)))
+		require.NoError(t, w.Enqueue(t.Context(), action[0], action[1], intent.POST("bank", "/", 1)))
 	}
 	const by = " --by ada --why unwanted"
 	require.Contains(t, f.run(t.Context(), exitFailure, "report succeeded j --by ada"), "name one of them: j/pay, j/mail", "a repeated report would confirm the next one")

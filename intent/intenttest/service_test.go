@@ -24,7 +24,7 @@ import (
 // With any contract, a request has one effect. After a lost response, the worker finds it or holds
 // the action.
 func TestServiceContracts(t *testing.T) {
-	post := func(path string) intent.Intent { return intent.POST("s", path, nil) }
+	post := func(path string) intent.Intent { return intent.POST("s", path, 1) }
 	sqs := intent.POST("s", "/", map[string]string{"MessageDeduplicationId": "job/thing"}).WithHeader("X-Amz-Target", "AmazonSQS.SendMessage")
 	for name, row := range map[string]struct {
 		contract receipt.Contract
@@ -96,7 +96,7 @@ func TestPendingMisused(t *testing.T) {
 	s.Settle(true)
 	require.Len(t, tb.errors, 1, "nothing is pending")
 	s.Next(intenttest.Pending)
-	_, _ = intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}}).Do(t.Context(), "job", "thing", intent.POST("s", "/", nil))
+	_, _ = intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}}).Do(t.Context(), "job", "thing", intent.POST("s", "/", 1))
 	require.Len(t, s.Effects(), 1)
 	require.Len(t, tb.errors, 2, "the contract can't say pending")
 }

@@ -181,7 +181,7 @@ func TestLookupStatusIsLabeled(t *testing.T) {
 	target := intentlog.Target{Base: bank.URL, Contract: contract}
 	w := open(t, memstore.New(nil), target)
 
-	_, err := w.Do(t.Context(), "j", "pay", intent.POST("bank", "/", nil))
+	_, err := w.Do(t.Context(), "j", "pay", intent.POST("bank", "/", 1))
 	require.EqualError(t, err, "action j/pay is held (transport): lookup: status 503")
 
 	held, err := w.Holds(t.Context())

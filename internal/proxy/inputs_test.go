@@ -28,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -172,8 +173,8 @@ func TestAllWaysAcceptTheSame(t *testing.T) {
 	targets := intentlog.Targets{}
 	var targetsJSON []string
 	for _, name := range validTargets {
-		targets[name] = intentlog.Target{Base: service.URL}
-		targetsJSON = append(targetsJSON, fmt.Sprintf(`%q: {"base": %q}`, name, service.URL))
+		targets[name] = intentlog.Target{Base: service.URL, Contract: receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "Idempotency-Key"}}}
+		targetsJSON = append(targetsJSON, fmt.Sprintf(`%q: {"base": %q, "contract": {"key_header": "Idempotency-Key"}}`, name, service.URL))
 	}
 
 	for name, open := range map[string]func(*testing.T) way{

@@ -94,7 +94,7 @@ func (s *cardService) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *cardService) outcome(t *testing.T, inDoubt intentlog.InDoubt) (outcome string, reason receipt.Reason) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openTarget(t, intentlog.Target{Contract: s.contract, Base: "https://service.test", Transport: s, InDoubt: inDoubt})
-		_, _ = w.Do(t.Context(), job, name, intent.POST("service", "/charges", nil))
+		_, _ = w.Do(t.Context(), job, name, intent.POST("service", "/charges", 1))
 		for _, wait := range []time.Duration{time.Minute, time.Hour, 25 * time.Hour, 25 * time.Hour} {
 			recoverAfter(t, w, wait)
 		}

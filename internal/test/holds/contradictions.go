@@ -22,7 +22,7 @@ func Duplicate(ctx context.Context, log store.Store, job string) error {
 // reportAfter ends an action with the given result for po_1, and then reports that a payout was paid.
 func reportAfter(ctx context.Context, log store.Store, job string, result error, paid string) error {
 	e := engine.New(log, engine.Options{Worker: "billing-0"})
-	in := intent.POST("bank", "/v2/payouts", nil).WithAction(job, "payout")
+	in := intent.POST("bank", "/v2/payouts", 1).WithAction(job, "payout")
 	claim, _, err := e.Record(ctx, in, &engine.Service{})
 	if err != nil {
 		return err

@@ -157,7 +157,7 @@ func TestTokenSource(t *testing.T) {
 	source := config.TokenSource(context.WithValue(t.Context(), oauth2.HTTPClient, &http.Client{Transport: login}))
 	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"shop": {Base: shop, Transport: s.transport(), Auth: intentlog.TokenSource(source)}}})
 	do := func(job string) error {
-		_, err := w.Do(t.Context(), job, "order", intent.POST("shop", "/orders", nil))
+		_, err := w.Do(t.Context(), job, "order", intent.POST("shop", "/orders", 1))
 		return err
 	}
 	held, ok := errors.AsType[*intentlog.HeldError](do("order-1"))

@@ -133,7 +133,7 @@ func everyOutcome(t *testing.T, l Log) {
 	w := worker(t, log)
 	ctx := t.Context()
 	const why = "by the statement"
-	post := func(job, target, path string) { _, _ = w.Do(ctx, job, "charge", intent.POST(target, path, nil)) }
+	post := func(job, target, path string) { _, _ = w.Do(ctx, job, "charge", intent.POST(target, path, 1)) }
 	resolve := func(verdict intentlog.Verdict) {
 		holds, err := w.Holds(ctx)
 		require.NoError(t, err)

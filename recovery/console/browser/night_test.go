@@ -224,7 +224,7 @@ func (w *world) testCheck(t *testing.T) {
 }
 
 func (w *world) testCancel(t *testing.T) {
-	require.NoError(t, w.worker.Enqueue(t.Context(), "q1", "pay", intent.POST("bank", "/pay", nil)))
+	require.NoError(t, w.worker.Enqueue(t.Context(), "q1", "pay", intent.POST("bank", "/pay", 1)))
 	do(t, w.ctx, chromedp.Navigate(w.page+"job?id=q1"), chromedp.Click(chromedp.CSS(`[value="cancel/pay"]`)), chromedp.SendKeys(chromedp.CSS("textarea"), "withdrawn"))
 	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[data-save]"))
 	require.Contains(t, w.text(t), "ada canceled it: “withdrawn”")
@@ -312,7 +312,7 @@ func (w *world) testAllClear(t *testing.T) {
 
 	other, err := intentlog.Open(t.Context(), w.worker.Log(), &intentlog.Options{Targets: intentlog.Targets{"fax": {Base: "https://fax.example"}}})
 	require.NoError(t, err)
-	require.NoError(t, errors.Join(other.Enqueue(t.Context(), "f1", "send", intent.POST("fax", "/", nil)), other.Close()))
+	require.NoError(t, errors.Join(other.Enqueue(t.Context(), "f1", "send", intent.POST("fax", "/", 1)), other.Close()))
 	_, err = w.worker.RunOnce(t.Context(), "f1")
 	require.NoError(t, err)
 	do(t, w.ctx, chromedp.Navigate(w.page))
