@@ -26,8 +26,9 @@ import (
 // After any other error the outcome may be unknown, so call Do again, unless [IsPermanent] is true.
 // [Worker.Run] also continues the action, but only if it was recorded before the error.
 //
-// The service receives JOB/NAME as the idempotency key, unless its contract sets HTTP.Key. in.Action
-// may be empty; if it is set, it must be JOB/NAME.
+// The service receives JOB/NAME as the idempotency key, unless the intent has its own in a header or
+// the contract sets HTTP.Key. Two actions of a job can't have the same key and target. in.Action may be
+// empty; if it is set, it must be JOB/NAME.
 //
 // While the service is unreachable or busy, Do keeps trying for up to 20 seconds, or until it has sent
 // Target.MaxSends requests, and then returns a [HeldError]. If ctx has a deadline, Do also waits out a
@@ -102,9 +103,8 @@ func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name st
 // caller knows which one is meant. Either may have taken effect, so the error doesn't match
 // ErrNoEffect.
 func checkAction(job, name string, in intent.Intent) error {
-	id := ids.Action(job, name)
-	if in.Action != "" && in.Action != id {
-		return fmt.Errorf("%w: Intent.Action is %q, but the call is for %q; leave it empty, or change it with Intent.WithAction", intent.ErrInvalid, in.Action, id)
+	if err := ids.CheckSame(in.Action, job, name); err != nil {
+		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 	return nil
 }

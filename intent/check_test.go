@@ -93,6 +93,11 @@ func TestCheckExpires(t *testing.T) {
 	}
 }
 
+func TestWithHeaderReplacesContentType(t *testing.T) {
+	in := intent.POST("shop", "/items", 1).WithHeader("content-type", "application/vnd.api+json")
+	require.Equal(t, http.Header{"Content-Type": {"application/vnd.api+json"}}, in.Header)
+}
+
 func TestWithHeaderCopies(t *testing.T) {
 	a := intent.POST("bank", "/pay", 1)
 	b := a.WithHeader("x-account", "7").WithHeader("X-Account", "8")

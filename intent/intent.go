@@ -49,6 +49,9 @@ type Intent struct {
 
 	// Header is recorded, and sent with every attempt. It must not contain credentials. Those are
 	// added when the request is sent, by Target.Auth or by the request passed to Claim.Do.
+	//
+	// If it has an Idempotency-Key, or the header that the contract names in HTTP.KeyHeader, that value
+	// becomes the action's key. It must be the same every time the intent is built.
 	Header http.Header `json:"-"`
 
 	// Payload is the request body, of at most [MaxPayload] bytes.
@@ -156,11 +159,15 @@ func (in Intent) WithAction(job, name string) Intent {
 	return in
 }
 
-// WithHeader returns a copy of the intent with a header value added.
+// WithHeader returns a copy of the intent with a header value added. A Content-Type replaces the one
+// that the intent has, because a request can have only one.
 func (in Intent) WithHeader(name, value string) Intent {
 	in.Header = in.Header.Clone()
 	if in.Header == nil {
 		in.Header = http.Header{}
+	}
+	if http.CanonicalHeaderKey(name) == "Content-Type" {
+		in.Header.Del(name)
 	}
 	in.Header.Add(name, value)
 	return in

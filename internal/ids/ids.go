@@ -51,6 +51,14 @@ func CheckAction(job, name string) error {
 	return CheckName(name)
 }
 
+// CheckSame returns an error if the Action of an intent is set, and isn't the one that a call names.
+func CheckSame(action, job, name string) error {
+	if id := Action(job, name); action != "" && action != id {
+		return fmt.Errorf("Intent.Action is %q, but the call is for %q; leave it empty, or change it with Intent.WithAction", action, id)
+	}
+	return nil
+}
+
 // Split returns the job and the name in an action ID. The job is empty if the ID has no
 // slash.
 func Split(action string) (job, name string) {

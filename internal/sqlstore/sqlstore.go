@@ -3,6 +3,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/intentlog/intentlog/intent"
@@ -14,10 +15,7 @@ import (
 // Request validates the arguments of Enqueue, and returns the detail of the ACTION_REQUESTED event
 // to store. Its errors wrap [intent.ErrInvalid].
 func Request(job, action string, in intent.Intent) (string, error) {
-	if err := ids.Check("job ID", job, ids.Max); err != nil {
-		return "", fmt.Errorf("%w: %w", intent.ErrInvalid, err)
-	}
-	if err := ids.CheckName(action); err != nil {
+	if err := cmp.Or(ids.CheckAction(job, action), ids.CheckSame(in.Action, job, action)); err != nil {
 		return "", fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 

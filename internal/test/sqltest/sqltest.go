@@ -424,6 +424,7 @@ func enqueueOtherRequest(t *testing.T, l Log) {
 	binary := intent.POST("pay", "/", []byte{0, 0xff})
 	require.NoError(t, l.Enqueue("order", "binary", binary))
 	require.ErrorIs(t, l.Enqueue("order 1", "charge", charge), intent.ErrInvalid)
+	require.ErrorIs(t, l.Enqueue("order", "third", charge.WithAction("order", "fourth")), intent.ErrInvalid)
 	require.ErrorIs(t, l.Enqueue("order", "third", charge.WithHeader("Authorization", "x")), intent.ErrInvalid)
 	require.Len(t, JobOf(t, log, "order").Actions, 3)
 	_, err := worker(t, log).Do(t.Context(), "order", "binary", binary)
