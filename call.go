@@ -33,6 +33,10 @@ const OutcomeHeader = sdkcall.OutcomeHeader
 // queue redelivers the job, make the same call again. If the action has already completed, nothing
 // is sent and the SDK receives the recorded response.
 //
+// Call replaces the SDK's idempotency key, even one that you chose, because it can't tell that from the
+// random keys that SDKs generate. If your program already sends its own keys, make the contract's
+// HTTP.Key return them. Otherwise work that an earlier release has started takes effect a second time.
+//
 // # Requests
 //
 // Call classifies each request that fn makes by the first of these rules that applies:

@@ -134,7 +134,7 @@ func TestCallWarnsOfDifferentCredentials(t *testing.T) {
 			header := []string{"Authorization", "Bearer sk_test", "Content-Type", formType}
 			for _, job := range []string{"order-1", "order-2"} {
 				require.NoError(t, w.Call(t.Context(), job, "charge", anyPOST, func(ctx context.Context) error {
-					return errors.Join(send(ctx, w, "GET /customers", "", header...), send(ctx, w, "POST /charges", row.body, header...))
+					return errors.Join(send(ctx, w, "GET /customers", "", header...), send(ctx, w, "POST /charges", "b=1&"+row.body, header...))
 				}))
 			}
 			require.NoError(t, w.Close())
@@ -143,6 +143,24 @@ func TestCallWarnsOfDifferentCredentials(t *testing.T) {
 			require.Equal(t, row.action, svc.received()[1].Header.Get("Authorization"))
 			require.Equal(t, row.warnings, strings.Count(logged.String(), "Options.FindTarget"))
 			require.NotContains(t, logged.String(), "sk_")
+		})
+	}
+}
+
+// slack-go sends its token in the form, and the worker replaces it with the bearer token from Auth.
+func TestCallWarnsOfDifferentBearerField(t *testing.T) {
+	for token, warnings := range map[string]int{"xoxb-live": 0, "xoxb-test": 1} {
+		runBubble(t, token, func(t *testing.T) {
+			svc := answering(reply(200, "{}"))
+			target := svc.target(receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"token"}, BearerField: "token"}})
+			target.Auth = intentlog.Bearer("xoxb-live")
+			var logged bytes.Buffer
+			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+
+			require.NoError(t, callSDK(t.Context(), w, "post", bankURL+"/chat.postMessage", "text=hi&token="+token, "Content-Type", formType).err)
+			require.NoError(t, w.Close())
+			require.Contains(t, svc.received()[0].body, "token=xoxb-live")
+			require.Equal(t, warnings, strings.Count(logged.String(), "Options.FindTarget"))
 		})
 	}
 }

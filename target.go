@@ -40,6 +40,9 @@ type Target struct {
 	// If it fetches a token, it must return when the request's context ends. After a 401, the worker
 	// immediately calls Auth again and retries once. Defaults to no credentials.
 	//
+	// Auth must not change the idempotency key, or the value of a header in the intent other than
+	// Content-Type. If it does, the action is held without being sent.
+	//
 	// With [Worker.Call], Auth always signs the action and replaces any credential that the SDK
 	// put in the same place, because retries and lookups must use the same account and may run
 	// without the SDK. The SDK's unrecorded requests, such as reads, keep their own Authorization
@@ -66,7 +69,8 @@ type Target struct {
 	// target's intents with a literal, such as intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 
-	// Transport sends the HTTP requests. Defaults to http.DefaultTransport.
+	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
+	// docs/adopting.md. Defaults to http.DefaultTransport.
 	Transport http.RoundTripper
 	// Timeout is how long the worker waits without receiving any data from the service. For Send, it
 	// limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests.
@@ -186,7 +190,7 @@ type targets struct {
 	retention time.Duration // how long the log keeps a job that has ended; zero if forever
 
 	logger       *slog.Logger
-	warned       sync.Map    // names of the targets that warnReplacedCredential has reported
+	warned       sync.Map    // the warnings that warnOnce has logged, each as a target's name and a message
 	warnedTTLs   sync.Map    // the values of KeyTTL that warnShortRetention has reported
 	findFailures faillog.Log // by target
 }
@@ -264,6 +268,7 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 			Contract: t.Contract, Base: t.Base, Auth: t.Auth, Transport: t.Transport,
 			Timeout: t.Timeout, MaxDuration: t.MaxDuration, MaxResponse: t.MaxResponse,
 			OnReplacedCredential: func(ctx context.Context, credential string) { all.warnReplacedCredential(ctx, name, credential) },
+			OnReplacedKey:        func(ctx context.Context) { all.warnReplacedKey(ctx, name) },
 		}
 		err = svc.HTTP.Check()
 	}
@@ -284,12 +289,22 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 // warnReplacedCredential warns that an SDK and its target have different credentials. That can mean,
 // for example, that the SDK reads from a test account while its actions go to the live one.
 func (all *targets) warnReplacedCredential(ctx context.Context, target, credential string) {
-	_, warned := all.warned.LoadOrStore(target, true)
-	if warned {
-		return
+	all.warnOnce(ctx, target, "the SDK's credential differs from that of Target.Auth, which signs the action; "+
+		"give both the same one, or use Options.FindTarget to give each account its own target", "credential", credential)
+}
+
+// warnReplacedKey warns of a Transport that changes idempotency keys. Otherwise nobody would notice
+// until a response is lost.
+func (all *targets) warnReplacedKey(ctx context.Context, target string) {
+	all.warnOnce(ctx, target, "Target.Transport changed a request's idempotency key, so retries aren't safe; "+
+		`set your key in the intent or with HTTP.Key instead, or set HTTP.KeyHeader to "-" if the service has no keys`)
+}
+
+func (all *targets) warnOnce(ctx context.Context, target, message string, args ...any) {
+	_, warned := all.warned.LoadOrStore([2]string{target, message}, true)
+	if !warned {
+		all.logger.With("target", target).WarnContext(ctx, message, args...)
 	}
-	all.logger.WarnContext(ctx, "the SDK's credential differs from that of Target.Auth, which signs the action; "+
-		"give both the same one, or use Options.FindTarget to give each account its own target", "target", target, "credential", credential)
 }
 
 // warnShortRetention warns if jobs are deleted while the service still knows their keys. A job that is

@@ -227,8 +227,8 @@ func (c Contract) everyEndpoint() Endpoint {
 	return Endpoint{KeyTTL: c.KeyTTL, Margin: c.Margin, Replays: c.Replays, Repeatable: c.Repeatable, SettlesWithin: c.SettlesWithin}
 }
 
-// Key returns the idempotency key that is sent for an action ID of the form JOB/NAME. Use it to
-// build the request for a service that expects the key in the body.
+// Key returns the idempotency key that is sent for an action ID of the form JOB/NAME, unless the intent
+// has its own in a header. Use it to build the request for a service that expects the key in the body.
 func (c Contract) Key(action string) string {
 	if c.HTTP.Key == nil {
 		return action

@@ -26,11 +26,19 @@ type HTTP struct {
 	// KeyHeader is the name of the request header that carries the idempotency key. It defaults to
 	// "Idempotency-Key". Use "-" to send no such header. If the service expects the key in the body
 	// instead, put it there with [Contract.Key], and set Check to verify that.
+	//
+	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is empty,
+	// a POST or PATCH without a body is refused, unless it has KeyTTL, is Repeatable, or brings its own
+	// key in that header.
 	KeyHeader string
 
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
 	// By default the key is the action ID itself. Set it if the service restricts the length or
-	// the format of keys; [UUIDKey] satisfies most services.
+	// the format of keys; [UUIDKey] satisfies most services. Set it too if your program already passes
+	// keys to an SDK, because Worker.Call replaces those.
+	//
+	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two must
+	// agree, or the intent is refused. Once an action is recorded, its key never changes.
 	//
 	// Different IDs must give different keys, or the service would drop the second action as a
 	// duplicate. A key must be printable ASCII without spaces, and at most 301 bytes long.
@@ -147,7 +155,8 @@ type HTTP struct {
 
 	// BearerField names the field, one of SecretFields, that contains the same token as the header
 	// "Authorization: Bearer", as Slack's "token" does. If an SDK's request had this field, the worker
-	// fills it in from that header, so Target.Auth only needs to set the header.
+	// fills it in from that header, so Target.Auth only needs to set the header. If the SDK's token was
+	// a different one, the worker logs a warning.
 	BearerField string
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -61,12 +62,14 @@ func Protocol(path string, keyTTL time.Duration) Contract {
 	return Contract{
 		KeyTTL: keyTTL,
 		HTTP: HTTP{
+			KeyHeader:        "Idempotency-Key",
 			FromService:      hasDocument,
 			ParseResponse:    parseResponse,
 			ObjectIsResponse: func(Request, []byte) bool { return true }, // A lookup returns the same document.
 		},
 		Lookup: func(ctx context.Context, r Request) (*Receipt, error) {
-			resp, err := r.Get(ctx, strings.TrimSuffix(path, "/")+"/"+r.Key)
+			key := &url.URL{Path: "/" + r.Key}
+			resp, err := r.Get(ctx, strings.TrimSuffix(path, "/")+key.EscapedPath())
 			if resp.StatusCode == 0 {
 				return nil, err
 			}

@@ -60,6 +60,16 @@ func service(t *testing.T, status int, contentType, body string, asked *int) (*h
 	return s, c
 }
 
+func TestProtocolLookupEscapesKey(t *testing.T) {
+	var asked string
+	get := func(_ context.Context, path string) (receipt.Response, error) {
+		asked = path
+		return receipt.Response{}, io.EOF
+	}
+	_, _ = receipt.Protocol("/receipts/", time.Hour).Lookup(t.Context(), receipt.Request{Key: "shop/order#1?a", Get: get})
+	require.Equal(t, "/receipts/shop/order%231%3Fa", asked)
+}
+
 // Each row is a server's response to a lookup, with the outcome that it proves.
 func TestProtocolLookup(t *testing.T) {
 	for name, row := range map[string]struct {

@@ -46,6 +46,8 @@ type Result struct {
 	RetryAfter time.Duration    // the pause that the service asked for
 	Stored     bool             // for Rejected: the service stores this response under the key, if it replays any
 
+	// KeyReplaced reports that the request may have been processed without its recorded idempotency key.
+	KeyReplaced bool
 	// IsObject reports, for Rejected, that the service has an object that has failed. Otherwise it
 	// may only have refused this one request.
 	IsObject bool

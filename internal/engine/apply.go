@@ -143,6 +143,10 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		case open != nil:
 			return Recorded(j.state, open).blocking(in.Action).Err()
 		}
+
+		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
+			return decide.Mark(invalidError(in.Action, err), outcome.ErrNoEffect)
+		}
 		return actionError(in.Action, j.append(ctx, j.workerClaim(), request))
 	})
 	if err != nil || before != nil {

@@ -138,6 +138,9 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		if err := want.asked.checkRenamed(j.state, svc, want); err != nil {
 			return Outcome{}, err
 		}
+		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
+			return Outcome{}, invalidError(want.Action, err)
+		}
 		if err := j.append(uncanceled, j.workerClaim(), request); err != nil {
 			return Outcome{}, actionError(want.Action, err)
 		}
@@ -191,7 +194,7 @@ func actionError(action string, err error) error {
 }
 
 // requestEvent returns the event that records a request. svc is nil if the target is unknown. An
-// error wraps [intent.ErrInvalid].
+// error wraps [intent.ErrInvalid]. Otherwise it also sets the request's terms, if there is a svc.
 func (e *Engine) requestEvent(ctx context.Context, svc *Service, want *Request) (event, error) {
 	req := want.Request
 	if err := cmp.Or(want.Invalid, req.Check()); err != nil {
@@ -201,6 +204,7 @@ func (e *Engine) requestEvent(ctx context.Context, svc *Service, want *Request) 
 		if err := svc.admit(&req); err != nil {
 			return event{}, err
 		}
+		want.Terms = req.Terms
 	}
 
 	if e.Traceparent != nil {
@@ -250,21 +254,25 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	j := e.newJournal(job) // This must precede any wait. See [journal.lostEvents].
 	in.Action = ids.Action(job, name)
 	want := &Request{Request: history.Request{Intent: in}}
-	svc, _ := e.Service(ctx, in.Target) // Another worker may know the target.
-	if _, err := e.requestEvent(ctx, svc, want); err != nil {
-		return err
-	}
-
 	request, err := e.requestEvent(ctx, nil, want) // The first claim will record the terms.
 	if err != nil {
 		return err
 	}
+	svc, _ := e.Service(ctx, in.Target) // Another worker may know the target.
+	_, refusal := e.requestEvent(ctx, svc, want)
 
 	j.assume(e.enqueueCache.take(job))
 	conflicts := 0
 	err = j.update(ctx, func() error {
+		// The contract may refuse a request that is already recorded, for example by another release.
 		if a := j.state.Action(in.Action); a != nil {
 			return svc.checkSame(a, want)
+		}
+		if refusal != nil {
+			return refusal
+		}
+		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
+			return invalidError(in.Action, err)
 		}
 
 		// If a worker may be sending a request, append under its claim. A new claim would revoke its

@@ -8,6 +8,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -116,7 +117,7 @@ func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 	if s.svc != nil {
 		h.Where = s.svc.where(s.request(a))
 		if s.svc.HTTP != nil {
-			h.KeyHeader = s.svc.HTTP.KeyHeader()
+			h.KeyHeader = httpcall.KeyHeader(s.svc.Contract)
 		}
 	}
 	return []event{eventAbout(a, store.HoldUnknown, h)}

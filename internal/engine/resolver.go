@@ -46,6 +46,7 @@ type resolver struct {
 	// next decision gets them as [decide.Facts].
 	response, lookup *decide.Result
 	askedAt          time.Time
+	keyReplaced      bool // by any of this call's requests; see [decide.Result]
 
 	attempts
 	postponed bool // see Outcome.Postponed
@@ -175,6 +176,12 @@ func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.D
 	ctx, endSpan := s.Trace(ctx, s.span("lookup"))
 	s.askedAt = s.clock.earliest()
 	s.lookup = s.svc.lookUp(ctx, r, s.req.Missing, timeout)
+	if s.lookup.Is(decide.Absent) && (s.keyReplaced || a.KeyReplaced) {
+		// The lookup may have asked for a key that the service never got. "No record" would invite an
+		// operator to retry.
+		err := errors.New("the Transport changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
+		s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: err}
+	}
 	endSpan(s.lookup.Err)
 }
 
@@ -205,8 +212,11 @@ func (s *resolver) findService(ctx context.Context, a *history.Action) (err erro
 	}
 	if !a.NeedsTerms {
 		s.req.Terms = a.Terms // Another call may have just recorded them.
-	} else if s.svc != nil { // An enqueued action gets its terms from the current contract.
+	} else if s.svc != nil && !s.svc.TrustLog { // An enqueued action gets its terms from the current contract.
 		s.noTarget = s.svc.setTerms(&s.req)
+		if s.noTarget == nil {
+			s.noTarget = s.svc.checkKeyUnused(s.state, s.req)
+		}
 		if s.noTarget != nil {
 			s.svc = nil
 		}
@@ -224,6 +234,9 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 		JobDisputed: s.state.Disputed() != nil, OthersMayLookUp: s.Incarnation == "",
 	}
 
+	if s.keyReplaced {
+		f.Terms = f.Terms.WithoutKey() // The next hold records that.
+	}
 	if last := time.UnixMilli(s.state.LastMS); f.Now.Before(last) {
 		f.Now = last
 	}

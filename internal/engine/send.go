@@ -84,7 +84,7 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 		return httpcall.Outgoing{}
 	}
 
-	out := httpcall.Outgoing{Request: s.request(a), Missing: s.req.Missing, Client: s.client, Location: s.redirect}
+	out := httpcall.Outgoing{Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing, Client: s.client, Location: s.redirect}
 	if !s.req.Expires.IsZero() {
 		out.BeginBy = time.Now().Add(s.req.Expires.Sub(s.clock.latest()))
 	}
@@ -200,6 +200,7 @@ func (s *resolver) noteResponse(grant int32, result *decide.Result) {
 	s.response = result
 	if result.Proof != decide.Unprocessed {
 		s.usedGrant = grant
+		s.keyReplaced = s.keyReplaced || result.KeyReplaced
 		s.lookup = nil // It was made before this request.
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
@@ -53,12 +55,15 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 }
 
 // setTerms sets the terms of an unsent request from the current contract. It returns an error if the
-// idempotency key is invalid or the contract's HTTP.Check refuses the request.
+// idempotency key is invalid or unsafe to send, or if the contract's HTTP.Check refuses the request.
 func (s *Service) setTerms(req *history.Request) error {
 	req.Terms = history.TermsOf(s.Contract, *req)
 	return Protect("HTTP.Key or HTTP.Check", func() error {
-		key := s.Contract.Key(req.Action)
-		if err := history.CheckKey(key); err != nil {
+		key, err := httpcall.KeyOf(s.Contract, req.Intent)
+		if err == nil && s.Send == nil {
+			err = httpcall.CheckEmptyBody(s.Contract, req.AsSent())
+		}
+		if err != nil {
 			return err
 		}
 
@@ -73,6 +78,45 @@ func (s *Service) setTerms(req *history.Request) error {
 	})
 }
 
+// checkKeyUnused returns an error if an earlier action of the job has the idempotency key of req, whose
+// terms must be set, and the same target. The service would take req for a retry of that action, and
+// answer without performing it. s may be nil, in which case the key isn't known yet.
+func (s *Service) checkKeyUnused(job *history.Job, req history.Request) error {
+	if s == nil {
+		return nil
+	}
+
+	key := cmp.Or(req.Terms.Key, req.Action)
+	for i := range job.Actions {
+		a := &job.Actions[i]
+		if a.ID == req.Action {
+			break
+		}
+
+		if s.hasKey(a, key) && a.Target() == req.Target && (a.Status.Open() || a.MayHaveArrived()) {
+			_, name := ids.Split(a.ID)
+			return fmt.Errorf("the job's action %.40q has the same idempotency key, so the service would drop this one; "+
+				"give each action its own key, and cancel this one if it is enqueued", name)
+		}
+	}
+	return nil
+}
+
+// hasKey reports whether key is an action's recorded key or, if it has none yet, the one in its header.
+func (s *Service) hasKey(a *history.Action, key string) bool {
+	if !a.NeedsTerms {
+		return cmp.Or(a.Terms.Key, a.ID) == key
+	}
+
+	// A job may have thousands of enqueued requests, so only likely ones are decoded.
+	head, _, _ := strings.Cut(a.Detail, "\n\n")
+	if !strings.Contains(head, key) {
+		return false
+	}
+	req, _ := a.Request() // history.Read has validated it.
+	return slices.Contains(httpcall.KeysIn(s.Contract, req.Header), key)
+}
+
 // admit validates a request that isn't recorded yet, and sets its terms. Its errors wrap
 // [intent.ErrInvalid].
 func (s *Service) admit(req *history.Request) error {
@@ -83,9 +127,13 @@ func (s *Service) admit(req *history.Request) error {
 		}
 	}
 	if err := s.setTerms(req); err != nil {
-		return fmt.Errorf("%w %q: %w", intent.ErrInvalid, req.Action, err)
+		return invalidError(req.Action, err)
 	}
 	return nil
+}
+
+func invalidError(action string, err error) error {
+	return fmt.Errorf("%w %q: %w", intent.ErrInvalid, action, err)
 }
 
 // terms returns the terms that apply to a recorded request now: the weaker of the recorded ones and
@@ -124,9 +172,13 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 	if difference == "" {
 		return nil
 	}
-	return fmt.Errorf("action %q: %w: %s differs, and the recorded request is %s; "+
-		"use a new name for a separate action, or set Target.Equivalent if the difference doesn't matter",
-		a.ID, ErrMismatch, difference, a.Status)
+
+	advice := "use a new name for a separate action"
+	if s != nil && difference == "the header "+httpcall.KeyHeader(s.Contract) {
+		advice = "an action keeps its first idempotency key, so pass the same one on every delivery"
+	}
+	return fmt.Errorf("action %q: %w: %s differs, and the recorded request is %s; %s, or set Target.Equivalent if the difference doesn't matter",
+		a.ID, ErrMismatch, difference, a.Status, advice)
 }
 
 // prepare builds an HTTP request and adds its credentials. If that fails, it returns a result that

@@ -25,7 +25,7 @@ var holdWording = map[receipt.Reason]wording{
 		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover.",
 	},
 
-	receipt.ReasonUnknownTarget: {"A target for # is not configured in the program.", "Ask a developer to add it. The worker will then continue automatically."},
+	receipt.ReasonUnknownTarget: {"A target for # is not configured in the program.", "Ask a developer to add it or, if it exists, to make the change that the message describes. The worker will then continue automatically."},
 	receipt.ReasonNewerVersion: {
 		"This job was written by a newer version of intentlog.", "It is not damaged, and workers of that version can continue it. Upgrade this program to view it.",
 	},

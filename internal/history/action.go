@@ -68,6 +68,9 @@ type Action struct {
 	// must record them before the first request is sent.
 	NeedsTerms bool
 	Terms      Terms // as recorded with the request, or by that claim
+	// KeyReplaced reports that a request may have arrived with another idempotency key than the
+	// recorded one. Terms then no longer rely on the key.
+	KeyReplaced bool
 
 	Hold   Hold   // the last hold while the action was open, or the rejection
 	HoldID string // event ID of the last hold, including a Contradiction

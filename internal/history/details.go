@@ -88,7 +88,8 @@ type Hold struct {
 	// RetryAfterMS is the pause that the service asked for, counted from this event.
 	RetryAfterMS int64 `json:"retry_after_ms,omitempty"`
 	// Terms are the terms that the worker applied, if its contract was weaker than the recorded one.
-	// Readers without a contract use them.
+	// Readers without a contract use them. Their KeyHeader differs from the recorded one only if the
+	// transport has replaced the key: see [Terms.WithoutKey].
 	Terms *Terms `json:"terms,omitempty"`
 	// Where is the result of [receipt.Contract].Where. KeyHeader is the request header with the
 	// idempotency key; empty if there is none.

@@ -81,6 +81,12 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	a.endGrant(r, h.Unsent)
 	a.noteObjects(h.Objects)
 
+	// A weaker contract applies only while a worker has it, but a replaced key is a fact about the past.
+	if h.Terms != nil && h.Terms.KeyHeader == "-" && a.Terms.KeyHeader != "-" {
+		a.KeyReplaced = true
+		a.Terms = a.Terms.WithoutKey()
+	}
+
 	if r.Type == store.ActionRejected {
 		a.Status = Rejected
 		a.Hold = h

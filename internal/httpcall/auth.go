@@ -3,7 +3,9 @@ package httpcall
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/headers"
@@ -32,6 +34,34 @@ func (s *Service) sign(req *http.Request) error {
 		return decide.Mark(withoutURL(err), receipt.ReasonAuth)
 	}
 	*req = *signed.WithContext(req.Context())
+	return nil
+}
+
+// signAction is like sign, but returns an error if Auth changes which request the service gets. With a
+// new idempotency key, a retry would take effect again. With another value in a header such as
+// Stripe-Account, the request would go to an account that its caller didn't choose.
+func (s *Service) signAction(req *http.Request, out Outgoing) error {
+	before := http.Header{}
+	for name := range out.Significant {
+		if name != "Content-Type" { // Auth may encode the body differently.
+			before[name] = slices.Clone(req.Header[name])
+		}
+	}
+	if err := s.sign(req); err != nil {
+		return err
+	}
+
+	if name := KeyHeader(s.Contract); name != "" && !slices.Equal(KeysIn(s.Contract, req.Header), []string{out.Request.Key}) {
+		err := fmt.Errorf("Target.Auth changed the header %s, which must be the same in every retry; "+
+			`set your key in the intent or with HTTP.Key instead, or set HTTP.KeyHeader to "-" if the service has no keys`, name)
+		return decide.Mark(err, receipt.ReasonUnknownTarget)
+	}
+	for name, values := range before {
+		if slices.ContainsFunc(values, func(value string) bool { return !slices.Contains(req.Header[name], value) }) {
+			err := fmt.Errorf("Target.Auth changed the header %s, which the request sets too; remove it from Auth, or cancel the action", name)
+			return decide.Mark(err, receipt.ReasonUnknownTarget)
+		}
+	}
 	return nil
 }
 

@@ -119,7 +119,7 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 	for name, values := range req.Header {
 		name = http.CanonicalHeaderKey(name)
 		describesFormat := (strings.HasPrefix(name, "Content-") || strings.HasPrefix(name, "Accept")) && !headers.Secret(name)
-		describesRequest := describesFormat || name == s.KeyHeader() || name == "User-Agent" || isPerRequest(name)
+		describesRequest := describesFormat || name == KeyHeader(s.Contract) || name == "User-Agent" || isPerRequest(name)
 		if !describesRequest {
 			found.addUnrecorded(name, values, recorded.Header.Values(name))
 		}

@@ -57,7 +57,7 @@ func (s *Service) Save(req *http.Request, body []byte, path string, significant 
 		name = http.CanonicalHeaderKey(name)
 		to := saved.Also
 		switch {
-		case name == s.KeyHeader() || headers.Connection(name) || len(values) == 0:
+		case name == KeyHeader(s.Contract) || headers.Connection(name) || len(values) == 0:
 			continue
 		case headers.Secret(name):
 			saved.Missing = append(saved.Missing, name)

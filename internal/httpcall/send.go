@@ -27,6 +27,9 @@ type Outgoing struct {
 	Client   *Client         // the SDK that is waiting for the response, or nil
 	Location *url.URL        // the redirect to follow, or nil
 	BeginBy  time.Time       // when the request expires, by the local clock; zero if it doesn't
+
+	// Significant has those of the recorded headers that identify the request.
+	Significant http.Header
 }
 
 // Prepared is a request with its credentials, ready for one call of [Service.Send].
@@ -35,6 +38,7 @@ type Prepared struct {
 	body    *bytes.Reader // the reader behind req.Body; see [wire.Sending.Identify]
 	client  *Client
 	beginBy time.Time
+	hideKey bool // see [wire.Sending.HideKeys]
 }
 
 // Prepare builds a request from its record, and calls Auth to add the credentials. It is separate from
@@ -68,13 +72,13 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 	}
 	limitCodings(req.Header)
 
-	// Replace any key that the SDK has generated, however it spelled the header.
-	if name := s.KeyHeader(); name != "" {
+	// Replace any key that an SDK has generated, however it spelled the header.
+	if name := KeyHeader(s.Contract); name != "" {
 		maps.DeleteFunc(req.Header, func(other string, _ []string) bool { return strings.EqualFold(other, name) })
 		req.Header.Set(name, out.Request.Key)
 	}
 
-	if err := s.sign(req); err != nil {
+	if err := s.signAction(req, out); err != nil {
 		return nil, err
 	}
 	if err := s.fillBearerField(req, out.Missing); err != nil {
@@ -94,7 +98,7 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 		// Auth has replaced the body. Our reader will stay unread even if the request is sent.
 		body = bytes.NewReader(nil)
 	}
-	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy}, nil
+	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy, hideKey: shouldHideKey(s.Contract, in)}, nil
 }
 
 // fillBearerField copies a request's bearer token into the contract's BearerField, if that field was
@@ -105,7 +109,12 @@ func (s *Service) fillBearerField(req *http.Request, missing []string) error {
 	if s.Auth == nil || !hasToken || name == "" || !slices.Contains(missing, bodyPrefix+url.QueryEscape(name)) {
 		return nil
 	}
-	return SetField(req, name, token)
+
+	// SetField needs the signing context to report that the SDK had another token.
+	signed := req.WithContext(context.WithValue(req.Context(), signingKey{}, s))
+	err := SetField(signed, name, token)
+	*req = *signed.WithContext(req.Context())
+	return err
 }
 
 // payload returns the body to send: the recorded one, with the SDK's credentials put back.
@@ -141,13 +150,26 @@ func limitCodings(h http.Header) {
 
 // Send sends a request once, and returns what its response proves. If the response is a redirect that
 // should be followed, Send also returns its location, and the request counts as not processed.
-func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (_ *decide.Result, location *url.URL) {
+func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (result *decide.Result, location *url.URL) {
 	sending, err := wire.Begin(p.req.WithContext(ctx))
 	if err != nil {
 		return decide.NotSent(receipt.ReasonUnreachable, err), nil
 	}
-	sending.Identify(s.KeyHeader(), p.body)
+	sending.Identify(KeyHeader(s.Contract), p.body)
 	sending.BeginBy(p.beginBy)
+	if p.hideKey {
+		sending.HideKeys()
+	}
+
+	result, location = s.exchange(sending, p, r)
+	if sending.KeyReplaced() {
+		s.noteReplacedKey(ctx, result)
+	}
+	return result, location
+}
+
+// exchange passes a request to the transport, and reads and judges the response.
+func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request) (_ *decide.Result, location *url.URL) {
 	timer := s.startTimer(p.client != nil, sending.End)
 	defer timer.stop()
 
@@ -174,8 +196,8 @@ func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (_ *
 	result := s.judge(r, got, err)
 
 	if sending.Times() > 1 && result.Proof != decide.Confirmed && result.Proof != decide.Pending {
-		// The transport sent the request twice. A failure of one says nothing about the other.
-		return lost(fmt.Errorf("status %d, after the transport sent the request again; turn off its retries", resp.StatusCode)), nil
+		// The transport may have sent the request twice. A failure of one says nothing about the other.
+		return lost(fmt.Errorf("status %d, after the transport sent more than one request; turn off its retries, or fetch tokens in Target.Auth", resp.StatusCode)), nil
 	}
 
 	location = s.redirect(result, resp, p.req.URL)

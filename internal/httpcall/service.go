@@ -29,6 +29,8 @@ type Service struct {
 	// OnReplacedCredential is called if Auth overwrites an SDK's credential with a different static
 	// one. name is that of the header or the field. It may be nil.
 	OnReplacedCredential func(ctx context.Context, name string)
+	// OnReplacedKey is called if Transport has changed the idempotency key of a request. It may be nil.
+	OnReplacedKey func(ctx context.Context)
 
 	base   *url.URL
 	prefix string // escaped path of base, without a trailing slash
@@ -69,7 +71,7 @@ func (s *Service) Check() error {
 func (s *Service) checkGuarantees() error {
 	c := s.Contract
 	for _, e := range append(slices.Clone(c.Endpoints), receipt.Endpoint{KeyTTL: c.KeyTTL, Replays: c.Replays}) {
-		if e.KeyTTL > 0 && s.KeyHeader() == "" && c.HTTP.Check == nil {
+		if e.KeyTTL > 0 && KeyHeader(c) == "" && c.HTTP.Check == nil {
 			return errors.New("contract has KeyTTL, but requests carry no key; set HTTP.KeyHeader, or set HTTP.Check to verify a key in the body")
 		}
 		if e.Replays && c.HTTP.FromService == nil {
@@ -134,14 +136,6 @@ func (s *Service) URL(path string) string {
 	return s.Origin() + s.prefix + path
 }
 
-// KeyHeader returns the header that carries the idempotency key, or "" if there is none.
-func (s *Service) KeyHeader() string {
-	if s.Contract.HTTP.KeyHeader == "-" {
-		return ""
-	}
-	return http.CanonicalHeaderKey(cmp.Or(s.Contract.HTTP.KeyHeader, "Idempotency-Key"))
-}
-
 // timeout returns the idle timeout. The default for SDKs is long, because some responses take
 // minutes and most SDKs have their own timeout. Without any limit, a request could block its job
 // forever.
@@ -173,8 +167,9 @@ func (s *Service) Pass(req *http.Request) (*http.Response, error) {
 // Get implements [receipt.Request.Get].
 //
 // The lookup must reach the same account and API version as the action did. So it carries the action's
-// recorded headers, except those that describe the body or make the write conditional. For the same
-// reason it must have the action's unrecorded credentials, whose names are in missing.
+// recorded headers, except the idempotency key and those that describe the body or make the write
+// conditional. For the same reason it must have the action's unrecorded credentials, whose names are
+// in missing.
 func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, path string) (receipt.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -184,7 +179,7 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 		return receipt.Response{}, decide.Mark(errors.New("invalid path for a lookup: Request.Get needs an escaped path that begins with a slash"), receipt.ReasonUnexpectedResponse)
 	}
 	for name, values := range r.Intent.Header {
-		if !strings.HasPrefix(name, "Content-") && !strings.HasPrefix(name, "If-") {
+		if !strings.HasPrefix(name, "Content-") && !strings.HasPrefix(name, "If-") && !strings.EqualFold(name, KeyHeader(s.Contract)) {
 			req.Header[name] = slices.Clone(values)
 		}
 	}

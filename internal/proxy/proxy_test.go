@@ -159,7 +159,7 @@ func (b *bank) targets() string {
 type exchange struct {
 	request string // METHOD URI ACTION, or METHOD URI
 	header  http.Header
-	body    string // defaults to {}
+	body    string // defaults to {}; "-" for none
 
 	want     string // STATUS OUTCOME REASON
 	contains string // part of the response's body
@@ -169,8 +169,11 @@ type exchange struct {
 func (e exchange) send(t *testing.T, url string) *http.Response {
 	t.Helper()
 	words := strings.SplitN(e.request, " ", 3)
-	if e.body == "" {
+	switch e.body {
+	case "":
 		e.body = "{}"
+	case "-":
+		e.body = ""
 	}
 	req, err := http.NewRequestWithContext(t.Context(), words[0], url+words[1], strings.NewReader(e.body))
 	require.NoError(t, err)
@@ -224,6 +227,7 @@ func TestExchanges(t *testing.T) {
 			{request: "GET /other/a", want: "404 invalid"},
 		},
 		"invalid": {
+			{request: "POST /plain/a 1/a", body: "-", want: "400 invalid", contains: "KeyHeader"},
 			{request: "GET /plain/a charge", want: "400 invalid", contains: "JOB/NAME"},
 			{request: "GET /plain/a ", want: "400 invalid", contains: "JOB/NAME"},
 			{request: "GET /plain/a", header: http.Header{actionHeader: {"1/a", "2/a"}}, want: "400 invalid"},
@@ -346,7 +350,7 @@ func TestStreamByHTTP10(t *testing.T) {
 		conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 		require.NoError(t, err)
 		defer conn.Close()
-		fmt.Fprintf(conn, "POST /plain/%s HTTP/1.0\r\nContent-Length: 0\r\nIntentlog-Token: %s\r\nIntentlog-Action: %[1]s/a\r\n\r\n", name, clientToken)
+		fmt.Fprintf(conn, "POST /plain/%s HTTP/1.0\r\nContent-Length: 2\r\nIntentlog-Token: %s\r\nIntentlog-Action: %[1]s/a\r\n\r\n{}", name, clientToken)
 		response, err := io.ReadAll(conn)
 		require.NoError(t, err)
 		require.Regexp(t, want, string(response))
@@ -386,7 +390,7 @@ func TestStopRecordsRequestInFlight(t *testing.T) {
 	url, stop := start(t, log, `"slow": {"base": "`+service.URL+`"}`)
 	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	require.NoError(t, err)
-	fmt.Fprintf(conn, "POST /slow HTTP/1.1\r\nHost: proxy\r\nIntentlog-Token: %s\r\nIntentlog-Action: 1/a\r\n\r\n", clientToken)
+	fmt.Fprintf(conn, "POST /slow HTTP/1.1\r\nHost: proxy\r\nContent-Length: 2\r\nIntentlog-Token: %s\r\nIntentlog-Action: 1/a\r\n\r\n{}", clientToken)
 	<-arrived
 	require.NoError(t, conn.Close())
 	time.AfterFunc(1500*time.Millisecond, func() { close(release) }) // later than the proxy waits for clients

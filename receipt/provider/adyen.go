@@ -45,6 +45,7 @@ func Adyen() receipt.Contract {
 		PendingLimit: 14 * day,
 		Where:        whereInAdyen,
 		HTTP: receipt.HTTP{
+			KeyHeader:       "Idempotency-Key",
 			Key:             receipt.UUIDKey(nil),
 			FromService:     isFromAdyen,
 			FromServiceHint: "a pspReference header, or JSON with pspReference, resultCode or id (in an error, errorCode and errorType)",

@@ -27,6 +27,7 @@ func Resend() receipt.Contract {
 		Reference: "id",
 		HTTP: receipt.HTTP{
 			Base:            "https://api.resend.com",
+			KeyHeader:       "Idempotency-Key",
 			Check:           func(r receipt.Request) error { return checkKeyLength(r, 256) },
 			FromService:     isFromResend,
 			FromServiceHint: "JSON with id, object or data (in an error, name and a matching statusCode)",

@@ -91,6 +91,7 @@ func Stripe() receipt.Contract {
 		Where:        whereInStripe,
 		HTTP: receipt.HTTP{
 			Base:               "https://api.stripe.com",
+			KeyHeader:          "Idempotency-Key",
 			Check:              checkStripe,
 			FromService:        hasHeader("Request-Id", "req_"),
 			FromServiceHint:    "a Request-Id header that begins with req_",

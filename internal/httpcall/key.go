@@ -1,0 +1,96 @@
+package httpcall
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// This file decides which idempotency key a request has, and whether it is safe to send one.
+
+// KeyHeader returns the header that carries the idempotency key, or "" if there is none.
+func KeyHeader(c receipt.Contract) string {
+	if c.HTTP.KeyHeader == "-" {
+		return ""
+	}
+	return http.CanonicalHeaderKey(cmp.Or(c.HTTP.KeyHeader, "Idempotency-Key"))
+}
+
+// KeysIn returns the values of the contract's key header, however h spells its name.
+func KeysIn(c receipt.Contract, h http.Header) (keys []string) {
+	keyHeader := KeyHeader(c)
+	for name, values := range h {
+		if strings.EqualFold(name, keyHeader) {
+			keys = append(keys, values...)
+		}
+	}
+	return keys
+}
+
+// KeyOf returns the key to record for a new action. If the intent has one in its header, that is the
+// key, because an earlier release of the program may already have sent it.
+func KeyOf(c receipt.Contract, in intent.Intent) (string, error) {
+	own := KeysIn(c, in.Header)
+	switch {
+	case len(own) == 0:
+		key := c.Key(in.Action)
+		return key, history.CheckKey(key)
+	case len(own) > 1:
+		return "", fmt.Errorf("the header %s has %d values; set only one", KeyHeader(c), len(own))
+	case c.HTTP.Key != nil && c.Key(in.Action) != own[0]:
+		return "", fmt.Errorf("the header %s differs from the key that the contract's HTTP.Key returns; "+
+			"set HTTP.Key to nil to keep your own key, or remove the header", KeyHeader(c))
+	}
+
+	if err := history.CheckKey(own[0]); err != nil {
+		return "", fmt.Errorf("the header %s is invalid: %w; use a key without spaces, or remove the header", KeyHeader(c), err)
+	}
+	return own[0], nil
+}
+
+// CheckEmptyBody returns an error if adding the default key header could make a request take effect
+// twice. Proxies that are built on net/http, such as Caddy, resend a request without a body if it has
+// that header and their connection to the service breaks. The caller then sees only a success.
+//
+// Omitting the header instead would be no safer, because a lookup by key would deny a real effect. So
+// the contract has to say which it is.
+func CheckEmptyBody(c receipt.Contract, in intent.Intent) error {
+	switch in.Method {
+	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPut, http.MethodDelete:
+		return nil // HTTP lets a proxy repeat these with or without a key.
+	}
+	if len(in.Payload) > 0 || c.HTTP.KeyHeader != "" || KeysIn(c, in.Header) != nil {
+		return nil
+	}
+	if e := c.EndpointOf(in); e.KeyTTL > 0 || e.Repeatable {
+		return nil
+	}
+	return fmt.Errorf("a proxy may repeat a %.10s that has an Idempotency-Key and no body; if that is safe, declare KeyTTL or Repeatable "+
+		`in the contract, and otherwise set HTTP.KeyHeader to "-" to send no key, or to the header's name to send it anyway`, in.Method)
+}
+
+// shouldHideKey reports whether to hide the key of a request without a body from net/http, so that
+// only the service sees it. That guards against a resend, but a transport that sets a key "if absent"
+// then adds a second one. So a key that matters, to the service or to the program, stays visible, and
+// stopping a resend is left to the trace hooks.
+func shouldHideKey(c receipt.Contract, in intent.Intent) bool {
+	return len(in.Payload) == 0 && KeysIn(c, in.Header) == nil && c.EndpointOf(in).KeyTTL == 0
+}
+
+// noteReplacedKey adds to the result of a request that the transport has changed its key.
+func (s *Service) noteReplacedKey(ctx context.Context, result *decide.Result) {
+	result.KeyReplaced = true
+	if result.Is(decide.Unknown) {
+		result.Err = fmt.Errorf("the Transport changed the header %s, and must leave it alone for a retry to be safe: %w", KeyHeader(s.Contract), result.Err)
+	}
+	if s.OnReplacedKey != nil {
+		s.OnReplacedKey(ctx)
+	}
+}
