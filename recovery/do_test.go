@@ -95,8 +95,9 @@ func TestClaimDoOnBrokenConnections(t *testing.T) {
 			defer server.Close()
 
 			log := memstore.New(nil)
+			contract := receipt.Contract{HTTP: receipt.HTTP{KeyHeader: "Idempotency-Key"}}
 			for i := range orders {
-				claim := record(t, log, intent.POST("payments", "/charges", body).WithAction(fmt.Sprint(i), "charge"), receipt.Contract{})
+				claim := record(t, log, intent.POST("payments", "/charges", body).WithAction(fmt.Sprint(i), "charge"), contract)
 				_, _ = claim.Do(http.DefaultClient, newRequest(t, "POST", server.URL+"/charges", strings.NewReader(string(claim.Intent.Payload))))
 			}
 			require.EqualValues(t, orders, charges.Load())
@@ -185,7 +186,7 @@ func TestClaimDoRefusesAnotherRequest(t *testing.T) {
 	otherAccount.Header.Set("Account", "acct_2")
 
 	for part, req := range map[string]*http.Request{
-		"the body":           newRequest(t, "POST", chargesURL, strings.NewReader(string(order.Payload)+"\n")),
+		"the body":           newRequest(t, "POST", chargesURL, strings.NewReader("{")),
 		"the method":         newRequest(t, "PUT", chargesURL, nil),
 		"the path":           newRequest(t, "POST", "https://pay.example/v1/refunds", nil),
 		"the query":          newRequest(t, "POST", chargesURL+"?capture=false", nil),

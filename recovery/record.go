@@ -110,12 +110,17 @@ func claimOf(c *engine.Claim) *Claim {
 // [Claim.Finish]. If client is nil, Do uses [http.DefaultClient].
 //
 // req supplies the URL, the credentials and the context. Do adds the idempotency key, the recorded
-// headers and the recorded payload, so req.Body may be nil.
+// headers and the recorded payload, so req.Body may be nil or [http.NoBody].
 //
-// req must match the intent. If its method, body, query or significant headers differ, or if its
-// path doesn't end with the intent's Path, Do sends nothing and the error matches
-// [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it again. An intent from
-// [intent.New] has no method or path, so req may use any.
+// req must match the intent. If its method, body or query differs, if it has another value for a
+// recorded or significant header, or if its path doesn't end with the intent's Path, Do sends nothing
+// and the error matches [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it
+// again. Bodies are compared as in [intentlog.Worker.Call], so the whitespace and the order of fields
+// in JSON don't matter, unless req is signed. An intent from [intent.New] has no method or path, so req
+// may use any.
+//
+// If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
+// intent's Header before you call [Record].
 //
 // Unlike client.Do, which resends a POST with an Idempotency-Key if a reused connection breaks, Do
 // sends at most one request, and it follows no redirects. If net/http reports that nothing was

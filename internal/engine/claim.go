@@ -138,12 +138,12 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 		return nil, httpcall.Outgoing{}, fmt.Errorf("Claim.Do needs the contract of target %q: pass it to Recover in Options.Targets", c.Request.Intent.Target)
 	}
 
-	part, err := httpcall.Differs(req, c.Request.Intent, contract)
+	difference, err := httpcall.Differs(req, c.Request, contract)
 	if err != nil {
 		return nil, httpcall.Outgoing{}, err
 	}
-	if part != "" {
-		return nil, httpcall.Outgoing{}, fmt.Errorf("%w: %s differs; build the request from Claim.Intent", ErrMismatch, part)
+	if difference != "" {
+		return nil, httpcall.Outgoing{}, fmt.Errorf("%w: %s", ErrMismatch, difference)
 	}
 
 	own, outgoing, err := httpcall.Own(contract, client, req, c.Request)

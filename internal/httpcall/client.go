@@ -99,9 +99,13 @@ func (c *Client) complete(req *http.Request) {
 	}
 
 	req.Close = c.req.Close
-	if len(c.req.Trailer) > 0 {
-		req.Trailer = c.req.Trailer
-		req.ContentLength = -1 // Trailers require chunked encoding.
+	copyTrailer(req, c.req)
+}
+
+func copyTrailer(to, from *http.Request) {
+	if len(from.Trailer) > 0 {
+		to.Trailer = from.Trailer
+		to.ContentLength = -1 // Trailers require chunked encoding.
 	}
 }
 

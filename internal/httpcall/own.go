@@ -12,34 +12,90 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
 
 // This file lets a program send an action with its own http.Client and http.Request.
 
-// Differs names the part in which a program's request differs from the recorded one, or returns "" if
-// they match. It reads the request's body, but doesn't close it.
+// Differs says how a program's request differs from the recorded one and what to do about it, or
+// returns "" if they match. It reads the request's body, but doesn't close it.
 //
-// A nil body stands for the recorded payload. An intent without a method matches any method and URL.
-func Differs(req *http.Request, in intent.Intent, c receipt.Contract) (part string, err error) {
-	if req.Body != nil {
-		body, err := io.ReadAll(io.LimitReader(req.Body, int64(len(in.Payload))+1))
+// A request without a body stands for the recorded payload. An intent without a method matches any
+// method and URL.
+func Differs(req *http.Request, r receipt.Request, c receipt.Contract) (difference string, err error) {
+	in := r.Intent
+	body := in.Payload
+	if req.Body != nil && req.Body != http.NoBody {
+		body, err = io.ReadAll(io.LimitReader(req.Body, 2*intent.MaxPayload)) // An equal body may be longer.
 		if err != nil {
 			return "", fmt.Errorf("read the request's body: %w", err)
 		}
-		if !bytes.Equal(body, in.Payload) {
-			return "the body", nil
+	}
+
+	// Earlier versions recorded an intent's key header, but sent the action's ID in its place.
+	keys := KeysIn(c, req.Header)
+	if keys != nil && !slices.Equal(keys, []string{r.Key}) && !slices.Equal(keys, KeysIn(c, in.Header)) {
+		return fmt.Sprintf("the header %s isn't the recorded key; pass your key to Record, with Intent.WithHeader or HTTP.Key. "+
+			"This action keeps its key, so send it without the header or cancel it", KeyHeader(c)), nil
+	}
+
+	part := cmp.Or(differentContent(req.Header, body, in, c), differentURL(req, in))
+	switch {
+	case part != "":
+		return part + " differs; build the request from Claim.Intent", nil
+	case !bytes.Equal(body, in.Payload) && coversBody(req.Header):
+		return "the request is signed for other bytes than the recorded ones; sign Claim.Intent.Payload", nil
+	}
+	return "", nil
+}
+
+// differentContent compares a program's body and headers with the recorded ones, as Worker.Call does
+// with an SDK's. The program may omit any header, and add those that aren't significant.
+func differentContent(header http.Header, body []byte, saved intent.Intent, c receipt.Contract) (part string) {
+	now := saved
+	now.Payload = body
+	now.Header = http.Header{}
+	for name, values := range header {
+		name = http.CanonicalHeaderKey(name)
+		if name != KeyHeader(c) && (saved.Header[name] != nil || headers.Contains(c.HTTP.SignificantHeaders, name)) {
+			now.Header[name] = append(now.Header[name], values...)
+		}
+	}
+	for name, values := range saved.Header {
+		if now.Header[name] == nil {
+			now.Header[name] = values
 		}
 	}
 
-	// Such a header may select another account, in which the service doesn't know the key.
-	for name, values := range req.Header {
-		if headers.Contains(c.HTTP.SignificantHeaders, name) && !slices.Equal(values, in.Header.Values(name)) {
-			return "the header " + name, nil
+	// Bodies are compared by their type. intent.New records none, but its payload is JSON.
+	if now.Header["Content-Type"] == nil {
+		contentType := header.Get("Content-Type")
+		if saved.Method == "" {
+			contentType = cmp.Or(contentType, "application/json")
+		}
+		saved = saved.WithHeader("Content-Type", contentType)
+		now = now.WithHeader("Content-Type", contentType)
+	}
+	return history.Diff(saved, now)
+}
+
+// coversBody reports whether a request appears to have a signature or a checksum of its body.
+func coversBody(h http.Header) bool {
+	for name := range h {
+		for _, word := range []string{"signature", "hmac", "digest", "checksum", "md5", "sha256"} {
+			if strings.Contains(strings.ToLower(name), word) {
+				return true
+			}
 		}
 	}
+	return isSigned(h)
+}
+
+// differentURL compares a program's method and URL with the recorded ones.
+func differentURL(req *http.Request, in intent.Intent) (part string) {
 	if in.Method == "" {
-		return "", nil
+		return ""
 	}
 
 	// The recorded path is relative to a base that only the program knows, and credentials in the
@@ -48,26 +104,33 @@ func Differs(req *http.Request, in intent.Intent, c receipt.Contract) (part stri
 	ownQuery, _ := cutQuery(req.URL.RawQuery)
 	switch {
 	case cmp.Or(req.Method, http.MethodGet) != in.Method:
-		return "the method", nil
+		return "the method"
 	case !strings.HasSuffix(req.URL.EscapedPath(), path):
-		return "the path", nil
+		return "the path"
 	case ownQuery != query:
-		return "the query", nil
+		return "the query"
 	}
-	return "", nil
+	return ""
 }
 
 // Own returns a Service that sends with the program's own client, and the Outgoing to pass to it.
 // The request that is sent combines the URL and the headers of req with the recorded headers, payload
 // and key of r.
 func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.Request) (*Service, Outgoing, error) {
-	// The client's own timeouts apply. This one only keeps a silent service from blocking forever.
-	const idleTimeout = 10 * time.Minute
+	// The program's own timeouts apply. Without any, these keep a silent service from blocking forever.
+	timeout := max(client.Timeout, 10*time.Minute)
+	if deadline, ok := req.Context().Deadline(); ok {
+		timeout = max(timeout, time.Until(deadline))
+	}
+
+	// Whatever precedes the recorded path is the base. It may be a secret, which a Redactor must know.
+	path, _, _ := strings.Cut(r.Intent.Path, "?")
 	s := &Service{
 		Contract:    c,
-		Base:        req.URL.Scheme + "://" + req.URL.Host,
+		Base:        req.URL.Scheme + "://" + req.URL.Host + strings.TrimSuffix(req.URL.EscapedPath(), path),
 		Transport:   clientTransport{client},
-		Timeout:     max(client.Timeout, idleTimeout),
+		Timeout:     timeout,
+		MaxDuration: max(timeout, time.Hour),
 		isOwnClient: true,
 
 		// Auth is the last step of Prepare, so it can substitute the program's exact URL, whose query
@@ -76,6 +139,7 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 			sent.URL = new(*req.URL)
 			sent.Host = req.Host
 			sent.Close = req.Close
+			copyTrailer(sent, req)
 			return nil
 		},
 	}
@@ -83,7 +147,7 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 		return nil, Outgoing{}, err
 	}
 
-	// Where both have a header, the recorded value wins.
+	// Where both have a header, [Differs] has found them equal.
 	header := http.Header{}
 	for name, values := range req.Header {
 		if r.Intent.Header.Values(name) == nil {
@@ -93,8 +157,15 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	for name, values := range r.Intent.Header {
 		header[name] = values
 	}
-	r.Intent.Method = cmp.Or(req.Method, http.MethodGet)
 	r.Intent.Header = header
+
+	// The method is new if the intent has none, so it wasn't checked when the intent was recorded.
+	if r.Intent.Method == "" {
+		r.Intent.Method = cmp.Or(req.Method, http.MethodGet)
+		if err := CheckEmptyBody(c, r.Intent); err != nil {
+			return nil, Outgoing{}, err
+		}
+	}
 	return s, Outgoing{Request: r}, nil
 }
 

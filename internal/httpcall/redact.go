@@ -115,6 +115,7 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 		found.add(user, minOtherSecret) // some services take the API key as the user name
 		found.add(password, minNamedSecret)
 	}
+	found.add(req.URL.User.Username(), minOtherSecret)
 
 	for name, values := range req.Header {
 		name = http.CanonicalHeaderKey(name)
@@ -142,8 +143,8 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 		}
 	}
 
-	// The path of a webhook's URL is its credential.
-	for segment := range strings.SplitSeq(s.base.Path, "/") {
+	// The path of a webhook's URL is its credential. An error may quote it escaped or not.
+	for segment := range strings.SplitSeq(s.base.Path+s.prefix, "/") {
 		if strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
 			found.add(segment, minOtherSecret)
 		}
