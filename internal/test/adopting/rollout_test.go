@@ -1,0 +1,121 @@
+package adopting
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+// TestMain runs a worker if the first argument is "worker". The other arguments are those of work.
+func TestMain(m *testing.M) {
+	if len(os.Args) == 5 && os.Args[1] == "worker" {
+		if err := work(context.Background(), os.Args[2], os.Args[3], os.Args[4]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
+	testenv.IOBound(m, 12) // Many tests wait for a backoff.
+}
+
+// work charges the orders in a queue, as the release "plain" or "wrapped" does. The queue is a directory
+// with a file for each order, and removing the file acknowledges the order.
+func work(ctx context.Context, release, dir, url string) error {
+	charge := func(order Order) error { return chargeBefore(ctx, http.DefaultClient, url, order) }
+	if release == "wrapped" {
+		log, err := sqlitestore.Open(ctx, filepath.Join(dir, "log.db"), nil)
+		if err != nil {
+			return err
+		}
+		defer log.Close()
+
+		w, err := openWorker(ctx, log, http.DefaultClient, url)
+		if err != nil {
+			return err
+		}
+		defer w.Close()
+		charge = func(order Order) error { return chargeAfter(ctx, w, order) }
+	}
+
+	queue, err := filepath.Glob(filepath.Join(dir, "order-*"))
+	if err != nil {
+		return err
+	}
+	for _, message := range queue {
+		if err := charge(Order{ID: filepath.Base(message), Amount: 1799}); err != nil {
+			return err
+		}
+		if err := os.Remove(message); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// One release is killed while the service has its third request, and another takes over its queue. The
+// service has either performed that request already, or performs it after the other release is done.
+func TestRollout(t *testing.T) {
+	exe, err := os.Executable()
+	require.NoError(t, err)
+
+	for name, releases := range map[string][2]string{"rollout": {"plain", "wrapped"}, "rollback": {"wrapped", "plain"}} {
+		for _, isLate := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/late=%t", name, isLate), func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+				defer cancel()
+
+				dir := t.TempDir()
+				want := map[string]int{}
+				for i := range 5 {
+					order := fmt.Sprint("order-", i)
+					want[order] = 1
+					require.NoError(t, os.WriteFile(filepath.Join(dir, order), nil, 0o600))
+				}
+
+				inFlight := proctest.NewBarrier()
+				payments := &service{hasKeys: true, faultAt: 3, fault: func(_ http.ResponseWriter, commit func()) {
+					if !isLate {
+						commit()
+					}
+					defer inFlight.Pass()()
+					if isLate {
+						commit()
+					}
+				}}
+				server := httptest.NewServer(payments)
+				defer server.Close()
+
+				start := func(release string) *proctest.Child {
+					c, err := proctest.Start(nil, exe, "worker", release, dir, server.URL)
+					require.NoError(t, err)
+					t.Cleanup(c.Close)
+					return c
+				}
+				func() {
+					defer inFlight.Open()
+					old := start(releases[0])
+					require.NoError(t, old.Reached(ctx, inFlight))
+					require.NoError(t, old.Kill())
+
+					status, stderr, err := start(releases[1]).Exited(ctx)
+					require.NoError(t, err)
+					require.Zero(t, status, stderr)
+				}()
+
+				require.NoError(t, inFlight.Left(ctx))
+				require.Equal(t, want, payments.ledger())
+			})
+		}
+	}
+}
