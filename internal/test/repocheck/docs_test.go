@@ -85,7 +85,23 @@ func anchors(t *testing.T, name string) (all []string) {
 	return all
 }
 
-var fence = regexp.MustCompile("(?s)```go\n(.*?)```")
+var (
+	fence     = regexp.MustCompile("(?s)```go\n(.*?)```")
+	diffFence = regexp.MustCompile("(?s)```diff\n(.*?)```")
+)
+
+// goBlocks returns the Go code in a document. A diff counts as two blocks: the old code and the new.
+func goBlocks(text string) (blocks []string) {
+	for _, m := range fence.FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks, m[1])
+	}
+	for _, m := range diffFence.FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks,
+			regexp.MustCompile(`(?m)^(\+.*|-)`).ReplaceAllString(m[1], ""),
+			regexp.MustCompile(`(?m)^(-.*|\+)`).ReplaceAllString(m[1], ""))
+	}
+	return blocks
+}
 
 // Each block of Go code in a document also occurs in a Go file, so it compiles.
 func TestDocsGoCode(t *testing.T) {
@@ -98,13 +114,13 @@ func TestDocsGoCode(t *testing.T) {
 	for _, name := range files(t, ".md") {
 		text, err := os.ReadFile(name)
 		require.NoError(t, err)
-		for _, m := range fence.FindAllStringSubmatch(string(text), -1) {
+		for _, block := range goBlocks(string(text)) {
 			found := false
 			for _, src := range sources {
-				found = found || strings.Contains(src, squeeze(m[1]))
+				found = found || strings.Contains(src, squeeze(block))
 			}
 			if !found {
-				t.Errorf("%s: no Go file contains this code; make it part of an Example:\n%s", name, m[1])
+				t.Errorf("%s: no Go file contains this code; make it part of an Example:\n%s", name, block)
 			}
 		}
 	}
