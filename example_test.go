@@ -43,7 +43,9 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 		}},
 		Logger: slog.Default(),
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
-			slog.ErrorContext(ctx, "payments are on hold", "holds", holds) // Alert an operator.
+			for _, h := range holds { // Logging the slice would include the service's messages.
+				slog.ErrorContext(ctx, "payment on hold", "hold", h) // Alert an operator.
+			}
 		},
 	})
 	if err != nil {
@@ -60,6 +62,9 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 			fmt.Fprintln(rw, "paid")
 		case errors.Is(err, intentlog.ErrNoEffect):
 			http.Error(rw, "not paid", http.StatusPaymentRequired)
+		case intentlog.IsPermanent(err): // For example, the order was charged with another amount.
+			slog.Error("charge failed", "error", err)
+			http.Error(rw, "contact support", http.StatusConflict)
 		default: // The outcome isn't known yet. If the request is recorded, Run continues it.
 			http.Error(rw, "ask again later", http.StatusAccepted)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"time"
@@ -60,20 +61,22 @@ func send(ctx context.Context, claim *recovery.Claim) error {
 	return err
 }
 
-func afterRestart(ctx context.Context, log store.Store) error {
+func keepRecovering(ctx context.Context, log store.Store) {
 	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
-	decisions, errs := recovery.Recover(ctx, log, lookup, &recovery.Options{
-		Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}},
-		Alone:   true,
-	})
-	for _, d := range decisions { // Retry, Reconcile or HoldUnknown
-		claim, err := d.Apply(ctx)
-		if claim != nil {
-			err = send(ctx, claim) // the same key and bytes
+	opts := &recovery.Options{Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}}}
+	for ; ctx.Err() == nil; time.Sleep(time.Minute) {
+		decisions, err := recovery.Recover(ctx, log, lookup, opts)
+		if err != nil {
+			slog.Error("recovery failed", "error", err)
 		}
-		errs = errors.Join(errs, err)
+		for _, d := range decisions { // Retry, Reconcile or HoldUnknown
+			claim, err := d.Apply(ctx)
+			if claim != nil {
+				err = send(ctx, claim) // the same key and bytes
+			}
+			slog.Info("recovery", "decision", d, "error", err) // Alert an operator if a hold lasts.
+		}
 	}
-	return errs
 }
 
 // A queue delivers the same order twice. The second delivery sends nothing, and gets the recorded
@@ -100,8 +103,24 @@ func ExampleRecover() {
 	if _, err := recovery.Record(ctx, log, in, contract, nil); err != nil {
 		panic(err)
 	}
-	fmt.Println(afterRestart(ctx, log))
+
+	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
+		Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}},
+		Alone:   true, // This process has sent nothing yet, and there is no other. Omit this in a loop.
+	})
+	if err != nil {
+		panic(err)
+	}
+
+	for _, d := range decisions {
+		claim, err := d.Apply(ctx)
+		if claim != nil {
+			err = send(ctx, claim)
+		}
+		fmt.Println(d.Kind, err)
+	}
 	// Output:
 	// received order-1729/charge 1799
-	// <nil>
+	// Retry <nil>
 }

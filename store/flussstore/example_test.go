@@ -5,10 +5,35 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
+
+// The first worker creates the log's table, with three copies of each event.
+func Example() {
+	fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 3, TCP: true})
+	if err != nil {
+		panic(err)
+	}
+	defer fake.Close()
+	ctx := context.Background()
+	bootstrap := fake.Bootstrap() // the host and port of any server in the cluster
+
+	log, err := flussstore.Open(ctx, bootstrap, &flussstore.Options{Create: true, Replicas: 3})
+	if err != nil {
+		panic(err)
+	}
+	defer log.Close()
+
+	w, err := intentlog.Open(ctx, log, nil)
+	if err != nil {
+		panic(err)
+	}
+	defer w.Close()
+	// Output:
+}
 
 // This example requires three copies of each event, two of which must exist before an append is
 // acknowledged. The cluster promises less, so Open refuses it.
