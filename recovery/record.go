@@ -120,7 +120,8 @@ func claimOf(c *engine.Claim) *Claim {
 // may use any.
 //
 // If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
-// intent's Header before you call [Record].
+// intent's Header before you call [Record]. If it is only in req, Do sends nothing, and holds the action
+// for an operator: your program may have sent that key before, and a retry would use a different one.
 //
 // Unlike client.Do, which resends a POST with an Idempotency-Key if a reused connection breaks, Do
 // sends at most one request, and it follows no redirects. If net/http reports that nothing was

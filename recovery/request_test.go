@@ -42,6 +42,7 @@ func TestClaimDoComparesRequests(t *testing.T) {
 		header  []string
 		key     string // that the service receives; empty if the request is refused
 		refusal string
+		holds   bool // for an operator
 	}{
 		"NoBody":              {in: order, key: "order/charge"},
 		"equal JSON":          {in: order, body: encoded, key: "order/charge"},
@@ -57,8 +58,8 @@ func TestClaimDoComparesRequests(t *testing.T) {
 		"key in the intent":   {in: ownKey, key: "mine"},
 		"key in both":         {in: ownKey, header: []string{keyHeader, "mine"}, key: "mine"},
 		"the recorded key":    {in: order, header: []string{keyHeader, "order/charge"}, key: "order/charge"},
-		"key in the request":  {in: order, header: []string{keyHeader, "mine"}, refusal: "Intent.WithHeader"},
-		"lowercase key":       {in: order, header: []string{"idempotency-key", "mine"}, refusal: "Intent.WithHeader"},
+		"key in the request":  {in: order, header: []string{keyHeader, "mine"}, refusal: "Intent.WithHeader", holds: true},
+		"lowercase key":       {in: order, header: []string{"idempotency-key", "mine"}, refusal: "Intent.WithHeader", holds: true},
 		"another key":         {in: ownKey, header: []string{keyHeader, "yours"}, refusal: "Intent.WithHeader"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -77,9 +78,36 @@ func TestClaimDoComparesRequests(t *testing.T) {
 			require.ErrorIs(t, err, intentlog.ErrMismatch)
 			require.ErrorContains(t, err, row.refusal)
 			require.NotErrorIs(t, err, intentlog.ErrNoEffect)
-			require.Equal(t, recovery.Retry, decisionOf(t, log, nil, alone).Kind, "nothing was sent")
+			if !row.holds {
+				require.Equal(t, recovery.Retry, decisionOf(t, log, nil, alone).Kind, "nothing was sent")
+			}
 		})
 	}
+}
+
+// The previous release has sent its own key, and the new one sets that key only on the request.
+func TestUnrecordedKeyIsHeld(t *testing.T) {
+	log := memstore.New(nil)
+	client, sent := countingClient()
+	req := newRequest(t, "POST", chargesURL, nil)
+	req.Header.Set(keyHeader, "mine")
+	_, err := record(t, log, order, keys).Do(client, req)
+
+	var held *intentlog.HeldError
+	require.ErrorAs(t, err, &held)
+	require.Contains(t, held.Message, "check with the service")
+	require.Equal(t, recovery.HoldUnknown, decisionOf(t, log, nil, withContract(keys)).Kind)
+
+	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{
+		"payments": {Base: chargesURL, Contract: keys, Transport: client.Transport},
+	}})
+	require.NoError(t, err)
+	defer w.Close()
+	_, err = w.RunOnce(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, sent.Load())
+
+	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "it was charged"}))
 }
 
 func TestRecordOwnKey(t *testing.T) {

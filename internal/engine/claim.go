@@ -104,6 +104,10 @@ func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request
 	svc, outgoing, err := c.serviceFor(client, req)
 	if err != nil {
 		c.cause = err
+		if c.hasUnrecordedKey(req) {
+			err = fmt.Errorf("not sent: %w; an earlier release may have sent that key, so check with the service", err)
+			return &decide.Result{Proof: decide.Conflict, Reason: receipt.ReasonConflict, Err: err}
+		}
 		return decide.NotSent(receipt.ReasonUnreachable, err)
 	}
 
@@ -127,6 +131,14 @@ func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request
 	}
 	c.cause = ctx.Err()
 	return result
+}
+
+// hasUnrecordedKey reports whether the program has a key of its own for the action's first request, but
+// hasn't recorded it. It may have sent that key before it used this library. If the action merely stayed
+// unsent, recovery would send it with the default key, and the service would perform it again.
+func (c *Claim) hasUnrecordedKey(req *http.Request) bool {
+	r := c.Request
+	return r.Key == r.Intent.Action && !r.MayHaveArrived && httpcall.HasOtherKey(req, r, c.s.svc.Contract)
 }
 
 // serviceFor returns a service that sends the program's request, or an error if that must not be sent.

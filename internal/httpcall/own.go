@@ -33,11 +33,8 @@ func Differs(req *http.Request, r receipt.Request, c receipt.Contract) (differen
 		}
 	}
 
-	// Earlier versions recorded an intent's key header, but sent the action's ID in its place.
-	keys := KeysIn(c, req.Header)
-	if keys != nil && !slices.Equal(keys, []string{r.Key}) && !slices.Equal(keys, KeysIn(c, in.Header)) {
-		return fmt.Sprintf("the header %s isn't the recorded key; pass your key to Record, with Intent.WithHeader or HTTP.Key. "+
-			"This action keeps its key, so send it without the header or cancel it", KeyHeader(c)), nil
+	if HasOtherKey(req, r, c) {
+		return fmt.Sprintf("the header %s isn't the recorded key; pass your key to Record, with Intent.WithHeader or HTTP.Key", KeyHeader(c)), nil
 	}
 
 	part := cmp.Or(differentContent(req.Header, body, in, c), differentURL(req, in))
@@ -48,6 +45,13 @@ func Differs(req *http.Request, r receipt.Request, c receipt.Contract) (differen
 		return "the request is signed for other bytes than the recorded ones; sign Claim.Intent.Payload", nil
 	}
 	return "", nil
+}
+
+// HasOtherKey reports whether a program's request has an idempotency key that isn't the action's.
+func HasOtherKey(req *http.Request, r receipt.Request, c receipt.Contract) bool {
+	// Earlier versions recorded an intent's key header, but sent the action's ID in its place.
+	keys := KeysIn(c, req.Header)
+	return keys != nil && !slices.Equal(keys, []string{r.Key}) && !slices.Equal(keys, KeysIn(c, r.Intent.Header))
 }
 
 // differentContent compares a program's body and headers with the recorded ones, as Worker.Call does
