@@ -47,6 +47,7 @@ func TestClaimDoComparesRequests(t *testing.T) {
 		"NoBody":              {in: order, key: "order/charge"},
 		"equal JSON":          {in: order, body: encoded, key: "order/charge"},
 		"equal JSON and type": {in: order, body: encoded, header: []string{"Content-Type", "application/json"}, key: "order/charge"},
+		"JSON with a charset": {in: order, body: encoded, header: []string{"Content-Type", "application/json; charset=UTF-8"}, key: "order/charge"},
 		"intent.New":          {in: bare, body: encoded, key: "order/charge"},
 		"type in the request": {in: raw, body: encoded, header: []string{"Content-Type", "application/json"}, key: "order/charge"},
 		"bytes of no type":    {in: raw, body: encoded, refusal: "the body"},

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"mime"
 	"net/http"
 	"slices"
 	"strings"
@@ -72,6 +73,11 @@ func differentContent(header http.Header, body []byte, saved intent.Intent, c re
 		}
 	}
 
+	// intent.POST adds this type by itself, so the program hasn't chosen it over its own spelling.
+	if saved.Header.Get("Content-Type") == "application/json" && isJSON(header.Get("Content-Type")) {
+		now.Header["Content-Type"] = saved.Header["Content-Type"]
+	}
+
 	// Bodies are compared by their type. intent.New records none, but its payload is JSON.
 	if now.Header["Content-Type"] == nil {
 		contentType := header.Get("Content-Type")
@@ -82,6 +88,15 @@ func differentContent(header http.Header, body []byte, saved intent.Intent, c re
 		now = now.WithHeader("Content-Type", contentType)
 	}
 	return history.Diff(saved, now)
+}
+
+// isJSON reports whether a Content-Type means the same as application/json.
+func isJSON(contentType string) bool {
+	media, params, err := mime.ParseMediaType(contentType)
+	if strings.EqualFold(params["charset"], "utf-8") {
+		delete(params, "charset")
+	}
+	return err == nil && media == "application/json" && len(params) == 0
 }
 
 // coversBody reports whether a request appears to have a signature or a checksum of its body.
