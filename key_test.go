@@ -3,14 +3,19 @@ package intentlog_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -421,4 +426,100 @@ func TestCallKeepsKeysWithHTTPKey(t *testing.T) {
 		return send(ctx, w, "POST /charges", "{}", keyHeader, uuid.NewString())
 	}))
 	require.Equal(t, []string{"shop-order/charge"}, svc.keys())
+}
+
+// firstFails returns a server whose first request goes to fail, and the number of its other requests.
+func firstFails(t *testing.T, fail http.HandlerFunc) (*httptest.Server, *atomic.Int32) {
+	var first sync.Once
+	var later atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		handle := func(http.ResponseWriter, *http.Request) { later.Add(1) }
+		first.Do(func() { handle = fail })
+		handle(w, r)
+	}))
+	t.Cleanup(server.Close)
+	return server, &later
+}
+
+func breakConnection(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+
+// The transport removes the key of a request without a body, and turns a 500 into an error.
+func TestRemovedKeyOfAnsweredRequest(t *testing.T) {
+	server, retries := firstFails(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: server.URL, Contract: keysForDay, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		r = r.Clone(r.Context())
+		r.Header.Del(keyHeader)
+		resp, err := server.Client().Transport.RoundTrip(r)
+		if err == nil && resp.StatusCode >= 500 {
+			return nil, errors.Join(errReset, resp.Body.Close())
+		}
+		return resp, err
+	})})
+
+	_, err := w.Do(t.Context(), "order", "charge", intent.POST("bank", "/capture", nil))
+	require.True(t, isHeld(err), err)
+	require.Zero(t, retries.Load())
+}
+
+// The log is down for longer than a call usually waits, and only that call knows of the replaced key.
+func TestReplacedKeyOutlastsLogOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var down atomic.Bool
+		web := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
+			httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
+			httptrace.ContextClientTrace(r.Context()).WroteHeaderField(keyHeader, []string{uuid.NewString()})
+			down.Store(true)
+			time.AfterFunc(5*time.Minute, func() { down.Store(false) })
+			return nil, errReset
+		}}
+		w := open(t, failingLog(&down), "w", web.target(keysForDay))
+		startRun(t, w)
+
+		_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+		time.Sleep(time.Hour)
+		require.Len(t, web.received(), 1)
+	})
+}
+
+type brokenConn struct{ net.Conn }
+
+func (brokenConn) Write([]byte) (int, error) { return 0, errReset }
+
+// Nobody changes the key in these cases, so the action must be retried.
+func TestIntactKeyIsNotTakenForReplaced(t *testing.T) {
+	t.Run("connection_breaks_before_the_key", func(t *testing.T) {
+		server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		defer server.Close()
+		var dials atomic.Int32
+		transport := &http.Transport{DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
+			conn, err := net.Dial(network, address)
+			if dials.Add(1) == 1 {
+				return brokenConn{conn}, err
+			}
+			return conn, err
+		}}
+		defer transport.CloseIdleConnections()
+
+		longToken := intentlog.Bearer(strings.Repeat("x", 5000)) // It fills the transport's buffer.
+		w := open(t, memstore.New(nil), "w", intentlog.Target{Base: server.URL, Contract: keysForDay, Transport: transport, Auth: longToken})
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+	})
+
+	t.Run("token_request_fails", func(t *testing.T) {
+		server, _ := firstFails(t, breakConnection)
+		next := server.Client().Transport
+		w := open(t, memstore.New(nil), "w", intentlog.Target{Base: server.URL, Contract: keysForDay, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+			login, _ := http.NewRequestWithContext(r.Context(), "POST", server.URL+"/token", strings.NewReader("grant_type=client_credentials"))
+			resp, err := next.RoundTrip(login)
+			if err != nil {
+				return nil, err
+			}
+			resp.Body.Close()
+			return next.RoundTrip(r)
+		})})
+		_, err := w.Do(t.Context(), "order", "charge", intent.POST("bank", "/capture", nil))
+		require.NoError(t, err)
+	})
 }

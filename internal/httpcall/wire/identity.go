@@ -34,6 +34,9 @@ type marks struct {
 	length    bool // It has our Content-Length.
 	path      bool // It has our path. Only HTTP/2 reports paths.
 	otherPath bool
+
+	body       bool // It has a body of another length.
+	allHeaders bool // The transport has reported all of its headers.
 }
 
 // Identify sets how to recognize the request: by the name of its idempotency header, which may be
@@ -60,9 +63,23 @@ func (s *Sending) KeyReplaced() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	id := &s.identity
-	isIntact := id.keyHeader == "" || id.wrote.key && !id.wrote.otherKey
-	return !isIntact && s.progress.writes > 0 && !id.isOtherRequest()
+	if s.progress.writes == 0 {
+		return s.guessLackedKey
+	}
+	return s.identity.lacksKey()
+}
+
+// lacksKey reports whether the request that was written last may be ours, and doesn't have exactly our key.
+func (id *identity) lacksKey() bool {
+	switch {
+	case id.keyHeader == "" || id.isOtherRequest():
+		return false
+	case id.wrote.otherKey:
+		return true
+	case id.wrote.key || !id.wrote.allHeaders: // The connection may have broken before the key's turn.
+		return false
+	}
+	return id.length != "" || !id.wrote.body // Ours has no body, so one that does is usually for a token.
 }
 
 func identityOf(req *http.Request) identity {
@@ -92,6 +109,8 @@ func (id *identity) noteHeader(name string, values []string) {
 			id.wrote.otherKey = true
 		case strings.EqualFold(name, "Content-Length") && value == id.length:
 			id.wrote.length = true
+		case strings.EqualFold(name, "Content-Length") && value != "0":
+			id.wrote.body = true
 		case name == ":path" && value == id.path:
 			id.wrote.path = true
 		case name == ":path":

@@ -26,6 +26,7 @@ var ErrLate = errors.New("the request expired before it had a connection")
 //	GetConn               It needs a connection, and may now dial one.
 //	GotConn               It has a connection. From here on, bytes may reach the server.
 //	WroteHeaderField      Called for each header, before the bytes leave its buffer.
+//	WroteHeaders          It has reported the last header.
 //	WroteRequest          It has written the whole request, or has failed to.
 //	GotFirstResponseByte  The server has begun to answer. This may overtake WroteRequest.
 //
@@ -52,6 +53,8 @@ type Sending struct {
 
 	isDumping bool // The hooks are reporting a dump, and must be ignored.
 	guessed   int  // The number of earlier requests that seemed not to be ours, but may have been.
+
+	guessLackedKey bool // If the last of those was ours, the transport had removed its key.
 
 	stopped       bool // stopIfNotAllowed has canceled the request, as a resend or as too late.
 	unsentAndLate bool // It was too late, and no part of it can have reached the server.
@@ -87,6 +90,7 @@ func Begin(req *http.Request) (*Sending, error) {
 		GetConn:              s.onGetConn,
 		GotConn:              s.onGotConn,
 		WroteHeaderField:     s.onHeaderField,
+		WroteHeaders:         s.onWroteHeaders,
 		WroteRequest:         s.onWroteRequest,
 		GotFirstResponseByte: s.onResponse,
 	}))
@@ -248,6 +252,15 @@ func (s *Sending) onHeaderField(name string, values []string) {
 	s.identity.noteHeader(name, values)
 }
 
+func (s *Sending) onWroteHeaders() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if !s.isDumping {
+		s.identity.wrote.allHeaders = true
+	}
+}
+
 func (s *Sending) onWroteRequest(info httptrace.WroteRequestInfo) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -284,6 +297,7 @@ func (s *Sending) forgetOtherRequest() {
 	case s.identity.isOtherRequest():
 	case s.progress.responded && s.identity.seemsOtherRequest():
 		s.guessed++
+		s.guessLackedKey = s.identity.lacksKey()
 	default:
 		return
 	}
