@@ -38,7 +38,7 @@ const (
 	ReasonDuplicateEffect Reason = "duplicate_effect" // the action is confirmed, and a second object has succeeded or still may
 
 	// These usually indicate a bug or damage, and need a developer.
-	ReasonConflict           Reason = "conflict"            // the service has seen the idempotency key with a different request
+	ReasonConflict           Reason = "conflict"            // the service has seen the key with a different request, or may know the request by another key
 	ReasonUnexpectedResponse Reason = "unexpected_response" // a response that the contract doesn't describe
 	ReasonCorruptHistory     Reason = "corrupt_history"     // the job's events in the log are inconsistent
 )

@@ -43,7 +43,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonExpired:        {"The request has expired, but may have reached # before then.", "It won't be sent again. " + checkRecords},
 	receipt.ReasonRestored:       {"The log was restored from an older copy.", "# may have received the request after that copy was made. " + checkRecords},
 
-	receipt.ReasonConflict: {"# has a different request with this ID.", "Retrying won't help. Ask a developer to find out which request is right, then decide."},
+	receipt.ReasonConflict: {"# has a different request with this ID, or may know this one under another key.", "Retrying won't help. Ask a developer to find out which request is right, then decide."},
 	receipt.ReasonUnexpectedResponse: {
 		"# sent a response that its contract does not describe.", "Ask a developer to investigate, or decide if you know what happened.",
 	},
