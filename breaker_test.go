@@ -290,3 +290,26 @@ func TestOnlyRateLimitLetsCallersPassBreaker(t *testing.T) {
 		})
 	}
 }
+
+// A 429 says nothing about an outage, so its tenant doesn't have to queue for probes with the broken ones.
+func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var throttled sync.Once
+		svc := &mailService{failure: func(r *http.Request) (code int) {
+			if strings.Contains(r.Header.Get("Tenant"), "broken") {
+				return http.StatusInternalServerError
+			}
+			throttled.Do(func() { code = http.StatusTooManyRequests })
+			return code
+		}}
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), perTenant(svc))
+		enqueueForTenants(t, w, "broken", 30, 12)
+		startRun(t, w)
+		time.Sleep(10 * time.Minute)
+
+		enqueueForTenants(t, w, "healthy", 1, 1)
+		time.Sleep(time.Minute)
+		delivered, _ := svc.counts()
+		require.Equal(t, 1, delivered)
+	})
+}

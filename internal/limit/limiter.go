@@ -190,10 +190,10 @@ func (p *Permit) delay() *DelayError {
 	}
 
 	shared := p.sharedBreaker()
-	switch {
+	switch own := p.target.breakers.find(p.endpoint); {
 	case shared == nil:
 		return nil
-	case p.target.breakers.find(p.endpoint) == nil: // The target hasn't failed.
+	case own == nil || !own.toldHost: // The target hasn't had a failure that the shared breaker counts.
 		return shared.delay(healthyProbeWait)
 	}
 	return shared.delay(receipt.Forever)
