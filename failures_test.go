@@ -274,6 +274,27 @@ func TestFailingPollsGetLouder(t *testing.T) {
 	}
 }
 
+func TestPendingActionWithoutTargetGetsLouder(t *testing.T) {
+	for name, keepsRunning := range map[string]bool{"alone": false, "beside_another_worker": true} {
+		runBubble(t, name, func(t *testing.T) {
+			log := memstore.New(nil)
+			old := open(t, log.Reopen(), "old", answering(reply(200, payout("po_1", "processing"))).target(polled(payouts())))
+			_, err := old.Do(t.Context(), "order", "charge", pay(1))
+			require.ErrorIs(t, err, receipt.ErrPending)
+			if !keepsRunning {
+				require.NoError(t, old.Close())
+			}
+
+			var logged logLines
+			startRun(t, open(t, log.Reopen(), "new", intentlog.Target{}, logged.option, func(o *intentlog.Options) { o.Targets = nil }))
+			time.Sleep(3 * time.Hour)
+			require.NotEmpty(t, logged.with(`level=WARN msg="pending action not polled" target=bank`))
+			require.Equal(t, keepsRunning, len(logged.with("level=ERROR")) == 0)
+			require.LessOrEqual(t, len(logged.with("")), 4)
+		})
+	}
+}
+
 func TestOccasionalPollFailureIsNoError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged logLines

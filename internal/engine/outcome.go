@@ -38,6 +38,8 @@ type Outcome struct {
 
 	// Lookup is the result of the call's last lookup, or nil if there was none.
 	Lookup *decide.Result
+	// NoTarget is why the call couldn't use the action's target, or nil.
+	NoTarget error
 	// Decision is what the call did, or would do: Send, Confirm, Pend, Reject or Hold.
 	Decision decide.Verb
 	// Postponed reports that the target's limits kept the action waiting, and nothing was recorded.

@@ -288,6 +288,7 @@ func (s *resolver) outcome() Outcome {
 	out := recordedWith(s.state, a, req, own)
 	out.Postponed = s.postponed
 	out.Lookup = s.lookup
+	out.NoTarget = s.noTarget
 	if s.lookup != nil {
 		out.Checked = time.Now()
 		if message := s.lookup.Message(); a.Status == history.Held && a.Hold.From == history.FromLookup && message != "" {

@@ -128,6 +128,13 @@ func (l *Log) Succeeded(ctx context.Context, subject string) {
 	}
 }
 
+// Restart forgets how long a subject has been failing, without claiming that it has succeeded.
+func (l *Log) Restart(subject string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.failing, subject)
+}
+
 // isStale reports whether a subject last failed too long ago to count. Its success may never be
 // noted, for example if another process has finished the job.
 func (l *Log) isStale(s streak) bool { return time.Since(s.last) > 100*l.patience() }

@@ -19,7 +19,8 @@ type failures struct {
 	recoveries faillog.Log // by job
 	expiry     faillog.Log
 	onHold     faillog.Log
-	polls      sync.Map // a *faillog.Log for each target that has had a failed poll
+	unpolled   faillog.Log // by target
+	polls      sync.Map    // a *faillog.Log for each target that has had a failed poll
 }
 
 func newFailures(logger *slog.Logger) *failures {
@@ -28,6 +29,7 @@ func newFailures(logger *slog.Logger) *failures {
 		recoveries: faillog.Log{Logger: logger, Message: "job not recovered", Subject: "job"},
 		expiry:     faillog.Log{Logger: logger, Message: "expired jobs not deleted"},
 		onHold:     faillog.Log{Logger: logger, Message: "holds not reported"},
+		unpolled:   faillog.Log{Logger: logger, Message: "pending action not polled", Subject: "target", Patience: time.Hour},
 	}
 }
 
@@ -79,4 +81,15 @@ func (f *failures) notePoll(ctx context.Context, out engine.Outcome) {
 	polls.(*faillog.Log).Failed(ctx, in.Action,
 		"reference", out.Request.Pending.Reference, "reason", reason, "status", poll.Response.StatusCode,
 		"hint", "check the target's credentials and the object at the service; intentctl report records a result by hand")
+}
+
+// noteUnpolled notes that a pending action wasn't polled, because this worker lacks its target. If other
+// workers are running, one of them may have it, and this worker would never learn of its polls. So the
+// failure becomes an error only while this worker is alone.
+func (f *failures) noteUnpolled(ctx context.Context, out engine.Outcome, isAlone bool) {
+	in := out.Request.Intent
+	if !isAlone {
+		f.unpolled.Restart(in.Target)
+	}
+	f.unpolled.Failed(ctx, in.Target, "action", in.Action, "hint", "unless another worker has this target, add it to Options.Targets")
 }

@@ -201,6 +201,9 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		traced, end := r.Trace(ctx, job)
 		out, err := recovery.ResolveNext(traced)
 		r.failures.noteRecovery(ctx, job, out, err)
+		if out.Status == history.Pending && out.NoTarget != nil {
+			r.failures.noteUnpolled(ctx, out, len(r.Heartbeat.Others()) == 0)
+		}
 		hasAction := out.Status != history.Unrequested
 		switch {
 		case errors.Is(err, engine.ErrJobBusy), err == nil && !hasAction: // There is nothing to do.
