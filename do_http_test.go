@@ -70,10 +70,12 @@ func TestDoUnreliableServer(t *testing.T) {
 			target := intentlog.Target{Base: srv.URL, Contract: receipt.Contract{KeyTTL: ttl}}
 			w := open(t, lite, "w", intentlog.Target{}, func(o *intentlog.Options) { o.Targets = intentlog.Targets{"bank": target} })
 			var wg sync.WaitGroup
+			var confirmed sync.Map
 			for i := range 40 {
 				wg.Go(func() {
 					for range 3 {
 						if _, err := w.Do(t.Context(), fmt.Sprint("order-", i), "charge", intent.POST("bank", "/charges", map[string]int{"n": i})); err == nil {
+							confirmed.Store(i, true)
 							return
 						}
 					}
@@ -82,8 +84,12 @@ func TestDoUnreliableServer(t *testing.T) {
 			wg.Wait()
 			mu.Lock() // a handler may outlive its dropped connection
 			defer mu.Unlock()
+			require.NotEmpty(t, effects)
 			for body, n := range effects {
 				require.Equal(t, 1, n, body)
+			}
+			for i := range confirmed.Range {
+				require.Contains(t, effects, fmt.Sprintf(`{"n":%d}`, i))
 			}
 		})
 	}
