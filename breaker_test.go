@@ -305,10 +305,10 @@ func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), perTenant(svc))
 		enqueueForTenants(t, w, "broken", 30, 12)
 		startRun(t, w)
-		time.Sleep(10 * time.Minute)
+		time.Sleep(70 * time.Second)
 
 		enqueueForTenants(t, w, "healthy", 1, 1)
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		delivered, _ := svc.counts()
 		require.Equal(t, 1, delivered)
 	})

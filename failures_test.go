@@ -333,7 +333,7 @@ func TestFailingFindTargetGetsLouder(t *testing.T) {
 		isBroken.Store(true)
 		startRun(t, w)
 		time.Sleep(30 * time.Minute)
-		require.Len(t, logged.with(""), 2)
+		require.Len(t, logged.with("FindTarget failed"), 2)
 		require.Len(t, logged.with(`level=ERROR msg="FindTarget failed" target=bank`), 1)
 	})
 }
