@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // maxTurns limits how many times a job calls the model.
@@ -16,18 +19,27 @@ const maxTurns = 10
 // tools maps the name of each tool to its endpoint at the shop. Both have side effects.
 var tools = map[string]string{"refund": "/refunds", "email": "/emails"}
 
-// message is one entry of a conversation. A message from the model contains either a tool call or the
+// shopContract declares what the shop documents. Models often get an argument wrong, so it matters that
+// FinalStatuses lists the statuses with which the shop refuses a request without doing anything. After
+// any other 4xx, the conversation waits for an operator.
+var shopContract = receipt.Contract{
+	KeyTTL: 24 * time.Hour,
+	HTTP:   receipt.HTTP{FinalStatuses: []int{400, 404, 422}},
+}
+
+// message is one entry of a conversation. A message from the model contains either tool calls or the
 // final answer.
 type message struct {
-	Role string    `json:"role"` // user, model or tool
-	Text string    `json:"text,omitempty"`
-	Call *toolCall `json:"call,omitempty"`
+	Role   string     `json:"role"` // user, model or tool
+	Text   string     `json:"text,omitempty"`
+	Calls  []toolCall `json:"calls,omitempty"`
+	CallID string     `json:"call_id,omitempty"` // the call whose result this is
 }
 
 type toolCall struct {
-	ID        string          `json:"id"` // chosen by the model, and different every time it is asked
-	Tool      string          `json:"tool"`
-	Arguments json.RawMessage `json:"arguments"`
+	ID        string `json:"id"` // chosen by the model, which may use it again in another turn
+	Tool      string `json:"tool"`
+	Arguments string `json:"arguments"` // JSON, unless the model has made a mistake
 }
 
 // model returns the next message of a conversation. Put your model's client here.
@@ -35,31 +47,37 @@ type model func(ctx context.Context, conversation []message) (message, error)
 
 // runAgent lets the model work on a task until it has an answer.
 //
-// Call it again with the same job ID after a crash, or when a queue redelivers the task. The loop
-// then starts from the top, but the model's earlier replies and the tools' results come from the
-// log, so the conversation is rebuilt exactly and continues where it stopped. Once the job has
-// finished, the answer itself comes from the log.
+// Call it again with the same job ID after a crash, and after any error for which IsPermanent is false.
+// The loop then starts from the top, but the model's earlier replies and the tools' results come from
+// the log, so the conversation is rebuilt and continues where it stopped. Once the job has finished, the
+// answer itself comes from the log.
+//
+// Nothing else resumes the conversation, so call runAgent from a job queue, as in examples/queue, or for
+// each job that Worker.Unfinished lists, as in examples/ticket.
 func runAgent(ctx context.Context, w *intentlog.Worker, job, task string, ask model) (string, error) {
 	return intentlog.JobResult(ctx, w, job, func(ctx context.Context, j *intentlog.Job) (string, error) {
 		conversation := []message{{Role: "user", Text: task}}
 
-		for turn := range maxTurns {
-			// Without Compute, a second run would get a new tool-call ID, or even a different reply.
-			reply, err := intentlog.Compute(ctx, j, fmt.Sprint("turn-", turn), func(ctx context.Context) (message, error) {
+		for i := range maxTurns {
+			turn := fmt.Sprint("turn-", i)
+
+			// Without Compute, a second run could get a different reply.
+			reply, err := intentlog.Compute(ctx, j, turn, func(ctx context.Context) (message, error) {
 				return ask(ctx, conversation)
 			})
 			if err != nil {
 				return "", err
 			}
-			if reply.Call == nil {
+			if len(reply.Calls) == 0 {
 				return reply.Text, nil
 			}
 
-			result, err := callTool(ctx, j, reply.Call)
+			results, err := callTools(ctx, w, job, turn, reply.Calls)
 			if err != nil {
 				return "", err
 			}
-			conversation = append(conversation, reply, message{Role: "tool", Text: result})
+			conversation = append(conversation, reply)
+			conversation = append(conversation, results...)
 		}
 
 		// Every later run would replay the same turns, so trying again is pointless.
@@ -67,21 +85,68 @@ func runAgent(ctx context.Context, w *intentlog.Worker, job, task string, ask mo
 	})
 }
 
-// callTool performs a tool call as an action of the job, and returns its result for the model.
-func callTool(ctx context.Context, j *intentlog.Job, call *toolCall) (string, error) {
+// callTools performs the tool calls of one turn in parallel, and returns their results in order. Actions
+// are named after their position in the conversation, because the model's IDs may not be unique.
+//
+// The actions of a job run one at a time, so parallel calls each need a job of their own. Such a job ends
+// with its call, and once it is deleted, resuming the conversation would repeat that call. So if you set
+// Options.Retention, make it longer than a conversation can stay unfinished.
+func callTools(ctx context.Context, w *intentlog.Worker, conversation, turn string, calls []toolCall) ([]message, error) {
+	results := make([]message, len(calls))
+	errs := make([]error, len(calls))
+
+	var running sync.WaitGroup
+	for i, call := range calls {
+		job := conversation
+		if len(calls) > 1 {
+			job = fmt.Sprintf("%s/%s.%d", conversation, turn, i)
+		}
+
+		results[i] = message{Role: "tool", CallID: call.ID}
+		running.Go(func() { results[i].Text, errs[i] = callTool(ctx, w, job, turn, call) })
+	}
+	running.Wait()
+
+	// The conversation's job doesn't know about the others, so only these errors keep it unfinished.
+	return results, errors.Join(errs...)
+}
+
+// callTool performs a tool call as an action, and returns its result for the model.
+func callTool(ctx context.Context, w *intentlog.Worker, job, name string, call toolCall) (string, error) {
+	const failed = "The call failed, and had no effect: " // so the model may try something else
+
 	path, ok := tools[call.Tool]
 	if !ok {
-		return "There is no such tool.", nil
+		return failed + "there is no such tool", nil
+	}
+	if !json.Valid([]byte(call.Arguments)) {
+		return failed + "the arguments aren't valid JSON", nil
 	}
 
-	r, err := j.Do(ctx, call.ID, intent.POST("shop", path, call.Arguments))
+	r, err := w.Do(ctx, job, name, intent.POST("shop", path, json.RawMessage(call.Arguments)))
 	switch {
 	case errors.Is(err, intentlog.ErrNoEffect):
-		return "The call failed, and had no effect.", nil // the model may try something else
+		return failed + reasonOf(err), nil
 	case err != nil:
-		// The call may have taken effect. If we reported a failure, the model would retry with a new
-		// tool-call ID and could repeat the effect. Stop instead, and run the job again later.
+		// The call may have taken effect. If we reported a failure, the model would call the tool again
+		// and could repeat the effect. Stop instead, and run the job again later.
 		return "", err
+	case len(r.Body) == 0: // For example, the response was lost and an operator has confirmed the call.
+		text := "The call succeeded, but there is no response to show. Don't repeat it."
+		if r.Reference != "" {
+			text += " Its reference is " + r.Reference + "."
+		}
+		return text, nil
 	}
 	return string(r.Body), nil
+}
+
+// reasonOf returns why a call had no effect: the shop's whole response if the shop refused it, because
+// that says which argument to fix, and otherwise the error's text, which includes an operator's reason.
+func reasonOf(err error) string {
+	rejected, ok := errors.AsType[*intentlog.RejectedError](err)
+	if ok && rejected.Reason == receipt.ReasonRejected && rejected.By == "" && len(rejected.Response.Body) > 0 {
+		return string(rejected.Response.Body)
+	}
+	return err.Error()
 }

@@ -2,20 +2,18 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"sync"
 )
 
-// fakeModel refunds an order, emails the customer, and then answers. Like a real model, it makes up
-// a new ID for each tool call.
+// fakeModel refunds an order, emails the customer, and then answers. Like some real models, it numbers
+// its tool calls from zero in each turn.
 func fakeModel(_ context.Context, conversation []message) (message, error) {
 	call := func(tool, arguments string) (message, error) {
 		fmt.Println("  model: call", tool)
-		return message{Role: "model", Call: &toolCall{ID: "call_" + rand.Text(), Tool: tool, Arguments: json.RawMessage(arguments)}}, nil
+		return message{Role: "model", Calls: []toolCall{{ID: "call_0", Tool: tool, Arguments: arguments}}}, nil
 	}
 
 	switch turn := len(conversation) / 2; turn {

@@ -1,4 +1,4 @@
-// Command agent is a language model's tool loop that survives being killed. The part to copy is
+// Command agent is a language model's tool loop that survives being killed. The file to copy is
 // agent.go.
 //
 //	go run ./examples/agent
@@ -12,14 +12,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
@@ -52,12 +51,20 @@ func runProcess(ctx context.Context, file, shopURL string) error {
 	defer log.Close()
 
 	w, err := intentlog.Open(ctx, log, &intentlog.Options{
-		Targets: intentlog.Targets{"shop": {Base: shopURL, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}}},
+		Targets: intentlog.Targets{"shop": {Base: shopURL, Contract: shopContract}},
+		Logger:  slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		// A conversation can't continue while one of its calls is held, so alert an operator here.
+		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
+			for _, h := range holds {
+				slog.ErrorContext(ctx, "tool call is held", "hold", h)
+			}
+		},
 	})
 	if err != nil {
 		return err
 	}
 	defer w.Close()
+	go w.Run(ctx)
 
 	answer, err := runAgent(ctx, w, "ticket-1042", "My order arrived broken.", fakeModel)
 	if err != nil {
