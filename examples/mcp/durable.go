@@ -1,10 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"math/big"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
@@ -24,6 +28,9 @@ import (
 // so a repeated call returns the first response. While an action is held or pending, no other request
 // is sent in that conversation, even if the model rephrases the call. The tool's result explains that
 // to the model.
+//
+// Models often get an argument wrong, so list the statuses with which each service refuses a request in
+// its contract's HTTP.FinalStatuses. After any other 4xx, the conversation waits for an operator.
 func Durable(w *intentlog.Worker, conversationID func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
 	return func(next mcp.MethodHandler) mcp.MethodHandler {
 		return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {
@@ -36,17 +43,11 @@ func Durable(w *intentlog.Worker, conversationID func(*mcp.CallToolRequest) stri
 				return next(ctx, method, r)
 			}
 
-			// Name the action after the tool and its arguments.
-			arguments := []byte("{}")
-			if given := call.Params.Arguments; len(given) > 0 {
-				arguments = given
-			}
-			arguments, err := intent.Canonical(arguments)
+			job := conversationID(call)
+			name, err := actionName(call.Params)
 			if err != nil {
 				return nil, fmt.Errorf("arguments of %s: %w", call.Params.Name, err)
 			}
-			job := conversationID(call)
-			name := call.Params.Name + "-" + intent.Digest(arguments)[:32]
 
 			var result mcp.Result
 			err = w.Call(ctx, job, name, pattern, func(ctx context.Context) (err error) {
@@ -65,16 +66,52 @@ func Durable(w *intentlog.Worker, conversationID func(*mcp.CallToolRequest) stri
 
 			// The handler may have failed after its request took effect. Report that, because a model that
 			// sees only the failure would try again with different arguments.
-			if _, outcome := w.Receipt(ctx, job, name); outcome == nil {
+			_, outcome := w.Receipt(ctx, job, name)
+			if outcome == nil {
 				return textResult("The request took effect; don't repeat it. The tool could not finish: "+err.Error(), false), nil
 			}
-			return textResult(explain(err), true), nil
+			return textResult(explain(err, outcome), true), nil
 		}
 	}
 }
 
-// explain returns a message for the model about an action that isn't confirmed.
-func explain(err error) string {
+// actionName names an action after its tool and arguments. The order of the arguments and the spelling of
+// numbers don't matter, because a model may repeat a call with 20.0 in place of 20.
+func actionName(call *mcp.CallToolParamsRaw) (string, error) {
+	arguments := map[string]any{}
+	dec := json.NewDecoder(bytes.NewReader(call.Arguments))
+	dec.UseNumber() // As float64, two 64-bit IDs could look the same.
+	if err := dec.Decode(&arguments); err != nil && !errors.Is(err, io.EOF) {
+		return "", err
+	}
+
+	text, err := json.Marshal(normalize(arguments)) // Marshal sorts the keys.
+	return call.Name + "-" + intent.Digest(text)[:32], err
+}
+
+// normalize rewrites each number in a JSON value as its shortest exact decimal.
+func normalize(value any) any {
+	switch value := value.(type) {
+	case map[string]any:
+		for key, element := range value {
+			value[key] = normalize(element)
+		}
+	case []any:
+		for i, element := range value {
+			value[i] = normalize(element)
+		}
+	case json.Number:
+		if exact, ok := new(big.Rat).SetString(value.String()); ok {
+			decimals, _ := exact.FloatPrec()
+			return json.Number(exact.FloatString(decimals))
+		}
+	}
+	return value
+}
+
+// explain returns a message for the model about an action that isn't confirmed. err is the error of the
+// call, and outcome that of Worker.Receipt.
+func explain(err, outcome error) string {
 	const askAgain = " A rephrased call will be refused. Call again with the same arguments later, or tell the user."
 	pending, isPending := errors.AsType[*intentlog.PendingError](err)
 	held, isHeld := errors.AsType[*intentlog.HeldError](err)
@@ -90,8 +127,13 @@ func explain(err error) string {
 		return "It is not known yet whether the request took effect, or whether it still will." + askAgain
 	case errors.Is(err, intentlog.ErrNoEffect):
 		return "The request had no effect: " + err.Error()
+	case errors.Is(outcome, intentlog.ErrNotRecorded), intentlog.IsPermanent(outcome):
+		return err.Error() // For example, the tool refused its arguments.
 	}
-	return err.Error()
+
+	// The log can't be read, or the server is shutting down.
+	return "It is not known whether the request took effect. Don't rephrase the call. " +
+		"Call again with the same arguments later, or tell the user. The error was: " + err.Error()
 }
 
 func textResult(text string, isError bool) *mcp.CallToolResult {

@@ -55,3 +55,43 @@ func TestDurable(t *testing.T) {
 		})
 	}
 }
+
+// Equal numbers make the same call, however they are written. Different ones don't, however long they are.
+func TestNumbers(t *testing.T) {
+	pay := intenttest.NewService(t, receipt.Contract{})
+	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
+	call := durableCharge(w, pay)
+
+	for i, spellings := range [][]string{
+		{`20.0`, `20`, `2e1`}, {`10.50`, `10.5`}, {`"10.5"`}, {`[{"a":1.0,"b":2}]`, `[{"b":2.0,"a":1}]`}, {`9007199254740992`}, {`9007199254740993`},
+	} {
+		for _, amount := range spellings {
+			require.Contains(t, call(t, `{"amount":`+amount+`}`), "Done.", amount)
+			require.Len(t, pay.Effects(), i+1, amount)
+		}
+	}
+}
+
+// The server shuts down after the effect, so the log can't say what happened.
+func TestOutcomeUnreadable(t *testing.T) {
+	pay := intenttest.NewService(t, receipt.Contract{})
+	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
+	pay.Next(intenttest.Crash)
+	require.Contains(t, durableCharge(w, pay)(t, `{}`), "not known")
+}
+
+// durableCharge returns a function that calls a tool through Durable, and returns the result's text.
+func durableCharge(w *intentlog.Worker, pay *intenttest.Service) func(t *testing.T, arguments string) string {
+	handler := func(ctx context.Context, _ string, _ mcp.Request) (mcp.Result, error) {
+		result, _, err := post[int](w.Client(), pay.URL())(ctx, nil, 1)
+		return result, err
+	}
+	tools := map[string]intent.Pattern{"charge": intent.Match("pay", "POST /")}
+	call := Durable(w, func(*mcp.CallToolRequest) string { return "chat" }, tools)(handler)
+
+	return func(t *testing.T, arguments string) string {
+		r, err := call(t.Context(), "tools/call", &mcp.CallToolRequest{Params: &mcp.CallToolParamsRaw{Name: "charge", Arguments: []byte(arguments)}})
+		require.NoError(t, err)
+		return r.(*mcp.CallToolResult).Content[0].(*mcp.TextContent).Text
+	}
+}

@@ -1,6 +1,6 @@
 // Command mcp is a Model Context Protocol server with tools that charge a card and send
 // an email. If it is killed during a tool call and the model repeats that call, the effect isn't
-// repeated. To do the same in your server, copy durable.go.
+// repeated. The file to copy is durable.go.
 //
 //	mcp -log intents.db -chat desk-7 -payments https://pay.example -mail https://mail.example
 package main
@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -28,9 +29,10 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "mcp:", err)
 		os.Exit(1)
 	}
@@ -67,8 +69,9 @@ func run(ctx context.Context, args []string) error {
 	w, err := intentlog.Open(ctx, log, &intentlog.Options{
 		WorkerID: "mcp",
 		Targets: intentlog.Targets{
-			"payments": {Base: *payments, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}},
-			"mail":     {Base: *mail}, // no idempotency keys and no lookup
+			"payments": {Base: *payments, Contract: receipt.Contract{KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{400, 402}}}},
+			// The mail service has no idempotency keys and no lookup.
+			"mail": {Base: *mail, Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{400}}}},
 		},
 		Logger: slog.Default(),
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // in production, alert an operator
@@ -94,7 +97,7 @@ func run(ctx context.Context, args []string) error {
 	}))
 	mcp.AddTool(server, &mcp.Tool{Name: "charge", Description: "charges the customer's card"}, post[Charge](w.Client(), *payments+"/charges"))
 	mcp.AddTool(server, &mcp.Tool{Name: "send_mail", Description: "sends an email"}, post[Email](w.Client(), *mail+"/messages"))
-	if err := server.Run(ctx, &mcp.StdioTransport{}); !errors.Is(err, io.EOF) {
+	if err := server.Run(ctx, &mcp.StdioTransport{}); !errors.Is(err, io.EOF) && ctx.Err() == nil {
 		return err
 	}
 	return nil

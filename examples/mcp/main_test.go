@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -55,6 +57,11 @@ func (w *fixture) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
+	if bytes.Contains(body, []byte(`"amount":-`)) {
+		http.Error(rw, "the amount must be positive", http.StatusBadRequest)
+		return
+	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if key := r.Header.Get("Idempotency-Key"); !w.dedupes || !w.keys[key] {
@@ -111,6 +118,24 @@ func TestChargeKilled(t *testing.T) {
 		}
 	})
 	require.Equal(t, []string{`{"order":"order-1729","amount":1799}`}, w.performed())
+}
+
+func TestChargeCorrected(t *testing.T) {
+	w := newFixture(t, true)
+	w.kill = false
+	w.session(func(call func(string, any) (string, error)) {
+		text, err := call("charge", Charge{Order: "order-1729", Amount: -20})
+		require.NoError(t, err)
+		require.Contains(t, text, "had no effect")
+		require.Contains(t, text, "the amount must be positive")
+
+		for _, amount := range []string{"20.0", "20"} {
+			text, err = call("charge", json.RawMessage(`{"order":"order-1729","amount":`+amount+`}`))
+			require.NoError(t, err)
+			require.Equal(t, "Done. ref-1", text)
+		}
+	})
+	require.Equal(t, []string{`{"order":"order-1729","amount":20}`}, w.performed())
 }
 
 func TestMailRephrased(t *testing.T) {
