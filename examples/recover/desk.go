@@ -40,14 +40,14 @@ func keyOf(r *http.Request) string {
 }
 
 // withFailingGateway puts a gateway in front of a service. It drops the first response for case-1,
-// the first request for case-2, and every request for case-3, and answers 504 instead.
+// the first request for case-2, and the first request and lookup for case-3, and answers 504 instead.
 func withFailingGateway(service http.Handler) http.Handler {
 	var seen sync.Map
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key := keyOf(r)
-		_, again := seen.LoadOrStore(key, true)
+		_, again := seen.LoadOrStore(r.Method+key, true)
 		switch {
-		case again && key != "case-3/ticket":
+		case again, r.Method == http.MethodGet && key != "case-3/ticket":
 			service.ServeHTTP(w, r)
 			return
 		case key == "case-1/ticket":

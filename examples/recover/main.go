@@ -1,11 +1,12 @@
 // Command recover shows the low-level API, for programs that make their own HTTP calls and choose
-// when to run recovery. tickets.go is the part to copy.
+// when to run recovery. The file to copy is tickets.go.
 //
 //	go run ./examples/recover
 //	go run ./examples/recover -fluss 127.0.0.1:9123
 //
 // It creates three tickets at a fake help desk whose gateway fails in a different way each time.
-// Recovery then makes one decision of each kind: Reconcile, Retry and HoldUnknown.
+// Recovery then makes one decision of each kind: Reconcile, Retry and HoldUnknown. A second later, it
+// resolves that hold too.
 package main
 
 import (
@@ -15,10 +16,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -37,6 +41,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	file := flags.String("log", "", "SQLite `file` for the log; defaults to a temporary file")
 	fluss := flags.String("fluss", "", "`host:port` of a Fluss cluster, to keep the log in a new Fluss table instead")
 	url := flags.String("desk", "", "`URL` of the help desk; defaults to a fake that runs in this process")
+	interval := flags.Duration("interval", time.Second, "how often to recover; a real program would choose about a minute")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -64,14 +69,44 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		*url = server.URL
 	}
 
-	client := deskClient{url: *url}
+	return demo(ctx, deskClient{url: *url, log: log, logger: newLogger(out)}, *interval)
+}
 
-	fmt.Fprintln(out, "Creating tickets:")
-	for _, job := range []string{"case-1", "case-2", "case-3"} {
-		err := client.createTicket(ctx, log, job, "The printer is on fire")
-		fmt.Fprintf(out, "  %s -> %s\n", job, describe(err))
+// demo creates three tickets, and recovers until all of them have an outcome.
+func demo(ctx context.Context, client deskClient, interval time.Duration) error {
+	// This is the only process that uses the log, and it hasn't sent anything yet.
+	if err := client.recoverTickets(ctx, true); err != nil {
+		return err
 	}
 
-	fmt.Fprintln(out, "Recovering:")
-	return client.recoverTickets(ctx, log, out)
+	for _, job := range []string{"case-1", "case-2", "case-3"} {
+		if err := client.createTicket(ctx, job, "The printer is on fire"); err != nil {
+			client.logger.WarnContext(ctx, "not created yet", "error", err)
+		}
+	}
+
+	// A server would start this loop before it takes requests. The demo waits, to keep its output in order.
+	ctx, stop := context.WithCancel(ctx)
+	var loop sync.WaitGroup
+	loop.Go(func() { client.keepRecovering(ctx, interval) })
+	defer loop.Wait()
+	defer stop()
+
+	for {
+		open, err := client.log.List(ctx, store.Filter{Limit: 1})
+		if err != nil || len(open) == 0 {
+			return err
+		}
+		time.Sleep(interval)
+	}
+}
+
+// newLogger returns a logger that omits the time.
+func newLogger(out io.Writer) *slog.Logger {
+	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}}))
 }

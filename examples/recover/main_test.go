@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -73,19 +75,18 @@ func (s expiredLeases) Load(ctx context.Context, job string) (store.History, err
 	return h, err
 }
 
-const wantOutput = `Creating tickets:
-  case-1 -> action case-1/ticket is held (transport): status 504
-  case-2 -> action case-2/ticket is held (transport): status 504
-  case-3 -> action case-3/ticket is held (transport): status 504
-Recovering:
-  case-1/ticket: Reconcile -> ticket created
-  case-2/ticket: Retry -> ticket created
-  case-3/ticket: HoldUnknown (transport) -> action case-3/ticket is held (transport): status 504
+const wantOutput = `level=WARN msg="not created yet" error="action case-1/ticket is held (transport)"
+level=WARN msg="not created yet" error="action case-2/ticket is held (transport)"
+level=WARN msg="not created yet" error="action case-3/ticket is held (transport)"
+level=INFO msg=created decision="case-1/ticket: Reconcile"
+level=INFO msg=created decision="case-2/ticket: Retry"
+level=WARN msg="still open" decision="case-3/ticket: HoldUnknown (transport)" error="action case-3/ticket is held (transport)"
+level=INFO msg=created decision="case-3/ticket: Retry"
 `
 
 func TestRun(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(t.Context(), nil, &out))
+	require.NoError(t, run(t.Context(), []string{"-interval", "10ms"}, &out))
 	require.Equal(t, wantOutput, out.String())
 }
 
@@ -132,7 +133,7 @@ func TestKilledAtEachStep(t *testing.T) {
 				defer server.Close()
 				file := filepath.Join(t.TempDir(), "intents.db")
 				start := func(role string) *proctest.Child {
-					child, err := proctest.Start([]string{"ROLE=" + role, "TMPDIR=" + filepath.Dir(file)}, os.Args[0], "-log", file, "-desk", server.URL)
+					child, err := proctest.Start([]string{"ROLE=" + role, "TMPDIR=" + filepath.Dir(file)}, os.Args[0], "-log", file, "-desk", server.URL, "-interval", "10ms")
 					require.NoError(t, err)
 					t.Cleanup(child.Close)
 					return child
@@ -153,7 +154,7 @@ func TestKilledAtEachStep(t *testing.T) {
 				require.NoError(t, err)
 				defer log.Close()
 				for _, job := range jobs {
-					require.NoError(t, deskClient{server.URL}.createTicket(t.Context(), log, job, "The printer is on fire"))
+					require.NoError(t, deskClient{url: server.URL, log: log}.createTicket(t.Context(), job, "The printer is on fire"))
 				}
 				require.Len(t, service.tickets, 3)
 			})
@@ -182,10 +183,79 @@ func TestOneRequestForEachClaim(t *testing.T) {
 				}
 			}))
 			defer server.Close()
-			log := memstore.New(nil)
-			require.NoError(t, deskClient{server.URL}.createTicket(t.Context(), log, "case-1", "leaves an idle connection"))
-			require.Error(t, deskClient{server.URL}.createTicket(t.Context(), log, "case-2", "The printer is on fire"))
+			client := deskClient{url: server.URL, log: memstore.New(nil)}
+			require.NoError(t, client.createTicket(t.Context(), "case-1", "leaves an idle connection"))
+			require.Error(t, client.createTicket(t.Context(), "case-2", "The printer is on fire"))
 			require.EqualValues(t, 1, requests.Load())
 		})
 	}
+}
+
+// passCounter is a log that reports each pass of recovery, and fails the first one.
+type passCounter struct {
+	store.Store
+	passes chan struct{}
+	failed atomic.Bool
+}
+
+func (s *passCounter) Scan(ctx context.Context, all bool, each func(store.History) error) error {
+	select {
+	case s.passes <- struct{}{}:
+	default:
+	}
+
+	failedBefore := s.failed.Swap(true)
+	if !failedBefore {
+		return errors.New("the log is unreachable")
+	}
+	return s.Store.Scan(ctx, all, each)
+}
+
+// startRecovering returns a client whose loop runs until the test ends.
+func startRecovering(t *testing.T, desk http.HandlerFunc) (_ deskClient, passes <-chan struct{}) {
+	server := httptest.NewServer(desk)
+	t.Cleanup(server.Close)
+	log := &passCounter{Store: memstore.New(nil), passes: make(chan struct{})}
+	client := deskClient{url: server.URL, log: log, logger: slog.New(slog.DiscardHandler)}
+
+	var loop sync.WaitGroup
+	loop.Go(func() { client.keepRecovering(t.Context(), time.Millisecond) })
+	t.Cleanup(loop.Wait)
+	return client, log.passes
+}
+
+func TestUnavailableOnce(t *testing.T) {
+	desk := &helpDesk{}
+	var requests atomic.Int32
+	client, _ := startRecovering(t, func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) == 1 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		desk.ServeHTTP(w, r)
+	})
+
+	require.ErrorAs(t, client.createTicket(t.Context(), "case-1", "Help"), new(*intentlog.HeldError))
+	require.Eventually(t, func() bool { return desk.has("case-1/ticket") }, time.Minute, time.Millisecond)
+}
+
+func TestLoopSkipsRequestInFlight(t *testing.T) {
+	barrier := proctest.NewBarrier()
+	var requests atomic.Int32
+	client, passes := startRecovering(t, func(http.ResponseWriter, *http.Request) {
+		if requests.Add(1) == 1 {
+			barrier.Pass()()
+		}
+	})
+
+	created := make(chan error)
+	go func() { created <- client.createTicket(t.Context(), "case-1", "Help") }()
+	require.NoError(t, barrier.Reached(t.Context()))
+	for range 3 {
+		<-passes
+	}
+	barrier.Open()
+
+	require.NoError(t, <-created)
+	require.EqualValues(t, 1, requests.Load())
 }

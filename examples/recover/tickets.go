@@ -3,8 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -15,21 +14,26 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// contract declares what the help desk documents: it remembers idempotency keys for a day, and a
-// ticket's ID is in the field "id".
-var contract = receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id"}
+// contract declares what the help desk documents: it remembers idempotency keys for a day, a ticket's ID
+// is in the field "id", and it refuses an invalid ticket with status 400.
+var contract = receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id", HTTP: receipt.HTTP{FinalStatuses: []int{400}}}
 
 // lookup asks the help desk for the ticket that was created with a key.
 var lookup recovery.ReceiptLookup = receipt.LookupByKey("/tickets/{key}", http.StatusNotFound)
 
 // deskClient is a client for the help desk's API.
-type deskClient struct{ url string }
+type deskClient struct {
+	url    string
+	log    store.Store
+	logger *slog.Logger
+}
 
 // createTicket records the request in the log, and then sends it. It returns nil if the ticket was
-// created, either by this call or by an earlier one for the same job.
-func (c deskClient) createTicket(ctx context.Context, log store.Store, job, subject string) error {
+// created, either by this call or by an earlier one for the same job. After an error, call it again
+// later, unless intentlog.IsPermanent is true: recovery continues only requests that were recorded.
+func (c deskClient) createTicket(ctx context.Context, job, subject string) error {
 	in := intent.POST("desk", "/tickets", map[string]string{"subject": subject}).WithAction(job, "ticket")
-	claim, err := recovery.Record(ctx, log, in, contract, nil)
+	claim, err := recovery.Record(ctx, c.log, in, contract, nil)
 	if recorded, ok := errors.AsType[*recovery.RecordedError](err); ok {
 		return recorded.Err // An earlier call recorded this ticket, so report that call's outcome.
 	}
@@ -39,12 +43,48 @@ func (c deskClient) createTicket(ctx context.Context, log store.Store, job, subj
 	return c.send(ctx, claim)
 }
 
+// send makes the HTTP request. It calls claim.Do in place of client.Do, which adds the idempotency
+// key and the recorded body, and records the outcome.
+func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
+	// Recovery leaves a request to its sender for a minute, and one that hung would block the loop.
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+"/tickets", nil)
+	if err != nil {
+		return err
+	}
+	_, err = claim.Do(http.DefaultClient, req)
+	return err
+}
+
+// keepRecovering recovers at the given interval, such as a minute, until ctx ends. Run it in a goroutine
+// for as long as the program sends requests, because nothing else retries one that has failed. Wait for
+// it to return before you close the log.
+func (c deskClient) keepRecovering(ctx context.Context, interval time.Duration) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(interval):
+		}
+
+		err := c.recoverTickets(ctx, false) // The program may have requests in flight.
+		if err != nil && ctx.Err() == nil {
+			c.logger.ErrorContext(ctx, "recovery failed", "error", err)
+		}
+	}
+}
+
 // recoverTickets gets a recovery decision for each request that has no outcome yet, and applies it.
-// Call it at startup, before the program sends anything else.
-func (c deskClient) recoverTickets(ctx context.Context, log store.Store, out io.Writer) error {
-	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
+//
+// alone declares that no request can be in flight, which saves a minute's wait for the requests of a
+// process that has crashed. That is true only at startup, before the program sends anything, and only if
+// no other process uses the log.
+func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
+	decisions, err := recovery.Recover(ctx, c.log, lookup, &recovery.Options{
 		Targets: intentlog.Targets{"desk": {Base: c.url, Contract: contract}},
-		Alone:   true, // Nothing else uses the log, so no request can still be in flight.
+		Alone:   alone,
 	})
 	if err != nil {
 		return err
@@ -55,26 +95,16 @@ func (c deskClient) recoverTickets(ctx context.Context, log store.Store, out io.
 		if claim != nil { // The decision is Retry.
 			err = c.send(ctx, claim)
 		}
-		fmt.Fprintf(out, "  %s -> %s\n", decision, describe(err))
+
+		held, isHeld := errors.AsType[*intentlog.HeldError](err)
+		switch {
+		case err == nil:
+			c.logger.InfoContext(ctx, "created", "decision", decision)
+		case isHeld && !held.AutoResolves, intentlog.IsPermanent(err): // There is no OnHold, so alert on this.
+			c.logger.ErrorContext(ctx, "needs an operator", "decision", decision, "error", err)
+		default:
+			c.logger.WarnContext(ctx, "still open", "decision", decision, "error", err)
+		}
 	}
 	return nil
-}
-
-// send makes the HTTP request. It calls claim.Do in place of client.Do, which adds the idempotency
-// key and the recorded body, and records the outcome.
-func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+"/tickets", nil)
-	if err != nil {
-		return err
-	}
-	_, err = claim.Do(http.DefaultClient, req)
-	return err
-}
-
-// describe formats the outcome of a request for the demo's output.
-func describe(err error) string {
-	if err != nil {
-		return err.Error()
-	}
-	return "ticket created"
 }
