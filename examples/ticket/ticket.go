@@ -1,8 +1,8 @@
 // Package ticket is an example worker. It classifies a ticket and, if necessary,
-// creates a follow-up in a help desk service.
+// creates a follow-up in a help desk service. The file to copy is ticket.go.
 //
-// It contains no code to handle crashes. The demo in [../crash] kills it at the worst moments,
-// restarts it, and checks that no follow-up is created twice.
+// After a crash, it only has to run the same function again. The demo in [../crash] kills it at the
+// worst moments, restarts it, and checks that no follow-up is created twice.
 //
 // [../crash]: https://pkg.go.dev/github.com/intentlog/intentlog/examples/crash
 package ticket
@@ -39,7 +39,7 @@ type FollowUp struct {
 }
 
 // Open opens the program's worker. Afterward, start [intentlog.Worker.Run] in a goroutine to
-// recover the requests that an earlier process left open.
+// recover the requests that an earlier process left open, and [Resume] in another.
 func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*intentlog.Worker, error) {
 	return intentlog.Open(ctx, log, &intentlog.Options{
 		Targets: intentlog.Targets{"desk": desk},
@@ -53,8 +53,8 @@ func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*intentl
 	})
 }
 
-// Work processes one ticket. Call it again after a crash or an error: the function runs from the
-// top, and the steps that already finished return their recorded results.
+// Work processes one ticket. Call it again after a crash, or after an error that isn't permanent: the
+// function runs from the top, and the steps that already finished return their recorded results.
 func Work(ctx context.Context, w *intentlog.Worker, desk intentlog.Target, ticket string) error {
 	return w.Job(ctx, ticket, func(ctx context.Context, j *intentlog.Job) error {
 		outcome, err := intentlog.Compute(ctx, j, "classify", func(ctx context.Context) (string, error) {
@@ -69,9 +69,39 @@ func Work(ctx context.Context, w *intentlog.Worker, desk intentlog.Target, ticke
 	})
 }
 
+// Resume calls [Work] once a minute for each ticket that a crash or an error has left unfinished, until
+// ctx ends. Run finishes their open requests, but can't run the rest of the function. You don't need
+// Resume if a queue redelivers each ticket until Work has returned nil or a permanent error.
+func Resume(ctx context.Context, w *intentlog.Worker, desk intentlog.Target) {
+	for ctx.Err() == nil {
+		tickets, err := w.Unfinished(ctx)
+		if err != nil { // The list may still contain some tickets.
+			slog.ErrorContext(ctx, "unfinished tickets not listed", "error", err)
+		}
+
+		for _, ticket := range tickets {
+			err := Work(ctx, w, desk, ticket)
+			if rejected, ok := errors.AsType[*intentlog.RejectedError](err); ok {
+				err = rejected // Only by itself is it logged without the service's message.
+			}
+			if err != nil {
+				slog.ErrorContext(ctx, "ticket failed", "ticket", ticket, "error", err)
+			}
+		}
+
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Minute):
+		}
+	}
+}
+
 // classify asks the service to classify a ticket. It has no side effect, so it is safe
 // to repeat.
 func classify(ctx context.Context, desk intentlog.Target, ticket string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // The worker limits only its own requests.
+	defer cancel()
+
 	body, err := json.Marshal(FollowUp{Ticket: ticket})
 	if err != nil {
 		return "", err
