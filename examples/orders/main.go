@@ -11,7 +11,7 @@
 //	orders migrate   # once per release, as the owner of the tables
 //	orders serve     # in each replica
 //
-// Copy shop.go and serve.go. The other files run the demo.
+// The files to copy are shop.go and serve.go. Call migrate and serve from your own main function.
 package main
 
 import (
@@ -33,15 +33,6 @@ func main() {
 		stop()
 		os.Exit(1)
 	}
-}
-
-// config holds a replica's settings, which come from environment variables.
-type config struct {
-	Database       string // PostgreSQL URL
-	Address        string // address to listen on
-	Payments, Mail string // base URLs
-	Key            string // the payment service's API key
-	TakeoverAfter  time.Duration
 }
 
 func run(ctx context.Context, args []string, stdout io.Writer) error {

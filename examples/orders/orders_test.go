@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -15,8 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/recovery"
@@ -172,4 +175,29 @@ func TestServeReplicasKilled(t *testing.T) {
 	t.Logf("%d orders, %d kills, %d holds, %d emails missing", orders, kills, len(held), missing)
 	require.Positive(t, kills)
 	require.NotEmpty(t, held, "no response was lost")
+}
+
+// An order that can never be placed gets neither "accepted" nor "try again".
+func TestOrderRefused(t *testing.T) {
+	database := pgtest.Run(t, nil).URL("postgres")
+	require.NoError(t, migrate(t.Context(), database))
+	db, err := sql.Open("pgx", database)
+	require.NoError(t, err)
+	defer db.Close()
+
+	routes := (&shop{db: db, worker: intenttest.Open(t, nil), logger: slog.Default()}).routes()
+	for _, c := range []struct {
+		body string
+		want int
+	}{
+		{`{"id":"order-1","total":1799}`, http.StatusAccepted},
+		{`{"id":"order-1","total":1799}`, http.StatusAccepted},
+		{`{"id":"order-1","total":2599}`, http.StatusConflict},
+		{`{"id":"order-2","total":9999999999}`, http.StatusBadRequest},
+		{`{"id":"order-3","total":1799,"email":"\u0000"}`, http.StatusBadRequest},
+	} {
+		w := httptest.NewRecorder()
+		routes.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(c.body)))
+		assert.Equal(t, c.want, w.Code, c.body)
+	}
 }

@@ -20,6 +20,15 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
+// config holds a replica's settings, which come from environment variables.
+type config struct {
+	Database       string // PostgreSQL URL
+	Address        string // address to listen on
+	Payments, Mail string // base URLs
+	Key            string // the payment service's API key
+	TakeoverAfter  time.Duration
+}
+
 // migrate creates the tables, or brings them up to date.
 func migrate(ctx context.Context, url string) error {
 	db, err := sql.Open("pgx", url)
@@ -71,7 +80,7 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 		// handleOutcome receives that outcome like any other.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
-				logger.WarnContext(ctx, "request is held", "hold", h)
+				logger.ErrorContext(ctx, "request is held", "hold", h)
 			}
 		},
 	})

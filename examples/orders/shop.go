@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
+	"strings"
+	"unicode"
 
 	"github.com/jackc/pgx/v5"
 
@@ -55,10 +58,26 @@ type shop struct {
 	logger *slog.Logger
 }
 
-// place commits an order and its charge together: both exist, or neither does.
-func (s *shop) place(ctx context.Context, o order) error {
-	if len(o.ID) > 100 { // Leave room for the suffix of the email's job ID.
+var errIDTaken = errors.New("a different order already has this ID")
+
+// check refuses an order that could never be placed, so that the browser isn't told to try again.
+func (o order) check() error {
+	switch {
+	case len(o.ID) > 100: // Leave room for the suffix of the email's job ID.
 		return fmt.Errorf("%w: the order's ID is too long", intent.ErrInvalid)
+	case o.Total < 0 || o.Total > math.MaxInt32:
+		return fmt.Errorf("%w: the total is out of range", intent.ErrInvalid)
+	case strings.ContainsFunc(o.Email, unicode.IsControl):
+		return fmt.Errorf("%w: the email address contains a control character", intent.ErrInvalid)
+	}
+	return nil
+}
+
+// place commits an order and its charge together: both exist, or neither does. It is safe to call again
+// with the same order.
+func (s *shop) place(ctx context.Context, o order) error {
+	if err := o.check(); err != nil {
+		return err
 	}
 
 	query, args, err := pgstore.Enqueue(pgstore.DefaultSchema, o.ID, "charge", o.charge())
@@ -76,14 +95,31 @@ func (s *shop) place(ctx context.Context, o order) error {
 	if err != nil {
 		return err
 	}
-	if n, err := placed.RowsAffected(); n == 0 || err != nil {
-		return err // If err is nil, this order was already placed.
+	n, err := placed.RowsAffected()
+	if err != nil {
+		return err
 	}
+	if n == 0 {
+		return checkSame(ctx, tx, o)
+	}
+
 	if _, err := tx.ExecContext(ctx, query, args...); err != nil {
 		return err
 	}
 	defer s.worker.Wake() // Optional: without it, a replica finds the request within a second.
 	return tx.Commit()
+}
+
+// checkSame returns errIDTaken unless o is the order that was already placed under its ID.
+func checkSame(ctx context.Context, tx *sql.Tx, o order) error {
+	earlier := order{ID: o.ID}
+	if err := tx.QueryRowContext(ctx, "SELECT total, email FROM orders WHERE id = $1", o.ID).Scan(&earlier.Total, &earlier.Email); err != nil {
+		return err
+	}
+	if earlier != o {
+		return errIDTaken
+	}
+	return nil
 }
 
 // handleOutcome is the store's OnOutcome callback. It updates the order's state and, if the charge
@@ -133,6 +169,8 @@ func (s *shop) routes() http.Handler {
 		switch {
 		case errors.Is(err, intent.ErrInvalid):
 			http.Error(w, err.Error(), http.StatusBadRequest)
+		case errors.Is(err, errIDTaken):
+			http.Error(w, err.Error(), http.StatusConflict)
 		case err != nil: // The order may have been placed, so the browser retries with the same ID.
 			s.logger.WarnContext(r.Context(), "order not placed", "order", o.ID, "error", err)
 			http.Error(w, "please try again", http.StatusServiceUnavailable)

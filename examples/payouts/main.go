@@ -10,7 +10,10 @@
 //	bank.go       the bank's contract, and each tenant's credentials
 //	webhook.go    the handler for the bank's webhooks
 //	page.go       a web page for creating and canceling payouts
-//	fakebank.go   a fake bank for the demo; don't copy this one
+//	serve.go      startup and shutdown
+//	fakebank.go   a fake bank for the demo
+//
+// The files to copy are payouts.go, bank.go, webhook.go, page.go and serve.go.
 //
 // The payouts and the log share one SQLite file. For PostgreSQL, use package pgstore: its Enqueue
 // and OnOutcome work in the same way.
@@ -18,16 +21,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
-	"net"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 )
 
 func main() {
@@ -40,38 +39,10 @@ func main() {
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *file, *address, *bankURL)
+	err := serve(ctx, *file, *address, *bankURL)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "payouts:", err)
 		os.Exit(1)
 	}
-}
-
-// run serves until ctx ends.
-func run(ctx context.Context, file, address, bankURL string) error {
-	s, err := openService(ctx, file, bankURL)
-	if err != nil {
-		return err
-	}
-	defer s.close()
-
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return err
-	}
-
-	fmt.Printf("Open http://%s\n", listener.Addr())
-	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second}
-	defer server.Close()
-
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() { cancel(server.Serve(listener)) }()
-	// Run sends the payouts, polls those that are pending, and recovers after a crash.
-	go func() { cancel(s.worker.Run(ctx)) }()
-	<-ctx.Done()
-	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
-		return err
-	}
-	return nil
 }

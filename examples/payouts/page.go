@@ -55,7 +55,7 @@ func (s *service) postCancel(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, intentlog.ErrTooLate):
 		http.Error(w, "Too late: the bank may already have received this payout.", http.StatusConflict)
-	case errors.Is(err, intentlog.ErrNotRecorded):
+	case errors.Is(err, intentlog.ErrNotRecorded), errors.Is(err, intent.ErrInvalid):
 		http.NotFound(w, r)
 	case err != nil:
 		fail(w, r, err)
@@ -98,10 +98,11 @@ func (s *service) showPayouts(w http.ResponseWriter, r *http.Request) {
 	_ = page.Execute(w, map[string]any{"Payouts": payouts, "ID": now.Format("20060102-150405"), "CutOff": now.Add(time.Minute).Format(time.RFC3339)})
 }
 
-// fail responds with status 500, which tells the client to try again.
+// fail responds with status 500, which tells the client to try again. The client may be a tenant or the
+// bank, so the details go only to the logs.
 func fail(w http.ResponseWriter, r *http.Request, err error) {
 	slog.ErrorContext(r.Context(), "request failed", "path", r.URL.Path, "error", err)
-	http.Error(w, err.Error(), http.StatusInternalServerError)
+	http.Error(w, "please try again", http.StatusInternalServerError)
 }
 
 var page = template.Must(template.New("").Parse(`<!doctype html>

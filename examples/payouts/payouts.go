@@ -69,7 +69,13 @@ func openService(ctx context.Context, file, bankURL string) (*service, error) {
 
 	worker, err := intentlog.Open(ctx, log, &intentlog.Options{
 		FindTarget: newBank(db, bankURL).findTarget,
-		Logger:     slog.Default(), // Holds are logged. To alert an operator, see examples/alert.
+		Logger:     slog.Default(),
+		// In production, alert an operator: see examples/alert.
+		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
+			for _, h := range holds {
+				slog.ErrorContext(ctx, "payout is held", "hold", h)
+			}
+		},
 	})
 	if err != nil {
 		return nil, errors.Join(err, log.Close(), db.Close())

@@ -233,6 +233,8 @@ func TestWebhook(t *testing.T) {
 	require.Equal(t, http.StatusOK, deliver("acme", "acme-webhook", "paid"), "it can't be about a payout that wasn't sent")
 	require.Contains(t, shown(), `value="acme/p1">Cancel`)
 
+	require.Equal(t, http.StatusNotFound, serve(httptest.NewRequest(http.MethodPost, "/cancel?job=no+such+job", nil)).Code)
+
 	_, err = s.worker.RunOnce(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, http.StatusOK, deliver("acme", "acme-webhook", "processing"))
