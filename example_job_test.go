@@ -61,6 +61,8 @@ func ExampleWorker_Job() {
 		panic(err)
 	}
 	defer w.Close()
+
+	// A long-running program starts Run, and repeats this at intervals: see examples/ticket.
 	jobs, err := w.Unfinished(ctx)
 	if err != nil {
 		panic(err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"log/slog"
 	"net"
 	"net/smtp"
 	"net/textproto"
@@ -26,7 +27,15 @@ func ExampleTarget_smtp() {
 	}
 	defer intents.Close()
 	target := smtpTarget(new(tls.Dialer).DialContext, "mail.example:465", smtp.PlainAuth("", "shop", "secret", "mail.example"))
-	w, err := intentlog.Open(ctx, intents, &intentlog.Options{Targets: intentlog.Targets{"mail": target}})
+	w, err := intentlog.Open(ctx, intents, &intentlog.Options{
+		Targets: intentlog.Targets{"mail": target},
+		Logger:  slog.Default(),
+		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // In production, alert an operator.
+			for _, h := range holds {
+				slog.ErrorContext(ctx, "email is held", "hold", h)
+			}
+		},
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -34,7 +43,9 @@ func ExampleTarget_smtp() {
 	go w.Run(ctx)
 
 	_, err = w.Do(ctx, "order-1729", "thanks", mail("shop@example.org", "ada@example.org", "Subject: Thank you\r\n\r\nYour order is paid.\r\n"))
-	fmt.Println(err)
+	if err != nil { // slog omits the server's reply, which may quote the address.
+		slog.ErrorContext(ctx, "email not confirmed", "error", err)
+	}
 }
 
 // mail returns the intent of an email to a single recipient. With several recipients, the server could

@@ -23,10 +23,16 @@ func ExampleWorker_Actions_statement() {
 	responses := map[string]error{
 		"payout-1": nil, "payout-2": nil, "payout-3": nil, "payout-4": receipt.ErrRejected,
 		"payout-5": receipt.ErrPending, "payout-6": errors.New("timeout"), "payout-7": errors.New("timeout"),
+		"payout-9": receipt.ErrPending,
 	}
 	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"bank": {
 		Contract: receipt.Contract{Reference: "id", ParseObject: receipt.ByField("state", map[string]error{"booked": nil})},
-		Send:     func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return nil, responses[r.Job] },
+		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if errors.Is(responses[r.Job], receipt.ErrPending) {
+				return &receipt.Receipt{Reference: strings.Replace(r.Job, "payout-", "po_", 1)}, receipt.ErrPending
+			}
+			return nil, responses[r.Job]
+		},
 	}}})
 	if err != nil {
 		log.Fatal(err)
@@ -40,7 +46,8 @@ func ExampleWorker_Actions_statement() {
 
 	statement := `end_to_end_id,bank_id,cents
 payout-1,po_1,500
-payout-1,po_9,500
+payout-1,po_10,500
+payout-9,po_11,500
 payout-3,po_3,5000
 payout-4,po_4,500
 payout-5,po_5,500
@@ -60,6 +67,7 @@ payout-8,po_8,500
 	}
 	// Output:
 	// payout-1: on the statement twice
+	// payout-9: on the statement as po_11, but pending as another payout
 	// payout-3: 5000 cents on the statement, but 500 in the log
 	// payout-4: on the statement, but not paid by the log: action "payout-4/pay" rejected: request was rejected
 	// payout-8: on the statement, but not in the log
@@ -131,7 +139,11 @@ func compareBooking(ctx context.Context, w *intentlog.Worker, job, bankID, cents
 		return "", nil
 	case errors.Is(pay.Err, receipt.ErrPending): // the row says what the webhook would have said
 		object, _ := json.Marshal(map[string]string{"id": bankID, "state": "booked"})
-		return "", w.Report(ctx, job, pay.Name, object)
+		err := w.Report(ctx, job, pay.Name, object)
+		if errors.Is(err, intentlog.ErrContradicted) { // As an error, it would stop every run at this row.
+			return "on the statement as " + bankID + ", but pending as another payout", nil
+		}
+		return "", err
 	case isHeld && held.ID != "":
 		return "", w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "statement", Reason: "the bank has booked it", Reference: bankID})
 	}

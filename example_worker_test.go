@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -44,6 +45,12 @@ func ExampleOpen() {
 			Auth:     intentlog.Bearer("token"),
 			Contract: receipt.Contract{KeyTTL: 24 * time.Hour},
 		}},
+		Logger: slog.Default(),
+		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // In production, alert an operator.
+			for _, h := range holds {
+				slog.ErrorContext(ctx, "action is held", "hold", h)
+			}
+		},
 	})
 	if err != nil {
 		panic(err)

@@ -1,5 +1,5 @@
-// Package alert posts a message to a Slack channel when actions are put on hold. Copy it into your
-// program, and call it from OnHold:
+// Package alert posts a message to a Slack channel when actions are put on hold. The file to copy is
+// alert.go. Call [Post] from OnHold:
 //
 //	var w *intentlog.Worker
 //	w, err := intentlog.Open(ctx, log, &intentlog.Options{
@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"slices"
 	"strings"
@@ -41,7 +42,13 @@ func Slack(webhook string) intentlog.Target {
 //
 // The job ID is derived from the holds. If a restarted worker or another replica
 // reports the same holds, no second message is sent.
+//
+// Post also logs each hold as an error, because Slack may refuse the message.
 func Post(ctx context.Context, w *intentlog.Worker, consoleURL string, holds []intentlog.Hold) {
+	for _, h := range holds { // One at a time: in a slice, slog would print the service's message too.
+		slog.ErrorContext(ctx, "action is held", "hold", h)
+	}
+
 	holds = slices.DeleteFunc(slices.Clone(holds), func(h intentlog.Hold) bool {
 		return h.Intent.Target == "slack" // an alert about a held alert would be held too
 	})
@@ -60,9 +67,15 @@ func Post(ctx context.Context, w *intentlog.Worker, consoleURL string, holds []i
 	// Retry until the message is recorded. Recording can fail while the log is unavailable.
 	for wait := time.Second; ; wait = min(2*wait, time.Minute) {
 		_, err := w.Do(ctx, job, "message", in)
-		if err == nil || errors.As(err, new(*intentlog.HeldError)) || intentlog.IsPermanent(err) {
-			return // It was sent or refused, or Worker.Run will send it.
+		if err == nil || errors.As(err, new(*intentlog.HeldError)) {
+			return // It was sent, or Worker.Run will send it.
 		}
+
+		slog.ErrorContext(ctx, "alert not posted", "error", err)
+		if intentlog.IsPermanent(err) || errors.Is(err, intentlog.ErrUnknownTarget) {
+			return // Waiting wouldn't help, and would keep later holds from being reported.
+		}
+
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/examples/alert"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -97,4 +100,23 @@ func TestPostAfterRestart(t *testing.T) {
 	require.NoError(t, slack.Close())
 	require.True(t, errors.Is(<-served, http.ErrServerClosed))
 	require.Empty(t, messages)
+}
+
+// Slack refuses the message, because the webhook was revoked. The hold must not go unnoticed.
+func TestPostRefused(t *testing.T) {
+	var logged strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+
+	slack := intenttest.NewService(t, alert.Slack("").Contract)
+	slack.Next(intenttest.Respond(http.StatusGone, "channel_is_archived"))
+	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"slack": slack.Target()}})
+
+	hold := intentlog.Hold{Message: "no such IBAN: DE02"}
+	hold.Intent.Action = "order-1729/charge"
+	alert.Post(t.Context(), w, "https://shop.example/holds/", []intentlog.Hold{hold})
+
+	require.Regexp(t, `level=ERROR msg="action is held" .*order-1729/charge`, logged.String())
+	require.Contains(t, logged.String(), `level=ERROR msg="alert not posted"`)
+	require.NotContains(t, logged.String(), "DE02")
 }

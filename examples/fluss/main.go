@@ -1,6 +1,6 @@
 // Command fluss is a minimal program that keeps its log on Apache Fluss. It charges an order
 // through a stand-in payment service. Run it twice: the second run finds the receipt in the log,
-// and sends nothing.
+// and sends nothing. The file to copy is main.go.
 //
 //	go run ./examples/flusscluster    # in another terminal, unless you have a cluster
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123
@@ -12,6 +12,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -48,11 +49,20 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}))
 	defer pay.Close()
 
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{Targets: intentlog.Targets{"pay": {Base: pay.URL}}})
+	w, err := intentlog.Open(ctx, st, &intentlog.Options{
+		Targets: intentlog.Targets{"pay": {Base: pay.URL}},
+		Logger:  slog.Default(),
+		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // In production, alert an operator.
+			for _, h := range holds {
+				slog.ErrorContext(ctx, "charge is held", "hold", h)
+			}
+		},
+	})
 	if err != nil {
 		return err
 	}
 	defer w.Close()
+	go w.Run(ctx) // Recover the requests that an earlier process left open.
 
 	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("pay", "/charges", map[string]int{"amount": 1299}))
 	if err != nil {
