@@ -1,4 +1,4 @@
-// Command move moves a log from a SQLite file to PostgreSQL.
+// Command move moves a log from a SQLite file to PostgreSQL. The file to copy is main.go.
 //
 //	intentctl --log postgres://db.internal/shop migrate
 //	go run ./examples/move -from intents.db -to postgres://db.internal/shop

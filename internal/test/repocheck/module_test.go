@@ -2,6 +2,7 @@ package repocheck
 
 import (
 	"archive/zip"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -61,38 +62,46 @@ func main() {
 }
 `
 
-// internalExamples are the examples that start servers and processes of this repository. Every
-// other one is there to be copied.
-var internalExamples = []string{"crash", "flink", "flusscluster"}
-
-// An empty module can import the library and build copies of the examples. Examples
-// that are modules of their own are built by make test.
+// An empty module can import the library, and vet the files that examples/README.md says to copy.
 func TestGoGet(t *testing.T) {
 	testenv.Long(t)
 	env := userEnv(t)
 	dir := t.TempDir()
-	write := func(folder string, files map[string]string) {
-		require.NoError(t, os.Mkdir(filepath.Join(dir, folder), 0o755))
-		for name, text := range files {
-			require.NoError(t, os.WriteFile(filepath.Join(dir, folder, name), []byte(text), 0o644))
-		}
+	write := func(name string, text []byte) {
+		name = filepath.Join(dir, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o755))
+		require.NoError(t, os.WriteFile(name, text, 0o644))
 	}
-	write("program", map[string]string{"main.go": program})
-	examples, err := filepath.Glob(filepath.Join(root, "examples", "*", "*.go"))
-	require.NoError(t, err)
-	done := slices.Clone(internalExamples)
-	for _, file := range examples {
-		folder := filepath.Dir(file)
-		name := filepath.Base(folder)
-		if _, err := os.Stat(filepath.Join(folder, "go.mod")); err == nil || slices.Contains(done, name) {
-			continue
-		}
-		done = append(done, name)
-		write(name, copied(t, folder))
-	}
-	require.Greater(t, len(done), len(internalExamples))
-
+	write("program/main.go", []byte(program))
 	run(t, dir, env, "go", "mod", "init", "example.org/stranger")
+
+	for example, names := range filesToCopy(t) {
+		for _, name := range names {
+			text, err := os.ReadFile(filepath.Join(root, "examples", example, name))
+			require.NoError(t, err)
+			write(filepath.Join(example, name), text)
+		}
+	}
+
+	// The examples that are separate modules get the dependencies that they were tested with, and not
+	// whatever is newest today.
+	separate, err := filepath.Glob(filepath.Join(root, "examples", "*", "go.mod"))
+	require.NoError(t, err)
+	for _, name := range separate {
+		var mod struct {
+			Require []struct {
+				Path, Version string
+				Indirect      bool
+			}
+		}
+		require.NoError(t, json.Unmarshal([]byte(run(t, ".", env, "go", "mod", "edit", "-json", name)), &mod))
+		for _, r := range mod.Require {
+			if r.Path != module && !r.Indirect {
+				run(t, dir, env, "go", "mod", "edit", "-require", r.Path+"@"+r.Version)
+			}
+		}
+	}
+
 	run(t, dir, env, "go", "get", module+"@"+version)
 	run(t, dir, env, "go", "mod", "tidy")
 	require.NotContains(t, run(t, dir, env, "go", "list", "-m", "all"), "hashicorp/go-retryablehttp", "peers stay in modules of their own")
@@ -104,23 +113,6 @@ func TestGoGet(t *testing.T) {
 	env = []string{"GOWORK=off"}
 	run(t, dir, env, "go", "vet", "./...")
 	require.Equal(t, "0 <nil>\n", run(t, dir, env, "go", "run", "./program"))
-}
-
-// copied returns the Go files of an example, without tests that import internal
-// packages.
-func copied(t *testing.T, dir string) map[string]string {
-	files := map[string]string{}
-	names, err := filepath.Glob(filepath.Join(dir, "*.go"))
-	require.NoError(t, err)
-	for _, name := range names {
-		text, err := os.ReadFile(name)
-		require.NoError(t, err)
-		if !strings.HasSuffix(name, "_test.go") || !strings.Contains(string(text), module+"/internal/") {
-			files[filepath.Base(name)] = string(text)
-		}
-	}
-	require.NotEmpty(t, files)
-	return files
 }
 
 // serve lays out the checkout as a file module proxy does.
