@@ -93,7 +93,12 @@ var (
 )
 
 // IsPermanent reports whether calling again with the same arguments can't succeed. A queue consumer
-// should then acknowledge or dead-letter the message, instead of having it redelivered.
+// should then acknowledge or dead-letter the message, unless the error is also a [HeldError] or a
+// [PendingError].
+//
+// After any other error the queue must keep the message, however many attempts that takes. [Worker.Run]
+// still sends a recorded request if its message is dropped, but nothing performs the rest of the job. To
+// stop earlier, call [Worker.Cancel] first. See examples/queue.
 //
 // It is true for [ErrNoEffect], [ErrAbandoned], [ErrMismatch], [ErrJobDone] and
 // [intent.ErrInvalid], for example. It is false for nil, for the errors of a context or a store,
