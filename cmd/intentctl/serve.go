@@ -17,7 +17,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/proxy"
-	"github.com/intentlog/intentlog/recovery/console"
+	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -41,11 +41,6 @@ func serveCommand(t *tool) *cobra.Command {
 	return cmd
 }
 
-// withoutWorker lets the console use a log in a process that has no worker.
-type withoutWorker struct{ log store.Store }
-
-func (w withoutWorker) Log() store.Store { return w.log }
-
 // serve serves the console until it is interrupted. Access requires the key in the
 // printed URL, because other local users can connect to the port, and other sites
 // can make a browser do so.
@@ -56,7 +51,7 @@ func serve(ctx context.Context, t *tool, log store.Store, listen, by string) err
 	}
 
 	key := rand.Text()
-	page := console.Handler(withoutWorker{log}, &console.Options{User: func(*http.Request) string { return by }, HidePayloads: t.hide, Name: t.log.displayName()})
+	page := webui.Handler(log, nil, webui.Options{User: func(*http.Request) string { return by }, HidePayloads: t.hide, Name: t.log.displayName()})
 	s := &http.Server{Handler: requireKey(page, key), ReadHeaderTimeout: 10 * time.Second}
 
 	drained := make(chan struct{})

@@ -32,7 +32,7 @@ func TestTextsNameNoGoOptions(t *testing.T) {
 	option := regexp.MustCompile(`\b(Target|Options|Contract|HTTP|Worker|Intent|Job)\.[A-Z]\w+|\b(OnOutcome|OnHold|FindTarget|InDoubt)\b`)
 	templateAction := regexp.MustCompile(`(?s)\{\{.*?\}\}`)
 
-	for _, glob := range []string{"*.go", "../../recovery/console/*.go", "../../recovery/console/html/*.html", "../../cmd/intentctl/*.go"} {
+	for _, glob := range []string{"*.go", "../../internal/webui/*.go", "../../internal/webui/html/*.html", "../../cmd/intentctl/*.go"} {
 		files, err := filepath.Glob(glob)
 		require.NoError(t, err)
 		require.NotEmpty(t, files)

@@ -22,15 +22,11 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"log/slog"
 	"net/http"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/safelog"
-	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/internal/webui"
 )
 
 // Options configures [Handler]. A nil or zero Options selects the defaults.
@@ -52,46 +48,10 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Handler returns the console for the log of w.
-//
-// If w is an [*intentlog.Worker], as it usually is, the worker runs checks and retries as soon as an
-// operator asks for them. With any other w, the console only writes to the log, and a worker in
-// another process picks up the changes.
-func Handler(w interface{ Log() store.Store }, opts *Options) http.Handler {
-	srv := &server{Options: *cmp.Or(opts, &Options{}), log: w.Log(), longReads: make(chan struct{}, 2)}
-	srv.Name = cmp.Or(srv.Name, "Requests")
-	srv.Logger = safelog.New(srv.Logger)
-
-	if worker, ok := w.(*intentlog.Worker); ok {
-		srv.writeThrough(worker)
-	} else {
-		srv.writeDirectly()
-	}
-	return srv.handler()
-}
-
-// writeThrough makes the console record decisions through a worker in this process.
-func (srv *server) writeThrough(w *intentlog.Worker) {
-	srv.worker = w
-	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
-		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Reason: why})
-	}
-	srv.giveUp = func(ctx context.Context, job, by, why string) error {
-		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Reason: why})
-	}
-	srv.resolve = func(ctx context.Context, r history.Resolution) error {
-		return w.Resolve(ctx, r.Hold, intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Reason: r.Reason, Reference: r.Reference})
-	}
-}
-
-// writeDirectly makes the console record decisions with an engine of its own, which has no targets
-// and never sends a request.
-func (srv *server) writeDirectly() {
-	e := engine.New(srv.log, engine.Options{})
-	srv.resolve = e.Resolve
-	srv.giveUp = e.GiveUp
-	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
-		_, err := e.Cancel(ctx, job, name, by, why)
-		return err
-	}
+// Handler returns the console for the log of w. Decisions are recorded through w, which also runs a
+// check or a retry as soon as an operator asks for it. So if you mount the console in a separate
+// program, open its worker with the same targets as the others. It doesn't have to call
+// [intentlog.Worker.Run].
+func Handler(w *intentlog.Worker, opts *Options) http.Handler {
+	return webui.Handler(w.Log(), w, webui.Options(*cmp.Or(opts, &Options{})))
 }

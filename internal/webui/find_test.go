@@ -1,4 +1,4 @@
-package console_test
+package webui_test
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/holds"
-	"github.com/intentlog/intentlog/recovery/console"
+	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -58,7 +58,7 @@ func TestFindIncomplete(t *testing.T) {
 	res := httptest.NewRecorder()
 	early := ""
 	d.log = failsLate{d.log, func() { early = res.Body.String() }}
-	console.Handler(d, nil).ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/find?text=ferrand", nil))
+	webui.Handler(d.log, nil, webui.Options{}).ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/find?text=ferrand", nil))
 	require.Contains(t, early, "Atelier Ferrand", "results appear during the search")
 	require.Contains(t, res.Body.String(), "The search is incomplete")
 	require.Contains(t, res.Body.String(), "stopped after 2,100 jobs")

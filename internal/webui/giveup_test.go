@@ -1,4 +1,4 @@
-package console_test
+package webui_test
 
 import (
 	"context"
@@ -10,8 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/recovery/console"
-	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/internal/webui"
 )
 
 // leaveUnfinished runs a job whose code fails after its first step.
@@ -24,7 +23,7 @@ func leaveUnfinished(t *testing.T, w *intentlog.Worker, job string) error {
 
 func TestGiveUp(t *testing.T) {
 	w, _ := losing(t)
-	for job, source := range map[string]interface{ Log() store.Store }{"with-worker": w, "without": &bareLog{log: w.Log()}} {
+	for job, source := range map[string]host{"with-worker": w, "without": &bareLog{log: w.Log()}} {
 		require.Error(t, leaveUnfinished(t, w, job))
 		_, page := ask(t, source, "/", nil)
 		require.Contains(t, page, `href="list?state=waiting"`)
@@ -69,7 +68,7 @@ func TestHidePayloadsHidesResult(t *testing.T) {
 		require.Contains(t, page, secret)
 
 		hidden := httptest.NewRecorder()
-		console.Handler(w, &console.Options{HidePayloads: true}).ServeHTTP(hidden, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+		webui.Handler(w.Log(), w, webui.Options{HidePayloads: true}).ServeHTTP(hidden, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
 		require.Equal(t, http.StatusOK, hidden.Code)
 		require.NotContains(t, hidden.Body.String(), secret)
 	}

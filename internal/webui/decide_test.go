@@ -1,4 +1,4 @@
-package console_test
+package webui_test
 
 import (
 	"context"
@@ -183,12 +183,12 @@ func TestCheck(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	w, hold := losing(t)
-	for job, host := range map[string]interface{ Log() store.Store }{"with-worker": w, "without": &bareLog{w.Log()}} {
+	for job, source := range map[string]host{"with-worker": w, "without": &bareLog{w.Log()}} {
 		hold("bank", job, "sent")
 		for _, name := range []string{"unwanted", "late"} {
 			require.NoError(t, w.Enqueue(t.Context(), job, name, intent.POST("bank", "/", nil)))
 		}
-		_, page := ask(t, host, "/job?id="+job, nil)
+		_, page := ask(t, source, "/job?id="+job, nil)
 		require.NotContains(t, page, `value="cancel/sent"`)
 		require.Contains(t, page, `value="cancel/unwanted"`)
 		for _, c := range []struct {
@@ -201,17 +201,17 @@ func TestCancel(t *testing.T) {
 			{"cancel/unwanted", "the customer\r\nhas left", http.StatusSeeOther},
 			{"confirm", "on the statement", http.StatusSeeOther},
 		} {
-			status, _ := ask(t, host, "/decide", formOf(page, "decision", c.decision, "why", c.why))
+			status, _ := ask(t, source, "/decide", formOf(page, "decision", c.decision, "why", c.why))
 			require.Equal(t, c.want, status, c)
 		}
 		_, err := w.Receipt(t.Context(), job, "unwanted")
 		require.ErrorIs(t, err, intentlog.ErrNoEffect)
 
-		_, page = ask(t, host, "/job?id="+job, nil)
+		_, page = ask(t, source, "/job?id="+job, nil)
 		require.Contains(t, page, "ada canceled it: “the customer has left”")
 		require.Contains(t, page, `value="cancel/late"`)
 		hold("bank", job, "late") // while the operator types
-		status, page := ask(t, host, "/decide", formOf(page, "decision", "cancel/late"))
+		status, page := ask(t, source, "/decide", formOf(page, "decision", "cancel/late"))
 		require.Equal(t, http.StatusConflict, status)
 		require.Contains(t, page, "too late to cancel")
 	}

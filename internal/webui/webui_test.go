@@ -1,4 +1,4 @@
-package console_test
+package webui_test
 
 import (
 	"context"
@@ -24,21 +24,24 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// The browser's tests are in a module of their own: see the folder browser.
+// The browser's tests are in a module of their own: see recovery/console/browser.
 
 // bareLog is a log without a worker, as in intentctl serve.
 type bareLog struct{ log store.Store }
 
 func (b *bareLog) Log() store.Store { return b.log }
 
+// host is what a console is mounted for: a worker or a bareLog.
+type host interface{ Log() store.Store }
+
 // ask requests a page as the user ada. If there is a form, it sends a POST.
-func ask(t *testing.T, w interface{ Log() store.Store }, path string, form url.Values) (int, string) {
+func ask(t *testing.T, h host, path string, form url.Values) (int, string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
 	if form != nil {
@@ -46,7 +49,8 @@ func ask(t *testing.T, w interface{ Log() store.Store }, path string, form url.V
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
 	answer := httptest.NewRecorder()
-	console.Handler(w, &console.Options{User: func(*http.Request) string { return "ada" }}).ServeHTTP(answer, r)
+	w, _ := h.(*intentlog.Worker)
+	webui.Handler(h.Log(), w, webui.Options{User: func(*http.Request) string { return "ada" }}).ServeHTTP(answer, r)
 	return answer.Code, answer.Body.String()
 }
 
@@ -234,7 +238,7 @@ func TestTenants(t *testing.T) {
 
 func TestOtherSites(t *testing.T) {
 	d := filled(t, 5)
-	page := console.Handler(d, &console.Options{User: func(r *http.Request) string { return r.Header.Get("X-User") }, HidePayloads: true})
+	page := webui.Handler(d.log, nil, webui.Options{User: func(r *http.Request) string { return r.Header.Get("X-User") }, HidePayloads: true})
 	post := func(site, user string) int {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/decide", strings.NewReader(all(url.Values{"shown": {"1"}, "count": {"1"}, "decision": {"confirm"}, "why": {"x"}}).Encode()))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")

@@ -1,0 +1,67 @@
+// Package webui implements the console. Programs mount it with package recovery/console, which takes
+// a worker. "intentctl serve" uses it directly, because it has no worker and may only be able to read
+// the log.
+package webui
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/http"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/safelog"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Options has the same fields as console.Options, which documents them.
+type Options struct {
+	User         func(*http.Request) string
+	HidePayloads bool
+	Name         string
+	Logger       *slog.Logger
+}
+
+// Handler returns the console for a log. w is a worker on that log, which runs checks and retries as
+// soon as an operator asks for them. If w is nil, the console only writes to the log, and a worker in
+// another process picks up the changes.
+func Handler(log store.Store, w *intentlog.Worker, opts Options) http.Handler {
+	srv := &server{Options: opts, log: log, longReads: make(chan struct{}, 2)}
+	srv.Name = cmp.Or(srv.Name, "Requests")
+	srv.Logger = safelog.New(srv.Logger)
+
+	if w != nil {
+		srv.writeThrough(w)
+	} else {
+		srv.writeDirectly()
+	}
+	return srv.handler()
+}
+
+// writeThrough makes the console record decisions through a worker in this process.
+func (srv *server) writeThrough(w *intentlog.Worker) {
+	srv.worker = w
+	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
+		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Reason: why})
+	}
+	srv.giveUp = func(ctx context.Context, job, by, why string) error {
+		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Reason: why})
+	}
+	srv.resolve = func(ctx context.Context, r history.Resolution) error {
+		return w.Resolve(ctx, r.Hold, intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Reason: r.Reason, Reference: r.Reference})
+	}
+}
+
+// writeDirectly makes the console record decisions with an engine of its own, which has no targets
+// and never sends a request.
+func (srv *server) writeDirectly() {
+	e := engine.New(srv.log, engine.Options{})
+	srv.resolve = e.Resolve
+	srv.giveUp = e.GiveUp
+	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
+		_, err := e.Cancel(ctx, job, name, by, why)
+		return err
+	}
+}
