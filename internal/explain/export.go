@@ -62,7 +62,7 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 			sum := amountOf(fields)
 			row["amount"] = sum.text
 			row["currency"] = strings.TrimSpace(sum.currency + " " + sum.unit)
-			row["request"] = JoinFields(fields)
+			row["request"] = cmp.Or(JoinFields(fields), string(req.Payload))
 			row["name"] = partyOf(fields)
 			row["message"] = outcome.Message
 			row["reference"] = cmp.Or(a.OperatorReference, a.Reference)
