@@ -15,8 +15,10 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// maxRows is the most jobs that a table shows. Exports have no limit.
-const maxRows = 50
+const (
+	maxRows      = 50 // the most jobs that a table shows; exports have no limit
+	minGroupRows = 3  // the jobs to show of each group, even if that exceeds maxRows in total
+)
 
 // exportFlags holds the flags that replace a table with a complete export.
 type exportFlags struct{ csv, json bool }
@@ -120,6 +122,11 @@ func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Ov
 	groups := o.Groups(q)
 	total := o.Jobs(q)
 
+	rows := maxRows
+	if total > maxRows {
+		rows = max(maxRows/len(groups), minGroupRows)
+	}
+
 	auto := 0
 	for _, g := range groups {
 		if g.Auto {
@@ -129,11 +136,18 @@ func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Ov
 		name := strings.TrimSuffix(g.Name()+", "+g.Targets(), ", ")
 		l.printf("%s (%s): %s, the oldest for %s\n", name, g.Reason, explain.Requests(g.Jobs), explain.Age(time.Since(g.Oldest)))
 		l.printf("  %s %s\n", g.Title(), g.Next())
-		if total <= maxRows || len(groups) == 1 {
-			if err := l.printJobs(ctx, log, g.Query(q.Target), g.Jobs); err != nil {
-				return err
-			}
+
+		timelines, err := g.First(ctx, log, q.Target, rows)
+		if err != nil {
+			return err
 		}
+		printRows(l.tool, timelines)
+
+		var flags string
+		if len(groups) > 1 {
+			flags = flagsOf(g.Query(q.Target))
+		}
+		l.printRest(rows, g.Jobs, flags)
 	}
 
 	manual := explain.Count(total-auto, "request needs", "requests need")
@@ -161,10 +175,30 @@ func (l *lister) printJobs(ctx context.Context, log store.Store, q explain.Query
 	}
 
 	printRows(l.tool, timelines)
-	if matches > maxRows {
-		l.printf("  Showing %s of %s. Use --csv or --json to export all of them.\n", maxRows, explain.Number(matches))
-	}
+	l.printRest(maxRows, matches, "")
 	return nil
+}
+
+// printRest says how to see the jobs that a table has left out, if there are any. flags would give the
+// table more room, and may be empty.
+func (l *lister) printRest(shown, matches int, flags string) {
+	if matches <= shown {
+		return
+	}
+
+	l.printf("  Showing %s of %s. ", shown, explain.Number(matches))
+	if flags != "" {
+		l.printf("To see more, use %s. ", flags)
+	}
+	l.printf("Use --csv or --json to export all of them.\n")
+}
+
+// flagsOf returns the flags that select the target and the reason of q.
+func flagsOf(q explain.Query) string {
+	if q.Target == "" {
+		return "--reason " + q.Reason
+	}
+	return "--target " + q.Target + " --reason " + q.Reason
 }
 
 // printRows prints a table of jobs.

@@ -47,3 +47,17 @@ func TestExportRequest(t *testing.T) {
 		}
 	}
 }
+
+// However many holds there are, each group shows some jobs, and how to see the others.
+func TestListManyHolds(t *testing.T) {
+	f := filled(t, 300)
+	out := f.run(t.Context(), exitAttention, "list")
+	for _, job := range []string{"invoice-0 ", "notice-1 ", "order-2 ", "parcel-3 ", "entry-4 "} {
+		require.Contains(t, out, job)
+	}
+	require.Equal(t, maxRows, strings.Count(out, "On hold"))
+
+	const flags = "--target bank --reason unsafe_retry"
+	require.Contains(t, out, "Showing 10 of 60. To see more, use "+flags+". ")
+	require.Contains(t, f.run(t.Context(), exitAttention, "list "+flags), "Showing 50 of 60. Use --csv or --json")
+}

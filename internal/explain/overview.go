@@ -158,18 +158,16 @@ func (o *Overview) Warnings(ctx context.Context, log store.Store, target string)
 // reads only the group's oldest few jobs.
 func (o *Overview) stalledJobs(ctx context.Context, log store.Store, g *Group, target string, breakers []limit.Breaker) ([]string, error) {
 	var warnings []string
-	q := g.Query(target)
 
 	// A worker holds the first few requests to an unknown target and skips the rest.
-	if n := o.behindUnknownTargets(q); n > 0 {
+	if n := o.behindUnknownTargets(g.Query(target)); n > 0 {
 		warnings = append(warnings, Requests(n)+" to "+g.Name()+" cannot be sent: the target is not configured in the program.")
 	}
 	if time.Since(g.Oldest) <= late {
 		return warnings, nil
 	}
 
-	q.After.Since = g.Oldest.Add(-time.Millisecond)
-	entries, err := q.Entries(ctx, log, min(g.Jobs, 10))
+	entries, err := g.entries(ctx, log, target, 10)
 	if err != nil {
 		return nil, err
 	}
@@ -312,4 +310,18 @@ func (g *Group) Query(target string) Query {
 		q.Auto = &g.Auto
 	}
 	return q
+}
+
+// First reads the group's n oldest jobs. target is as for [Group.Query].
+func (g *Group) First(ctx context.Context, log store.Store, target string, n int) ([]*Timeline, error) {
+	entries, err := g.entries(ctx, log, target, n)
+	return ReadEntries(ctx, log, entries), err
+}
+
+// entries returns the index entries of the group's n oldest jobs. It starts at the first of them, and
+// asks for no more than there are, so that a small group doesn't cost a pass over the whole index.
+func (g *Group) entries(ctx context.Context, log store.Store, target string, n int) ([]store.Entry, error) {
+	q := g.Query(target)
+	q.After.Since = g.Oldest.Add(-time.Millisecond)
+	return q.Entries(ctx, log, min(g.Jobs, n))
 }
