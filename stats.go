@@ -15,7 +15,7 @@ type Stats struct {
 	Held    int // jobs with a held action
 	Pending int // jobs with a pending action
 	Active  int // jobs with an action in progress or waiting for a worker
-	Waiting int // jobs whose function needs another call of [Worker.Job]
+	Waiting int // jobs of [Worker.Job] without an open action, whether or not their function is running
 
 	Holds    []HeldStats    // held actions, by target and reason
 	Backlog  []BacklogStats // active jobs, by target

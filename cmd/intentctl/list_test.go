@@ -4,16 +4,20 @@ import (
 	"context"
 	"encoding/csv"
 	"encoding/json"
+	"errors"
 	"io"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 )
 
 // A body without named fields is exported as it is.
@@ -46,6 +50,68 @@ func TestExportRequest(t *testing.T) {
 			require.Equal(t, want, rows[1][slices.Index(rows[0], "request")], flags)
 		}
 	}
+}
+
+// cutOff is the log of a worker that dies when done is closed: its heartbeats then stop.
+type cutOff struct {
+	store.Store
+	done <-chan struct{}
+}
+
+func (l cutOff) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
+	select {
+	case <-l.done:
+		return nil, io.ErrClosedPipe
+	default:
+		return l.Store.Heartbeat(ctx, me)
+	}
+}
+
+// Between its actions, a job is in progress for as long as the process that runs it is alive.
+func TestListRunningJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := filled(t, 0)
+		ctx := t.Context()
+		start := func(job string, dies <-chan struct{}) *intentlog.Worker {
+			// The workers have one name, as a pod and its replacement do, and rare heartbeats.
+			w, err := intentlog.Open(ctx, cutOff{f.Store, dies}, &intentlog.Options{WorkerID: "pod", TakeoverAfter: time.Hour})
+			require.NoError(t, err)
+			t.Cleanup(func() { w.Close() })
+			go w.Job(ctx, job, func(context.Context, *intentlog.Job) error {
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			synctest.Wait()
+			return w
+		}
+		dies := make(chan struct{})
+		start("run-crashed", dies)
+		w := start("run-alive", nil)
+		require.Error(t, w.Job(ctx, "run-failed", func(context.Context, *intentlog.Job) error { return errors.New("no luck") }))
+		time.Sleep(10 * time.Minute)
+		require.Contains(t, f.run(ctx, exitOK, "list"), "2 jobs are in progress, 1 is waiting to be run again.")
+
+		close(dies)
+		time.Sleep(2 * time.Hour)
+		require.Contains(t, f.run(ctx, exitOK, "list"), "1 job is in progress, 2 are waiting to be run again.")
+		for _, flags := range []string{"", " --job run", " --largest", " --csv"} {
+			active := f.run(ctx, exitOK, "list --state active"+flags)
+			require.Contains(t, active, "run-alive", flags)
+			require.NotRegexp(t, "run-crashed|run-failed|Waiting", active, flags)
+
+			waiting := f.run(ctx, exitOK, "list --state waiting"+flags)
+			require.Equal(t, 2, strings.Count(waiting, "Waiting"), flags)
+			require.NotContains(t, waiting, "run-alive", flags)
+		}
+		require.Contains(t, f.run(ctx, exitOK, "list --state waiting --job alive"), "No job matches")
+
+		for job, state := range map[string]string{"run-alive": "In progress", "run-crashed": "Waiting"} {
+			for _, command := range []string{"trace ", "find ", "find --csv "} {
+				require.Contains(t, f.run(ctx, exitOK, command+job), state, command)
+			}
+		}
+		require.Contains(t, f.run(ctx, exitOK, "verify"), "1 in progress, 2 waiting")
+	})
 }
 
 // However many holds there are, each group shows some jobs, and how to see the others.

@@ -29,8 +29,9 @@ func registerYes(cmd *cobra.Command, yes *bool) {
 
 // eachJob calls fn for every open job, or for every job if all is true.
 func eachJob(ctx context.Context, log store.Store, all bool, fn func(*explain.Timeline)) error {
+	beats := explain.ReadHeartbeats(ctx, log)
 	return log.Scan(ctx, all, func(h store.History) error {
-		timeline := explain.NewTimeline(h)
+		timeline := beats.Timeline(h)
 		if timeline.State() == explain.Unread {
 			return timeline.Err
 		}

@@ -95,5 +95,5 @@ func TestBreakersUnreadable(t *testing.T) {
 		}
 		return nil, nil
 	}})
-	require.Contains(t, strings.Join(warningsOf(t, log, ""), "\n"), "open circuit breakers are not shown: "+io.ErrClosedPipe.Error())
+	require.Contains(t, strings.Join(warningsOf(t, log, ""), "\n"), "open circuit breakers are not shown, and running jobs may count as waiting: "+io.ErrClosedPipe.Error())
 }

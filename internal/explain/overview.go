@@ -16,21 +16,45 @@ import (
 
 // Overview holds the counts of a log's open jobs, by state, target and reason. It knows nothing
 // about individual jobs, so its methods ignore the Job and Before fields of a [Query].
-type Overview struct{ counts []store.Group }
-
-// ReadOverview counts the open jobs. It reads only the index.
-func ReadOverview(ctx context.Context, log store.Store) (*Overview, error) {
-	counts, err := log.Count(ctx, store.Filter{})
-	slices.SortFunc(counts, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
-	return &Overview{counts}, err
+type Overview struct {
+	counts  []store.Group
+	running int // jobs that counts has as waiting, but whose functions are running
 }
 
-// Jobs returns the number of jobs that match q.
+// ReadOverview counts the open jobs. Apart from the index, it reads only the jobs whose functions may
+// be running.
+func ReadOverview(ctx context.Context, log store.Store) (*Overview, error) {
+	return countJobs(ctx, log, store.Filter{})
+}
+
+// countJobs returns an overview of the jobs that match f.
+func countJobs(ctx context.Context, log store.Store, f store.Filter) (*Overview, error) {
+	counts, err := log.Count(ctx, f)
+	slices.SortFunc(counts, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
+	o := &Overview{counts: counts}
+
+	waiting := o.Jobs(Query{State: store.Waiting.String()})
+	if err != nil || waiting == 0 {
+		return o, err
+	}
+	running, err := runningJobs(ctx, log, f)
+	o.running = min(len(running), waiting) // More may have started since the count.
+	return o, err
+}
+
+// Jobs returns the number of jobs that match q. A job whose function is running counts as active.
 func (o *Overview) Jobs(q Query) (n int) {
 	for _, g := range o.counts {
 		if q.matches(g) {
 			n += g.Jobs
 		}
+	}
+
+	switch {
+	case q.matchesFunction(store.Active):
+		n += o.running
+	case q.matchesFunction(store.Waiting):
+		n -= o.running
 	}
 	return n
 }
@@ -134,7 +158,7 @@ func (o *Overview) Warnings(ctx context.Context, log store.Store, target string)
 	warnings := o.describeBreakers(breakers)
 	if err != nil {
 		// The rest of the overview doesn't depend on heartbeats, so it is still worth showing.
-		warnings = append(warnings, "The workers' heartbeats could not be read, so open circuit breakers are not shown: "+Line(err.Error(), 256))
+		warnings = append(warnings, "The workers' heartbeats could not be read, so open circuit breakers are not shown, and running jobs may count as waiting: "+Line(err.Error(), 256))
 	}
 
 	active := o.Groups(Query{State: store.Active.String(), Target: target})

@@ -61,9 +61,19 @@ func (q Query) state() store.State {
 }
 
 // filter returns the part of the query that a store can evaluate. Stores can't match a prefix of a
-// target's name, so the results must also pass matches.
+// target's name or tell whether a job's function is running, so the results must also pass matches.
 func (q Query) filter() store.Filter {
-	return store.Filter{States: []store.State{q.state()}, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
+	f := store.Filter{States: []store.State{q.state()}, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
+	if q.matchesFunction(store.Active) {
+		f.States = append(f.States, store.Waiting)
+	}
+	return f
+}
+
+// matchesFunction reports whether the query selects jobs without an open action that count as being in
+// the given state: active if their function is running, and waiting if it isn't.
+func (q Query) matchesFunction(state store.State) bool {
+	return q.matches(store.Group{State: state, Manual: true})
 }
 
 // matches reports whether the query selects jobs with these properties.
@@ -93,8 +103,36 @@ func (q Query) matchesTarget(target string) bool {
 
 // eachBatch calls fn with batches of the index entries that match the query, oldest request first.
 // fn can return errEnough to stop early.
-func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.Entry) error) error {
+func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.Entry) error) (err error) {
 	f := q.filter()
+	var running map[string]bool
+	if slices.Contains(f.States, store.Waiting) {
+		running, err = runningJobs(ctx, log, f)
+		if err != nil {
+			return err
+		}
+	}
+
+	return eachPage(ctx, log, f, func(page []store.Entry) error {
+		page = slices.DeleteFunc(page, func(e store.Entry) bool {
+			if running[e.Job] {
+				e.State = store.Active
+			}
+			return !q.matches(store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()})
+		})
+
+		for batch := range slices.Chunk(page, batchSize) {
+			if err := fn(batch); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough to
+// stop early.
+func eachPage(ctx context.Context, log store.Store, f store.Filter, fn func([]store.Entry) error) error {
 	f.Limit = 1000
 	for {
 		page, err := log.List(ctx, f)
@@ -102,23 +140,13 @@ func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.E
 			return err
 		}
 
-		isLast := len(page) < f.Limit
 		f.After = page[len(page)-1]
-		page = slices.DeleteFunc(page, func(e store.Entry) bool {
-			return !q.matches(store.Group{State: e.State, Target: e.Target, Reason: e.Reason, Manual: e.Due.IsZero()})
-		})
-
-		for batch := range slices.Chunk(page, batchSize) {
-			err := fn(batch)
-			if errors.Is(err, errEnough) {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if isLast {
+		err = fn(page)
+		if errors.Is(err, errEnough) {
 			return nil
+		}
+		if err != nil || len(page) < f.Limit {
+			return err
 		}
 	}
 }
@@ -151,8 +179,8 @@ func ReadEntries(ctx context.Context, log store.Store, entries []store.Entry) []
 // Count returns the number of jobs that match the query. It ignores q.After.
 func (q Query) Count(ctx context.Context, log store.Store) (int, error) {
 	q.After = store.Entry{}
-	counts, err := log.Count(ctx, q.filter())
-	return (&Overview{counts}).Jobs(q), err
+	o, err := countJobs(ctx, log, q.filter())
+	return o.Jobs(q), err
 }
 
 // Each calls fn for every job that matches the query, oldest request first. It ignores q.After.

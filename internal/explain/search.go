@@ -54,9 +54,10 @@ func (h *hit) focus(t *Timeline) *Timeline {
 
 // Each calls fn for every result, without keeping them in memory.
 func (s Search) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+	beats := ReadHeartbeats(ctx, log)
 	return s.scan(ctx, log, func(h store.History) error {
 		for _, hit := range s.hits(&h) {
-			if err := fn(hit.focus(NewTimeline(h))); err != nil {
+			if err := fn(hit.focus(beats.Timeline(h))); err != nil {
 				return err
 			}
 		}
@@ -94,10 +95,11 @@ func (s Search) Run(ctx context.Context, log store.Store, limit int, progress fu
 			return add(hit{job: job, action: d.action, exact: true, decision: d, ms: d.At.UnixMilli()})
 		})
 	} else {
+		beats := ReadHeartbeats(ctx, log)
 		err = s.scan(ctx, log, func(h store.History) error {
 			hits := s.hits(&h)
 			if len(hits) > 0 && f.Matches < maxEarly {
-				early = append(early, hits[0].focus(NewTimeline(h)))
+				early = append(early, hits[0].focus(beats.Timeline(h)))
 			}
 			return add(hits...)
 		})

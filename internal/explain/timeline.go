@@ -82,10 +82,11 @@ type Timeline struct {
 	// because a service often quotes the part of a request that it refuses.
 	HideMessages bool
 
-	unread   bool            // Err is from the store, and says nothing about the job
-	due      time.Time       // time of the next check, from the index; zero if unknown
-	subject  *history.Action // the action that a search has found; nil for the whole job
-	decision *Decision       // the decision that a search has found
+	unread     bool            // Err is from the store, and says nothing about the job
+	due        time.Time       // time of the next check, from the index; zero if unknown
+	heartbeats Heartbeats      // nil if they are unknown
+	subject    *history.Action // the action that a search has found; nil for the whole job
+	decision   *Decision       // the decision that a search has found
 }
 
 // NewTimeline derives a job's state from its history.
@@ -143,6 +144,8 @@ func ReadAll(ctx context.Context, log store.Store, jobs ...string) []*Timeline {
 		})
 	}
 	_ = readers.Wait() // The errors are in the timelines.
+
+	addHeartbeats(ctx, log, all...)
 	return all
 }
 
@@ -168,6 +171,7 @@ func Find(ctx context.Context, log store.Store, id string) (*Timeline, error) {
 			t = parent
 		}
 	}
+	addHeartbeats(ctx, log, t)
 
 	switch t.State() {
 	case Unread:
@@ -230,7 +234,7 @@ func (t *Timeline) State() State {
 		return GivenUp
 	case t.Job.Finished:
 		return Done
-	case t.Job.Claim.Worker == "":
+	case t.Job.Idle(), t.heartbeats != nil && !t.hasHeartbeat():
 		return Waiting
 	}
 	return InProgress

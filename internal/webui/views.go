@@ -157,7 +157,7 @@ func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview
 	v.Title = explain.Requests(count) + " " + cmp.Or(map[string]string{"pending": "pending", "active": "in progress", "waiting": "waiting"}[q.State], "on hold")
 	if groups := o.Groups(q); count == 0 {
 		v.Title = "No request matches"
-	} else if len(groups) == 1 {
+	} else if len(groups) == 1 && groups[0].Jobs >= count { // Running jobs are active, but in no group.
 		v.Group = groups[0]
 		v.Title = v.Group.Name() + ": " + v.Title
 	}
