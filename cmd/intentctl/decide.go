@@ -49,7 +49,8 @@ Decisions are final. Each is recorded with your name and reason.
 
 Name the jobs, or select them with a filter such as --target. With a filter, the command first does
 a dry run and shows how many requests match. To apply the decision, run it again with that number
-as --count.
+as --count. The dry run also shows whether the requests failed in different ways, such as with a 503
+or a broken connection. Use --failure to decide only those that failed in one way.
 
 You can also name an action, or a hold ID from "intentctl trace". If you use a hold ID, nothing is
 recorded if the hold has changed since you looked at it.`,
@@ -84,6 +85,11 @@ func (r *resolver) resolve(ctx context.Context, log store.Store, args []string) 
 		for _, risk := range slices.Sorted(maps.Keys(s.Risks)) {
 			r.printf("%s may take effect twice. %s\n", explain.Requests(s.Risks[risk]), risk)
 		}
+	}
+
+	if s.Mix.IsMixed() {
+		r.printf("These requests failed in different ways, and may need different decisions:\n")
+		printMix(r.tool, s.Mix)
 	}
 
 	// With a filter, the operator must repeat the count to confirm that it selects the right holds.

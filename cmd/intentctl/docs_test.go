@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/outage"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/recovery/console"
@@ -92,6 +93,8 @@ func TestOperationsDoc(t *testing.T) {
 					require.NoError(t, err)
 				}
 				require.NoError(t, w.Enqueue(ctx, "invoice-20822", "payout", payout))
+			case strings.Contains(block, "## Failures"):
+				require.NoError(t, outage.Emails(ctx, log, 31))
 			case strings.Contains(block, "## Erase a customer's data"):
 				time.Sleep(2 * time.Minute)
 			case strings.Contains(block, "## Damage"):

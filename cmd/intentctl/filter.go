@@ -19,17 +19,19 @@ import (
 
 // filter holds the flags that select open jobs.
 type filter struct {
-	state, target, reason, job string
-	older                      age
+	state, target, reason, failure, job string
+	older                               age
 }
 
 func (f *filter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.target, "target", "", "only this target or service (bank includes bank/tenant-17); end with * to match a prefix")
 	flags.StringVar(&f.reason, "reason", "", "only requests that are held for this reason")
+	flags.StringVar(&f.failure, "failure", "", "only holds whose requests failed in this way, as shown by list: a status such as 503, or a word such as timeout")
 	flags.StringVar(&f.job, "job", "", "only jobs whose ID contains this text")
 	flags.Var(&f.older, "older", "only requests older than this, such as 2h or 3d")
 	complete(cmd, "reason", explain.HoldReasons()...)
+	complete(cmd, "failure", explain.FailureWords()...)
 }
 
 // complete registers the values that shell completion offers for a flag.
@@ -40,7 +42,7 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 // query returns the filter as a query, along with an overview of the whole log. An unknown target
 // or reason is an error, because it would otherwise look like good news: nothing on hold.
 func (f *filter) query(ctx context.Context, log store.Store) (explain.Query, *explain.Overview, error) {
-	q := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Job: f.job, Before: f.older.ago()}
+	q := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Job: f.job, Before: f.older.ago()}
 	if err := q.Check(); err != nil {
 		return q, nil, usageError{err}
 	}
@@ -60,7 +62,7 @@ func (f *filter) query(ctx context.Context, log store.Store) (explain.Query, *ex
 // must be given.
 func (f *filter) holds(ctx context.Context, log store.Store, decision string, args []string) (*explain.Selection, error) {
 	if hasFilter := *f != (filter{}); hasFilter == (len(args) > 0) {
-		return nil, usageErrorf("either name jobs, or use --target, --reason, --job or --older")
+		return nil, usageErrorf("either name jobs, or use --target, --reason, --failure, --job or --older")
 	}
 	if len(args) > 0 {
 		return namedHolds(ctx, log, decision, args)

@@ -46,6 +46,10 @@ func listCommand(t *tool) *cobra.Command {
 		Long: `Show the requests that are on hold, grouped by service and reason. The service is the part of a
 target's name before the first / or :, so the targets bank/acme and bank/zenith share a group.
 
+Each row ends with the hold's failure, by which --failure selects: an HTTP status, or one of
+` + strings.Join(explain.FailureWords(), ", ") + `. If a request was sent several times and failed
+in different ways, they are joined, as in 503+timeout.
+
 To support monitoring, the command exits with status 3 if:
   - a request is on hold, or has been waiting too long for a worker,
   - a circuit breaker is open because a service keeps failing,
@@ -53,7 +57,7 @@ To support monitoring, the command exits with status 3 if:
   - a worker has found that a PostgreSQL log lost events.
 
 Pending requests, which a service has accepted but not completed, don't affect the status.`,
-		Example: "  intentctl list\n  intentctl list --target bank --csv > bank.csv\n  intentctl list --state pending",
+		Example: "  intentctl list\n  intentctl list --target bank --csv > bank.csv\n  intentctl list --target mail --failure 503\n  intentctl list --state pending",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			return t.withLog(ctx, readOnly, func(log store.Store) error { return l.list(ctx, log) })
 		}),
@@ -74,27 +78,19 @@ func (l *lister) list(ctx context.Context, log store.Store) error {
 		return err
 	}
 
-	// The overview can't filter by job ID or age, so those filters need a count of their own.
-	fitsOverview := q.Job == "" && q.Before.IsZero()
-	matches := o.Jobs(q)
-	if !fitsOverview {
-		matches, err = q.Count(ctx, log)
-		if err != nil {
-			return err
-		}
-	}
-
+	var matches int
 	warningsOut := l.stdout
 	switch {
 	case l.csv || l.json:
 		warningsOut = l.stderr
-		err = explain.Export(l.stdout, l.json, l.hide, func(fn func(*explain.Timeline) error) error { return q.Each(ctx, log, fn) })
-	case fitsOverview && q.SelectsHolds() && !l.largest:
+		matches, err = l.export(ctx, log, q)
+	case l.largest || q.Failure != "":
+		matches, err = l.printListing(ctx, log, o, q)
+	case q.SelectsHolds() && q.Job == "" && q.Before.IsZero(): // The overview can't filter by job ID or age.
+		matches = o.Jobs(q)
 		err = l.printGroups(ctx, log, o, q)
-	case matches == 0:
-		l.printf("No job matches. In the whole log, %s on hold.\n", explain.Count(o.Jobs(explain.Query{}), "request is", "requests are"))
 	default:
-		err = l.printJobs(ctx, log, q, matches)
+		matches, err = l.printOldest(ctx, log, o, q)
 	}
 
 	// The index doesn't mark damaged jobs, so --reason corrupt_history relies on the warnings.
@@ -115,6 +111,17 @@ func (l *lister) list(ctx context.Context, log store.Store) error {
 		return exitAttention
 	}
 	return err
+}
+
+// export prints all jobs that match q as CSV or JSON, and returns their number.
+func (l *lister) export(ctx context.Context, log store.Store, q explain.Query) (matches int, err error) {
+	err = explain.Export(l.stdout, l.json, l.hide, func(write func(*explain.Timeline) error) error {
+		return q.Each(ctx, log, func(t *explain.Timeline) error {
+			matches++
+			return write(t)
+		})
+	})
+	return matches, err
 }
 
 // printGroups prints the holds by service and reason, followed by their totals.
@@ -148,6 +155,7 @@ func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Ov
 			flags = flagsOf(g.Query(q.Target))
 		}
 		l.printRest(rows, g.Jobs, flags)
+		l.printMixOf(timelines)
 	}
 
 	manual := explain.Count(total-auto, "request needs", "requests need")
@@ -158,25 +166,68 @@ func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Ov
 	return nil
 }
 
-// printJobs prints the first jobs that match q. matches is their total number.
-func (l *lister) printJobs(ctx context.Context, log store.Store, q explain.Query, matches int) (err error) {
-	var timelines []*explain.Timeline
-	if l.largest {
-		show, done := l.progress("amounts compared")
-		timelines, err = q.Largest(ctx, log, maxRows, show)
-		done()
-	} else {
-		var entries []store.Entry
-		entries, err = q.Entries(ctx, log, min(matches, maxRows))
-		timelines = explain.ReadEntries(ctx, log, entries)
-	}
+// printOldest prints the oldest jobs that match q, and returns the number of matches.
+func (l *lister) printOldest(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) (int, error) {
+	matches, err := q.Count(ctx, log)
 	if err != nil {
-		return err
+		return 0, err
+	}
+	if matches == 0 {
+		l.printNoMatch(o)
+		return 0, nil
 	}
 
+	entries, err := q.Entries(ctx, log, min(matches, maxRows))
+	if err != nil {
+		return 0, err
+	}
+	timelines := explain.ReadEntries(ctx, log, entries)
 	printRows(l.tool, timelines)
 	l.printRest(maxRows, matches, "")
-	return nil
+	l.printMixOf(timelines)
+	return matches, nil
+}
+
+// printListing is like printOldest, for the flags that need every job to be read.
+func (l *lister) printListing(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) (int, error) {
+	show, done := l.progress("jobs read")
+	listing, err := q.List(ctx, log, maxRows, l.largest, show)
+	done()
+	if err != nil {
+		return 0, err
+	}
+
+	if listing.Matches == 0 {
+		l.printNoMatch(o)
+		printMix(l.tool, listing.Mix)
+		return 0, nil
+	}
+	printRows(l.tool, listing.Jobs)
+	l.printRest(maxRows, listing.Matches, "")
+	l.printMixOf(listing.Jobs)
+	return listing.Matches, nil
+}
+
+func (l *lister) printNoMatch(o *explain.Overview) {
+	l.printf("No job matches. In the whole log, %s on hold.\n", explain.Count(o.Jobs(explain.Query{}), "request is", "requests are"))
+}
+
+// printMixOf points out if the holds in a table have different failures.
+func (l *lister) printMixOf(timelines []*explain.Timeline) {
+	if mix := explain.MixOf(timelines); mix.IsMixed() {
+		l.printf("  The %s shown failed in different ways:\n", explain.Requests(len(timelines)))
+		printMix(l.tool, mix)
+	}
+}
+
+// printMix prints the number of holds with each failure, next to the flag that selects them.
+func printMix(t *tool, mix explain.Mix) {
+	w := tabwriter.NewWriter(t.stdout, 0, 4, 2, ' ', 0)
+	defer w.Flush()
+
+	for _, share := range mix.Shares() {
+		printf(w, "    --failure %s\t%s, such as %s\n", share.Failure, explain.Number(share.Holds), share.Example)
+	}
 }
 
 // printRest says how to see the jobs that a table has left out, if there are any. flags would give the
@@ -208,7 +259,15 @@ func printRows(t *tool, timelines []*explain.Timeline) {
 
 	for _, timeline := range timelines {
 		row := explain.RowOf(timeline, t.hide)
-		printf(w, "  %s\t%s\t%s\t%s\t%s\t%s\n", row.Job, row.State, row.Age, row.Target, row.Route, row.Title)
+		printf(w, "  %s\t%s\t%s\t%s\t%s\t%s", row.Job, row.State, row.Age, row.Target, row.Route, row.Title)
+		if row.Failure != "" {
+			printf(w, "\t%s", row.Failure)
+		}
+		if row.Message != "" {
+			printf(w, " (%s)", row.Message)
+		}
+		printf(w, "\n")
+
 		if len(row.Schedule) > 0 {
 			printf(w, "  \t%s\n", explain.JoinFields(row.Schedule))
 		}

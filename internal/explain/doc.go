@@ -5,5 +5,5 @@
 // may have arrived, and on package decide to know what may be done about it.
 //
 // Lists and counts ([Query], [Overview]) come from the store's index, so they stay fast on a large
-// log. A job's [Timeline] is built from its events.
+// log. A job's [Timeline] is built from its events, and so is the failure of its hold.
 package explain

@@ -15,14 +15,14 @@ import (
 
 // columns lists the columns of an export, which has one row per job.
 var columns = []string{
-	"target", "state", "reason", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
+	"target", "state", "reason", "failure", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
 	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue",
 }
 
 // exportRow returns a job's values by column. If hide is true, it omits everything that comes from
 // the body of a request or response.
 func exportRow(t *Timeline, hide bool) map[string]string {
-	row := map[string]string{"state": string(t.State()), "job": t.ID}
+	row := map[string]string{"state": string(t.State()), "failure": t.Failure(), "job": t.ID}
 	setTime := func(column string, at time.Time) {
 		if !at.IsZero() {
 			row[column] = at.UTC().Format(time.RFC3339)
@@ -50,7 +50,7 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 		}
 		if a.Status.Open() && a.Accepted != "" {
 			setTime("pending_since", time.UnixMilli(a.AcceptedMS))
-			setTime("next_check", t.due)
+			setTime("next_check", t.entry.Due)
 			setTime("overdue", a.Overdue())
 		}
 		if StateOf(a) == Canceled {

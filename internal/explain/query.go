@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -28,6 +26,10 @@ type Query struct {
 	Job    string      // a substring of the job ID
 	Before time.Time   // if set, only requests recorded at or before this time
 	After  store.Entry // the last entry of the previous page
+
+	// Failure selects the holds with exactly this [Timeline.Failure]. The index doesn't contain
+	// failures, so [Query.Entries] and [Query.Count] ignore this field.
+	Failure string
 }
 
 // OpenStates returns the names of the states that an open job can be in, indexed by [store.State].
@@ -38,14 +40,18 @@ func OpenStates() (names []string) {
 	return names
 }
 
-// Check returns an error if the query names an unknown state or reason. Such a query would match
-// nothing, which an operator could mistake for good news.
+// Check returns an error if the query names an unknown state, reason or failure. Such a query would
+// match nothing, which an operator could mistake for good news.
 func (q Query) Check() error {
 	switch {
 	case q.State != "" && !slices.Contains(OpenStates(), q.State):
 		return fmt.Errorf("unknown state %.40q for an open job: use one of %s", q.State, strings.Join(OpenStates(), ", "))
 	case q.Reason != "" && !slices.Contains(HoldReasons(), q.Reason):
 		return fmt.Errorf("unknown reason %.40q for a hold: use one of %s", q.Reason, strings.Join(HoldReasons(), ", "))
+	case q.Failure != "" && !q.SelectsHolds():
+		return fmt.Errorf("only holds have a failure: leave out the failure, or the state %q", q.State)
+	case q.Failure != "":
+		return checkFailure(q.Failure)
 	}
 	return nil
 }
@@ -99,6 +105,12 @@ func (q Query) matchesTarget(target string) bool {
 
 	// The prefix must end at a separator, on either side of the boundary.
 	return strings.ContainsAny(prefix[len(prefix)-1:]+rest[:1], separators)
+}
+
+// matchesFailure reports whether the query selects holds with the given failure. The parts of the
+// query's failure may be in any order.
+func (q Query) matchesFailure(failure string) bool {
+	return q.Failure == "" || failure == joinFailures(strings.Split(q.Failure, "+"))
 }
 
 // eachBatch calls fn with batches of the index entries that match the query, oldest request first.
@@ -171,7 +183,7 @@ func ReadEntries(ctx context.Context, log store.Store, entries []store.Entry) []
 	}
 	timelines := ReadAll(ctx, log, jobs...)
 	for i, t := range timelines {
-		t.due = entries[i].Due
+		t.entry = entries[i]
 	}
 	return timelines
 }
@@ -185,6 +197,16 @@ func (q Query) Count(ctx context.Context, log store.Store) (int, error) {
 
 // Each calls fn for every job that matches the query, oldest request first. It ignores q.After.
 func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+	return q.eachIndexed(ctx, log, func(t *Timeline) error {
+		if q.Failure != "" && !q.matchesFailure(t.Failure()) {
+			return nil
+		}
+		return fn(t)
+	})
+}
+
+// eachIndexed is like [Query.Each], but ignores q.Failure.
+func (q Query) eachIndexed(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
 	q.After = store.Entry{}
 	return q.eachBatch(ctx, log, func(entries []store.Entry) error {
 		for _, t := range ReadEntries(ctx, log, entries) {
@@ -200,34 +222,6 @@ func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) err
 		}
 		return nil
 	})
-}
-
-// progressEvery is the number of jobs to read between progress reports.
-const progressEvery = 2000
-
-// Largest returns the n matching requests with the largest absolute amounts. Amounts aren't
-// indexed, so it reads every match, and periodically calls progress with the number read so far.
-func (q Query) Largest(ctx context.Context, log store.Store, n int, progress func(int)) (top []*Timeline, err error) {
-	var amounts []float64
-	read := 0
-	err = q.Each(ctx, log, func(t *Timeline) error {
-		read++
-		if read%progressEvery == 0 {
-			progress(read)
-		}
-
-		var amount float64
-		if a := t.Subject(); a != nil {
-			amount = math.Abs(amountOf(Fields(RequestOf(a).Intent)).value)
-		}
-
-		at := sort.Search(len(top), func(i int) bool { return amounts[i] < amount })
-		keep := min(len(top)+1, n)
-		top = slices.Insert(top, at, t)[:keep]
-		amounts = slices.Insert(amounts, at, amount)[:keep]
-		return nil
-	})
-	return top, err
 }
 
 // Select returns the matching holds, to apply a decision or [CheckNow] to them. It omits holds that

@@ -52,10 +52,10 @@ func TestQuery(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, q.want, n)
 		}
-		top, err := explain.Query{Target: "bank"}.Largest(t.Context(), log, 3, func(int) {})
+		top, err := explain.Query{Target: "bank"}.List(t.Context(), log, 3, true, func(int) {})
 		require.NoError(t, err)
 		var amounts []string
-		for _, timeline := range top {
+		for _, timeline := range top.Jobs {
 			amounts = append(amounts, explain.RowOf(timeline, false).Amount)
 		}
 		require.Equal(t, []string{"4030.10", "4025.65", "4020.20"}, amounts)

@@ -1,6 +1,11 @@
 package explain
 
-import "time"
+import (
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/history"
+)
 
 // Row is one job in a list.
 type Row struct {
@@ -10,11 +15,13 @@ type Row struct {
 	Title         string // what distinguishes the request from similar ones
 	Party, Amount string // guessed from the body; empty if not found
 	Route, Target string // of the request; Route is the error if the job can't be read
+	Failure       string // see [Timeline.Failure]; empty unless a request has failed
+	Message       string // of the hold
 	Schedule      []Field
 	Decision      *Decision
 }
 
-// RowOf summarizes a job. If hide is true, it omits values from the body.
+// RowOf summarizes a job. If hide is true, it omits values from the body and the message of a hold.
 func RowOf(t *Timeline, hide bool) Row {
 	row := Row{Job: Plain(t.ID), State: t.State(), Title: "Job " + Plain(t.ID), Route: "no request yet", Schedule: t.Schedule(), Decision: t.Decision()}
 
@@ -32,6 +39,13 @@ func RowOf(t *Timeline, hide bool) Row {
 		}
 	}
 
+	if failure := t.Failure(); failure != "" && failure != noFailure {
+		row.Failure = failure
+		if !hide {
+			row.Message = shortMessage(&t.Subject().Hold, failure)
+		}
+	}
+
 	if sinceMS > 0 {
 		row.Age = Age(time.Since(time.UnixMilli(sinceMS)))
 	}
@@ -40,4 +54,18 @@ func RowOf(t *Timeline, hide bool) Row {
 		row.Target = ""
 	}
 	return row
+}
+
+// shortMessage returns a hold's message as it is shown next to its failure.
+func shortMessage(h *history.Hold, failure string) string {
+	const maxLength = 100
+	switch {
+	case h.Message == "":
+		return ""
+	case h.From != "": // A lookup's status must not be mistaken for that of the request.
+		return Line(h.From+": "+h.Message, maxLength)
+	case h.Message == "status "+failure:
+		return ""
+	}
+	return Line(strings.TrimPrefix(h.Message, "status "+failure+": "), maxLength)
 }

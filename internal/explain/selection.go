@@ -20,6 +20,7 @@ type Selection struct {
 	Skipped  int            // holds that don't allow the decision
 	Changed  int            // holds that were asked for, but had already ended or been replaced
 	Risks    map[string]int // number of holds, by the reason why a retry could take effect twice
+	Mix      Mix            // the failures of Holds
 }
 
 // Hold identifies a hold. It is kept small, because a selection can contain hundreds of thousands.
@@ -38,6 +39,7 @@ func (s *Selection) Add(t *Timeline, c *Case) {
 
 	// Clone the IDs so that they don't keep the job's events in memory.
 	s.Holds = append(s.Holds, Hold{strings.Clone(c.ID), strings.Clone(t.ID), t.Job.Events})
+	s.Mix.add(t.Failure(), t.ID)
 	if s.Risks == nil {
 		s.Risks = map[string]int{}
 	}

@@ -83,7 +83,8 @@ type Timeline struct {
 	HideMessages bool
 
 	unread     bool            // Err is from the store, and says nothing about the job
-	due        time.Time       // time of the next check, from the index; zero if unknown
+	entry      store.Entry     // from the index; zero if unknown
+	sent       []sentRequest   // of all actions, in order
 	heartbeats Heartbeats      // nil if they are unknown
 	subject    *history.Action // the action that a search has found; nil for the whole job
 	decision   *Decision       // the decision that a search has found
@@ -91,8 +92,27 @@ type Timeline struct {
 
 // NewTimeline derives a job's state from its history.
 func NewTimeline(h store.History) *Timeline {
-	job, err := history.Read(&h)
-	return &Timeline{ID: h.Job, Records: h.Records, Now: h.Now, Job: job, Err: err}
+	t := &Timeline{ID: h.Job, Records: h.Records, Now: h.Now, Job: &history.Job{ID: h.Job}}
+	for i := 0; i < len(h.Records) && t.Err == nil; i++ {
+		t.Err = t.apply(&h.Records[i])
+	}
+	return t
+}
+
+// apply applies the job's next event, and notes if it ends a request that may have arrived.
+func (t *Timeline) apply(r *store.Record) error {
+	open := t.Job.Open()
+	if open == nil {
+		return t.Job.Apply(r)
+	}
+
+	action := open.ID
+	sentBefore := open.Sent
+	err := t.Job.Apply(r)
+	if err == nil && t.Job.Action(action).Sent > sentBefore {
+		t.sent = append(t.sent, sentRequest{action, r})
+	}
+	return err
 }
 
 // timelineOf builds a timeline from the results of a read.
@@ -180,7 +200,7 @@ func Find(ctx context.Context, log store.Store, id string) (*Timeline, error) {
 		// A poll that finds nothing new writes no event, so only the index knows when the next is due.
 		return t, Query{State: store.Pending.String(), Job: t.ID}.eachBatch(ctx, log, func(entries []store.Entry) error {
 			if i := slices.IndexFunc(entries, func(e store.Entry) bool { return e.Job == t.ID }); i >= 0 {
-				t.due = entries[i].Due
+				t.entry = entries[i]
 				return errEnough
 			}
 			return nil
@@ -326,10 +346,10 @@ func (t *Timeline) Schedule() (fields []Field) {
 			fields = append(fields, Field{"Reference", Line(a.Reference, 100)})
 		}
 		add("Pending since", time.UnixMilli(a.AcceptedMS))
-		if !t.due.IsZero() && t.due.Before(t.Now) {
-			fields = append(fields, Field{"Next check", "due since " + Clock(t.due, t.Now)})
+		if !t.entry.Due.IsZero() && t.entry.Due.Before(t.Now) {
+			fields = append(fields, Field{"Next check", "due since " + Clock(t.entry.Due, t.Now)})
 		} else {
-			add("Next check", t.due)
+			add("Next check", t.entry.Due)
 		}
 		add("Overdue", a.Overdue())
 	}

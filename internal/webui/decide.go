@@ -165,6 +165,6 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 			v.Tally = s.Resolve(ctx, srv.resolve, history.Resolution{By: srv.user(r), Reason: f.Why}, done)
 		}
 	})
-	srv.stream(w, r, "work", v)
+	srv.stream(w, r, http.StatusOK, "work", v)
 	return nil
 }

@@ -3,6 +3,7 @@ package webui_test
 import (
 	"context"
 	"fmt"
+	"html"
 	"io"
 	"net/http"
 	"net/url"
@@ -27,7 +28,7 @@ import (
 func formOf(page string, more ...string) url.Values {
 	form := url.Values{"why": {"asked the service"}}
 	for _, input := range regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)">`).FindAllStringSubmatch(page, -1) {
-		form.Set(input[1], input[2])
+		form.Set(input[1], html.UnescapeString(input[2]))
 	}
 	form.Set("count", form.Get("shown"))
 	for pair := range slices.Chunk(more, 2) {
@@ -105,6 +106,8 @@ func TestDecideSecondPage(t *testing.T) {
 	_, page = ask(t, d, "/"+regexp.MustCompile(`list\?after=[^"]+`).FindString(page), nil)
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "selected", "hold", firstHold(page)))
 	require.Contains(t, page, `"Select invoice-100" checked`, "an error keeps the page and its selection")
+	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
+	require.Contains(t, page, "The requests failed in different ways.")
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
 	require.Contains(t, page, "110 decisions saved</h1>")
 }

@@ -32,18 +32,20 @@ type form struct {
 	shown  int    // number of holds in the list
 	until  int64  // time of the list, in Unix milliseconds by the log's clock
 	warned string // the risks of a retry
+	mix    string // how many holds have each failure
 
-	Field, Error string   // which field is wrong, and how
-	Risks        []string // risks of a retry, including those of requests on other pages
-	Notice       string   // result of a check
-	status       int      // HTTP status of the response; zero means 200
+	Field, Error string      // which field is wrong, and how
+	Risks        []string    // risks of a retry, including those of requests on other pages
+	Mix          explain.Mix // failures of the holds that a bulk decision would apply to
+	Notice       string      // result of a check
+	status       int         // HTTP status of the response; zero means 200
 }
 
 func formOf(r *http.Request) form {
 	text := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
 	f := form{
 		Decision: text("decision"), Why: text("why"), Reference: text("reference"), Job: text("id"),
-		Scope: text("scope"), Count: text("count"), Holds: r.Form["hold"], warned: text("warned"),
+		Scope: text("scope"), Count: text("count"), Holds: r.Form["hold"], warned: text("warned"), mix: text("mix"),
 	}
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
 	f.until, _ = strconv.ParseInt(text("until"), 10, 64)
@@ -127,7 +129,9 @@ func (f *form) validateScope() {
 
 // checkSelection refuses a decision if the holds differ from what the operator saw. It also refuses
 // a retry with a risk that the operator wasn't warned about, which happens if the risky request is
-// on another page of the list, or if its idempotency key expired while the page was open.
+// on another page of the list, or if its idempotency key expired while the page was open. Likewise, it
+// refuses a decision for holds that failed in different ways until the operator has seen how many of
+// each there are.
 func (f *form) checkSelection(s *explain.Selection) {
 	switch current := len(s.Holds) + s.Skipped; {
 	case f.Decision == explain.CheckNow: // A check is harmless.
@@ -149,6 +153,13 @@ func (f *form) checkSelection(s *explain.Selection) {
 	}
 	if unseen > 0 && f.Decision == history.Retry {
 		f.invalid("decision", explain.Requests(unseen)+" may take effect twice. Read the new warning, then save again.")
+	}
+
+	if s.Mix.IsMixed() && f.Decision != explain.CheckNow {
+		f.Mix = s.Mix
+		if f.mix != s.Mix.String() {
+			f.invalid("scope", "The requests failed in different ways. Choose one failure below, or save again if the decision is right for all of them.")
+		}
 	}
 }
 

@@ -3,7 +3,6 @@ package webui
 import (
 	"context"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -94,17 +93,19 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 
 	v := newListView(srv.frame(r, "overview", ""), r, q, o, count, f)
 	v.HidePayloads = srv.HidePayloads
-	if r.FormValue("order") == "amount" && !srv.HidePayloads {
+	byAmount := r.FormValue("order") == "amount" && !srv.HidePayloads
+	if byAmount || q.Failure != "" {
+		v.Title = "Reading the requests"
 		v.Progress = srv.withProgress(w, func(report func(progress)) {
 			defer srv.acquire(ctx)()
-			timelines, err := q.Largest(ctx, srv.log, pageRows, func(n int) { report(progress{N: n}) })
+			listing, err := q.List(ctx, srv.log, pageRows, byAmount, func(n int) { report(progress{N: n}) })
 			if err != nil {
-				v.Error = "The amounts cannot be read: " + explain.Line(err.Error(), 300)
+				v.Error = "The requests cannot be read: " + explain.Line(err.Error(), 300)
 				return
 			}
-			v.fill(timelines, srv.rows(timelines))
+			v.fill(listing, srv.rows(listing.Jobs))
 		})
-		srv.stream(w, r, "list", v)
+		srv.stream(w, r, f.httpStatus(), "list", v)
 		return nil
 	}
 
@@ -113,13 +114,15 @@ func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
 	if err != nil {
 		return err
 	}
+	listing := &explain.Listing{Matches: count}
 	if len(entries) > pageRows {
 		entries = entries[:pageRows]
-		v.More = v.Link("list", "after", strconv.FormatInt(entries[pageRows-1].Since.UnixMilli(), 10)+"/"+entries[pageRows-1].Job)
+		listing.Next = entries[pageRows-1]
 	}
+	listing.Jobs = explain.ReadEntries(ctx, srv.log, entries)
+	listing.Mix = explain.MixOf(listing.Jobs)
 
-	timelines := explain.ReadEntries(ctx, srv.log, entries)
-	v.fill(timelines, srv.rows(timelines))
+	v.fill(listing, srv.rows(listing.Jobs))
 	srv.show(w, r, f.httpStatus(), "list", v)
 	return nil
 }
@@ -191,7 +194,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 			v.Summary = found.Summary()
 		}
 	})
-	srv.stream(w, r, "find", v)
+	srv.stream(w, r, http.StatusOK, "find", v)
 	return nil
 }
 

@@ -29,9 +29,10 @@ func (srv *server) show(w http.ResponseWriter, r *http.Request, status int, view
 
 // stream writes a page while it is being rendered, for templates that do slow work. See
 // [server.withProgress].
-func (srv *server) stream(w http.ResponseWriter, r *http.Request, view string, data any) {
+func (srv *server) stream(w http.ResponseWriter, r *http.Request, status int, view string, data any) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the progress reports
+	w.WriteHeader(status)
 	if err := srv.views[view].Execute(ignoreErrors{w}, data); err != nil {
 		srv.Logger.ErrorContext(r.Context(), "page could not be rendered", "view", view, "error", err)
 	}

@@ -24,10 +24,11 @@ import (
 // This file builds the data that the templates in the html directory render.
 
 var templateFuncs = template.FuncMap{
-	"number": explain.Number,
-	"age":    func(t time.Time) string { return explain.Age(time.Since(t)) },
-	"class":  func(s explain.State) string { return strings.ReplaceAll(strings.ToLower(string(s)), " ", "-") },
-	"menu":   menu,
+	"number":   explain.Number,
+	"age":      func(t time.Time) string { return explain.Age(time.Since(t)) },
+	"class":    func(s explain.State) string { return strings.ReplaceAll(strings.ToLower(string(s)), " ", "-") },
+	"menu":     menu,
+	"failures": explain.FailureWords,
 }
 
 type option struct {
@@ -124,51 +125,65 @@ func groupViews(groups []*explain.Group, entries []store.Entry, rows []row) (vie
 
 type listView struct {
 	frame
-	Query             url.Values     // the current filter
-	After             string         // the cursor at which this page starts
-	Group             *explain.Group // set if all jobs belong to one
-	Count, Held       int            // jobs in the list, and holds in the whole log
-	Services, Reasons []string       // for the filter
+	Query             url.Values // the current filter
+	After             string     // the cursor at which this page starts
+	Indexed, Held     int        // jobs that match apart from their failure, and holds in the whole log
+	Services, Reasons []string   // for the filter
 	OfHolds           bool
 	HidePayloads      bool
 	Form              form
+	groups            []*explain.Group
 
-	Progress iter.Seq[progress] // if set, it sorts by amount, and then sets the fields below
+	Progress iter.Seq[progress] // if set, it reads all Indexed jobs, and then sets Title and the fields below
 
 	Error    string
+	Count    int            // jobs in the list
+	Group    *explain.Group // set if all jobs belong to one
 	Rows     []row
-	More     string // link to the next page
-	Until    int64  // time of the read, by the log's clock; later holds were not shown
+	More     string      // link to the next page
+	Until    int64       // time of the read, by the log's clock; later holds were not shown
+	Mix      explain.Mix // of the Indexed jobs if Progress is set, and otherwise of Rows
 	Choices  []explain.Choice
 	CanCheck bool
 }
 
-func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, count int, f form) *listView {
+func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, indexed int, f form) *listView {
 	v := &listView{
-		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Count: count, Held: o.Jobs(explain.Query{}),
-		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f,
+		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: indexed, Held: o.Jobs(explain.Query{}),
+		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, groups: o.Groups(q),
 	}
 	for _, name := range []string{"older", "order"} {
 		if value := r.FormValue(name); value != "" {
 			v.Query.Set(name, value)
 		}
 	}
-
-	v.Title = explain.Requests(count) + " " + cmp.Or(map[string]string{"pending": "pending", "active": "in progress", "waiting": "waiting"}[q.State], "on hold")
-	if groups := o.Groups(q); count == 0 {
-		v.Title = "No request matches"
-	} else if len(groups) == 1 && groups[0].Jobs >= count { // Running jobs are active, but in no group.
-		v.Group = groups[0]
-		v.Title = v.Group.Name() + ": " + v.Title
-	}
 	return v
 }
 
-// fill sets the rows, and the decisions that the bulk form offers. The form warns about every risk
-// of a retry on this page. It never calls a retry safe, because other pages may differ.
-func (v *listView) fill(timelines []*explain.Timeline, rows []row) {
+// fill sets the title, the rows and the bulk form. rows[i] must be the row for l.Jobs[i].
+func (v *listView) fill(l *explain.Listing, rows []row) {
+	v.Count = l.Matches
+	v.Mix = l.Mix
 	v.Rows = rows
+	if l.Next.Job != "" {
+		v.More = v.Link("list", "after", strconv.FormatInt(l.Next.Since.UnixMilli(), 10)+"/"+l.Next.Job)
+	}
 
+	states := map[string]string{"pending": "pending", "active": "in progress", "waiting": "waiting"}
+	v.Title = explain.Requests(v.Count) + " " + cmp.Or(states[v.Query.Get("state")], "on hold")
+	if v.Count == 0 {
+		v.Title = "No request matches"
+	} else if len(v.groups) == 1 && v.groups[0].Jobs >= v.Count { // Running jobs are active, but in no group.
+		v.Group = v.groups[0]
+		v.Title = v.Group.Name() + ": " + v.Title
+	}
+
+	v.offerChoices(l.Jobs, rows)
+}
+
+// offerChoices sets the decisions that the bulk form offers. The form warns about every risk of a retry
+// on this page. It never calls a retry safe, because other pages may differ.
+func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 	risks := v.Form.Risks
 	var sample *explain.Case
 	canRetry := false
@@ -203,6 +218,23 @@ func (v *listView) fill(timelines []*explain.Timeline, rows []row) {
 	}
 }
 
+// MixIsPartial reports whether the list has jobs that Mix doesn't count.
+func (v *listView) MixIsPartial() bool { return v.Progress == nil && len(v.Rows) < v.Count }
+
+// shareLink is one failure of a mix, with a link to the holds that have it.
+type shareLink struct {
+	explain.Share
+	Link string
+}
+
+// Links returns the failures of a mix, each with a link that narrows the list to it.
+func (v *listView) Links(mix explain.Mix) (links []shareLink) {
+	for _, share := range mix.Shares() {
+		links = append(links, shareLink{share, v.Link("list", "failure", share.Failure)})
+	}
+	return links
+}
+
 // Link returns a link with the list's filter and one more parameter.
 func (v *listView) Link(path, name, value string) string {
 	q := maps.Clone(v.Query)
@@ -213,7 +245,7 @@ func (v *listView) Link(path, name, value string) string {
 // queryOf parses a query from the URL or a form.
 func queryOf(r *http.Request) (q explain.Query, err error) {
 	text := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
-	q = explain.Query{State: text("state"), Target: text("target"), Reason: text("reason"), Job: text("job")}
+	q = explain.Query{State: text("state"), Target: text("target"), Reason: text("reason"), Failure: text("failure"), Job: text("job")}
 	if err := q.Check(); err != nil {
 		return q, badAddress(err.Error())
 	}
@@ -248,7 +280,7 @@ func queryOf(r *http.Request) (q explain.Query, err error) {
 // valuesOf is the inverse of queryOf, but omits the position in the list.
 func valuesOf(q explain.Query) url.Values {
 	v := url.Values{}
-	for name, value := range map[string]string{"state": q.State, "target": q.Target, "reason": q.Reason, "job": q.Job} {
+	for name, value := range map[string]string{"state": q.State, "target": q.Target, "reason": q.Reason, "failure": q.Failure, "job": q.Job} {
 		if value != "" {
 			v.Set(name, value)
 		}

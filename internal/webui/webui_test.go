@@ -87,8 +87,8 @@ func TestExport(t *testing.T) {
 	rows, err := csv.NewReader(strings.NewReader(body)).ReadAll()
 	require.NoError(t, err)
 	require.Len(t, rows, 3)
-	require.Equal(t, []string{"target", "state", "reason", "requested", "amount"}, rows[0][:5])
-	require.Equal(t, "40.00", rows[1][4])
+	require.Equal(t, []string{"target", "state", "reason", "failure", "requested", "amount"}, rows[0][:6])
+	require.Equal(t, "40.00", rows[1][5])
 	_, body = ask(t, d, "/export?target=bank&as=json", nil)
 	var objects []map[string]string
 	require.NoError(t, json.Unmarshal([]byte(body), &objects))

@@ -50,7 +50,7 @@ for (const button of document.querySelectorAll("[data-save]")) {
   });
 }
 
-// Show the result of a bulk operation in the tab's title.
+// Show the result of a slow operation in the tab's title.
 const title = document.querySelector("[data-title]");
 if (title) document.title = title.textContent;
 

@@ -32,6 +32,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/internal/test/outage"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
@@ -119,6 +120,13 @@ func TestLooks(t *testing.T) {
 			look("largest", page+"list?order=amount")
 			look("filtered", page+"list?target=mail&job=notice-2")
 		}
+	}
+
+	emails := memstore.New(nil)
+	require.NoError(t, outage.Emails(t.Context(), emails, 31))
+	_, page := serve(t, emails, nil)
+	for name, path := range map[string]string{"overview": "", "list": "list", "broken": "list?failure=disconnected", "none": "list?failure=502"} {
+		look("emails-"+name, page+path)
 	}
 
 	tenants := memstore.New(nil)

@@ -47,14 +47,24 @@ func TestProgress(t *testing.T) {
 			return strings.Contains(text, want) && !strings.Contains(text, replaced)
 		}, patience, 20*time.Millisecond, want)
 	}
-	for _, c := range []struct{ name, fill, earlier, progress, result string }{
-		{"find", `f.text.value = "ferrand"`, "… 0 jobs", "2,000 jobs so far", "140 jobs found"},
-		{"list", `f.scope.value = "all"; f.decision.value = "confirm"; f.why.value = "seen"; f.count.value = 2101`, "1,000 of", "2,000 of 2,101", "2,101 decisions saved"},
-	} {
-		do(t, ctx, chromedp.Navigate(page+c.name), chromedp.Evaluate[chromedp.Void](`var f = document.querySelector(".main-button").form; `+c.fill+`; f.submit()`))
-		shows(c.progress, c.earlier)
-		picture(t, ctx, "progress-"+c.name)
-		resume <- struct{}{}
-		shows(c.result, c.progress)
+	send := func(fill string) {
+		do(t, ctx, chromedp.Evaluate[chromedp.Void](`var f = document.querySelector(".main-button").form; `+fill+`; f.submit()`))
 	}
+	watch := func(name, earlier, progress, result string) {
+		t.Helper()
+		shows(progress, earlier)
+		picture(t, ctx, "progress-"+name)
+		resume <- struct{}{}
+		shows(result, progress)
+	}
+
+	do(t, ctx, chromedp.Navigate(page+"find"))
+	send(`f.text.value = "ferrand"`)
+	watch("find", "… 0 jobs", "2,000 jobs so far", "140 jobs found")
+
+	do(t, ctx, chromedp.Navigate(page+"list"))
+	send(`f.scope.value = "all"; f.decision.value = "confirm"; f.why.value = "seen"; f.count.value = 2101`)
+	shows("Nothing was done. The requests failed in different ways.", "decisions saved")
+	send("")
+	watch("list", "1,000 of", "2,000 of 2,101", "2,101 decisions saved")
 }
