@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -342,10 +343,13 @@ func (g *Group) First(ctx context.Context, log store.Store, target string, n int
 	return ReadEntries(ctx, log, entries), err
 }
 
-// entries returns the index entries of the group's n oldest jobs. It starts at the first of them, and
-// asks for no more than there are, so that a small group doesn't cost a pass over the whole index.
+// entries returns the index entries of the group's n oldest jobs. It narrows the search as far as
+// it can, so that a small group doesn't cost a pass over the whole index.
 func (g *Group) entries(ctx context.Context, log store.Store, target string, n int) ([]store.Entry, error) {
 	q := g.Query(target)
 	q.After.Since = g.Oldest.Add(-time.Millisecond)
+	if len(g.targets) == 1 {
+		q.onlyTarget = slices.Collect(maps.Keys(g.targets))[0]
+	}
 	return q.Entries(ctx, log, min(g.Jobs, n))
 }

@@ -30,6 +30,8 @@ type Query struct {
 	// Failure selects the holds with exactly this [Timeline.Failure]. The index doesn't contain
 	// failures, so [Query.Entries] and [Query.Count] ignore this field.
 	Failure string
+
+	onlyTarget string // if set, the one target that Target is known to select, so that the store can filter by it
 }
 
 // OpenStates returns the names of the states that an open job can be in, indexed by [store.State].
@@ -69,7 +71,7 @@ func (q Query) state() store.State {
 // filter returns the part of the query that a store can evaluate. Stores can't match a prefix of a
 // target's name or tell whether a job's function is running, so the results must also pass matches.
 func (q Query) filter() store.Filter {
-	f := store.Filter{States: []store.State{q.state()}, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
+	f := store.Filter{States: []store.State{q.state()}, Target: q.onlyTarget, Reason: q.Reason, Contains: q.Job, Until: q.Before, After: q.After}
 	if q.matchesFunction(store.Active) {
 		f.States = append(f.States, store.Waiting)
 	}
@@ -145,7 +147,7 @@ func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.E
 // eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough to
 // stop early.
 func eachPage(ctx context.Context, log store.Store, f store.Filter, fn func([]store.Entry) error) error {
-	f.Limit = 1000
+	f.Limit = batchSize // Most callers want only the first few entries.
 	for {
 		page, err := log.List(ctx, f)
 		if err != nil || len(page) == 0 {
@@ -160,6 +162,7 @@ func eachPage(ctx context.Context, log store.Store, f store.Filter, fn func([]st
 		if err != nil || len(page) < f.Limit {
 			return err
 		}
+		f.Limit = 1000
 	}
 }
 

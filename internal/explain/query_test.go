@@ -93,3 +93,34 @@ func TestEachLogUnavailable(t *testing.T) {
 	require.NoError(t, holds.Fill(t.Context(), log, 1))
 	require.ErrorIs(t, explain.Query{}.Each(t.Context(), unavailable{log}, func(*explain.Timeline) error { return nil }), io.ErrClosedPipe)
 }
+
+// listing is a log that counts the index entries that are read from it.
+type listing struct {
+	store.Store
+	entries int
+}
+
+func (l *listing) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
+	entries, err := l.Store.List(ctx, f)
+	l.entries += len(entries)
+	return entries, err
+}
+
+// Showing a small group doesn't read the entries of a large one that has the same reason.
+func TestGroupFirst(t *testing.T) {
+	log := &listing{Store: memstore.New(nil)}
+	require.NoError(t, holds.Fill(t.Context(), log, 500))
+	for job, age := range map[string]time.Duration{"old": 100 * time.Hour, "new": 0} {
+		started := store.Event{JobID: job, EventID: job + "/1", Attempt: 1, Step: 1, Type: store.Started}
+		index := store.Index{State: store.Held, Target: "sms", Reason: "transport", Since: time.Now().Add(-age)}
+		_, err := log.Append(t.Context(), job, store.Head{}, []store.Event{started}, index)
+		require.NoError(t, err)
+	}
+
+	o, err := explain.ReadOverview(t.Context(), log)
+	require.NoError(t, err)
+	first, err := o.Groups(explain.Query{Target: "sms"})[0].First(t.Context(), log, "", 10)
+	require.NoError(t, err)
+	require.Len(t, first, 2)
+	require.Equal(t, 2, log.entries)
+}
