@@ -68,7 +68,7 @@ linters:
         # What to send, what came back, and where both are kept.
         vocabulary:
           list-mode: strict
-          files: ["${base-path}/intent/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "!$test"]
+          files: ["${base-path}/intent/*.go", "${base-path}/intent/outcome/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/duration
@@ -83,7 +83,7 @@ linters:
         # What the events add up to, and the next step. Neither does I/O.
         rules:
           list-mode: strict
-          files: ["${base-path}/internal/history/*.go", "${base-path}/internal/decide/*.go", "${base-path}/internal/outcome/*.go", "!$test"]
+          files: ["${base-path}/internal/history/*.go", "${base-path}/internal/decide/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/headers
@@ -135,7 +135,7 @@ linters:
             - github.com/intentlog/intentlog/store$
             - github.com/intentlog/intentlog/internal/history
             - github.com/intentlog/intentlog/internal/decide
-            - github.com/intentlog/intentlog/internal/outcome
+            - github.com/intentlog/intentlog/intent/outcome
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/limit
             - github.com/intentlog/intentlog/internal/engine

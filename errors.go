@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/outcome"
 	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -125,48 +125,15 @@ func errorOf(out engine.Outcome, err error) error {
 }
 
 // HeldError reports that the action has no outcome yet, and is paused. [Worker.Run] keeps checking
-// it, and Options.OnHold alerts an operator.
-//
-// Don't retry under another name, because the request could then take effect twice. That is true even
-// if MayHaveArrived is false: no request has been processed so far, but Run will send one unless you
-// withdraw it with [Worker.Cancel].
-//
-//	type HeldError struct {
-//		Hold           // the held action, with the Reason
-//		Waiting string // the ID of the requested action, if it has to wait for the held one
-//	}
-//
-// If Waiting is set, this call didn't send the requested action, because an earlier action of the
-// job is held or another worker is processing the job.
-//
-// Use errors.AsType[*intentlog.HeldError] to get at the fields. To test for a reason, compare the
-// Reason field; errors.Is doesn't match it.
+// it, so don't retry under another name. See [outcome.HeldError] for the details.
 type HeldError = outcome.HeldError
 
 // PendingError reports that the service has accepted the request and will report the result later.
-// The request is never sent again. [Worker.Run] polls the contract's Lookup for the result, and you
-// can pass a webhook to [Worker.Report].
-//
-//	type PendingError struct {
-//		Action  string           // the ID of the pending action
-//		Receipt *receipt.Receipt // the service's response, with its Reference
-//		Waiting string           // the ID of the requested action, if it has to wait for the pending one
-//	}
-//
-// It matches [receipt.ErrPending] unless Waiting is set, in which case an earlier action of the job is
-// pending, and the requested action wasn't sent.
+// See [outcome.PendingError] for the details.
 type PendingError = outcome.PendingError
 
-// RejectedError reports that the action had no effect and never will: the service or an operator
-// rejected it, it expired, or it was canceled. It matches [ErrNoEffect].
-//
-//	type RejectedError struct {
-//		Action   string           // the action's ID
-//		Reason   receipt.Reason   // ReasonRejected, ReasonExpired or ReasonCanceled
-//		Message  string           // the service's message, or the operator's reason
-//		By       string           // the operator who decided; empty if there is none
-//		Response receipt.Response // the service's last response, if any
-//	}
+// RejectedError reports that the action had no effect and never will. It matches [ErrNoEffect]. See
+// [outcome.RejectedError] for the details.
 type RejectedError = outcome.RejectedError
 
 // withoutNoEffect returns an error like err that doesn't match [ErrNoEffect]. User code may return

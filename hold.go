@@ -3,29 +3,13 @@ package intentlog
 import (
 	"context"
 
+	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/outcome"
 )
 
 // Hold describes an action that is paused, because it isn't safe or possible to continue, or because
-// the evidence about it is contradictory. docs/operations.md says what to do for each Reason.
-//
-//	type Hold struct {
-//		receipt.Request                // MayHaveArrived reports whether a request may have been processed
-//		ID              string         // identifies the hold, for Worker.Resolve
-//		Reason          receipt.Reason // why the action is held
-//		Message         string         // the error that caused the hold; at most 256 bytes
-//		Since           time.Time      // when the action was held
-//		LastChecked     time.Time      // when the call that returned it last ran a lookup; may be zero
-//		AutoResolves    bool           // whether recovery may resolve it without an operator
-//		LaterActions    []string       // for a contradiction: the IDs of the job's later actions
-//	}
-//
-// The action's ID is in Intent.Action. ID is empty if there is nothing for an operator to decide,
-// as in a [HeldError] for a request that another worker is still sending.
-//
-// Formatting a Hold, logging it or encoding it as JSON omits the payload.
+// the evidence about it is contradictory. See [outcome.Hold] for the details.
 type Hold = outcome.Hold
 
 func holdsOf(outcomes []engine.Outcome) (holds []Hold) {

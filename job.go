@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/outcome"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -278,7 +277,7 @@ func (j *Job) endFor(result []byte, fnErr error) (end history.End, isFinal bool)
 
 	if rejected, ok := errors.AsType[*RejectedError](fnErr); ok {
 		end.Action = rejected.Action
-	} else if abandoned, ok := errors.AsType[*outcome.AbandonedError](fnErr); ok {
+	} else if abandoned, ok := errors.AsType[*engine.AbandonedError](fnErr); ok {
 		end.Action = abandoned.Action
 	}
 	_, isOwn := ids.Name(j.id, end.Action)

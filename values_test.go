@@ -4,12 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"log/slog"
-	"reflect"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -134,26 +129,4 @@ func TestDecodedIntentIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, intent.ErrInvalid)
 	require.ErrorContains(t, err, "decoded from JSON")
 	require.Zero(t, svc.sent())
-}
-
-// go doc doesn't show the fields of an alias, so the comments of these types list them.
-func TestAliasesDocumentTheirFields(t *testing.T) {
-	docs := map[string]string{}
-	for _, file := range []string{"errors.go", "hold.go"} {
-		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
-		require.NoError(t, err)
-		for _, decl := range f.Decls {
-			if decl, ok := decl.(*ast.GenDecl); ok && decl.Tok == token.TYPE {
-				docs[decl.Specs[0].(*ast.TypeSpec).Name.Name] = strings.ReplaceAll(decl.Doc.Text(), "receipt.", "")
-			}
-		}
-	}
-	for _, v := range []any{intentlog.Hold{}, intentlog.HeldError{}, intentlog.PendingError{}, intentlog.RejectedError{}} {
-		typ := reflect.TypeOf(v)
-		for field := range typ.Fields() {
-			if field.IsExported() {
-				require.Contains(t, docs[typ.Name()], "\t\t"+field.Name+" ")
-			}
-		}
-	}
 }

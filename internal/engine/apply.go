@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/outcome"
 	"github.com/intentlog/intentlog/store"
 )
 

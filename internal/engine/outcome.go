@@ -2,12 +2,15 @@ package engine
 
 import (
 	"cmp"
+	"fmt"
+	"log/slog"
+	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/outcome"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -188,9 +191,9 @@ func (out Outcome) Err() error {
 	case history.Rejected:
 		return &outcome.RejectedError{Action: action, Reason: out.Reason, Message: out.Message, By: out.By, Response: out.Response}
 	case history.Abandoned:
-		return &outcome.AbandonedError{Action: action, Message: out.Message}
+		return &AbandonedError{Action: action, Message: out.Message}
 	}
-	return outcome.Held(out.Hold(), out.Waiting, out.Cause)
+	return &outcome.HeldError{Hold: out.Hold(), Waiting: out.Waiting, Cause: out.Cause}
 }
 
 // Hold converts the outcome to the public description of a hold.
@@ -200,3 +203,20 @@ func (out Outcome) Hold() outcome.Hold {
 		Since: out.Since, LastChecked: out.Checked, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions,
 	}
 }
+
+// AbandonedError adds an action ID and a message to [outcome.ErrAbandoned].
+type AbandonedError struct {
+	Action  string `json:"action"`
+	Message string `json:"message,omitempty"`
+}
+
+func (e *AbandonedError) Error() string {
+	return strings.TrimSuffix(fmt.Sprintf("action %q: %s: %s", e.Action, outcome.ErrAbandoned, e.Message), ": ")
+}
+
+// LogValue returns the error's text without Message, in which the service may have quoted the payload.
+func (e *AbandonedError) LogValue() slog.Value {
+	return slog.StringValue((&AbandonedError{Action: e.Action}).Error())
+}
+
+func (e *AbandonedError) Unwrap() error { return outcome.ErrAbandoned }

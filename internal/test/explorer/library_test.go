@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/outcome"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )

@@ -1,9 +1,18 @@
-// Package outcome defines the errors that report the outcome of an action. Package intentlog
-// exports and documents them. They are defined here so that engine.Outcome.Err, the one function
-// that creates them, can serve both a Worker and package recovery.
+// Package outcome defines how the outcome of an action is reported: the errors that a Worker and
+// package recovery return, and the [Hold] that describes a paused action. Package intentlog has the
+// same names, such as intentlog.HeldError, so programs don't need to import this package.
 //
-// An action may take several requests. What one request proves is evidence, for which package
-// receipt has its own errors.
+// A nil error means that the action took effect. The other outcomes are:
+//
+//   - [RejectedError], which matches [ErrNoEffect]: it had no effect, and never will.
+//   - [PendingError]: the service has accepted it, and will report the result later.
+//   - [HeldError]: it has no outcome yet, and is paused.
+//   - [ErrAbandoned]: it may have taken effect, and nothing more is sent.
+//
+// An outcome describes an action as a whole, however many requests it took. What one request or
+// lookup proves is only evidence, for which package [receipt] has its own errors. A rejected retry,
+// for example, doesn't mean that the action had no effect. So a Lookup or a Target's Send returns
+// the errors of package receipt, never these.
 package outcome
 
 import (
@@ -17,20 +26,33 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// The outcomes that callers test for with errors.Is.
+// These errors are for use with errors.Is.
 var (
-	ErrNoEffect  = errors.New("the action had no effect")
+	// ErrNoEffect reports that the action had no effect and never will. It is the same error as
+	// intentlog.ErrNoEffect.
+	ErrNoEffect = errors.New("the action had no effect")
+	// ErrAbandoned reports that the outcome can't be determined, and that the worker has stopped
+	// trying. It is the same error as intentlog.ErrAbandoned.
 	ErrAbandoned = errors.New("abandoned; the request may have taken effect")
 )
 
-// Hold describes an action that is paused until a worker or an operator finds out what happened.
+// Hold describes an action that is paused, because it isn't safe or possible to continue, or because
+// the evidence about it is contradictory. The [operations guide] says what to do for each Reason.
+//
+// The action's ID is in Intent.Action, and MayHaveArrived reports whether the service may have
+// processed one of its requests. ID is empty if there is nothing for an operator to decide, as in a
+// [HeldError] for a request that another worker is still sending.
+//
+// Formatting a Hold, logging it or encoding it as JSON omits the payload.
+//
+// [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#reasons-for-a-hold
 type Hold struct {
 	receipt.Request
 	ID           string         `json:"id,omitempty"`          // identifies the hold, for Worker.Resolve
 	Reason       receipt.Reason `json:"reason"`                // why the action is held
 	Message      string         `json:"message,omitempty"`     // the error that caused the hold; at most 256 bytes
 	Since        time.Time      `json:"since,omitzero"`        // when the action was held
-	LastChecked  time.Time      `json:"last_checked,omitzero"` // last lookup by this call; zero if there was none
+	LastChecked  time.Time      `json:"last_checked,omitzero"` // when the call that returned it last ran a lookup; may be zero
 	AutoResolves bool           `json:"auto_resolves"`         // whether recovery may resolve it without an operator
 
 	// LaterActions lists the IDs of the job's actions that were recorded after this one, if the reason
@@ -61,22 +83,28 @@ func (h Hold) LogValue() slog.Value {
 	)
 }
 
-// HeldError reports that an action is held.
+// HeldError reports that the action has no outcome yet, and is paused. Worker.Run keeps checking it,
+// and the worker's OnHold alerts an operator.
+//
+// Don't retry under another name, because the request could then take effect twice. That is true even
+// if MayHaveArrived is false: no request has been processed so far, but Run will send one unless you
+// withdraw it with Worker.Cancel.
+//
+// Use [errors.AsType] to get at the fields. To test for a reason, compare the Reason field;
+// errors.Is doesn't match it.
 type HeldError struct {
 	Hold
-	// Waiting is the ID of the requested action, if an earlier action of the job is the one that
-	// is held. The waiting action was not sent.
+
+	// Waiting is the ID of the requested action, if this call didn't send it because an earlier action
+	// of the job is held or another worker is processing the job.
 	Waiting string `json:"waiting,omitempty"`
 
-	cause error
+	// Cause is why the call stopped working on the action, such as intentlog.ErrClosed. It is usually
+	// nil, and never the hold's Reason.
+	Cause error `json:"-"`
 }
 
-// Held returns the error for a hold. cause, which may be nil, is why the call stopped working on
-// the action.
-func Held(h Hold, waiting string, cause error) *HeldError {
-	return &HeldError{Hold: h, Waiting: waiting, cause: cause}
-}
-
+// Error describes the hold, including its Message, which may quote the payload.
 func (e *HeldError) Error() string {
 	var text string
 	switch {
@@ -92,15 +120,14 @@ func (e *HeldError) Error() string {
 		text += "; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses), " +
 			"so check with the service whether any request took effect, and use Worker.Resolve or intentctl"
 	}
-	if e.cause != nil && !strings.Contains(text, e.cause.Error()) {
-		text += "; " + e.cause.Error()
+	if e.Cause != nil && !strings.Contains(text, e.Cause.Error()) {
+		text += "; " + e.Cause.Error()
 	}
 	return text
 }
 
-// Unwrap returns why the call stopped working on the action, such as that the worker was closed.
-// It is usually nil, and never the hold's Reason.
-func (e *HeldError) Unwrap() error { return e.cause }
+// Unwrap returns Cause.
+func (e *HeldError) Unwrap() error { return e.Cause }
 
 // LogValue returns the error's text without Message, in which the service may have quoted the payload.
 func (e *HeldError) LogValue() slog.Value {
@@ -109,7 +136,11 @@ func (e *HeldError) LogValue() slog.Value {
 	return slog.StringValue(short.Error())
 }
 
-// PendingError reports that the service has accepted an action's request, and sends the result later.
+// PendingError reports that the service has accepted the request and will report the result later.
+// The request is never sent again. Worker.Run polls the contract's Lookup for the result, and you
+// can pass a webhook to Worker.Report.
+//
+// It matches [receipt.ErrPending] unless Waiting is set.
 type PendingError struct {
 	Action  string           `json:"action"`            // the ID of the pending action
 	Receipt *receipt.Receipt `json:"receipt,omitempty"` // the service's response, with its Reference
@@ -118,6 +149,7 @@ type PendingError struct {
 	Waiting string `json:"waiting,omitempty"`
 }
 
+// Error names the pending action, and the waiting one if there is one.
 func (e *PendingError) Error() string {
 	if e.Waiting != "" {
 		return fmt.Sprintf("action %q is waiting: %s is pending", e.Waiting, e.Action)
@@ -128,7 +160,8 @@ func (e *PendingError) Error() string {
 // Is reports whether target is [receipt.ErrPending], and the requested action is the pending one.
 func (e *PendingError) Is(target error) bool { return target == receipt.ErrPending && e.Waiting == "" }
 
-// RejectedError reports that an action had no effect and never will.
+// RejectedError reports that the action had no effect and never will: the service or an operator
+// rejected it, it expired, or it was canceled. It matches [ErrNoEffect].
 type RejectedError struct {
 	Action   string           `json:"action"`            // the action's ID
 	Reason   receipt.Reason   `json:"reason"`            // ReasonRejected, ReasonExpired or ReasonCanceled
@@ -137,6 +170,7 @@ type RejectedError struct {
 	Response receipt.Response `json:"response,omitzero"` // the service's last response, if any
 }
 
+// Error describes the rejection, including its Message, which may quote the payload.
 func (e *RejectedError) Error() string {
 	text := fmt.Sprintf("action %q %s", e.Action, cmp.Or(e.Reason, receipt.ReasonRejected))
 	if e.By != "" {
@@ -154,20 +188,3 @@ func (e *RejectedError) LogValue() slog.Value {
 
 // Is reports whether target is [ErrNoEffect].
 func (e *RejectedError) Is(target error) bool { return target == ErrNoEffect }
-
-// AbandonedError adds an action ID and a message to [ErrAbandoned].
-type AbandonedError struct {
-	Action  string `json:"action"`
-	Message string `json:"message,omitempty"`
-}
-
-func (e *AbandonedError) Error() string {
-	return strings.TrimSuffix(fmt.Sprintf("action %q: %s: %s", e.Action, ErrAbandoned, e.Message), ": ")
-}
-
-// LogValue returns the error's text without Message, in which the service may have quoted the payload.
-func (e *AbandonedError) LogValue() slog.Value {
-	return slog.StringValue((&AbandonedError{Action: e.Action}).Error())
-}
-
-func (e *AbandonedError) Unwrap() error { return ErrAbandoned }

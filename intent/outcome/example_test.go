@@ -1,0 +1,37 @@
+package outcome_test
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/intentlog/intentlog/intent/outcome"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// This example tells the outcomes of a charge apart. A program gets these errors from Worker.Do, and
+// a test can create them to stand in for a worker.
+func Example() {
+	describe := func(err error) string {
+		held, isHeld := errors.AsType[*outcome.HeldError](err)
+		switch {
+		case err == nil:
+			return "paid"
+		case errors.Is(err, outcome.ErrNoEffect):
+			return "not paid; try another card"
+		case errors.Is(err, receipt.ErrPending):
+			return "waiting for the bank"
+		case isHeld && !held.AutoResolves:
+			return "waiting for an operator"
+		default:
+			return "not known yet"
+		}
+	}
+
+	fmt.Println(describe(&outcome.RejectedError{Action: "order-1729/charge", Reason: receipt.ReasonRejected}))
+	fmt.Println(describe(&outcome.PendingError{Action: "order-1730/charge"}))
+	fmt.Println(describe(&outcome.HeldError{Hold: outcome.Hold{Reason: receipt.ReasonKeyExpired}}))
+	// Output:
+	// not paid; try another card
+	// waiting for the bank
+	// waiting for an operator
+}
