@@ -210,8 +210,8 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // Cancellation says who cancels an action or gives up a job, and why. Both fields are optional, and
 // are recorded in the log.
 type Cancellation struct {
-	By     string // a person's or a program's name; printable, at most 256 bytes
-	Reason string // becomes the Message of the action's [RejectedError]
+	By  string // a person's or a program's name; printable, at most 256 bytes
+	Why string // becomes the Message of the action's [RejectedError]
 }
 
 // Cancel withdraws an action that the service hasn't processed, and rejects it with
@@ -231,9 +231,9 @@ func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) e
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	err := w.intervene(ctx, Span{Kind: SpanCancel, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
 		if run != nil && !run.returned.Load() {
-			return run.run.Cancel(ctx, name, c.By, c.Reason)
+			return run.run.Cancel(ctx, name, c.By, c.Why)
 		}
-		return w.engine.Cancel(ctx, job, name, c.By, c.Reason)
+		return w.engine.Cancel(ctx, job, name, c.By, c.Why)
 	})
 
 	if err == nil || errors.Is(err, ErrNotRecorded) {

@@ -579,7 +579,7 @@ func TestRecoverCanceledDuringFindTarget(t *testing.T) {
 		st := memstore.New(nil)
 		enqueue(t, st, "order", map[string]intent.Intent{"charge": pay(1)}, "charge")
 		w, err := intentlog.Open(t.Context(), st.Reopen(), &intentlog.Options{FindTarget: func(ctx context.Context, _ string) (intentlog.Target, error) {
-			require.NoError(t, recovery.Cancel(ctx, st, "order", "charge", intentlog.Cancellation{By: "ada", Reason: "a mistake"}))
+			require.NoError(t, recovery.Cancel(ctx, st, "order", "charge", intentlog.Cancellation{By: "ada", Why: "a mistake"}))
 			return slowTarget(svc), nil
 		}})
 		require.NoError(t, err)

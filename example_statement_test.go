@@ -145,7 +145,7 @@ func compareBooking(ctx context.Context, w *intentlog.Worker, job, bankID, cents
 		}
 		return "", err
 	case isHeld && held.ID != "":
-		return "", w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "statement", Reason: "the bank has booked it", Reference: bankID})
+		return "", w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "statement", Why: "the bank has booked it", Reference: bankID})
 	}
 	return "on the statement, but not paid by the log: " + pay.Err.Error(), nil
 }

@@ -158,7 +158,7 @@ func ExampleWorker_Cancel() {
 	if err := w.Enqueue(ctx, "invoice-7", "payout", payout); err != nil {
 		panic(err)
 	}
-	fmt.Println(w.Cancel(ctx, "invoice-7", "payout", intentlog.Cancellation{By: "ada", Reason: "wrong account"}))
+	fmt.Println(w.Cancel(ctx, "invoice-7", "payout", intentlog.Cancellation{By: "ada", Why: "wrong account"}))
 	_, err := w.Do(ctx, "invoice-7", "payout", payout)
 	fmt.Println(err)
 
@@ -179,7 +179,7 @@ func ExampleWorker_Resolve() {
 	_, err := w.Do(ctx, "invoice-7", "payout", intent.POST("bank", "/payouts", map[string]int{"amount": 1799}))
 	if held, ok := errors.AsType[*intentlog.HeldError](err); ok {
 		fmt.Println("may have arrived:", held.MayHaveArrived)
-		fmt.Println(w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "on the statement", Reference: "tr_1"}))
+		fmt.Println(w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "on the statement", Reference: "tr_1"}))
 	}
 	r, err := w.Receipt(ctx, "invoice-7", "payout")
 	fmt.Println(r.Reference, r.By, err)

@@ -517,7 +517,7 @@ func corruptJob(t *testing.T, st *memstore.Store, job string) {
 
 // byAda returns an operator's decision.
 func byAda(v intentlog.Verdict) intentlog.Resolution {
-	return intentlog.Resolution{Verdict: v, By: "ada", Reason: "asked the bank"}
+	return intentlog.Resolution{Verdict: v, By: "ada", Why: "asked the bank"}
 }
 
 // operator decides through the store alone, as intentctl does.

@@ -58,7 +58,7 @@ const (
 type Resolution struct {
 	Verdict Verdict
 	By      string // the operator's name; required, printable, at most 256 bytes
-	Reason  string // explains the decision, in free text; required
+	Why     string // the reason for the decision, in free text; required
 	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
 	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
 	// 256 bytes.
@@ -84,7 +84,7 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r Resolution) error {
 	}
 	defer leave()
 
-	decision := history.Resolution{Decision: string(r.Verdict), By: r.By, Reason: r.Reason, Reference: r.Reference, Hold: hold}
+	decision := history.Resolution{Decision: string(r.Verdict), By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold}
 	if err := w.engine.Resolve(ctx, decision); err != nil {
 		return err
 	}

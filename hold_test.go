@@ -657,9 +657,9 @@ func TestConfirm(t *testing.T) {
 			var held *intentlog.HeldError
 			require.ErrorAs(t, err, &held)
 
-			require.ErrorContains(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, Reference: "tx\n7", By: "ada", Reason: "seen"}), "one printable line")
-			require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, Reference: "tx_7", By: "ada", Reason: "seen"}))
-			require.ErrorIs(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, Reference: "tx_8", By: "bob", Reason: "seen"}), intentlog.ErrNotHeld)
+			require.ErrorContains(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, Reference: "tx\n7", By: "ada", Why: "seen"}), "one printable line")
+			require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, Reference: "tx_7", By: "ada", Why: "seen"}))
+			require.ErrorIs(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, Reference: "tx_8", By: "bob", Why: "seen"}), intentlog.ErrNotHeld)
 			r, err := w.Do(t.Context(), "j", "pay", intent.POST("bank", "/", nil))
 			require.NoError(t, err)
 			require.Equal(t, "tx_7", r.Reference)
@@ -673,9 +673,9 @@ func TestResolveOperatorName(t *testing.T) {
 	_, _ = w.Do(t.Context(), "order", "charge", pay(1))
 	hold := mustHolds(t, w)[0].ID
 	for _, by := range []string{"", " ", "\u00a0", "\u200b", "\u3164", "ada\n", "\x1b[2J", "ada\u202e", "\xff", "lookup", " setting", strings.Repeat("a", 257)} {
-		require.ErrorContains(t, w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: by, Reason: "seen"}), "operator's name", "%q", by)
+		require.ErrorContains(t, w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: by, Why: "seen"}), "operator's name", "%q", by)
 	}
-	require.NoError(t, w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: "Zoë Ådahl <zoe@example.com>", Reason: "seen"}))
+	require.NoError(t, w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: "Zoë Ådahl <zoe@example.com>", Why: "seen"}))
 }
 
 // Each redelivery of a job passes its confirmed action on the way to the held one.

@@ -149,7 +149,7 @@ func (w *Worker) GiveUp(ctx context.Context, job string, c Cancellation) error {
 	}
 	defer leave()
 
-	if err := w.engine.GiveUp(ctx, job, c.By, c.Reason); err != nil {
+	if err := w.engine.GiveUp(ctx, job, c.By, c.Why); err != nil {
 		return err
 	}
 	w.logger.InfoContext(ctx, "job given up", "job", job, "by", c.By)

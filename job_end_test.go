@@ -23,7 +23,7 @@ import (
 // errInterrupted stands for anything that ends a run early, such as a crash.
 var errInterrupted = errors.New("interrupted")
 
-var adaGivesUp = intentlog.Cancellation{By: "ada", Reason: "it loops"}
+var adaGivesUp = intentlog.Cancellation{By: "ada", Why: "it loops"}
 
 // jobWorld returns a service, a log, and a worker for both.
 func jobWorld(t *testing.T) (*fakeService, *memstore.Store, *intentlog.Worker) {

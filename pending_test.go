@@ -427,7 +427,7 @@ func TestExpires(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	cancel := func(t *testing.T, w *intentlog.Worker) error {
-		return w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{By: "ada", Reason: "the customer has called"})
+		return w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{By: "ada", Why: "the customer has called"})
 	}
 	for name, row := range map[string]struct {
 		response func() *http.Response

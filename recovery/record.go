@@ -200,6 +200,6 @@ func Report(ctx context.Context, log store.Store, job, name string, contract rec
 // the action's requests may have arrived. See [intentlog.Worker.Cancel], which does the same with a
 // Worker.
 func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.Cancellation) error {
-	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c.By, c.Reason)
+	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c.By, c.Why)
 	return err
 }

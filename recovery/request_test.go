@@ -108,7 +108,7 @@ func TestUnrecordedKeyIsHeld(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, sent.Load())
 
-	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "it was charged"}))
+	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "it was charged"}))
 }
 
 func TestRecordOwnKey(t *testing.T) {

@@ -393,7 +393,7 @@ func TestTraceHoldChanged(t *testing.T) {
 		return regexp.MustCompile(`retry \S+ --by YOU`).FindString(f.run(t.Context(), exitOK, "trace eu/shop/j")) + " --why absent"
 	}
 	retry := suggested()
-	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "bob", Reason: "absent"}))
+	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "bob", Why: "absent"}))
 	_, err = w.RunOnce(t.Context()) // it is lost again
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(w.Close(), f.Close()))

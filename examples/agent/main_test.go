@@ -140,7 +140,7 @@ func TestOperatorDecides(t *testing.T) {
 			require.ErrorAs(t, err, &held)
 
 			decision.By = "ada"
-			decision.Reason = "checked at the shop"
+			decision.Why = "checked at the shop"
 			require.NoError(t, w.Resolve(t.Context(), held.ID, decision))
 			require.Contains(t, results(t, w, ask)[0], want)
 		})
@@ -184,7 +184,7 @@ func TestParallelCallHeld(t *testing.T) {
 	require.ErrorAs(t, err, &held)
 	require.Len(t, shop.Effects(), 1)
 
-	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Reason: "not at the shop"}))
+	require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "not at the shop"}))
 	require.Equal(t, []string{`a: {"ok":true}`, `b: {"ok":true}`}, results(t, w, ask))
 	require.Len(t, shop.Effects(), 2)
 	require.Equal(t, 3, shop.Requests())

@@ -180,5 +180,5 @@ func decide(t *testing.T, file string) {
 	holds, err := w.Holds(t.Context())
 	require.NoError(t, err)
 	require.Len(t, holds, 1)
-	require.NoError(t, w.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "it is in the Sent folder"}))
+	require.NoError(t, w.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "it is in the Sent folder"}))
 }

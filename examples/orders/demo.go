@@ -130,7 +130,7 @@ func resolveHolds(ctx context.Context, database string, stdout io.Writer) error 
 	for _, h := range holds {
 		fmt.Fprintln(stdout, h)
 		fmt.Fprintln(stdout, "an operator checks the mail server's log, and decides to resend the email")
-		if err := w.Resolve(ctx, h.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Reason: "the mail server has no such email"}); err != nil {
+		if err := w.Resolve(ctx, h.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "the mail server has no such email"}); err != nil {
 			return err
 		}
 	}

@@ -51,7 +51,7 @@ func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *service) postCancel(w http.ResponseWriter, r *http.Request) {
-	err := s.worker.Cancel(r.Context(), r.FormValue("job"), action, intentlog.Cancellation{By: currentUser(r), Reason: "the cancel button"})
+	err := s.worker.Cancel(r.Context(), r.FormValue("job"), action, intentlog.Cancellation{By: currentUser(r), Why: "the cancel button"})
 	switch {
 	case errors.Is(err, intentlog.ErrTooLate):
 		http.Error(w, "Too late: the bank may already have received this payout.", http.StatusConflict)

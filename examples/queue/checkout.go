@@ -90,7 +90,7 @@ func checkout(ctx context.Context, j *intentlog.Job, args checkoutArgs) error {
 func (w *checkoutWorker) tryToGiveUp(ctx context.Context, j *intentlog.Job) error {
 	reason := fmt.Sprint("not charged within ", giveUpAfter)
 
-	err := w.intents.Cancel(ctx, j.ID(), "charge", intentlog.Cancellation{Reason: reason})
+	err := w.intents.Cancel(ctx, j.ID(), "charge", intentlog.Cancellation{Why: reason})
 	switch {
 	case err == nil, errors.Is(err, intentlog.ErrNotRecorded):
 		return intentlog.GiveUp(errors.New(reason))

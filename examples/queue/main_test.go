@@ -272,7 +272,7 @@ func TestKilled(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, holds, 2)
 	for _, h := range holds {
-		decision := intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Reason: "checked at the mail service"}
+		decision := intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "checked at the mail service"}
 		if w.effects()["messages "+h.Job] > 0 {
 			decision.Verdict = intentlog.Confirm
 		}

@@ -110,7 +110,7 @@ func TestCase(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, held[0].MayHaveArrived, got.MayHaveArrived)
 				require.Equal(t, held[0].MayHaveArrived, len(timeline.Cancelable()) == 0)
-				err = w.Resolve(t.Context(), got.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Reason: "test"})
+				err = w.Resolve(t.Context(), got.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "test"})
 				require.Equal(t, err == nil, got.Allows("retry"))
 			})
 		})

@@ -115,7 +115,7 @@ func TestFailureOfContradiction(t *testing.T) {
 func TestSelectByFailure(t *testing.T) {
 	w := open(t, memstore.New(nil), intentlog.Target{Send: failing(status(502), io.EOF, status(503))})
 	decide := func(id string, verdict intentlog.Verdict) {
-		require.NoError(t, w.Resolve(t.Context(), id, intentlog.Resolution{Verdict: verdict, By: "ada", Reason: "asked"}))
+		require.NoError(t, w.Resolve(t.Context(), id, intentlog.Resolution{Verdict: verdict, By: "ada", Why: "asked"}))
 	}
 	decide(hold(t, w, "earlier", nil), intentlog.Confirm)
 	decide(hold(t, w, "pay", nil), intentlog.Resend)

@@ -69,7 +69,7 @@ func TestSearchHoldsFirst(t *testing.T) {
 	log := memstore.New(nil)
 	require.NoError(t, holds.Fill(t.Context(), log, 1))
 	w := open(t, log, intentlog.Target{Send: lose})
-	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", []byte("Nordwind")), intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Reason: "there"}))
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", []byte("Nordwind")), intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "there"}))
 	found := search(t, log, explain.Search{Text: "nordwind"})
 	require.Equal(t, 2, found.Matches)
 	require.Equal(t, "invoice-0", found.Jobs[0].ID)
@@ -78,8 +78,8 @@ func TestSearchHoldsFirst(t *testing.T) {
 // Each decision is exported with the request that it was about.
 func TestExportDecisions(t *testing.T) {
 	w := open(t, memstore.New(nil), intentlog.Target{Send: lose})
-	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", map[string]int{"amount": 900}), intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Reason: "not there"}))
-	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "fee", map[string]int{"amount": 5}), intentlog.Resolution{Verdict: intentlog.Confirm, By: "bob", Reason: "there", Reference: "tx_7"}))
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "pay", map[string]int{"amount": 900}), intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not there"}))
+	require.NoError(t, w.Resolve(t.Context(), hold(t, w, "fee", map[string]int{"amount": 5}), intentlog.Resolution{Verdict: intentlog.Confirm, By: "bob", Why: "there", Reference: "tx_7"}))
 	var out bytes.Buffer
 	require.NoError(t, explain.Export(&out, true, false, func(fn func(*explain.Timeline) error) error {
 		return explain.Search{Decided: time.Now().Add(-time.Hour)}.Each(t.Context(), w.Log(), fn)

@@ -102,7 +102,7 @@ func TestStateAfterExpiry(t *testing.T) {
 		require.Error(t, err)
 		require.NoError(t, w.Enqueue(t.Context(), "j", "unsent", in))
 		time.Sleep(time.Hour)
-		require.NoError(t, w.Resolve(t.Context(), explain.CaseOf(recovered(t, w)).ID, intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Reason: "not there"}))
+		require.NoError(t, w.Resolve(t.Context(), explain.CaseOf(recovered(t, w)).ID, intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not there"}))
 		timeline := recovered(t, w)
 		require.Equal(t, explain.Rejected, explain.StateOf(timeline.Job.Action("j/sent")))
 		require.Equal(t, explain.Expired, timeline.State())

@@ -399,7 +399,7 @@ func (p *proxy) cancel(ctx context.Context, job, name string, body []byte) error
 	if err != nil {
 		return fmt.Errorf(`%w: the body must be empty or {"by": NAME, "why": TEXT}: %w`, intent.ErrInvalid, err)
 	}
-	return p.worker.Cancel(ctx, job, name, intentlog.Cancellation{By: note.By, Reason: note.Why})
+	return p.worker.Cancel(ctx, job, name, intentlog.Cancellation{By: note.By, Why: note.Why})
 }
 
 // writeRecorded relays a response whose outcome is recorded. If the body wasn't recorded, the

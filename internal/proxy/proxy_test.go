@@ -328,7 +328,7 @@ func TestOperatorDecides(t *testing.T) {
 		exchange{request: want.request, want: "503 held unclear_refusal", sends: 1}.check(t, url, b)
 		holds, err := operator.Holds(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, operator.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: verdict, By: "ada", Reason: "asked the bank"}))
+		require.NoError(t, operator.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: verdict, By: "ada", Why: "asked the bank"}))
 		want.check(t, url, b)
 	}
 }

@@ -44,13 +44,13 @@ func Handler(log store.Store, w *intentlog.Worker, opts Options) http.Handler {
 func (srv *server) writeThrough(w *intentlog.Worker) {
 	srv.worker = w
 	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
-		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Reason: why})
+		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Why: why})
 	}
 	srv.giveUp = func(ctx context.Context, job, by, why string) error {
-		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Reason: why})
+		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Why: why})
 	}
 	srv.resolve = func(ctx context.Context, r history.Resolution) error {
-		return w.Resolve(ctx, r.Hold, intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Reason: r.Reason, Reference: r.Reference})
+		return w.Resolve(ctx, r.Hold, intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Why: r.Reason, Reference: r.Reference})
 	}
 }
 

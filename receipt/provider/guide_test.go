@@ -209,7 +209,7 @@ func sendWithFallback(ctx context.Context, w *intentlog.Worker, job string, viaS
 	err := w.Call(ctx, job, "email", intent.Match("sendgrid", "POST /v3/mail/send"), viaSendGrid)
 	switch {
 	case errors.As(err, new(*intentlog.HeldError)):
-		if w.Cancel(ctx, job, "email", intentlog.Cancellation{By: "mailer", Reason: "using Resend instead"}) != nil {
+		if w.Cancel(ctx, job, "email", intentlog.Cancellation{By: "mailer", Why: "using Resend instead"}) != nil {
 			return err // SendGrid may have sent the email, or still will
 		}
 	case !errors.Is(err, intentlog.ErrNoEffect):

@@ -62,7 +62,7 @@ func TestActionsView(t *testing.T) {
 				j := sqltest.JobOf(t, st, job)
 				if a := cmp.Or(j.Urgent(), j.Open()); a != nil {
 					verdict := []intentlog.Verdict{intentlog.Confirm, intentlog.Reject, intentlog.Resend}[rnd.IntN(3)]
-					_ = w.Resolve(ctx, a.HoldID, intentlog.Resolution{Verdict: verdict, By: "ada", Reason: "checked"})
+					_ = w.Resolve(ctx, a.HoldID, intentlog.Resolution{Verdict: verdict, By: "ada", Why: "checked"})
 				}
 			case 9, 10: // a success that may contradict the log
 				_, _ = engine.New(st, engine.Options{}).ReportAs(limited, job, name, nil, fmt.Sprint("r", rnd.IntN(2)), "ada")
@@ -72,7 +72,7 @@ func TestActionsView(t *testing.T) {
 				_, err = c.Exec(ctx, query, args...)
 				require.NoError(t, err)
 			default:
-				_ = w.Cancel(limited, job, name, intentlog.Cancellation{By: "ada", Reason: "a mistake"})
+				_ = w.Cancel(limited, job, name, intentlog.Cancellation{By: "ada", Why: "a mistake"})
 			}
 			stop()
 			require.NoError(t, w.Close()) // waits for a call that has outlived its caller
@@ -114,7 +114,7 @@ func TestEnqueueExpiresAndCancel(t *testing.T) {
 	w, err := intentlog.Open(ctx, st, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: "http://localhost:1"}}})
 	require.NoError(t, err)
 	defer w.Close()
-	require.NoError(t, w.Cancel(ctx, "p", "withdrawn", intentlog.Cancellation{By: "ada", Reason: "a typo"}))
+	require.NoError(t, w.Cancel(ctx, "p", "withdrawn", intentlog.Cancellation{By: "ada", Why: "a typo"}))
 	require.Equal(t, store.Outcome{Job: "p", Name: "withdrawn", State: store.OutcomeRejected, Reason: receipt.ReasonCanceled, By: "ada", Why: "a typo"}, <-outcomes)
 
 	go w.Run(ctx)

@@ -232,7 +232,7 @@ func continueLog(t *testing.T, log store.Store) string {
 	lines := slices.Clone(service.requests)
 	for _, h := range holds {
 		lines = append(lines, fmt.Sprintf("held %s/%s %s\n", h.Job, h.Name, h.Reason))
-		require.NoError(t, w.Resolve(ctx, h.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "grace", Reason: "on the statement"}))
+		require.NoError(t, w.Resolve(ctx, h.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "grace", Why: "on the statement"}))
 	}
 
 	entries, err := log.List(ctx, store.Filter{})

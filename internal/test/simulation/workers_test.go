@@ -157,7 +157,7 @@ func (f *incarnation) resolveHolds() {
 	holds, _ := f.Holds(f.Context())
 	for _, h := range holds {
 		if decision, ok := f.judge(h.Request, h.Reason); ok && h.ID != "" {
-			_ = f.Resolve(f.Context(), h.ID, intentlog.Resolution{Verdict: intentlog.Verdict(decision), By: "ada", Reason: "asked"})
+			_ = f.Resolve(f.Context(), h.ID, intentlog.Resolution{Verdict: intentlog.Verdict(decision), By: "ada", Why: "asked"})
 		}
 	}
 }

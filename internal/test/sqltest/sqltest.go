@@ -137,7 +137,7 @@ func everyOutcome(t *testing.T, l Log) {
 	resolve := func(verdict intentlog.Verdict) {
 		holds, err := w.Holds(ctx)
 		require.NoError(t, err)
-		require.NoError(t, w.Resolve(ctx, holds[0].ID, intentlog.Resolution{Verdict: verdict, By: "ada", Reason: why}))
+		require.NoError(t, w.Resolve(ctx, holds[0].ID, intentlog.Resolution{Verdict: verdict, By: "ada", Why: why}))
 	}
 
 	expect := func(job, message string, want store.Outcome) {
@@ -174,7 +174,7 @@ func everyOutcome(t *testing.T, l Log) {
 	_, _ = w.Do(ctx, "late", "charge", late)
 	expect("late", "expired at", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonExpired})
 	require.NoError(t, l.Enqueue("withdrawn", "charge", charge))
-	require.NoError(t, w.Cancel(ctx, "withdrawn", "charge", intentlog.Cancellation{By: "ada", Reason: why}))
+	require.NoError(t, w.Cancel(ctx, "withdrawn", "charge", intentlog.Cancellation{By: "ada", Why: why}))
 	expect("withdrawn", "", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonCanceled, By: "ada", Why: why})
 
 	post("returned", "pay", "/processing") // pending is no outcome

@@ -181,7 +181,7 @@ func (w *world) testNews(t *testing.T) {
 		chromedp.SendKeys(chromedp.CSS("[name=reference]"), "tx_7"))
 	all, err := w.worker.Holds(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, w.worker.Resolve(t.Context(), all[0].ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "bob", Reason: "not there"}))
+	require.NoError(t, w.worker.Resolve(t.Context(), all[0].ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "bob", Why: "not there"}))
 	_, err = w.worker.RunOnce(t.Context(), "b1") // it is lost again
 	require.NoError(t, err)
 	require.EqualValues(t, http.StatusConflict, submit(t, w.ctx, "[data-save]"))
