@@ -65,6 +65,11 @@ var (
 	// ErrJobCycle reports a deadlock: the functions of two jobs call each other's
 	// jobs.
 	ErrJobCycle = engine.ErrJobCycle
+	// ErrMisplaced reports a call that isn't allowed where it was made: in the function of [Compute], or
+	// in a goroutine that has outlived its job's function. [Worker.Job] also returns it if a job's
+	// function runs its own job. It indicates a bug in the program. The call sent nothing, but an earlier
+	// one may have performed the action.
+	ErrMisplaced = engine.ErrMisplaced
 	// ErrUnknownTarget reports that the worker has no target with this name, or that
 	// Options.FindTarget failed. Nothing was recorded. [IsPermanent] is false for it, because
 	// FindTarget or another worker may find the target later.
@@ -112,7 +117,7 @@ func IsPermanent(err error) bool {
 	}
 	return slices.ContainsFunc([]error{
 		ErrNoEffect, ErrAbandoned, ErrMismatch, ErrActionReused, ErrUnexpectedRequest, ErrNoRequest, ErrJobDone, ErrJobDeleted, ErrJobCycle,
-		ErrActionRenamed, ErrGivenUp, ErrTooLate, ErrContradicted, intent.ErrInvalid, receipt.ErrNoBody, engine.ErrMisplaced,
+		ErrActionRenamed, ErrGivenUp, ErrTooLate, ErrContradicted, intent.ErrInvalid, receipt.ErrNoBody, ErrMisplaced,
 	}, func(final error) bool { return errors.Is(err, final) })
 }
 

@@ -162,7 +162,7 @@ type jobFunc func(context.Context, *Job) (result []byte, err error)
 // runJob runs fn unless the job has finished, and returns the job's recorded result.
 func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, error) {
 	if runOf(ctx, w, job) != nil {
-		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", engine.ErrMisplaced, job)
+		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", ErrMisplaced, job)
 	}
 	leave, err := w.enter()
 	if err != nil {
@@ -301,7 +301,7 @@ func (j *Job) ID() string { return j.id }
 func checkUse(ctx context.Context, j *Job) error {
 	switch {
 	case ctx.Value(computeKey{}) != nil:
-		return fmt.Errorf("%w: inside the function of Compute, which must have no effects; make the call after Compute returns", engine.ErrMisplaced)
+		return fmt.Errorf("%w: inside the function of Compute, which must have no effects; make the call after Compute returns", ErrMisplaced)
 	case j != nil && j.returned.Load():
 		return engine.ReturnedError(j.id)
 	}
@@ -356,8 +356,8 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // runs again, Compute returns the recorded result without calling fn. Use it for values
 // that must not change between runs, such as a price.
 //
-// fn must have no effects on other services, so Do and Call return an error if they are called with
-// its context. The result must survive a round trip through encoding/json and take at most 1 MiB,
+// fn must have no effects on other services, so Do and Call return [ErrMisplaced] if they are called
+// with its context. The result must survive a round trip through encoding/json and take at most 1 MiB,
 // or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns it and records
 // no result.
 //

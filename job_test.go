@@ -32,13 +32,13 @@ func TestJob(t *testing.T) {
 			require.NoError(t, err)
 			_, err = intentlog.Compute(ctx, j, "x", func(ctx context.Context) (int, error) {
 				_, err := j.Do(ctx, "mail", pay(1))
-				require.Error(t, err)
+				require.ErrorIs(t, err, intentlog.ErrMisplaced)
 				require.NotErrorIs(t, err, intentlog.ErrNoEffect, "it is done")
 				require.True(t, intentlog.IsPermanent(err))
 				_, err = w.Do(ctx, "other", "mail", pay(1))
-				require.Error(t, err)
+				require.ErrorIs(t, err, intentlog.ErrMisplaced)
 				_, err = intentlog.Compute(ctx, j, "y", func(context.Context) (int, error) { return 1, nil })
-				require.Error(t, err)
+				require.ErrorIs(t, err, intentlog.ErrMisplaced)
 				return 1, nil
 			})
 			return err
@@ -59,8 +59,8 @@ func TestJob(t *testing.T) {
 			again := func(ctx context.Context, _ *intentlog.Job) error {
 				return w.Job(ctx, "case", func(context.Context, *intentlog.Job) error { return nil })
 			}
-			require.Error(t, again(ctx, j))
-			require.Error(t, w.Job(ctx, "other", again), "from inside another job")
+			require.ErrorIs(t, again(ctx, j), intentlog.ErrMisplaced)
+			require.ErrorIs(t, w.Job(ctx, "other", again), intentlog.ErrMisplaced, "from inside another job")
 			return nil
 		}))
 		require.Equal(t, 2, svc.sent())
@@ -841,7 +841,9 @@ func TestJobRefusesLeftoverGoroutines(t *testing.T) {
 		})
 
 		for range 2 {
-			require.ErrorContains(t, <-leftovers, "has returned")
+			err := <-leftovers
+			require.ErrorIs(t, err, intentlog.ErrMisplaced)
+			require.ErrorContains(t, err, "has returned")
 		}
 		require.Equal(t, "confirmed", recorded(t, b), "the request that was in flight")
 		require.Equal(t, 1, svc.sent())
