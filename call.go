@@ -18,7 +18,7 @@ import (
 // OutcomeHeader is the header that [Worker.Client] adds to the response of an action. Its value is
 // the recorded outcome: "confirmed", "pending", "rejected", "held" or "abandoned". Streamed
 // responses don't carry it, because their outcome isn't known until they end.
-const OutcomeHeader = sdkcall.OutcomeHeader
+const OutcomeHeader = "Intentlog-Outcome"
 
 // Call performs one action of a job through an SDK. The function fn calls the SDK, which must send
 // its requests with [Worker.Client], and request identifies the one request that is the action:

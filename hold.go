@@ -45,12 +45,12 @@ func (w *Worker) Holds(ctx context.Context) ([]Hold, error) {
 // Verdict is an operator's conclusion about a held action.
 type Verdict string
 
-// These are the verdicts that [Worker.Resolve] accepts. Their values, which appear in the log and
-// in error messages, are "confirm", "reject" and "retry".
+// These are the verdicts that [Worker.Resolve] accepts. Their values appear in the log and in error
+// messages.
 const (
-	Confirm Verdict = history.Confirm // the request took effect; the job continues
-	Reject  Verdict = history.Reject  // the request did not take effect; it is never sent again
-	Resend  Verdict = history.Retry   // send the same request once more, unless a lookup finds its effect
+	Confirm Verdict = "confirm" // the request took effect; the job continues
+	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again
+	Resend  Verdict = "retry"   // send the same request once more, unless a lookup finds its effect
 )
 
 // Resolution is an operator's decision about a hold. Decisions are final. Each is recorded with the

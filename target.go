@@ -110,7 +110,8 @@ type Target struct {
 
 // InDoubt says what to do with an action whose outcome can't be determined. The zero value holds the
 // action until an operator decides. The other values are for requests that aren't worth a manual
-// review, such as notifications.
+// review, such as notifications. They need no operator, and the log records that the decision was
+// automatic.
 //
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
 // has expired, and the contract's Lookup, if there is one, has answered without finding the effect.
@@ -121,11 +122,11 @@ type Target struct {
 // Intent.Expires, AtLeastOnce holds the action.
 type InDoubt uint8
 
-// These values of [InDoubt] need no operator. The log records that the decision was automatic.
-const (
-	AtLeastOnce = InDoubt(decide.AtLeastOnce) // send the request once more, then abandon the action
-	AtMostOnce  = InDoubt(decide.AtMostOnce)  // abandon the action without another request
-)
+// AtLeastOnce sends the request once more, and abandons the action if it is still in doubt after that.
+const AtLeastOnce InDoubt = 1
+
+// AtMostOnce abandons the action without another request.
+const AtMostOnce InDoubt = 2
 
 // Bearer returns an Auth function that sends a bearer token.
 func Bearer(token string) func(*http.Request) error {

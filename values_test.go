@@ -12,6 +12,9 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -129,4 +132,23 @@ func TestDecodedIntentIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, intent.ErrInvalid)
 	require.ErrorContains(t, err, "decoded from JSON")
 	require.Zero(t, svc.sent())
+}
+
+// The public constants are literals, so that the reference shows their values. The library converts
+// them to and from their internal counterparts.
+func TestConstantsMatchInternalOnes(t *testing.T) {
+	require.EqualValues(t, decide.AtLeastOnce, intentlog.AtLeastOnce)
+	require.EqualValues(t, decide.AtMostOnce, intentlog.AtMostOnce)
+
+	require.EqualValues(t, history.Confirm, intentlog.Confirm)
+	require.EqualValues(t, history.Reject, intentlog.Reject)
+	require.EqualValues(t, history.Retry, intentlog.Resend)
+
+	require.EqualValues(t, decide.Hold, recovery.HoldUnknown)
+	require.EqualValues(t, decide.Send, recovery.Retry)
+	require.EqualValues(t, decide.Confirm, recovery.Reconcile)
+	require.EqualValues(t, decide.Pend, recovery.Pending)
+	require.EqualValues(t, decide.Reject, recovery.Rejected)
+
+	require.Equal(t, sdkcall.OutcomeHeader, intentlog.OutcomeHeader)
 }

@@ -42,7 +42,7 @@ import (
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)
 
 // Forever is the KeyTTL of a service that never forgets an idempotency key.
-const Forever = time.Duration(1<<63 - 1)
+const Forever time.Duration = 1<<63 - 1
 
 // A Contract declares what a service guarantees. The library uses it to decide whether a request
 // that may have arrived can be sent again, and what a response proves. All fields are optional.

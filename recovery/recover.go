@@ -265,22 +265,30 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 	}, nil
 }
 
-// Kind says what a [Decision] is. The zero Kind is HoldUnknown.
+// Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the three decisions about
+// an action whose response was lost. The zero Kind is HoldUnknown.
+//
+// Like Reconcile, [Pending] and [Rejected] only record what is known, so there is nothing to send after
+// [Decision.Apply]. They are separate kinds so that they can't be mistaken for a success.
 type Kind uint8
 
-// These are the three decisions about an action whose response was lost.
-const (
-	HoldUnknown = Kind(decide.Hold)    // The outcome is unknown, and a retry isn't safe now. Send nothing.
-	Retry       = Kind(decide.Send)    // It is safe to send the recorded request with the same key.
-	Reconcile   = Kind(decide.Confirm) // The request took effect. Record its receipt.
-)
+// The constants are declared one by one, because go doc lists only the first of a group. Their values
+// are those of decide.Verb.
 
-// Like Reconcile, these two decisions only record what is known, so there is nothing to send after
-// [Decision.Apply]. They are separate kinds so that they can't be mistaken for a success.
-const (
-	Pending  = Kind(decide.Pend)   // The service has accepted the request, and the result comes later.
-	Rejected = Kind(decide.Reject) // The action has failed or expired, and will never take effect.
-)
+// HoldUnknown means that the outcome is unknown, and that a retry isn't safe now. Send nothing.
+const HoldUnknown Kind = 0
+
+// Retry means that it is safe to send the recorded request with the same key.
+const Retry Kind = 1
+
+// Reconcile means that the request took effect. Record its receipt.
+const Reconcile Kind = 3
+
+// Pending means that the service has accepted the request, and that the result comes later.
+const Pending Kind = 4
+
+// Rejected means that the action has failed or expired, and will never take effect.
+const Rejected Kind = 5
 
 // String returns the name of the constant, such as "Retry".
 func (k Kind) String() string { return decide.Verb(k).String() }

@@ -25,7 +25,7 @@ type Index struct {
 }
 
 // Never is the [Index].Wait of a job that no worker can continue on its own.
-const Never = time.Duration(1<<63 - 1)
+const Never time.Duration = 1<<63 - 1
 
 // State is the state of a job in the index. The zero State is Active.
 type State uint8
