@@ -47,7 +47,7 @@ type Options struct {
 	// verified certificate. Without TLS it is sent only to loopback addresses, unless
 	// AllowPlaintextCredentials is set.
 	User                      string
-	Password                  Password
+	Password                  string
 	AllowPlaintextCredentials bool
 
 	// Timeout limits a call with all its retries. One request may take half of it. Defaults to

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"slices"
@@ -252,7 +251,7 @@ func (c *conn) authenticate(ctx context.Context) error {
 		return fmt.Errorf("%w without TLS to an address that is not loopback; use TLS, or allow plaintext credentials", ErrUnsafePassword)
 	}
 	c.versions[wire.API_AUTHENTICATE] = 0
-	token := []byte("\x00" + o.User + "\x00" + string(o.Password))
+	token := []byte("\x00" + o.User + "\x00" + o.Password)
 	var m wire.AuthenticateResponse
 	if err := c.call(ctx, wire.API_AUTHENTICATE, &wire.AuthenticateRequest{Mechanism: new("PLAIN"), Token: token}, &m); err != nil {
 		return fmt.Errorf("authenticate as %q: %w", o.User, err)
@@ -286,14 +285,3 @@ func (c *conn) isLoopback() bool {
 	peer, isTCP := c.netConn.RemoteAddr().(*net.TCPAddr)
 	return hostOf(c.addr) == "localhost" && (!isTCP || peer.IP.IsLoopback())
 }
-
-// Password is a secret. Packages fmt, slog and encoding/json print a placeholder instead.
-type Password string
-
-const redacted = "[redacted]"
-
-// Format hides the password from every verb.
-func (Password) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, redacted) }
-
-// MarshalText hides the password from text and JSON encoders.
-func (Password) MarshalText() ([]byte, error) { return []byte(redacted), nil }

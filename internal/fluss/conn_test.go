@@ -1,14 +1,10 @@
 package fluss_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"testing"
@@ -180,18 +176,6 @@ func TestAuthentication(t *testing.T) {
 		fake.SetHook(nth(wire.API_AUTHENTICATE, 1, 2, flusstest.Refuse(wire.Code_RETRIABLE_AUTHENTICATION)))
 		filled(t, c, 1)
 	})
-}
-
-func TestPasswordFormat(t *testing.T) {
-	cred := struct{ Password fluss.Password }{"s3cret"}
-	doc, err := json.Marshal(cred)
-	require.NoError(t, err)
-	var logged bytes.Buffer
-	slog.New(slog.NewTextHandler(&logged, nil)).Info("x", "cred", cred, "password", cred.Password)
-	for _, s := range []string{fmt.Sprintf("%v %+v %#v %s %q %x", cred, cred, cred, cred.Password, cred.Password, cred.Password), string(doc), logged.String()} {
-		require.NotContains(t, s, "s3cret")
-		require.NotContains(t, s, "733363726574")
-	}
 }
 
 func TestPasswordWithoutTLS(t *testing.T) {

@@ -47,7 +47,7 @@ func newClient(bootstrap string, o Options) client {
 	options := fluss.Options{
 		Bootstrap: strings.FieldsFunc(bootstrap, func(r rune) bool { return r == ',' || r == ' ' }),
 		Dial:      o.Dial, TLS: o.TLS, AllowAddr: o.AllowAddr, Timeout: o.Timeout, Logger: o.Logger,
-		User: o.User, Password: o.Password, AllowPlaintextCredentials: o.AllowPlaintextCredentials,
+		User: o.User, Password: string(o.Password), AllowPlaintextCredentials: o.AllowPlaintextCredentials,
 	}
 	if o.ReadRemote != nil {
 		options.ReadRemote = func(ctx context.Context, path string, p []byte, offset int64) (int, error) {

@@ -1,9 +1,11 @@
 package flussstore_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"sync"
@@ -298,6 +300,18 @@ func TestDurabilityMixedServers(t *testing.T) {
 		settings[fake.Tablet(1)] = [2]string{"1", "9223372036854775807"}
 		require.Equal(t, flussstore.Durability{Replicas: 3, MinISR: 1, CheckpointEvery: 5 * time.Second, Verified: true}, open())
 	})
+}
+
+func TestPasswordFormat(t *testing.T) {
+	cred := struct{ Password flussstore.Password }{"s3cret"}
+	doc, err := json.Marshal(cred)
+	require.NoError(t, err)
+	var logged bytes.Buffer
+	slog.New(slog.NewTextHandler(&logged, nil)).Info("x", "cred", cred, "password", cred.Password)
+	for _, s := range []string{fmt.Sprintf("%v %+v %#v %s %q %x", cred, cred, cred, cred.Password, cred.Password, cred.Password), string(doc), logged.String()} {
+		require.NotContains(t, s, "s3cret")
+		require.NotContains(t, s, "733363726574")
+	}
 }
 
 func TestOpenPasswordWithoutTLS(t *testing.T) {

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/duration"
-	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
@@ -23,7 +24,15 @@ const (
 
 // Password is a string type for a secret; convert a string with flussstore.Password(s). Printing or
 // logging it shows a placeholder.
-type Password = fluss.Password
+type Password string
+
+const redacted = "[redacted]"
+
+// Format implements [fmt.Formatter]. It writes a placeholder for every verb.
+func (Password) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, redacted) }
+
+// MarshalText returns a placeholder, which hides the password from text and JSON encoders.
+func (Password) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
 // Options configures [Open]. The zero value of each field selects its default.
 type Options struct {
