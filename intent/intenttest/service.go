@@ -65,7 +65,7 @@ type Service struct {
 	mu       sync.Mutex
 	objects  []object
 	requests int
-	faults   []Fault
+	faults   []behavior
 	logs     []*log // the logs of the workers that use the service
 }
 

@@ -101,6 +101,12 @@ func TestPendingMisused(t *testing.T) {
 	require.Len(t, tb.errors, 2, "the contract can't say pending")
 }
 
+func TestUnknownFault(t *testing.T) {
+	tb := &failing{TB: t}
+	intenttest.NewService(tb, receipt.Contract{}).Next("lose everything", intenttest.Respond(503, ""), "")
+	require.Len(t, tb.errors, 2)
+}
+
 // The real contract judges a body of the test's own.
 func TestRespondJudged(t *testing.T) {
 	s := intenttest.NewService(t, provider.Stripe())
@@ -131,6 +137,8 @@ type failing struct {
 }
 
 func (f *failing) Error(args ...any) { f.errors = append(f.errors, args...) }
+
+func (f *failing) Errorf(format string, args ...any) { f.Error(fmt.Sprintf(format, args...)) }
 
 // A crash needs a worker whose log the test can close.
 func TestCrash(t *testing.T) {
