@@ -8,10 +8,6 @@ import (
 	"net/http"
 )
 
-// MaxReceipt is the maximum size of a receipt in the log, in bytes. If a response is longer than
-// this, or than Target.MaxResponse, it is recorded without its body.
-const MaxReceipt = 1 << 20
-
 // A Receipt is the evidence that a request took effect, or that the service has accepted it. It
 // usually holds the service's response; use [As] to decode the body.
 //

@@ -1,12 +1,9 @@
 package store
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 )
 
 // The event types. In a typical history, a worker claims the job (Started), records a request
@@ -33,8 +30,8 @@ const (
 	MaxEvents = 64         // number of events
 )
 
-// Event is one entry in a job's history. Its fields are the columns of the log, in the order of
-// [Columns].
+// Event is one entry in a job's history. Its fields are the nine columns of the log, in order. In
+// every store, a column has the name of its field's JSON tag, and the last one is named detail.
 //
 // Detail may contain a payload, so it is omitted when an Event is formatted, logged or encoded as
 // JSON.
@@ -48,32 +45,6 @@ type Event struct {
 	PayloadDigest string `json:"payload_digest"` // SHA-256 of the payload in lower-case hex; empty if there is none
 	EmittedAtMS   int64  `json:"emitted_at_ms"`  // by the writer's clock, in Unix milliseconds
 	Detail        string `json:"-"`              // the complete request for ActionRequested, otherwise a small JSON document
-}
-
-// Columns lists the names of an event's columns, which are the same in every store.
-var Columns = [9]string{
-	"job_id", "event_id", "attempt", "step", "event_type",
-	"action_id", "payload_digest", "emitted_at_ms", "detail",
-}
-
-// Checksum returns the first eight bytes of the event's SHA-256 hash, as a big-endian number. The
-// hash covers the columns as text, in order and separated by line feeds, so that an SQL query can
-// compute the same value.
-func (e *Event) Checksum() int64 {
-	b := make([]byte, 0, 1024) // on the stack
-	for _, s := range [...]string{e.JobID, e.EventID} {
-		b = append(append(b, s...), '\n')
-	}
-
-	for _, n := range [...]int32{e.Attempt, e.Step} {
-		b = append(strconv.AppendInt(b, int64(n), 10), '\n')
-	}
-	for _, s := range [...]string{e.Type, e.ActionID, e.PayloadDigest} {
-		b = append(append(b, s...), '\n')
-	}
-	b = append(strconv.AppendInt(b, e.EmittedAtMS, 10), '\n')
-	sum := sha256.Sum256(append(b, e.Detail...))
-	return int64(binary.BigEndian.Uint64(sum[:8]))
 }
 
 // CheckAppend validates the arguments of [Store.Append]. It returns an error if the events belong

@@ -239,8 +239,9 @@ func (l *lab) readProjection(ctx context.Context) (*reading, error) {
 		return nil, err
 	}
 
+	const query = "SELECT job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, detail FROM events_by_id"
 	var bad error
-	r, err := l.session.Stream(ctx, "SELECT "+strings.Join(store.Columns[:], ", ")+" FROM events_by_id", func(row flinktest.Row) bool {
+	r, err := l.session.Stream(ctx, query, func(row flinktest.Row) bool {
 		e, err := eventOf(row.Fields)
 		switch {
 		case err != nil:

@@ -89,7 +89,7 @@ func NewService(tb testing.TB, contract receipt.Contract) *Service {
 	tb.Helper()
 
 	s := &Service{tb: tb, contract: contract}
-	s.server = httptest.NewServer(s)
+	s.server = httptest.NewServer(http.HandlerFunc(s.serve))
 	tb.Cleanup(s.server.Close)
 	return s
 }
@@ -204,8 +204,7 @@ func (s *Service) Settle(succeeds bool) []byte {
 	return s.responseFor(i).Body
 }
 
-// ServeHTTP implements [http.Handler].
-func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *Service) serve(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return

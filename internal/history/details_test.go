@@ -91,7 +91,7 @@ func TestEncodeReceiptOversized(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			resp.StatusCode = 201
 			text := history.EncodeReceipt("order-1/pay", intent.Digest([]byte("x")), &receipt.Receipt{Reference: "ch_1", Response: resp})
-			require.LessOrEqual(t, len(text), receipt.MaxReceipt)
+			require.LessOrEqual(t, len(text), history.MaxReceipt)
 			got, err := history.ParseReceipt(text, "")
 			require.NoError(t, err)
 			require.Equal(t, "ch_1", got.Reference)

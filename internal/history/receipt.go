@@ -11,6 +11,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
+// MaxReceipt is the maximum size of a receipt in the log, in bytes.
+const MaxReceipt = 1 << 20
+
 // receiptDoc is the detail of ACTION_CONFIRMED, RECONCILED and ACTION_PENDING.
 type receiptDoc struct {
 	Action    string `json:"action_id"`
@@ -97,7 +100,7 @@ func (doc ResponseDoc) Response() (resp receipt.Response, err error) {
 }
 
 // EncodeReceipt encodes a receipt as the detail of ACTION_CONFIRMED. If the result would exceed
-// [receipt.MaxReceipt], it leaves out the body.
+// [MaxReceipt], it leaves out the body.
 func EncodeReceipt(action, digest string, r *receipt.Receipt) string {
 	return EncodePending(action, digest, r, PendingTerms{})
 }
@@ -106,7 +109,7 @@ func EncodeReceipt(action, digest string, r *receipt.Receipt) string {
 func EncodePending(action, digest string, r *receipt.Receipt, terms PendingTerms) string {
 	doc := receiptDoc{Action: action, Digest: digest, Reference: r.Reference, By: r.By, PendingTerms: terms, ResponseDoc: docOf(r.Response)}
 	text, _ := Encode(doc) // strings and numbers always encode
-	if len(text) > receipt.MaxReceipt {
+	if len(text) > MaxReceipt {
 		doc.Body = ""
 		doc.Base64 = ""
 		doc.Omitted = true

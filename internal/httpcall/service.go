@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -61,7 +62,7 @@ func (s *Service) Check() error {
 	if s.MaxResponse <= 0 {
 		s.MaxResponse = 256 << 10
 	}
-	s.MaxResponse = min(s.MaxResponse, receipt.MaxReceipt)
+	s.MaxResponse = min(s.MaxResponse, history.MaxReceipt)
 
 	return s.checkGuarantees()
 }

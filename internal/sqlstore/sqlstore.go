@@ -1,5 +1,5 @@
 // Package sqlstore contains the code that sqlitestore and pgstore share: validation for Enqueue,
-// the conversion of events to outcomes, and the dispatcher that calls OnOutcome.
+// checksums, the conversion of events to outcomes, and the dispatcher that calls OnOutcome.
 package sqlstore
 
 import (

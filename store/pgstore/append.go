@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -47,7 +48,7 @@ func (s *Store) append(ctx context.Context, job string, after store.Head, events
 	p := pending{job: job, after: after, events: events, sums: make([]int64, len(events)), index: index, guard: guardOf(after, events)}
 	for i := range events {
 		e := &events[i]
-		p.sums[i] = e.Checksum()
+		p.sums[i] = sqlstore.Checksum(e)
 		p.size += 256 + len(e.EventID) + len(e.ActionID) + len(e.Detail) // about a row
 	}
 

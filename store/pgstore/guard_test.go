@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -40,7 +41,7 @@ func appendOf(job string, g guard, after store.Head, n int, state store.State) *
 			ActionID: "a" + id, PayloadDigest: "p" + id, EmittedAtMS: int64(20 + step), Detail: "d" + id,
 		}
 		p.events = append(p.events, e)
-		p.sums = append(p.sums, e.Checksum())
+		p.sums = append(p.sums, sqlstore.Checksum(&e))
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -106,7 +107,7 @@ func (t *byteaText) ScanBytes(b []byte) error {
 
 // check compares the event with its checksum.
 func (e *eventRow) check() error {
-	if e.Checksum() != e.checksum {
+	if sqlstore.Checksum(&e.Event) != e.checksum {
 		return fmt.Errorf("job %q: %w: step %d doesn't match its checksum", e.JobID, store.ErrCorrupt, e.Step)
 	}
 	return nil

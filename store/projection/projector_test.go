@@ -224,5 +224,5 @@ func TestOpenForeignDatabase(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
 	_, err = projection.OpenSQLite(path)
-	require.ErrorIs(t, err, projection.ErrWrongLog)
+	require.ErrorIs(t, err, store.ErrWrongLog)
 }

@@ -39,11 +39,10 @@ type SQLite struct{ db *sql.DB }
 
 var _ Sink = (*SQLite)(nil)
 
-// ErrWrongLog reports that a file is not a projection, or has an unknown version.
-var ErrWrongLog = errors.New("not a projection of a known version")
-
 // OpenSQLite opens the projection at path, or creates it with mode 0600. A power
 // failure may lose the last rows, which the next import writes again.
+//
+// If the file isn't a projection, or has an unknown version, the error matches [store.ErrWrongLog].
 func OpenSQLite(path string) (*SQLite, error) {
 	s, err := openSQLite(path)
 	if err != nil {
@@ -97,7 +96,8 @@ func prepareSQLite(db *sql.DB) error {
 	case id == sqliteID && version == sqliteVersion:
 		return nil
 	case id != 0 || version != 0 || objects != 0:
-		return fmt.Errorf("%w: application_id %#x, user_version %d: choose a path that doesn't exist yet", ErrWrongLog, id, version)
+		return fmt.Errorf("%w: the file isn't a projection of a known version (application_id %#x, user_version %d): choose a path that doesn't exist yet",
+			store.ErrWrongLog, id, version)
 	}
 	if _, err := tx.Exec(sqliteTables + fmt.Sprintf("PRAGMA application_id=%d; PRAGMA user_version=%d;", sqliteID, sqliteVersion)); err != nil {
 		return err

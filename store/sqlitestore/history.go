@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -21,7 +22,7 @@ func textSum(e store.Event, call string) int64 {
 	e.Attempt = 0
 	e.Step = 0
 	e.EmittedAtMS = 0
-	return e.Checksum() >> 2
+	return sqlstore.Checksum(&e) >> 2
 }
 
 // eventSum returns the checksum of an event's row, except that the commit time isn't added yet.

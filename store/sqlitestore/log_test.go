@@ -28,7 +28,8 @@ func TestQueryFromShell(t *testing.T) {
 	require.Equal(t, "3 held worker-1 bank", query(t, path, `SELECT step, state, worker, target FROM intentlog_open_jobs WHERE job_id = 'job-2'`))
 	e := history("job-2", 1)[0]
 	require.Equal(t, fmt.Sprintf("%s %s 1 1 %s %s %s %d %s", e.JobID, e.EventID, e.Type, e.ActionID, e.PayloadDigest, e.EmittedAtMS, e.Detail),
-		query(t, path, `SELECT `+strings.Join(store.Columns[:], ", ")+` FROM intentlog_job_events WHERE job_id = 'job-2' AND step = 1`))
+		query(t, path, `SELECT job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, detail
+			FROM intentlog_job_events WHERE job_id = 'job-2' AND step = 1`))
 }
 
 func TestOpenReadOnly(t *testing.T) {

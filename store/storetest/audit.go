@@ -65,7 +65,7 @@ func (l *log) scan(all bool) map[string]store.History {
 			}
 			seen[h.Job] = h
 			l.checkHistory(&h, h.Job, known[h.Job])
-			if x, err := Index(&h); !all && (err != nil || x.State == store.Ended) {
+			if x, err := indexOf(&h); !all && (err != nil || x.State == store.Ended) {
 				l.fail("Scan of open jobs returned %s, which has ended", h.Job)
 			}
 		})

@@ -87,7 +87,7 @@ func (a *call) do() (time.Time, error) {
 // check runs all cases on a broken store, in simulated time, and returns the names of the failed ones.
 func check(t *testing.T, opts *memstore.Options, breakStore func(s *brokenStore)) (caught []string) {
 	synctest.Test(t, func(t *testing.T) {
-		failures, err := storetest.Check(func() (storetest.Harness, error) {
+		caught = storetest.Failed(t, func() storetest.Harness {
 			mem := memstore.New(opts)
 			open := func() (store.Store, error) {
 				m := mem.Reopen()
@@ -96,13 +96,8 @@ func check(t *testing.T, opts *memstore.Options, breakStore func(s *brokenStore)
 				return s, nil
 			}
 			st, _ := open()
-			return storetest.Harness{Store: st, Reopen: open, Another: open}, nil
+			return storetest.Harness{Store: st, Reopen: open, Another: open}
 		})
-		require.NoError(t, err)
-		for _, f := range failures {
-			t.Log(f)
-			caught = append(caught, f.Case)
-		}
 	})
 	return caught
 }

@@ -119,9 +119,8 @@ func (l *log) batch(name string, after store.Head, n int, index store.Index, sam
 	return b
 }
 
-// Index derives the index entry of a job written by this suite. It is only needed by stores that
-// compute their index from the events.
-func Index(h *store.History) (x store.Index, err error) {
+// indexOf returns the index entry of a job's last append, which batch has stored in its last event.
+func indexOf(h *store.History) (x store.Index, err error) {
 	err = json.Unmarshal([]byte(h.Records[len(h.Records)-1].Detail), &x)
 	return x, err
 }

@@ -11,9 +11,7 @@
 //
 // Nothing else may write to the log during the test. The suite tolerates slow calls, failed appends
 // and the delays that the interface permits. It skips the deletion cases if Delete returns
-// errors.ErrUnsupported, and the purge case if the store isn't a [store.Purger]. A store that
-// derives its index from the events, instead of storing the one passed to Append, must use [Index]
-// to do so during the test.
+// errors.ErrUnsupported, and the purge case if the store isn't a [store.Purger].
 //
 // The suite doesn't simulate power failures. Your store needs its own tests to show that
 // acknowledged events survive a crash.
@@ -22,7 +20,6 @@ package storetest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -45,52 +42,21 @@ type Harness struct {
 	Another func() (store.Store, error)
 }
 
-// Failure describes a requirement that a store violated.
-type Failure struct {
-	Case string // the name of the case
-	Why  string // the requirement
-	Err  error  // the observed violation
-}
-
-// Error describes the failure.
-func (f *Failure) Error() string {
-	return fmt.Sprintf("%s: %v\n\trequirement: %s", f.Case, f.Err, f.Why)
-}
-
-// Unwrap returns Err.
-func (f *Failure) Unwrap() error { return f.Err }
-
 // Run runs each case as a subtest of t. It calls open once per case, and open must return a new,
 // empty log each time.
 func Run(t *testing.T, open func(t *testing.T) Harness) {
 	t.Helper()
 	for _, c := range cases() {
 		t.Run(c.name, func(t *testing.T) {
-			f, skipped := c.check(open(t))
-			if f != nil {
-				t.Error(f)
+			skipped, err := c.check(open(t))
+			if err != nil {
+				t.Errorf("%v\n\trequirement: %s", err, c.why)
 			}
 			if skipped {
 				t.Skip("store does not support deletion")
 			}
 		})
 	}
-}
-
-// Check runs all cases outside of a test, for example to check an installation. It returns the
-// violated requirements. If open returns an error, Check stops and returns it.
-func Check(open func() (Harness, error)) ([]*Failure, error) {
-	var failures []*Failure
-	for _, c := range cases() {
-		h, err := open()
-		if err != nil {
-			return failures, fmt.Errorf("open log for %s: %w", c.name, err)
-		}
-		if f, _ := c.check(h); f != nil {
-			failures = append(failures, f)
-		}
-	}
-	return failures, nil
 }
 
 // deadline limits the duration of a case.
@@ -108,11 +74,11 @@ func cases() []testCase {
 }
 
 // check runs the case, and then compares the complete log with the ledger.
-func (c *testCase) check(h Harness) (f *Failure, skipped bool) {
+func (c *testCase) check(h Harness) (skipped bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
 	l := &log{ctx: ctx, st: h.Store, harness: h, jobs: map[string]*job{}}
-	err := catch(func() { c.run(l) })
+	err = catch(func() { c.run(l) })
 	skipped = errors.Is(err, errors.ErrUnsupported) && strings.HasPrefix(c.name, "delete/")
 	if skipped {
 		err = nil
@@ -127,10 +93,7 @@ func (c *testCase) check(h Harness) (f *Failure, skipped bool) {
 	if violation := l.violation.Load(); violation != nil { // later errors are its consequences
 		err = *violation
 	}
-	if err != nil {
-		f = &Failure{Case: c.name, Why: c.why, Err: err}
-	}
-	return f, skipped && f == nil
+	return skipped && err == nil, err
 }
 
 // stop is the panic value that ends a case.
