@@ -51,14 +51,6 @@ type Purger interface {
 	Purge(ctx context.Context, job string) error
 }
 
-// Reindexer is an extension for repairing the index of open jobs. The command intentctl reindex
-// uses it, and the SQLite and PostgreSQL stores implement it.
-type Reindexer interface {
-	// Reindex rebuilds the index from the events. derive returns the index entry of the job
-	// with the given history. Reindex returns [ErrCorrupt] if it finds that events are missing.
-	Reindex(ctx context.Context, derive func(History) (Index, error)) error
-}
-
 // RetentionChecker is an extension for a store that deletes old jobs by itself, as the Fluss
 // store does. intentlog.Open uses it to refuse an Options.Retention that the store wouldn't honor,
 // and recovery.Record calls it with zero.

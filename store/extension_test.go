@@ -50,7 +50,6 @@ func TestAs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, tt.want, has[store.Purger](tt.log))
-			require.Equal(t, tt.want, has[store.Reindexer](tt.log))
 			require.Equal(t, tt.want, has[store.UndeliveredLister](tt.log))
 			require.False(t, has[store.RetentionChecker](tt.log))
 

@@ -16,8 +16,8 @@
 //
 // # Extensions
 //
-// A store may also implement optional interfaces, such as [Purger], [Reindexer], [RetentionChecker]
-// and [UndeliveredLister]. A worker runs without any of them. The library finds them with [As],
+// A store may also implement optional interfaces, such as [Purger], [RetentionChecker] and
+// [UndeliveredLister]. A worker runs without any of them. The library finds them with [As],
 // which also looks inside a [Wrapper], so give your own wrapper an Unwrap method.
 //
 // # Compatibility

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
-	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
@@ -91,11 +91,11 @@ func reindexCommand(t *tool) *cobra.Command {
 				return fillSQLTables(ctx, t)
 			}
 			return t.withLog(ctx, readWrite, func(log store.Store) error {
-				indexed, ok := store.As[store.Reindexer](log)
-				if !ok {
+				reindex := browse.Of(log).Reindex
+				if reindex == nil {
 					return errors.New("this kind of log has no index to rebuild")
 				}
-				return indexed.Reindex(ctx, func(h store.History) (store.Index, error) { return history.IndexOf(&h) })
+				return reindex(ctx, func(h store.History) (store.Index, error) { return history.IndexOf(&h) })
 			})
 		}),
 	}
@@ -370,8 +370,8 @@ func holdRestored(ctx context.Context, t *tool, log store.Store, yes bool) error
 	}
 
 	// Workers may use the log again only now that the holds are in place.
-	if pg, ok := log.(*pgstore.Store); ok {
-		if err := pg.AcceptLoss(ctx); err != nil {
+	if acceptLoss := browse.Of(log).AcceptLoss; acceptLoss != nil {
+		if err := acceptLoss(ctx); err != nil {
 			return err
 		}
 	}

@@ -1,5 +1,6 @@
-// Package browse defines the reads that are needed only for the console, intentctl and warnings. They are
-// kept out of the stores' exported methods so that they can change whenever the console does.
+// Package browse defines the reads and repairs that are needed only for the console, intentctl and
+// warnings. They are kept out of the stores' exported methods so that they can change whenever those
+// tools do.
 package browse
 
 import (
@@ -9,10 +10,10 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Reader holds the additional reads that a store supports. Any of its fields may be unset. Only the
-// SQL stores set ViewAll and ScanResolved; without them, callers get the same results from View
+// Extras holds the additional operations that a store supports. Any of its fields may be unset. Only
+// the SQL stores set ViewAll and ScanResolved; without them, callers get the same results from View
 // and Scan, only more slowly.
-type Reader struct {
+type Extras struct {
 	// ViewAll is like calling View for each job. It fails if one of those calls would fail.
 	ViewAll func(ctx context.Context, jobs []string) ([]store.History, error)
 
@@ -26,23 +27,31 @@ type Reader struct {
 
 	// Retention is how long a log that deletes jobs by itself keeps them.
 	Retention time.Duration
+
+	// Reindex rebuilds the index of open jobs from the events. derive returns the index entry of the
+	// job with the given history. Reindex returns [store.ErrCorrupt] if it finds that events are missing.
+	Reindex func(ctx context.Context, derive func(store.History) (store.Index, error)) error
+
+	// AcceptLoss makes a log usable again after a process has recorded that it lost events. First put
+	// the requests on hold that may have been sent already, or a worker would send them again.
+	AcceptLoss func(ctx context.Context) error
 }
 
-// Offer is how a store offers a [Reader]. It has no exported fields or methods, so a store that
+// Offer is how a store offers its [Extras]. It has no exported fields or methods, so a store that
 // embeds it under an unexported alias adds nothing to its public API.
-type Offer struct{ reader Reader }
+type Offer struct{ extras Extras }
 
-// NewOffer returns an Offer of r.
-func NewOffer(r Reader) Offer { return Offer{r} }
+// NewOffer returns an Offer of extras.
+func NewOffer(extras Extras) Offer { return Offer{extras} }
 
-func (o Offer) offered() Reader { return o.reader }
+func (o Offer) offered() Extras { return o.extras }
 
-// Of returns the Reader of log, or of a store that log wraps. If there is none, it returns the
-// zero Reader.
-func Of(log store.Store) Reader {
-	offer, ok := store.As[interface{ offered() Reader }](log)
+// Of returns the Extras of log, or of a store that log wraps. If there is none, it returns the
+// zero Extras.
+func Of(log store.Store) Extras {
+	offer, ok := store.As[interface{ offered() Extras }](log)
 	if !ok {
-		return Reader{}
+		return Extras{}
 	}
 	return offer.offered()
 }

@@ -114,12 +114,12 @@ func (s Search) Run(ctx context.Context, log store.Store, limit int, progress fu
 }
 
 // decisionIndex returns the log's index of decisions, if it has one and the search can use it.
-func (s Search) decisionIndex(log store.Store) (browse.Reader, bool) {
+func (s Search) decisionIndex(log store.Store) (browse.Extras, bool) {
 	browser := browse.Of(log)
 	return browser, browser.ScanResolved != nil && !s.OpenOnly && !s.Decided.IsZero()
 }
 
-func (s Search) scanDecisions(ctx context.Context, log browse.Reader, fn func(job string, d *Decision) error) error {
+func (s Search) scanDecisions(ctx context.Context, log browse.Extras, fn func(job string, d *Decision) error) error {
 	return log.ScanResolved(ctx, s.Decided, func(r store.Record) error {
 		if d := decisionOf(&r); d != nil {
 			return fn(strings.Clone(r.JobID), d) // it may share memory with its event

@@ -60,7 +60,7 @@ type browsable = browse.Offer
 
 func newHandle(l *log) *Store {
 	s := &Store{log: l}
-	s.browsable = browse.NewOffer(browse.Reader{Workers: s.listWorkers})
+	s.browsable = browse.NewOffer(browse.Extras{Workers: s.listWorkers})
 	return s
 }
 
@@ -290,7 +290,7 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 	})
 }
 
-// listWorkers implements the Workers function of [browse.Reader].
+// listWorkers implements the Workers function of [browse.Extras].
 func (s *Store) listWorkers(ctx context.Context) ([]store.Incarnation, error) {
 	return do(ctx, s, "Workers", "", nil, func(l *log, now time.Time) ([]store.Incarnation, error) {
 		return l.incarnations(now), nil

@@ -61,13 +61,9 @@ func (s *Store) checkRecordedLoss(ctx context.Context) error {
 	return lossError(event)
 }
 
-// AcceptLoss makes a log usable again after a process has found that it lost events. The store
-// must have been opened with [Options.AllowRegressed]. If no loss is recorded, AcceptLoss does
-// nothing.
-//
-// Use the command intentctl restored instead of calling this yourself. It first puts the requests
-// on hold that may have been sent already, which a worker would otherwise send again.
-func (s *Store) AcceptLoss(ctx context.Context) error {
+// acceptLoss is the AcceptLoss of [browse.Extras]. The store must have been opened with
+// [Options.AllowRegressed]. If no loss is recorded, acceptLoss does nothing.
+func (s *Store) acceptLoss(ctx context.Context) error {
 	if err := s.run(ctx, s.readers, ignore, step{sql: acceptLossSQL}); err != nil {
 		return fmt.Errorf("accept the loss of events: %w", err)
 	}

@@ -25,10 +25,10 @@ RETURNING {server}`
 // reindexStep is the number of jobs updated in one transaction.
 const reindexStep = 200
 
-// Reindex implements [store.Reindexer]. It reads all events, and may run concurrently with appends.
-// If a job has fewer events than its index entry says, Reindex returns [store.ErrCorrupt] and keeps
-// the entry, so that a later append can't hide the loss.
-func (s *Store) Reindex(ctx context.Context, index func(store.History) (store.Index, error)) error {
+// reindex is the Reindex of [browse.Extras]. It reads all events, and may run concurrently with
+// appends. If a job has fewer events than its index entry says, reindex returns [store.ErrCorrupt]
+// and keeps the entry, so that a later append can't hide the loss.
+func (s *Store) reindex(ctx context.Context, index func(store.History) (store.Index, error)) error {
 	var group []*pending
 	err := s.scan(ctx, true, func(r *reader) error {
 		err := r.checkEvents()
@@ -49,13 +49,13 @@ func (s *Store) Reindex(ctx context.Context, index func(store.History) (store.In
 
 		group = append(group, &pending{job: r.h.Job, after: r.h.Head, index: i})
 		if len(group) == reindexStep {
-			err = s.reindex(ctx, group)
+			err = s.writeEntries(ctx, group)
 			group = group[:0]
 		}
 		return err
 	})
 	if err == nil && len(group) > 0 {
-		err = s.reindex(ctx, group)
+		err = s.writeEntries(ctx, group)
 	}
 	if err != nil {
 		return fmt.Errorf("reindex: %w", err)
@@ -63,7 +63,7 @@ func (s *Store) Reindex(ctx context.Context, index func(store.History) (store.In
 	return nil
 }
 
-func (s *Store) reindex(ctx context.Context, group []*pending) error {
+func (s *Store) writeEntries(ctx context.Context, group []*pending) error {
 	args := append(headParams(group), indexParams(group)...)
 	return s.run(ctx, s.writer, ignore, step{lockSQL, args[:1]}, step{reindexSQL, args})
 }

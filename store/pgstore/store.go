@@ -55,7 +55,6 @@ type browsable = browse.Offer
 var (
 	_ store.Store             = (*Store)(nil)
 	_ store.Purger            = (*Store)(nil)
-	_ store.Reindexer         = (*Store)(nil)
 	_ store.UndeliveredLister = (*Store)(nil)
 )
 
@@ -99,7 +98,10 @@ func New(ctx context.Context, pool *pgxpool.Pool, opts *Options) (*Store, error)
 
 func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, error) {
 	s := &Store{}
-	s.browsable = browse.NewOffer(browse.Reader{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers})
+	s.browsable = browse.NewOffer(browse.Extras{
+		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers,
+		Reindex: s.reindex, AcceptLoss: s.acceptLoss,
+	})
 	s.expired.Store(&cursor{})
 
 	connected, disconnect := context.WithCancel(context.Background())

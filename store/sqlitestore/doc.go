@@ -41,7 +41,7 @@
 //
 // Damage to SQLite's own index could hide a job, and make a paid order look new. So before it
 // treats a job as new or ended, the store compares the neighboring index entries with the table. If
-// that check fails, repair the index with [Store.Reindex] or intentctl reindex.
+// that check fails, repair the index with intentctl reindex.
 //
 // Some losses leave no such trace, as when the disk acknowledges a write and then drops it, or
 // someone deletes rows. An ended job may then vanish, or revert to an earlier point at which it had

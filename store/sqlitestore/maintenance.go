@@ -43,14 +43,14 @@ func checkCount(r row) error {
 	return fmt.Errorf("%w: the log has %d events, want %d", store.ErrCorrupt, got, want)
 }
 
-// Reindex implements [store.Reindexer]. It first rebuilds SQLite's own indexes, which blocks all
+// reindex is the Reindex of [browse.Extras]. It first rebuilds SQLite's own indexes, which blocks all
 // appends for a few seconds per million events, and then the index of open jobs.
 //
 // Damaged jobs are left unchanged and named in the returned error. If no job is visibly damaged but
-// the log's total shows that events are missing, Reindex reports that once and then accepts the
+// the log's total shows that events are missing, reindex reports that once and then accepts the
 // loss. It can't determine which jobs are affected; they will look new or shorter, and may repeat a
 // request.
-func (s *Store) Reindex(ctx context.Context, derive func(store.History) (store.Index, error)) (err error) {
+func (s *Store) reindex(ctx context.Context, derive func(store.History) (store.Index, error)) (err error) {
 	defer wrap(&err, "reindex log %s", s.path)
 	if err := s.checkWritable(); err != nil {
 		return err
@@ -96,7 +96,7 @@ type derivedEntry struct {
 	index store.Index
 }
 
-// deriveEntries reads every job, and returns the index entries that Reindex has to write.
+// deriveEntries reads every job, and returns the index entries that reindex has to write.
 func (s *Store) deriveEntries(ctx context.Context, derive func(store.History) (store.Index, error)) (entries []derivedEntry, damaged damagedJobs, err error) {
 	err = s.eachJob(ctx, func(j *jobReader) error {
 		var index store.Index

@@ -73,7 +73,7 @@ func newStore(opts *Options) *Store {
 	s := &Store{opts: *cmp.Or(opts, &Options{})}
 	s.opts.Logger = safelog.New(s.opts.Logger)
 	s.damagedJobs = faillog.Log{Logger: s.opts.Logger, Message: "damaged job skipped", Subject: "job"}
-	s.browsable = browse.NewOffer(browse.Reader{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers})
+	s.browsable = browse.NewOffer(browse.Extras{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex})
 	return s
 }
 

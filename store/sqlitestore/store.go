@@ -88,7 +88,6 @@ type browsable = browse.Offer
 var (
 	_ store.Store             = (*Store)(nil)
 	_ store.Purger            = (*Store)(nil)
-	_ store.Reindexer         = (*Store)(nil)
 	_ store.UndeliveredLister = (*Store)(nil)
 )
 

@@ -79,7 +79,7 @@ func (l *log) scan(all bool) map[string]store.History {
 	return seen
 }
 
-// auditBrowser compares the results of a [browse.Reader] with those of Scan.
+// auditBrowser compares the results of a [browse.Extras] with those of Scan.
 func (l *log) auditBrowser(scanned map[string]store.History) {
 	b := browse.Of(l.st)
 	if b.ViewAll == nil {
