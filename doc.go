@@ -16,8 +16,7 @@
 // The log is a SQLite file (package sqlitestore), a PostgreSQL schema (pgstore) or an Apache Fluss
 // table (flussstore).
 //
-// Paths such as docs/operations.md refer to the guides at
-// https://github.com/intentlog/intentlog/tree/main/docs.
+// The [guides] explain how to choose a contract, and how to deploy and operate a worker.
 //
 // # Terms
 //
@@ -63,4 +62,6 @@
 //   - [Worker.Report] records the result of a pending action from a webhook.
 //   - [Worker.Cancel] withdraws an action that the service hasn't processed.
 //   - [Worker.Resolve] records an operator's decision about a hold.
+//
+// [guides]: https://github.com/intentlog/intentlog/blob/main/docs/README.md
 package intentlog

@@ -103,7 +103,7 @@ var (
 //
 // After any other error the queue must keep the message, however many attempts that takes. [Worker.Run]
 // still sends a recorded request if its message is dropped, but nothing performs the rest of the job. To
-// stop earlier, call [Worker.Cancel] first. See examples/queue.
+// stop earlier, call [Worker.Cancel] first. See the [queue example].
 //
 // It is true for [ErrNoEffect], [ErrAbandoned], [ErrMismatch], [ErrJobDone] and
 // [intent.ErrInvalid], for example. It is false for nil, for the errors of a context or a store,
@@ -111,6 +111,8 @@ var (
 //
 // A permanent error doesn't mean that the action had no effect: [receipt.ErrNoBody] is permanent
 // too. To find that out, test for ErrNoEffect.
+//
+// [queue example]: https://github.com/intentlog/intentlog/tree/main/examples/queue
 func IsPermanent(err error) bool {
 	if _, ok := errors.AsType[*RejectedError](err); ok {
 		return true

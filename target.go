@@ -29,8 +29,8 @@ type Targets map[string]Target
 // Target configures how the worker calls one service.
 type Target struct {
 	// Contract declares what the service guarantees, such as how long it remembers idempotency keys.
-	// The zero Contract declares nothing, so a request that may have arrived is never retried. See
-	// docs/contracts.md for how to choose one.
+	// The zero Contract declares nothing, so a request that may have arrived is never retried. To choose
+	// one, see https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
 	// Defaults to the contract's HTTP.Base; one of the two is required unless Send is set. Several
@@ -70,7 +70,8 @@ type Target struct {
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
-	// docs/adopting.md. Defaults to http.DefaultTransport.
+	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
+	// Defaults to http.DefaultTransport.
 	Transport http.RoundTripper
 	// Timeout is how long the worker waits without receiving any data from the service. For Send, it
 	// limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests.
@@ -101,7 +102,8 @@ type Target struct {
 	//
 	// The breaker has a cost. A test that fails a dozen actions in a row has to wait for probes,
 	// hundreds of bad requests at the head of a backlog delay the good ones, and if most requests to
-	// an endpoint always fail, its healthy ones are held too. See docs/guarantees.md for details.
+	// an endpoint always fail, its healthy ones are held too. For details, see
+	// https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#outages.
 	BreakerThreshold int
 	// MaxResponse is the size of the largest response body to record, in bytes. A larger response is
 	// recorded without its body. Defaults to 256 KiB. Values above 1 MiB are treated as 1 MiB.

@@ -239,7 +239,10 @@ func (w *Worker) Log() store.Store { return w.log.Store }
 // Don't reuse the ID of a deleted job, because the worker would perform its actions again.
 //
 // A Fluss log only hides the events from readers, and they stay in the table until its TTL has
-// passed. See docs/fluss.md for that, and docs/operations.md for other copies that may remain.
+// passed. See the [Fluss guide] for that, and the [operations guide] for other copies that may remain.
+//
+// [Fluss guide]: https://github.com/intentlog/intentlog/blob/main/docs/fluss.md#deleting-jobs
+// [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#erase-a-customers-data
 func (w *Worker) DeleteJobs(ctx context.Context, jobs ...string) error {
 	leave, err := w.enter()
 	if err != nil {

@@ -53,11 +53,13 @@ func Respond(w http.ResponseWriter, key string, r *Receipt, err error) {
 
 // Protocol returns the contract for a service that implements the receipt protocol, a small JSON
 // format in which a service states exactly what happened to a request. Use it for services that you
-// write yourself, with [Respond] on the server side. docs/formats.md specifies the protocol.
+// write yourself, with [Respond] on the server side. See the [specification].
 //
 // keyTTL is how long the service keeps idempotency keys. Lookups are sent to path followed by the
 // key, such as /receipts/order-1729/charge for the path /receipts/. A response that isn't a valid
 // protocol document leaves the outcome unknown.
+//
+// [specification]: https://github.com/intentlog/intentlog/blob/main/docs/formats.md#the-receipt-protocol
 func Protocol(path string, keyTTL time.Duration) Contract {
 	return Contract{
 		KeyTTL: keyTTL,

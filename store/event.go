@@ -8,8 +8,10 @@ import (
 
 // The event types. In a typical history, a worker claims the job (Started), records a request
 // before sending it (ActionRequested), and then records the outcome (ActionConfirmed,
-// ActionRejected or HoldUnknown). A job run by Worker.Job ends with Completed. See docs/formats.md
-// for the details of each type.
+// ActionRejected or HoldUnknown). A job run by Worker.Job ends with Completed. The guide to formats
+// has the [details of each type].
+//
+// [details of each type]: https://github.com/intentlog/intentlog/blob/main/docs/formats.md#events
 const (
 	Started         = "STARTED"          // a caller has claimed or released the job
 	ComputeStarted  = "COMPUTE_STARTED"  // a computation has started

@@ -38,7 +38,7 @@ type OutcomeState string
 const (
 	OutcomeConfirmed OutcomeState = "confirmed" // the request took effect
 	OutcomeRejected  OutcomeState = "rejected"  // it had no effect, and is not sent again
-	OutcomeAbandoned OutcomeState = "abandoned" // it may have taken effect, and was given up because of Target.InDoubt
+	OutcomeAbandoned OutcomeState = "abandoned" // it may have taken effect, and Target.InDoubt ended its recovery
 )
 
 // UndeliveredOutcome is a recorded outcome for which OnOutcome has not yet succeeded.

@@ -69,7 +69,8 @@ type Store interface {
 	// append, and for an append whose index state is [Ended], now and the events' CommitMS may be
 	// up to a second early, but never late. That is safe because it only makes an idempotency key
 	// look older than it is. Since the store assigns commit times, Append can't be used to copy an
-	// open job from another log: the job's keys would look new. See examples/move.
+	// open job from another log: the job's keys would look new. For an example, see
+	// https://github.com/intentlog/intentlog/tree/main/examples/move.
 	//
 	// Append must not modify events, or retain the slice after it returns.
 	Append(ctx context.Context, job string, after Head, events []Event, index Index) (now time.Time, err error)

@@ -19,14 +19,16 @@ import (
 
 // SQS returns the contract for standard queues in Amazon SQS, which don't support idempotency keys.
 // It has no default base URL: set Target.Base to your region's endpoint, such as
-// https://sqs.eu-west-1.amazonaws.com, and Target.Auth to a function that signs requests (see
-// docs/clients.md). Requests must use the JSON protocol, as current SDKs do.
+// https://sqs.eu-west-1.amazonaws.com, and Target.Auth to a function that
+// [signs requests]. Requests must use the JSON protocol, as current SDKs do.
 //
 // Requests that get or list queues and their attributes have no effect and are not recorded.
 // ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate client.
 // A batch that partly fails is held for manual review.
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/.
+//
+// [signs requests]: https://github.com/intentlog/intentlog/blob/main/docs/clients.md#signing-requests-for-aws
 func SQS() receipt.Contract {
 	return receipt.Contract{
 		Reference: "MessageId",
@@ -113,8 +115,8 @@ func FIFO() receipt.Contract {
 
 // SES returns the contract for the Amazon SES API v2, which supports neither idempotency keys nor a
 // lookup. It has no default base URL: set Target.Base to your region's endpoint, such as
-// https://email.eu-west-1.amazonaws.com, and Target.Auth to a function that signs requests (see
-// docs/clients.md). Paths must begin with /v2/email/.
+// https://email.eu-west-1.amazonaws.com, and Target.Auth to a function that
+// [signs requests]. Paths must begin with /v2/email/.
 //
 // A receipt means that SES has accepted the email, not that it was delivered. While sending is
 // paused or the account is suspended, emails stay unsent and the worker keeps retrying them; set
@@ -122,6 +124,8 @@ func FIFO() receipt.Contract {
 // held for manual review, and so is a SendBulkEmail request with a failed entry.
 //
 // Source: https://docs.aws.amazon.com/ses/latest/APIReference-V2/API_SendEmail.html.
+//
+// [signs requests]: https://github.com/intentlog/intentlog/blob/main/docs/clients.md#signing-requests-for-aws
 func SES() receipt.Contract {
 	return receipt.Contract{
 		Reference: "MessageId",
@@ -177,8 +181,8 @@ func parseSESResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 
 // S3 returns the contract for Amazon S3, which doesn't support idempotency keys. It has no default
 // base URL: set Target.Base to the endpoint that your client uses, such as
-// https://BUCKET.s3.eu-west-1.amazonaws.com, and Target.Auth to a function that signs requests (see
-// docs/clients.md). The whole request is recorded, so an object can be at most 1 MiB. The receipt's
+// https://BUCKET.s3.eu-west-1.amazonaws.com, and Target.Auth to a function that
+// [signs requests]. The whole request is recorded, so an object can be at most 1 MiB. The receipt's
 // Reference is the ETag.
 //
 // The lookup finds the object of a PutObject request if one of its metadata values is the action's
@@ -187,6 +191,8 @@ func parseSESResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 //
 // Sources: https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html and
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/Welcome.html#ConsistencyModel.
+//
+// [signs requests]: https://github.com/intentlog/intentlog/blob/main/docs/clients.md#signing-requests-for-aws
 func S3() receipt.Contract {
 	return receipt.Contract{
 		Lookup: lookUpS3,

@@ -1,17 +1,21 @@
-// Package provider contains built-in contracts for well-known services. A contract describes what
-// a service guarantees and how to interpret its responses. Use one in a target:
+// Package provider contains built-in contracts for well-known services, none of which has been tested
+// against the live service. They are written from each service's documentation, and tested against
+// sample responses. Before you rely on one, try your requests with it in the service's sandbox or a
+// test account.
+//
+// A contract describes what a service guarantees and how to interpret its responses. Use one in a
+// target:
 //
 //	targets := intentlog.Targets{"stripe": {Contract: provider.Stripe(), Auth: intentlog.Bearer(key)}}
 //
 // Each function documents the service's base URL, which the paths of intents are relative to, and
 // links to its sources. A contract declares only what the service documents; if yours guarantees
-// more, modify the returned value. The contracts are tested against the sample responses in the
-// testdata directory, not against the live services.
+// more, modify the returned value.
 //
 // Most services don't support idempotency keys. If a response from one of them is lost, the action
 // is held for manual review, unless a lookup finds the effect or Target.InDoubt decides. Keys
-// belong to an account, so a retry with another account's credentials is a new request. See
-// docs/contracts.md for the failures that need manual review with each service.
+// belong to an account, so a retry with another account's credentials is a new request. The guide to
+// contracts lists the [failures that need manual review] with each service.
 //
 // Every contract distinguishes the service's own responses from a gateway's, by a header or by the
 // shape of the body. A proxy in between must forward both, and a fake in a test must provide them.
@@ -47,4 +51,6 @@
 // result of an earlier attempt to pay, Report leaves the action unchanged and returns an error that
 // matches [receipt.ReasonUnexpectedResponse]. For Stripe and PayPal, log that error and acknowledge
 // the webhook, because the worker finds the outcome by a retry or by polling.
+//
+// [failures that need manual review]: https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#what-will-need-manual-review
 package provider

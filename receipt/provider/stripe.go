@@ -39,11 +39,11 @@ import (
 // A payment is pending while it waits for the customer (requires_action) or the bank (processing).
 // If a PaymentIntent that was created with confirm=true has required action, it stays pending until
 // it succeeds or is canceled, even after the customer fails 3-D Secure: they can still pass on a
-// second try. To charge another card, cancel it first, as shown in docs/recipes.md.
+// second try. To charge another card, cancel it first, as in the recipe for an [abandoned payment].
 //
 // A decline without such a step rejects the action, so don't give that PaymentIntent's client secret to
-// the customer. That includes a 402 with the code authentication_required, for which docs/recipes.md
-// shows how to start a new payment.
+// the customer. That includes a 402 with the code authentication_required, for which the recipe for
+// a [card that needs authentication] shows how to start a new payment.
 //
 // A PaymentIntent or an invoice can be paid only once, and each request to /confirm or to
 // /v1/invoices/{id}/pay is one attempt to pay it. The action is rejected when that attempt fails or
@@ -81,6 +81,9 @@ import (
 // Sources: https://docs.stripe.com/api/idempotent_requests, https://docs.stripe.com/error-low-level,
 // https://docs.stripe.com/error-codes, https://docs.stripe.com/payments/paymentintents/lifecycle,
 // https://docs.stripe.com/search and https://github.com/stripe/openapi.
+//
+// [abandoned payment]: https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#an-abandoned-card-payment
+// [card that needs authentication]: https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#a-saved-card-that-needs-authentication
 func Stripe() receipt.Contract {
 	return receipt.Contract{
 		Endpoints:    []receipt.Endpoint{{Patterns: []string{"POST /v1/{path...}"}, KeyTTL: day, Replays: true}},

@@ -42,8 +42,11 @@
 //
 // # Alerts
 //
-// The file rules.yml in this module contains alert rules for Prometheus, and docs/operations.md has
-// a runbook for each.
+// The file [rules.yml] in this module contains alert rules for Prometheus, and the operations guide
+// has a [runbook] for each.
+//
+// [rules.yml]: https://github.com/intentlog/intentlog/blob/main/recovery/otelintentlog/rules.yml
+// [runbook]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#runbooks
 package otelintentlog
 
 import (

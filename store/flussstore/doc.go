@@ -19,5 +19,7 @@
 // few seconds of events. All writers of the table must use acks=all. A server that is frozen for
 // longer than store.MaxAppendDelay may still store an append that has timed out.
 //
-// See docs/fluss.md for access control, buckets, retention, remote storage and server settings.
+// See the [Fluss guide] for access control, buckets, retention, remote storage and server settings.
+//
+// [Fluss guide]: https://github.com/intentlog/intentlog/blob/main/docs/fluss.md
 package flussstore

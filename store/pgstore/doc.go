@@ -51,11 +51,13 @@
 //
 // The user who runs [Migrate] owns the tables. The role named in [MigrateOptions] can append events
 // but can't change them, and can delete them only if Delete is set. A program that only enqueues
-// from SQL needs just USAGE on the schema and EXECUTE on the function enqueue; see
-// docs/other-languages.md for what that allows.
+// from SQL needs just USAGE on the schema and EXECUTE on the function enqueue; see the guide to
+// [other languages] for what that allows.
 //
 // # PgBouncer
 //
 // Behind a pooler in transaction mode, set [Options.PgBouncer]. The role's
 // default_transaction_isolation must then be read committed, which is PostgreSQL's default.
+//
+// [other languages]: https://github.com/intentlog/intentlog/blob/main/docs/other-languages.md#by-sql
 package pgstore

@@ -70,5 +70,7 @@
 // refuse to write to a database that is mounted as a single file. If x.db, x.db-wal or x.db-shm is
 // deleted or replaced while the log is open, writes fail with [store.ErrLogRegressed].
 //
-// Use [Store.Backup] to copy a log that is in use. See docs/operations.md for how to restore it.
+// Use [Store.Backup] to copy a log that is in use. The operations guide says how to [restore it].
+//
+// [restore it]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#backup-and-restore
 package sqlitestore

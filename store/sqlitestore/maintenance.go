@@ -151,7 +151,9 @@ func writeEntries(ctx context.Context, t *transaction, entries []derivedEntry) e
 // before it appears under the name to, which must not exist yet.
 //
 // A restored backup is missing the requests that were sent after it was made, so follow the
-// procedure in docs/operations.md before you start a worker on it.
+// [procedure for a restore] before you start a worker on it.
+//
+// [procedure for a restore]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#backup-and-restore
 func (s *Store) Backup(ctx context.Context, to string) (err error) {
 	defer wrap(&err, "back up log %s to %s", s.path, to)
 	path, err := locate(to)
