@@ -417,3 +417,21 @@ func TestOpenRefusesShortTimeout(t *testing.T) {
 	_, err := pgstore.Open(t.Context(), "postgres://127.0.0.1:1/shop", &pgstore.Options{Timeout: 20})
 	require.ErrorContains(t, err, "Timeout is 20ns")
 }
+
+// go test doesn't run the examples by itself, because they need a server.
+func TestExamples(t *testing.T) {
+	s := share(t)
+	exec(t, s.URL("postgres"), "DROP DATABASE IF EXISTS examples")
+	exec(t, s.URL("postgres"), "CREATE DATABASE examples")
+	url := s.URL("examples")
+	exec(t, url, "CREATE TABLE orders (id serial, amount int)")
+	t.Setenv("DATABASE_URL", url)
+
+	Example()
+	ExampleEnqueue()
+
+	var outcome string
+	row := connect(t, url).QueryRow(t.Context(), "SELECT outcome FROM intentlog.actions WHERE job_id = 'order-1' AND action = 'charge'")
+	require.NoError(t, row.Scan(&outcome))
+	require.Equal(t, "requested", outcome)
+}

@@ -1,0 +1,68 @@
+package pgstore_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/store/pgstore"
+)
+
+func Example() {
+	ctx := context.Background()
+	url := os.Getenv("DATABASE_URL")
+
+	// Migrate needs a user who may create tables. In production, call it when you deploy.
+	if err := pgstore.Migrate(ctx, url, nil); err != nil {
+		panic(err)
+	}
+
+	log, err := pgstore.Open(ctx, url, nil)
+	if err != nil {
+		panic(err)
+	}
+	defer log.Close()
+
+	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+		Targets: intentlog.Targets{"payments": {Base: "https://payments.example"}},
+	})
+	if err != nil {
+		panic(err)
+	}
+	defer w.Close()
+	go w.Run(ctx)
+}
+
+// The order and its charge are committed together, or not at all. A running worker then sends the
+// charge.
+func ExampleEnqueue() {
+	ctx := context.Background()
+	conn, err := pgx.Connect(ctx, os.Getenv("DATABASE_URL"))
+	if err != nil {
+		panic(err)
+	}
+	defer conn.Close(ctx)
+
+	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		var id int64
+		err := tx.QueryRow(ctx, "INSERT INTO orders (amount) VALUES (1799) RETURNING id").Scan(&id)
+		if err != nil {
+			return err
+		}
+
+		charge := intent.POST("payments", "/charges", map[string]int{"amount": 1799})
+		query, args, err := pgstore.Enqueue(pgstore.DefaultSchema, fmt.Sprintf("order-%d", id), "charge", charge)
+		if err != nil {
+			return err
+		}
+		_, err = tx.Exec(ctx, query, args...)
+		return err
+	})
+	if err != nil {
+		panic(err)
+	}
+}
