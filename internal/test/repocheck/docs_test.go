@@ -58,12 +58,18 @@ func TestDocsLinks(t *testing.T) {
 			if m[1] != "" {
 				to = filepath.Join(filepath.Dir(name), m[1])
 			}
-			if _, err := os.Stat(to); err != nil {
-				t.Errorf("%s: link to %s leads nowhere", name, m[1])
-			} else if m[2] != "" && !slices.Contains(anchors(t, to), m[2]) {
-				t.Errorf("%s: %s has no heading #%s", name, to, m[2])
-			}
+			checkLink(t, name, to, m[2])
 		}
+	}
+}
+
+// checkLink checks a link from one file to another. anchor may be empty.
+func checkLink(t *testing.T, from, to, anchor string) {
+	t.Helper()
+	if _, err := os.Stat(to); err != nil {
+		t.Errorf("%s: link to %s leads nowhere", from, to)
+	} else if anchor != "" && !slices.Contains(anchors(t, to), anchor) {
+		t.Errorf("%s: %s has no heading #%s", from, to, anchor)
 	}
 }
 
