@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -304,8 +305,8 @@ func (a Action) String() string {
 
 // LogValue returns the text of String, without the service's message.
 func (a Action) LogValue() slog.Value {
-	if err, ok := a.Err.(slog.LogValuer); ok {
-		return err.LogValue()
+	if a.Err != nil {
+		return safelog.Error(a.Err)
 	}
 	return slog.StringValue(a.String())
 }

@@ -3,6 +3,7 @@ package intentlog
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -155,6 +157,7 @@ func withoutNoEffect(err error) error {
 type maskedError struct{ err error }
 
 func (e *maskedError) Error() string        { return e.err.Error() }
+func (e *maskedError) LogValue() slog.Value { return safelog.Error(e.err) }
 func (e *maskedError) Is(target error) bool { return target != ErrNoEffect && errors.Is(e.err, target) }
 func (e *maskedError) As(target any) bool   { return errors.As(e.err, target) }
 
@@ -170,6 +173,14 @@ func joinErrors(errs ...error) error {
 type joinedError struct{ errs []error }
 
 func (e *joinedError) Unwrap() []error { return e.errs }
+
+func (e *joinedError) LogValue() slog.Value {
+	short := &joinedError{}
+	for _, err := range e.errs {
+		short.errs = append(short.errs, errors.New(safelog.Error(err).String()))
+	}
+	return slog.StringValue(short.Error())
+}
 
 func (e *joinedError) Error() string {
 	var texts []string

@@ -2,9 +2,11 @@ package intentlog_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -151,4 +153,26 @@ func TestConstantsMatchInternalOnes(t *testing.T) {
 	require.EqualValues(t, decide.Reject, recovery.Rejected)
 
 	require.Equal(t, sdkcall.OutcomeHeader, intentlog.OutcomeHeader)
+}
+
+// An outcome is logged without the service's message, whichever call has returned it.
+func TestLoggedErrorsOmitServiceMessage(t *testing.T) {
+	contract := receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}}
+	log := memstore.New(nil)
+	w := open(t, log, "w", answering(reply(402, `{"message":"DE89 is closed"}`)).target(contract))
+
+	ofJob := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		return fmt.Errorf("checkout: %w", chargeInJob(ctx, j))
+	})
+	ofCall := w.Call(t.Context(), "other", "charge", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "a=1") })
+	_, ofRecord := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), contract, nil)
+
+	for _, err := range []error{ofJob, w.Job(t.Context(), "order", chargeInJob), ofCall, ofRecord} {
+		require.ErrorContains(t, err, "DE89")
+
+		var logged strings.Builder
+		slog.New(slog.NewJSONHandler(&logged, nil)).Error("failed", "error", err)
+		require.Contains(t, logged.String(), "rejected")
+		require.NotContains(t, logged.String(), "DE89")
+	}
 }

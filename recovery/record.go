@@ -3,13 +3,16 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -81,6 +84,15 @@ func (e *RecordedError) Error() string {
 		return fmt.Sprintf("action %q is already recorded: confirmed", e.Request.Intent.Action)
 	}
 	return fmt.Sprintf("action %q is already recorded: %v", e.Request.Intent.Action, e.Err)
+}
+
+// LogValue returns the text of Error without the service's message, which may quote the payload.
+func (e *RecordedError) LogValue() slog.Value {
+	short := *e
+	if e.Err != nil {
+		short.Err = errors.New(safelog.Error(e.Err).String())
+	}
+	return slog.StringValue(short.Error())
 }
 
 // Unwrap returns Err.

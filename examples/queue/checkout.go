@@ -65,7 +65,7 @@ func (w *checkoutWorker) Work(ctx context.Context, job *river.Job[checkoutArgs])
 	})
 
 	if intentlog.IsPermanent(err) { // River cancels a job quietly.
-		slog.ErrorContext(ctx, "checkout failed", "order", job.Args.Order, "error", withoutMessage(err))
+		slog.ErrorContext(ctx, "checkout failed", "order", job.Args.Order, "error", err)
 	}
 	return riverResult(job.JobRow, err)
 }

@@ -80,11 +80,7 @@ func Resume(ctx context.Context, w *intentlog.Worker, desk intentlog.Target) {
 		}
 
 		for _, ticket := range tickets {
-			err := Work(ctx, w, desk, ticket)
-			if rejected, ok := errors.AsType[*intentlog.RejectedError](err); ok {
-				err = rejected // Only by itself is it logged without the service's message.
-			}
-			if err != nil {
+			if err := Work(ctx, w, desk, ticket); err != nil {
 				slog.ErrorContext(ctx, "ticket failed", "ticket", ticket, "error", err)
 			}
 		}

@@ -1,4 +1,5 @@
-// Package safelog protects the library from the program's log handler.
+// Package safelog protects the library from the program's log handler, and keeps the services' messages
+// out of the errors that are logged.
 //
 // The library logs from its own goroutines, where no caller could recover from a panic, and
 // sometimes while it holds a receipt that isn't recorded yet.
