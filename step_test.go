@@ -130,19 +130,27 @@ func TestJobDoesNotEndOnHeldAction(t *testing.T) {
 	}
 }
 
-// A later run gives up at once, while the charge of the first one is still held.
-func TestGiveUpSendsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		svc, _, w := jobWorld(t)
-		svc.next(throttle, throttle, throttle)
-		require.True(t, isHeld(w.Job(t.Context(), "order", chargeInJob)))
+// A later run tries to end the job, while the charge of the first one is still held.
+func TestEndOfJobSendsNoHeldAction(t *testing.T) {
+	for name, end := range map[string]func(context.Context, *intentlog.Job) error{
+		"result": func(context.Context, *intentlog.Job) error { return nil },
+		"GiveUp": func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(errInterrupted) },
+		"GiveUp_after_mismatch": func(ctx context.Context, j *intentlog.Job) error {
+			return intentlog.GiveUp(doThen("charge", pay(2), nil)(ctx, j))
+		},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			svc, _, w := jobWorld(t)
+			svc.next(throttle, throttle, throttle)
+			require.True(t, isHeld(w.Job(t.Context(), "order", chargeInJob)))
+			require.True(t, isHeld(w.Job(t.Context(), "order", end)))
 
-		giveUp := func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(errInterrupted) }
-		require.True(t, isHeld(w.Job(t.Context(), "order", giveUp)))
-		require.NoError(t, w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{}))
-		requireGivenUp(t, w.Job(t.Context(), "order", giveUp), "interrupted")
-		require.Empty(t, svc.effectCounts())
-	})
+			require.NoError(t, w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{}))
+			require.False(t, isHeld(w.Job(t.Context(), "order", end)))
+			requireUnfinished(t, w)
+			require.Empty(t, svc.effectCounts())
+		})
+	}
 }
 
 func TestJobStepWithoutFinalAnswer(t *testing.T) {

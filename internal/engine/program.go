@@ -354,8 +354,9 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // Finish records that the job has finished, and returns the recorded ending. That differs from end
 // if another process finished the job or gave it up during the run.
 //
-// Finish first resolves any open action. If it can't, it returns an [OpenError] and leaves the job
-// unfinished. If end names an action that the job doesn't have, it returns [ErrNotRecorded] instead.
+// Finish first resolves any open action, unless that is held or the function has given up. If one remains,
+// it returns an [OpenError] and leaves the job unfinished. If end names an action that the job doesn't
+// have, it returns [ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	return lockAndTransact(ctx, p, func(ctx context.Context) (Ending, error) {
 		switch job := p.j.state; {
@@ -363,9 +364,9 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 			return endingOf(job), nil
 		case end.Action != "" && job.Action(end.Action) == nil:
 			return Ending{}, ErrNotRecorded // Such an end would read as a success.
-		case end.GivenUp && job.Open() != nil && !p.asked.has(job.Open().ID):
-			// The function is giving up, and hasn't asked for this action, so don't send it on its behalf.
-			return Ending{}, &OpenError{Recorded(job, job.Open())}
+		case job.Open() != nil && (end.GivenUp || job.Open().Status == history.Held):
+			// The function may take this action for a failure. Sending it now would make that ending false.
+			return Ending{}, &OpenError{Recorded(job, cmp.Or(job.Blocker(), job.Open()))}
 		}
 
 		if err := p.appendIfUnblocked(ctx, completedEvent(end)); err != nil {
