@@ -83,8 +83,9 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 //
 // The value must survive a round trip through encoding/json and take at most 1 MiB. Otherwise the
 // error matches intent.ErrInvalid and the job stays unfinished. That includes a 64-bit ID in a
-// map[string]any, which would come back rounded. Every call, even the first, returns the value as
-// decoded from the log. Like a request body, the value stays in the log until the job is deleted.
+// map[string]any, which would come back rounded, although a type with its own UnmarshalJSON isn't checked
+// for that. Every call, even the first, returns the value as decoded from the log. Like a request body,
+// the value stays in the log until the job is deleted.
 //
 // If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
 // error matches [ErrJobDone].

@@ -72,6 +72,14 @@ func requireUnfinished(t *testing.T, w *intentlog.Worker, want ...string) {
 	require.ElementsMatch(t, want, jobs)
 }
 
+// ring contains a cycle once it is decoded.
+type ring struct{ Next *ring }
+
+func (r *ring) UnmarshalJSON([]byte) error {
+	r.Next = r
+	return nil
+}
+
 func TestJobResult(t *testing.T) {
 	type answer struct{ Text string }
 
@@ -137,6 +145,17 @@ func TestJobResult(t *testing.T) {
 		got, err := intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"score": 1.0 / 3, "micros": int64(1798761600000001), "tax": json.Number("1.2500000000000000")}}))
 		require.NoError(t, err)
 		require.Equal(t, ticket{id, map[string]any{"score": 1.0 / 3, "micros": 1798761600000001.0, "tax": 1.25}}, got)
+	})
+
+	runBubble(t, "nothing_is_rounded", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		nanos := map[string]any{"at": 1798761600123456789.0}
+		got, err := intentlog.JobResult(t.Context(), w, "float", returning(nanos))
+		require.NoError(t, err)
+		require.Equal(t, nanos, got)
+
+		_, err = intentlog.JobResult(t.Context(), w, "cycle", returning(&ring{}))
+		require.NoError(t, err)
 	})
 
 	runBubble(t, "finished_without_result", func(t *testing.T) {

@@ -2,6 +2,7 @@ package intentlog
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 func encodeResult[T any](what string, result T) ([]byte, error) {
 	text, err := json.Marshal(result)
 	if err == nil {
-		err = checkDecodes[T](text)
+		err = checkDecodes(result, text)
 	}
 	switch {
 	case err != nil:
@@ -38,24 +39,29 @@ func decodeResult[T any](what string, text []byte) (T, error) {
 	return result, nil
 }
 
-// checkDecodes returns an error if text can't be decoded as a T, or if that would round a number.
+// checkDecodes returns an error if the encoding of result can't be decoded, or if that would round a number.
 // encoding/json decodes a number in an interface value as a float64, which changes most 64-bit IDs.
-func checkDecodes[T any](text []byte) error {
-	var decoded T
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	if err := dec.Decode(&decoded); err != nil {
+func checkDecodes[T any](result T, text []byte) error {
+	var decoded, unrounded T
+	if err := json.Unmarshal(text, &decoded); err != nil || reflect.DeepEqual(decoded, result) {
 		return err
 	}
 
-	if hasRoundedNumber(reflect.ValueOf(&decoded)) {
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	if dec.Decode(&unrounded) == nil && hasRoundedNumber(reflect.ValueOf(&unrounded)) {
 		return errors.New("a long number in an interface value would be rounded to a float64; use a string, or a field of type int64 or json.Number")
 	}
 	return nil
 }
 
 // hasRoundedNumber reports whether v contains an interface value with a number that a float64 can't hold.
+// It skips the types that decode themselves. They choose their own numbers, and may contain cycles.
 func hasRoundedNumber(v reflect.Value) bool {
+	if !v.IsValid() || decodesItself(v.Type()) {
+		return false
+	}
+
 	switch v.Kind() {
 	case reflect.Interface:
 		if number, ok := v.Interface().(json.Number); ok {
@@ -79,6 +85,11 @@ func hasRoundedNumber(v reflect.Value) bool {
 		}
 	}
 	return false
+}
+
+func decodesItself(t reflect.Type) bool {
+	pointer := reflect.PointerTo(t)
+	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
 // isRounded reports whether converting a number to a float64 changes it. An integer must be exact. Any other
