@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
@@ -87,12 +86,7 @@ func (s *Service) checkKeyUnused(job *history.Job, req history.Request) error {
 	}
 
 	key := cmp.Or(req.Terms.Key, req.Action)
-	for i := range job.Actions {
-		a := &job.Actions[i]
-		if a.ID == req.Action {
-			break
-		}
-
+	for _, a := range job.MayHaveKey(key, req.Action) {
 		if s.hasKey(a, key) && a.Target() == req.Target && (a.Status.Open() || a.MayHaveArrived()) {
 			_, name := ids.Split(a.ID)
 			return fmt.Errorf("the job's action %.40q has the same idempotency key, so the service would drop this one; "+
@@ -108,11 +102,6 @@ func (s *Service) hasKey(a *history.Action, key string) bool {
 		return cmp.Or(a.Terms.Key, a.ID) == key
 	}
 
-	// A job may have thousands of enqueued requests, so only likely ones are decoded.
-	head, _, _ := strings.Cut(a.Detail, "\n\n")
-	if !strings.Contains(head, key) {
-		return false
-	}
 	req, _ := a.Request() // history.Read has validated it.
 	return slices.Contains(httpcall.KeysIn(s.Contract, req.Header), key)
 }

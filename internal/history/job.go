@@ -36,10 +36,11 @@ type Job struct {
 	FirstMS, LastMS int64 // commit times of the first and the last event
 	Size            int   // approximate memory size of the events, in bytes
 
-	settled        int            // number of leading actions that have an outcome
-	contradictions int            // number of actions with a Contradiction
-	byID           map[string]int // index in Actions
-	unstamped      []string       // IDs of the actions that were changed by Unstamped events
+	settled        int              // number of leading actions that have an outcome
+	contradictions int              // number of actions with a Contradiction
+	byID           map[string]int   // index in Actions
+	byKey          map[string][]int // indexes in Actions; see [Job.MayHaveKey]
+	unstamped      []string         // IDs of the actions that were changed by Unstamped events
 }
 
 // Read returns the state of a job after its complete history.
@@ -78,6 +79,38 @@ func (j *Job) Action(id string) *Action {
 		return &j.Actions[i]
 	}
 	return nil
+}
+
+// MayHaveKey returns the actions that may have an idempotency key, and that were recorded before the one with
+// the given ID. That action doesn't have to exist yet.
+//
+// Only the contract says which header of an enqueued request is its key, so any header counts here.
+func (j *Job) MayHaveKey(key, before string) (all []*Action) {
+	end, isRecorded := j.byID[before]
+	indexes := j.byKey[key]
+	if i, isID := j.byID[key]; isID { // An action's ID is its default key.
+		indexes = append(slices.Clip(indexes), i)
+	}
+
+	for _, i := range indexes {
+		if !isRecorded || i < end {
+			all = append(all, &j.Actions[i])
+		}
+	}
+	return all
+}
+
+// indexKeys makes [Job.MayHaveKey] find an action by each of the keys.
+func (j *Job) indexKeys(action string, keys ...string) {
+	for _, key := range keys {
+		if key == "" {
+			continue
+		}
+		if j.byKey == nil {
+			j.byKey = map[string][]int{}
+		}
+		j.byKey[key] = append(j.byKey[key], j.byID[action])
+	}
 }
 
 // Unsent returns the open actions that a worker may send without asking the service: no request
@@ -321,6 +354,7 @@ func (j *Job) claim(r *store.Record, call string) error {
 		if a.NeedsTerms && c.Terms != nil {
 			a.NeedsTerms = false
 			a.Terms = *c.Terms
+			j.indexKeys(a.ID, a.Terms.Key)
 		}
 		a.endGrant(r, c.Unsent)
 		if c.Absent && a.Sent > a.Void {
@@ -362,8 +396,14 @@ func (j *Job) request(r *store.Record, call string) error {
 		ID: r.ActionID, Status: Requested, Digest: r.PayloadDigest, Detail: r.Detail, RequestedMS: r.CommitMS, EmittedMS: r.EmittedAtMS,
 		NeedsTerms: enqueued, Terms: req.Terms,
 	})
+	j.indexKeys(r.ActionID, req.Terms.Key)
 	if !enqueued {
 		j.grant(j.Action(r.ActionID), r)
+		return nil
+	}
+
+	for _, values := range req.Header {
+		j.indexKeys(r.ActionID, values...)
 	}
 	return nil
 }
