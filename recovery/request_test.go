@@ -86,6 +86,17 @@ func TestClaimDoComparesRequests(t *testing.T) {
 	}
 }
 
+func TestClaimDoSendsProgramsSpellingOfJSON(t *testing.T) {
+	const signed = "application/json; charset=utf-8"
+	req := newRequest(t, "POST", chargesURL, nil)
+	req.Header.Set("Content-Type", signed)
+	r, err := record(t, memstore.New(nil), order, keys).Do(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		return respond(http.StatusOK, strings.Join(r.Header["Content-Type"], ",")), nil
+	})}, req)
+	require.NoError(t, err)
+	require.Equal(t, signed, string(r.Body))
+}
+
 // The previous release has sent its own key, and the new one sets that key only on the request.
 func TestUnrecordedKeyIsHeld(t *testing.T) {
 	log := memstore.New(nil)

@@ -73,8 +73,7 @@ func differentContent(header http.Header, body []byte, saved intent.Intent, c re
 		}
 	}
 
-	// intent.POST adds this type by itself, so the program hasn't chosen it over its own spelling.
-	if saved.Header.Get("Content-Type") == "application/json" && isJSON(header.Get("Content-Type")) {
+	if respellsJSON(header, saved) {
 		now.Header["Content-Type"] = saved.Header["Content-Type"]
 	}
 
@@ -90,13 +89,14 @@ func differentContent(header http.Header, body []byte, saved intent.Intent, c re
 	return history.Diff(saved, now)
 }
 
-// isJSON reports whether a Content-Type means the same as application/json.
-func isJSON(contentType string) bool {
-	media, params, err := mime.ParseMediaType(contentType)
+// respellsJSON reports whether a program's Content-Type means the same as the application/json that
+// intent.POST has added by itself. The program's spelling is then sent, because it may have signed that.
+func respellsJSON(header http.Header, saved intent.Intent) bool {
+	media, params, err := mime.ParseMediaType(header.Get("Content-Type"))
 	if strings.EqualFold(params["charset"], "utf-8") {
 		delete(params, "charset")
 	}
-	return err == nil && media == "application/json" && len(params) == 0
+	return err == nil && media == "application/json" && len(params) == 0 && saved.Header.Get("Content-Type") == media
 }
 
 // coversBody reports whether a request appears to have a signature or a checksum of its body.
@@ -175,6 +175,9 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	}
 	for name, values := range r.Intent.Header {
 		header[name] = values
+	}
+	if respellsJSON(req.Header, r.Intent) {
+		header.Set("Content-Type", req.Header.Get("Content-Type"))
 	}
 	r.Intent.Header = header
 
