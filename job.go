@@ -55,10 +55,11 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
 // Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
-// HeldError, or a Compute couldn't use the log. Job then returns that error alone. So if fn ignores
-// the error of an email, a shutdown can't lose the email. To finish without such an action, call
-// [Worker.Cancel] for it in fn; both nil and [ErrNotRecorded] withdraw the step. Only calls for this job
-// count, and only if they use fn's context or its [Job].
+// HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
+// Job then returns that error alone. So if fn ignores the error of an email, a shutdown can't lose the
+// email. To finish without such an action, call [Worker.Cancel] for it in fn; both nil and
+// [ErrNotRecorded] withdraw the step. Only calls for this job count, and only if they use fn's context or
+// its [Job].
 //
 // The run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
 // once or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
@@ -120,9 +121,9 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 // the error's text. Only the text is recorded, so their error doesn't wrap err. Actions that took
 // effect are not undone.
 //
-// A job can't end while it has an open action, or a step whose last error wasn't permanent. Worker.Job
-// then returns that error, such as a [HeldError], and the next call runs the function again. So call
-// [Worker.Cancel] for such an action before you give up.
+// A job can't end while it has an open action, or a step without a final answer, as described at
+// Worker.Job. Worker.Job then returns that step's error, such as a [HeldError], and the next call runs the
+// function again. So call [Worker.Cancel] for such an action before you give up.
 //
 // GiveUp never returns nil, even if err is nil.
 func GiveUp(err error) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/safelog"
 )
 
 // This file keeps a run from ending its job while a step has no final answer.
@@ -98,7 +99,8 @@ func withoutRequest(action string, err, refusal error) error {
 	case isGivenUp || IsPermanent(refusal):
 		return nil
 	case IsPermanent(err):
-		return fmt.Errorf("action %q wasn't requested, because the function of its Call failed: %v", action, err)
+		return fmt.Errorf("action %q wasn't requested, because the function of its Call failed: %v; "+
+			"run the job again, or have its function withdraw the action with Worker.Cancel", action, safelog.Error(err))
 	}
 	return err
 }

@@ -293,7 +293,7 @@ func TestJobJudgesOutcomeOfCall(t *testing.T) {
 		"confirmed":                      {http.StatusOK, errInterrupted, true},
 		"held":                           {http.StatusTooManyRequests, intent.ErrInvalid, false},
 		"no_request":                     {0, errInterrupted, false},
-		"no_request_and_other_rejection": {0, errors.Join(errInterrupted, &intentlog.RejectedError{Action: "order/ship"}), false},
+		"no_request_and_other_rejection": {0, errors.Join(errInterrupted, &intentlog.RejectedError{Action: "order/ship", Message: "DE89"}), false},
 		"no_request_and_GiveUp":          {0, intentlog.GiveUp(errInterrupted), true},
 	} {
 		runBubble(t, name, func(t *testing.T) {
@@ -308,6 +308,7 @@ func TestJobJudgesOutcomeOfCall(t *testing.T) {
 				return nil
 			})
 			require.Equal(t, c.finishes, err == nil, err)
+			require.NotContains(t, fmt.Sprint(err), "DE89")
 			require.False(t, intentlog.IsPermanent(err))
 		})
 	}
