@@ -83,11 +83,16 @@ func (f *failures) notePoll(ctx context.Context, out engine.Outcome) {
 		"hint", "check the target's credentials and the object at the service; intentctl report records a result by hand")
 }
 
-// noteUnpolled notes that a pending action wasn't polled, because this worker lacks its target. If other
-// workers are running, one of them may have it, and this worker would never learn of its polls. So the
+// noteTarget notes whether this worker has the target of a pending action, without which it can't poll. If
+// other workers are running, one of them may have it, and this worker would never learn of its polls. So the
 // failure becomes an error only while this worker is alone.
-func (f *failures) noteUnpolled(ctx context.Context, out engine.Outcome, isAlone bool) {
+func (f *failures) noteTarget(ctx context.Context, out engine.Outcome, isAlone bool) {
 	in := out.Request.Intent
+	if out.NoTarget == nil {
+		f.unpolled.Succeeded(ctx, in.Target)
+		return
+	}
+
 	if !isAlone {
 		f.unpolled.Restart(in.Target)
 	}

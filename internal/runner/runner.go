@@ -201,8 +201,8 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		traced, end := r.Trace(ctx, job)
 		out, err := recovery.ResolveNext(traced)
 		r.failures.noteRecovery(ctx, job, out, err)
-		if out.Status == history.Pending && out.NoTarget != nil {
-			r.failures.noteUnpolled(ctx, out, len(r.Heartbeat.Others()) == 0)
+		if out.Status == history.Pending {
+			r.failures.noteTarget(ctx, out, len(r.Heartbeat.Others()) == 0)
 		}
 		hasAction := out.Status != history.Unrequested
 		switch {
