@@ -21,6 +21,7 @@ func TestProjectionOnTheFake(t *testing.T) {
 		o := flussstore.Options{Dial: fake.Dial}
 		_, err := flussstore.OpenProjection(t.Context(), fake.Bootstrap(), &o)
 		require.ErrorIs(t, err, store.ErrNotFound)
+		require.ErrorContains(t, err, "Options.Create")
 		o.Create = true
 		o.Buckets = 3
 		sink, err := flussstore.OpenProjection(t.Context(), fake.Bootstrap(), &o)

@@ -219,6 +219,14 @@ func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descripto
 	return t, nil
 }
 
+// suggestCreate adds advice to the error for a table that the caller has named and that doesn't exist.
+func suggestCreate(err error) error {
+	if errors.Is(err, store.ErrNotFound) {
+		return fmt.Errorf("%w; check the name, or set flussstore.Options.Create to create the table", err)
+	}
+	return err
+}
+
 func formatColumns(s record.Schema) string {
 	list := make([]string, len(s))
 	for i, c := range s {
