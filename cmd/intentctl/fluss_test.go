@@ -28,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
@@ -72,6 +73,9 @@ func TestFluss(t *testing.T) {
 	appends := fake.Count(wire.API_PRODUCE_LOG)
 	require.Contains(t, ctl(exitAttention, "list"), "1 request needs a decision")
 	require.Contains(t, ctl(exitOK, "trace", "one"), "Bank gave no clear response")
+	require.Contains(t, ctl(exitOK, "find", "one"), "1 job found")
+	require.Contains(t, ctl(exitOK, "find", "one", "--csv"), "response lost")
+	require.Contains(t, ctl(exitUsage, "list", "--target", "bnak"), "unknown target")
 	require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG), "these need no right to write")
 	ctl(exitOK, "verify")
 	require.Contains(t, ctl(exitOK, "reindex"), "jobs: 1.")
@@ -250,7 +254,14 @@ func TestFlussAccessControl(t *testing.T) {
 	confirm := []string{"confirm", "lost", "--by", "ada", "--why", "on the statement"}
 	require.Contains(t, runAt(t, as("reader"), exitAttention, "list"), "lost")
 	require.Contains(t, runAt(t, as("reader"), exitOK, "trace", "kept"), "kept: Done")
+	require.Contains(t, runAt(t, as("reader"), exitOK, "find", "kept"), "1 job found")
 	require.Contains(t, runAt(t, as("reader"), exitFailure, confirm...), "AUTHORIZATION")
+	require.Contains(t, runAt(t, as("reader"), exitFailure, "verify"), "needs the WRITE permission")
+	st, err = open("reader")
+	require.NoError(t, err)
+	_, err = recovery.Recover(t.Context(), st, nil, nil)
+	require.ErrorContains(t, err, "needs the WRITE permission")
+	require.NoError(t, st.Close())
 	runAt(t, as("worker"), exitOK, confirm...)
 	runAt(t, as("worker"), exitOK, "verify")
 

@@ -17,6 +17,10 @@ type Extras struct {
 	// ViewAll is like calling View for each job. It fails if one of those calls would fail.
 	ViewAll func(ctx context.Context, jobs []string) ([]store.History, error)
 
+	// ViewEach is to Scan what View is to Load: it never writes to the log, and may miss recent appends
+	// by other processes. Only a store whose Scan needs write permission sets it.
+	ViewEach func(ctx context.Context, all bool, fn func(store.History) error) error
+
 	// ScanResolved calls fn for each [store.HoldResolved] event that was committed at or after
 	// since, the latest first. If fn returns an error, ScanResolved stops and returns it.
 	ScanResolved func(ctx context.Context, since time.Time, fn func(store.Record) error) error

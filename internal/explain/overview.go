@@ -120,7 +120,7 @@ func (o *Overview) CheckTarget(ctx context.Context, log store.Store, q Query) er
 	services := o.Services()
 	found := false
 	remaining := 2000
-	err := log.Scan(ctx, true, func(h store.History) error {
+	err := viewEach(ctx, log, true, func(h store.History) error {
 		for _, a := range NewTimeline(h).Job.Actions {
 			services = append(services, serviceOf(a.Target()))
 			found = found || q.matchesTarget(a.Target())

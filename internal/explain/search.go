@@ -132,7 +132,7 @@ func (s Search) scanDecisions(ctx context.Context, log browse.Extras, fn func(jo
 func (s Search) scan(ctx context.Context, log store.Store, fn func(store.History) error) error {
 	browser, ok := s.decisionIndex(log)
 	if !ok {
-		return log.Scan(ctx, !s.OpenOnly, fn)
+		return viewEach(ctx, log, !s.OpenOnly, fn)
 	}
 
 	var jobs []string

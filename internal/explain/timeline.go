@@ -136,6 +136,14 @@ func read(ctx context.Context, log store.Store, job string) *Timeline {
 	return timelineOf(job, h, err)
 }
 
+// viewEach is like Store.Scan, but is meant for display, and works for a user who may only read.
+func viewEach(ctx context.Context, log store.Store, all bool, fn func(store.History) error) error {
+	if browser := browse.Of(log); browser.ViewEach != nil {
+		return browser.ViewEach(ctx, all, fn)
+	}
+	return log.Scan(ctx, all, fn)
+}
+
 // batchSize is the number of jobs to read at a time.
 const batchSize = 200
 

@@ -11,7 +11,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -110,6 +112,9 @@ func (s *Store) barrier(ctx context.Context, b *bucket) (time.Time, error) {
 		now, err := s.appendMark(ctx, b, barrierType, "")
 		if err == nil {
 			return now, nil
+		}
+		if fluss.CodeOf(err) == wire.Code_AUTHORIZATION {
+			err = fmt.Errorf("%w; a read that must see every event appends a barrier row first, so the user needs the WRITE permission as well as READ", err)
 		}
 		outOfTime := ctx.Err() != nil || time.Since(began) >= s.timeout
 		if attempt == 3 || outOfTime || isAny(err, store.ErrLogRegressed, store.ErrClosed) {

@@ -296,7 +296,7 @@ func (s *Store) poll(ctx context.Context, b *bucket) error {
 	caughtUp := b.caughtUp
 	s.mu.Unlock()
 	if !caughtUp {
-		err := s.firstPoll(ctx, b)
+		err := s.pollStrictly(ctx, b)
 		s.note(ctx, &s.failures.polls, b, err)
 		return err
 	}
@@ -312,9 +312,9 @@ func (s *Store) poll(ctx context.Context, b *bucket) error {
 	return ctx.Err()
 }
 
-// firstPoll is like poll, but also reads the leader's clock. The records of an idle log only show
-// what time it was when they were written.
-func (s *Store) firstPoll(ctx context.Context, b *bucket) error {
+// pollStrictly is like poll, but always fails if the bucket is unreachable. It also reads the leader's
+// clock, because the records of an idle log only show what time it was when they were written.
+func (s *Store) pollStrictly(ctx context.Context, b *bucket) error {
 	end, err := s.endOf(ctx, b, s.timeout)
 	if err != nil {
 		return err

@@ -183,7 +183,7 @@ func (s *Store) requireCheckpoint(ctx context.Context, b *bucket) error {
 	caughtUp := b.caughtUp
 	s.mu.Unlock()
 	if !caughtUp {
-		if err := s.firstPoll(ctx, b); err != nil {
+		if err := s.pollStrictly(ctx, b); err != nil {
 			return err
 		}
 	}

@@ -148,12 +148,31 @@ func appendRecord(records []store.Record, r store.Record) []store.Record {
 	return append(records, r)
 }
 
-// Scan implements [store.Store]. Like [Store.Load], it appends a barrier, one to each bucket. If
-// all is true, it reads the log from the first event of the oldest job, and needs about 100 bytes
-// of memory per job in a bucket.
+// Scan implements [store.Store]. Like [Store.Load], it appends a barrier, one to each bucket, and
+// so needs write permission. If all is true, it reads the log from the first event of the oldest job,
+// and needs about 100 bytes of memory per job in a bucket.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	return s.scanHistories(ctx, s.barrier, all, fn)
+}
+
+// viewEach is the ViewEach of [browse.Extras].
+func (s *Store) viewEach(ctx context.Context, all bool, fn func(store.History) error) error {
+	// Unlike View, it fails while a bucket is unreachable, because a search of the last known state
+	// would report that recent jobs don't exist.
+	readToEnd := func(ctx context.Context, b *bucket) (time.Time, error) {
+		err := s.pollStrictly(ctx, b)
+		return s.now(b), err
+	}
+	return s.scanHistories(ctx, readToEnd, all, fn)
+}
+
+// A bucketReader brings the store's state of a bucket up to date, and returns the log's time.
+type bucketReader func(context.Context, *bucket) (time.Time, error)
+
+// scanHistories is like scan, but returns an error from fn unchanged.
+func (s *Store) scanHistories(ctx context.Context, update bucketReader, all bool, fn func(store.History) error) error {
 	var fnErr error
-	err := s.scan(ctx, all, func(h store.History, _ *job) error {
+	err := s.scan(ctx, update, all, func(h store.History, _ *job) error {
 		fnErr = fn(h)
 		return fnErr
 	})
@@ -172,13 +191,13 @@ type snapshot struct {
 	runs  []*run
 }
 
-func (s *Store) scan(ctx context.Context, all bool, fn func(store.History, *job) error) error {
+func (s *Store) scan(ctx context.Context, update bucketReader, all bool, fn func(store.History, *job) error) error {
 	if err := s.usable(ctx); err != nil {
 		return err
 	}
 	snapshots := make([]snapshot, len(s.buckets))
 	err := s.eachBucket(func(b *bucket) (err error) {
-		snapshots[b.id].now, err = s.barrier(ctx, b)
+		snapshots[b.id].now, err = update(ctx, b)
 		return err
 	})
 	if err != nil {

@@ -7,9 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -175,4 +177,37 @@ func TestLoadRegressedLog(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A search sees the same jobs as a scan without appending, and doesn't pass off an old state as the log.
+func TestViewEach(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		viewEach := browse.Of(another(t, fake)).ViewEach
+		for n := range 2 { // the second time, the reader has to catch up
+			begin(t, st, jobIn(0, n))
+			finish(t, st, jobIn(1, n), begin(t, st, jobIn(1, n)))
+
+			appends := fake.Count(wire.API_PRODUCE_LOG)
+			viewed := map[string][]store.Record{}
+			require.NoError(t, viewEach(t.Context(), true, func(h store.History) error {
+				viewed[h.Job] = h.Records
+				return nil
+			}))
+			require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG))
+			require.Equal(t, scan(t, another(t, fake)), viewed)
+		}
+
+		fake.SetHook(func(flusstest.Request) flusstest.Action { return flusstest.Action{DropRequest: true} })
+		err := viewEach(t.Context(), false, func(store.History) error { return nil })
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+// Recovery must see every acknowledged event, so it fails rather than do without its barrier.
+func TestRecoverWithoutWritePermission(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Refuse(wire.Code_AUTHORIZATION)))
+		_, err := recovery.Recover(t.Context(), st, nil, nil)
+		require.ErrorContains(t, err, "needs the WRITE permission")
+	})
 }

@@ -227,7 +227,7 @@ func (s *Store) FillSQLTables(ctx context.Context) (jobs int, err error) {
 		return 0, errors.New("fill the SQL tables: they aren't enabled for this log; set Options.SQLTables")
 	}
 	var rows sqlRows
-	err = s.scan(ctx, true, func(h store.History, j *job) error {
+	err = s.scan(ctx, s.barrier, true, func(h store.History, j *job) error {
 		rows.add(h.Records, 0, j.lastOffset(), s.indexOf(ctx, j, &h))
 		jobs++
 		if rows.size < batchSize {
