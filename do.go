@@ -261,8 +261,8 @@ func (w *Worker) intervene(ctx context.Context, s Span, record func(context.Cont
 	return err
 }
 
-// Receipt returns an action's recorded outcome, with the same results as [Worker.Do]. It only reads
-// the log, and sends nothing. If the action isn't recorded, the error matches [ErrNotRecorded].
+// Receipt returns an action's recorded outcome, with the same results as [Worker.Do]. It records no
+// events, and sends nothing. If the action isn't recorded, the error matches [ErrNotRecorded].
 func (w *Worker) Receipt(ctx context.Context, job, name string) (*receipt.Receipt, error) {
 	leave, err := w.enter()
 	if err != nil {

@@ -82,7 +82,7 @@ var (
 	ErrClosed = engine.ErrClosed
 )
 
-// [Worker.Resolve], [Worker.Cancel] and [Worker.Report] return these errors without changing the log.
+// [Worker.Resolve], [Worker.Cancel] and [Worker.Report] return these errors without recording anything.
 var (
 	// ErrNotRecorded reports that the action is not in the log. [Worker.Receipt] returns it too.
 	// It doesn't match [ErrNoEffect], because another call may record the action at any time.

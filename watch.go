@@ -75,7 +75,7 @@ func (l *watchedLog) Append(ctx context.Context, job string, after store.Head, e
 	begun := time.Now()
 	now, err := l.Store.Append(ctx, job, after, events, index)
 	if err == nil && len(events) == 0 {
-		return now, nil // An empty append only reads, so it doesn't show that appends work.
+		return now, nil // An empty append stores no events, so it doesn't show that appends work.
 	}
 	return now, l.watch(ctx, "Append", begun, err)
 }

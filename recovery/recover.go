@@ -82,8 +82,9 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // current end, and returns a decision for the first open action of each job, sorted by action ID.
 // It skips jobs that were claimed too recently; see [Options.Lease] and [Options.Alone].
 //
-// Recover only decides. It writes nothing and sends nothing but lookups, so it is safe to call at
-// any time. Use [Decision.Apply] to carry out each decision.
+// Recover only decides. It records no events and sends nothing but lookups, so it is safe to call at
+// any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,
+// because it appends a marker row to each bucket to be sure that it reads the log to its end.
 //
 // lookup is called for each action whose request may have arrived, for up to 8 actions at a time. If it
 // is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.

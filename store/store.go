@@ -48,6 +48,8 @@ import (
 type Store interface {
 	// Load returns the complete history of a job, including every append that was acknowledged to
 	// any process before the call. For an unknown job, it returns an empty History and a nil error.
+	//
+	// To be sure of that, a store may have to write, as the Fluss store does. The same goes for Scan.
 	Load(ctx context.Context, job string) (History, error)
 
 	// View is like Load, but is meant for display. It never writes to the log, and may miss recent
@@ -62,7 +64,7 @@ type Store interface {
 	// Any other error, including a canceled ctx, leaves the result unknown: the events may have
 	// been stored, or may still be stored until [MaxAppendDelay] has passed. Call Load to find out.
 	//
-	// If events is empty, Append changes nothing. It only checks that the history, as Load would
+	// If events is empty, Append changes no job. It only checks that the history, as Load would
 	// return it, still ends at after, and returns the current time.
 	//
 	// now is the commit time of the events, according to the store's clock. For a job's first

@@ -8,7 +8,7 @@
 //	intentctl confirm invoice-20817 --by ada --why "on the statement"
 //
 // You can use it while your workers are running. Decisions are written to the log, where the
-// workers pick them up, and commands that only display information never write. Run
+// workers pick them up, and commands that only display information never change a job. Run
 // "intentctl help" for the list of commands.
 //
 // The exit status is 0 on success, 1 on failure, 2 for an invalid command line, and 3 if

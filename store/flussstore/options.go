@@ -49,7 +49,8 @@ type Options struct {
 	Replicas int // the replication factor of a new table; defaults to the cluster's
 
 	// Retention is how long the log keeps a job after it has ended. It defaults to the table's
-	// retention; a new table then keeps all jobs forever. Any other value must be at least 61 seconds.
+	// retention; a new table then keeps all jobs forever, and also the row that each [Store.Load]
+	// appends. Any other value must be at least 61 seconds.
 	//
 	// A new table records the value, and gets a TTL three times as long. Open refuses a table with a
 	// different retention or a shorter TTL, and intentlog.Open refuses a worker with a different

@@ -5,7 +5,7 @@
 //	report, err := projection.Import(ctx, st, sink)
 //
 // An import only adds the rows that are missing, and never changes a row. It is therefore safe to
-// repeat, interrupt or run concurrently, and writes nothing if the log is unchanged. It skips and
+// repeat, interrupt or run concurrently, and adds no rows if the log is unchanged. It skips and
 // reports any job that is corrupt, or that conflicts with a row in the table.
 //
 // Rows stay in the table after their job is deleted from the log, but a job that is deleted before
