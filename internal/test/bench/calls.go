@@ -168,7 +168,9 @@ func (c *comparison) sqlite(ctx context.Context) error {
 
 	dbos := func(mode string) func(load) (measurement, error) {
 		return func(l load) (measurement, error) {
-			got, err := c.peers.measure(ctx, mode, newFile(), l)
+			path := newFile()
+			l.WAL = path + "-wal"
+			got, err := c.peers.measure(ctx, mode, path, l)
 			return measurement{result: got}, err
 		}
 	}

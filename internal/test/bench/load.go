@@ -2,10 +2,12 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +21,7 @@ type load struct {
 	Callers  int
 	Service  time.Duration // how long the service takes to respond
 	Duration time.Duration // of the measurement, which follows a warm-up
+	WAL      string        // the path of the system's write-ahead log, if it uses SQLite
 }
 
 // result is what one system has achieved under one load.
@@ -40,7 +43,7 @@ func (l load) serve() *httptest.Server {
 
 // measure warms up, and then applies the load.
 func (l load) measure(call func() error) (result, error) {
-	warmUp, err := l.apply(min(l.Duration/2, 500*time.Millisecond), call)
+	warmUpCalls, err := l.warmUp(call)
 	if err != nil {
 		return result{}, err
 	}
@@ -54,11 +57,37 @@ func (l load) measure(call func() error) (result, error) {
 
 	slices.Sort(took)
 	return result{
-		Calls:  len(warmUp) + len(took),
+		Calls:  warmUpCalls + len(took),
 		Rate:   float64(len(took)) / elapsed.Seconds(),
 		Median: took[len(took)/2].Seconds() * 1000,
 		P99:    took[len(took)*99/100].Seconds() * 1000,
 	}, nil
+}
+
+// warmUp applies the load for a moment, and then for as long as the write-ahead log keeps growing. It
+// returns the number of calls.
+//
+// SQLite extends a new write-ahead log until its first checkpoint, and overwrites it from then on.
+// Syncing a file that has grown can take longer. After a warm-up of fixed length, a fast disk would be
+// measured in the steady state, and a slow one still in that first phase.
+func (l load) warmUp(call func() error) (calls int, err error) {
+	const limit = time.Minute
+
+	var size int64
+	for begun := time.Now(); time.Since(begun) < limit; {
+		took, err := l.apply(min(l.Duration/2, 500*time.Millisecond), call)
+		calls += len(took)
+		if err != nil || l.WAL == "" {
+			return calls, err
+		}
+
+		info, err := os.Stat(l.WAL)
+		if err != nil || info.Size() == size {
+			return calls, err
+		}
+		size = info.Size()
+	}
+	return calls, fmt.Errorf("%s is still growing after a warm-up of %v", l.WAL, limit)
 }
 
 // apply makes calls for a while, at least one for each caller, and returns their durations.

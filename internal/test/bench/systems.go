@@ -76,6 +76,8 @@ const (
 
 // onSQLite measures a new log in the file at path.
 func (b *library) onSQLite(ctx context.Context, path string, l load, onOutcome bool) (measurement, error) {
+	l.WAL = path + "-wal"
+
 	var opts sqlitestore.Options
 	if onOutcome {
 		opts.OnOutcome = func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
@@ -178,8 +180,8 @@ func measureBare(ctx context.Context, l load, record func() error) (measurement,
 	return measurement{result: got}, err
 }
 
-// measureSynced measures HTTP calls between two synced writes to the file at path. No log that
-// survives a power cut can do less for a single call.
+// measureSynced measures HTTP calls between two synced appends to the file at path, which is the
+// simplest log that survives a power cut.
 func measureSynced(ctx context.Context, path string, l load) (measurement, error) {
 	file, err := os.Create(path)
 	if err != nil {
