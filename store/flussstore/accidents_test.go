@@ -119,6 +119,7 @@ func foreignRow(job, eventID string, step int32, eventType, detail string) recor
 }
 
 func TestForeignRows(t *testing.T) {
+	testenv.Long(t)
 	l := newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{SQLTables: true, Retention: day})
 	st := l.open()
 	table := l.table(l.options.Table)
@@ -223,6 +224,7 @@ func (c *errorCounter) Handle(context.Context, slog.Record) error {
 }
 
 func TestCheckpointsKeepFailing(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel() // it mostly waits
 	logged := &errorCounter{}
 	l := newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{Retention: 3 * time.Second, Logger: slog.New(logged)})
@@ -350,6 +352,7 @@ func TestTakeoverAfter(t *testing.T) {
 		})
 	})
 	t.Run("real", func(t *testing.T) {
+		testenv.Long(t)
 		l := newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{})
 		took := checkTakeover(t, l.open, 2*time.Second)
 		t.Log("took over after", took)

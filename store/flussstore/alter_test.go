@@ -120,6 +120,7 @@ func TestAddColumnOnFluss(t *testing.T) {
 	}
 
 	t.Run("java", func(t *testing.T) {
+		testenv.Long(t)
 		testenv.Feature(t, testenv.Java, func() error { return interop.Java.Available(t.Context()) })
 		classPath, err := interop.Java.Cached()
 		require.NoError(t, err)

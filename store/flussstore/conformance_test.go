@@ -14,6 +14,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/storetest"
@@ -34,6 +35,7 @@ func TestConformanceOnTheFake(t *testing.T) {
 }
 
 func TestConformanceOnFluss(t *testing.T) {
+	testenv.Long(t)
 	c := flusstest.SharedCluster(t)
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
 		return harness(t, c.Bootstrap(), newTable(t, c.Bootstrap(), flussstore.Options{Buckets: 2}))

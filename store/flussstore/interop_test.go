@@ -23,6 +23,7 @@ import (
 const programs = "../../internal/test/interop"
 
 func TestOtherClients(t *testing.T) {
+	testenv.Long(t)
 	c := flusstest.SharedCluster(t)
 	o := newTable(t, c.Bootstrap(), flussstore.Options{})
 	st, err := flussstore.Open(t.Context(), c.Bootstrap(), &o)

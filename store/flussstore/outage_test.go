@@ -5,10 +5,12 @@ import (
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/outage"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 func TestOutageOfService(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	outage.Run(t, newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{}).open())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -26,6 +27,7 @@ const day = 24 * time.Hour
 // The table loses everything older than its TTL. Open jobs stay complete, and so do jobs that ended
 // within the retention, however long they ran.
 func TestRetentionWithTTL(t *testing.T) {
+	testenv.Long(t)
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		o := flussstore.Options{Create: true, Retention: 10 * day, Dial: fake.Dial}
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
@@ -114,6 +116,7 @@ func stamped(batch []byte, base int64) []byte {
 
 // Each process is killed after a day, much less than the retention, and the log hardly grows.
 func TestRetentionDailyRestarts(t *testing.T) {
+	testenv.Long(t)
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var ends []int64 // of the log, by day
 		for d := range 40 {
