@@ -2,6 +2,7 @@
 # it skips and says why. Set INTENTLOG_REQUIRE to make it fail instead; see docs/testing.md.
 
 GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 FUZZTIME ?= 20000x
 NEWEST_GO ?= go1.27.3
 # The bin directories of other versions of PostgreSQL, for make nightly.
@@ -25,11 +26,14 @@ test:
 	go test -race -timeout 45m ./...
 	@$(call each,$(modules),go test ./...)
 
+# actionlint would also run shellcheck and pyflakes where they happen to be installed, and its result
+# would then depend on the machine.
 lint:
 	@$(call each,. $(modules),$(GOLANGCI_LINT) run)
 	go mod tidy -diff
 	go run ./internal/test/readable
 	$(call api)
+	$(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
 
 generate:
 	go generate ./...

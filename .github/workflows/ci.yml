@@ -3,6 +3,17 @@ on: [push, pull_request]
 permissions:
   contents: read
 jobs:
+  quick:
+    # An early result for pull requests, which needs neither root nor Java. With -short, the tests
+    # don't use the Java and PostgreSQL that the runner happens to have.
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with: { go-version-file: go.mod }
+      - run: go test -short ./...
   check:
     runs-on: ubuntu-latest
     timeout-minutes: 90
