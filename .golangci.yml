@@ -157,6 +157,7 @@ linters:
             - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/engine
+            - github.com/intentlog/intentlog/internal/safelog
             - golang.org/x/sync
         # The root package works with any store, and links none.
         root:
