@@ -161,20 +161,26 @@ func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent
 
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	run.ask(name)
-	return run.answer(step{name: name}, w.enqueue(ctx, job, name, in))
+	return run.answer(step{name: name}, w.enqueue(ctx, run, job, name, in))
 }
 
-func (w *Worker) enqueue(ctx context.Context, job, name string, in intent.Intent) error {
+// enqueue records an action. run may be nil.
+func (w *Worker) enqueue(ctx context.Context, run *Job, job, name string, in intent.Intent) error {
 	leave, err := w.enter()
 	if err != nil {
 		return err
 	}
 	defer leave()
-	if err := w.engine.Enqueue(ctx, job, name, in); err != nil {
-		return err
+
+	if run != nil {
+		err = run.run.Enqueue(ctx, name, in)
+	} else {
+		err = w.engine.Enqueue(ctx, job, name, in)
 	}
-	w.Wake()
-	return nil
+	if err == nil {
+		w.Wake()
+	}
+	return err
 }
 
 // Report records what a service has said about an action without being asked, typically in a webhook.

@@ -153,6 +153,22 @@ func TestEndOfJobSendsNoHeldAction(t *testing.T) {
 	}
 }
 
+// No worker calls Run, and the function has enqueued a refund before it gives up.
+func TestEndOfJobSendsWhatTheRunEnqueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		svc.next(throttle, throttle, throttle)
+		refundAndGiveUp := func(ctx context.Context, _ *intentlog.Job) error {
+			require.NoError(t, w.Enqueue(ctx, "order", "refund", pay(1)))
+			return intentlog.GiveUp(errInterrupted)
+		}
+
+		require.Equal(t, receipt.ReasonThrottled, heldFor(w.Job(t.Context(), "order", refundAndGiveUp)))
+		requireGivenUp(t, w.Job(t.Context(), "order", refundAndGiveUp), "interrupted")
+		require.Equal(t, 1, svc.effectCount("order/refund"))
+	})
+}
+
 func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	nowhere := intent.POST("nowhere", "/payments", 1)
 
