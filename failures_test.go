@@ -295,6 +295,42 @@ func TestPendingActionWithoutTargetGetsLouder(t *testing.T) {
 	}
 }
 
+// FindTarget fails twice, hours apart, and a poll in between has ended the first action.
+func TestTargetFoundAgainEndsTheFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		web := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
+			if r.Method == http.MethodPost {
+				return reply(200, payout("po_1", "processing"))(), nil
+			}
+			return reply(200, payout("po_1", "paid"))(), nil
+		}}
+
+		var logged logLines
+		var isBroken atomic.Bool
+		w := open(t, memstore.New(nil), "w", intentlog.Target{}, logged.option, func(o *intentlog.Options) {
+			o.Targets = nil
+			o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
+				if isBroken.Load() {
+					return intentlog.Target{}, errReset
+				}
+				return web.target(polled(payouts())), nil
+			}
+		})
+		startRun(t, w)
+
+		for i := range 2 {
+			_, err := w.Do(t.Context(), jobID(i), "charge", pay(1))
+			require.ErrorIs(t, err, receipt.ErrPending)
+			isBroken.Store(true)
+			time.Sleep(20 * time.Minute)
+			isBroken.Store(false)
+			time.Sleep(2 * time.Hour)
+		}
+		require.Len(t, logged.with(`level=WARN msg="pending action not polled"`), 2)
+		require.Empty(t, logged.with(`level=ERROR msg="pending action not polled"`))
+	})
+}
+
 func TestOccasionalPollFailureIsNoError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged logLines

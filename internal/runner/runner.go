@@ -201,7 +201,7 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		traced, end := r.Trace(ctx, job)
 		out, err := recovery.ResolveNext(traced)
 		r.failures.noteRecovery(ctx, job, out, err)
-		if out.Status == history.Pending {
+		if out.Status == history.Pending || out.Lookup != nil { // A lookup shows that the target was found.
 			r.failures.noteTarget(ctx, out, len(r.Heartbeat.Others()) == 0)
 		}
 		hasAction := out.Status != history.Unrequested
