@@ -35,7 +35,7 @@ const OutcomeHeader = "Intentlog-Outcome"
 //
 // Call replaces the SDK's idempotency key, even one that you chose, because it can't tell that from the
 // random keys that SDKs generate. If your program already sends its own keys, make the contract's
-// HTTP.Key return them. Otherwise work that an earlier release has started takes effect a second time.
+// HTTP.Key return them. Otherwise work that an earlier release has started can take effect twice.
 //
 // # Requests
 //

@@ -82,7 +82,8 @@ var (
 	ErrClosed = engine.ErrClosed
 )
 
-// [Worker.Resolve], [Worker.Cancel] and [Worker.Report] return these errors without recording anything.
+// If [Worker.Resolve], [Worker.Cancel] or [Worker.Report] returns one of these errors, it hasn't changed
+// the action.
 var (
 	// ErrNotRecorded reports that the action is not in the log. [Worker.Receipt] returns it too.
 	// It doesn't match [ErrNoEffect], because another call may record the action at any time.

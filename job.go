@@ -50,20 +50,23 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // The job finishes when no action is open and fn returns nil, a [RejectedError], [ErrAbandoned] or an
 // error from [GiveUp]. Later calls return the same result without running fn. After any other error
-// the job is unfinished, and you must call Job again. If an action is still open when fn returns, Job
-// returns that action's [HeldError] or [PendingError].
+// the job is unfinished, and you must call Job again.
+//
+// An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
+// would finish the job, Job first tries to complete that action, unless the action is held or fn has given
+// up. If it stays open, Job returns its [HeldError] or [PendingError].
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
 // Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
 // HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
-// Job then returns that error alone. So if fn ignores the error of an email, a shutdown can't lose the
-// email. To finish without such an action, call [Worker.Cancel] for it in fn; both nil and
-// [ErrNotRecorded] withdraw the step. Only calls for this job count, and only if they use fn's context or
-// its [Job].
+// Job then returns that step's error in place of fn's result. So a shutdown can't lose an email, even if fn
+// ignores the email's error. To finish without such an action, call [Worker.Cancel] for it in fn. The step
+// is withdrawn if Cancel returns nil or [ErrNotRecorded]. Only calls for this job count, and only if they
+// use fn's context or its [Job].
 //
 // The run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
 // once or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
-// don't acknowledge its message before Job has returned. Each run adds events to the job, so return
+// don't acknowledge its message before Job has returned. Most runs add events to the job, so return
 // [GiveUp] for input that can never succeed.
 //
 // The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If

@@ -128,12 +128,13 @@ func claimOf(c *engine.Claim) *Claim {
 // recorded or significant header, or if its path doesn't end with the intent's Path, Do sends nothing
 // and the error matches [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it
 // again. Bodies are compared as in [intentlog.Worker.Call], so the whitespace and the order of fields
-// in JSON don't matter, unless req is signed. An intent from [intent.New] has no method or path, so req
-// may use any.
+// in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
+// add charset=utf-8. An intent from [intent.New] has no method or path, so req may use any.
 //
 // If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
-// intent's Header before you call [Record]. If it is only in req, Do sends nothing, and holds the action
-// for an operator: your program may have sent that key before, and a retry would use a different one.
+// intent's Header before you call [Record]. Any other key is a mismatch too. If the action was recorded
+// with the default key and none of its requests may have arrived, Do also holds it for an operator,
+// because your program may have sent the other key before it used intentlog.
 //
 // Unlike client.Do, which resends a POST with an Idempotency-Key if a reused connection breaks, Do
 // sends at most one request, and it follows no redirects. If net/http reports that nothing was
