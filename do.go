@@ -233,7 +233,8 @@ type Cancellation struct {
 // Cancel blocks while another call is processing the job, for up to a minute if that call is in
 // another worker.
 //
-// In the function of [Worker.Job], nil and ErrNotRecorded both let the job finish without the action.
+// If the function of [Worker.Job] calls Cancel and gets nil or ErrNotRecorded, the job can finish without
+// the action.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	err := w.intervene(ctx, Span{Kind: SpanCancel, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {

@@ -100,17 +100,17 @@ var (
 	ErrContradicted = decide.ErrContradicted
 )
 
-// IsPermanent reports whether calling again with the same arguments can't succeed. A queue consumer
-// should then acknowledge or dead-letter the message, unless the error is also a [HeldError] or a
-// [PendingError].
-//
-// After any other error the queue must keep the message, however many attempts that takes. [Worker.Run]
-// still sends a recorded request if its message is dropped, but nothing performs the rest of the job. To
-// stop earlier, call [Worker.Cancel] first. See the [queue example].
+// IsPermanent reports whether calling again with the same arguments can't succeed.
 //
 // It is true for [ErrNoEffect], [ErrAbandoned], [ErrMismatch], [ErrJobDone] and
 // [intent.ErrInvalid], for example. It is false for nil, for the errors of a context or a store,
 // and for a [HeldError] or [PendingError] that isn't combined with a permanent error.
+//
+// After a permanent error, a queue consumer should acknowledge or dead-letter the message, unless the
+// error is also a HeldError or a PendingError. After any other error the queue must keep the message,
+// however many attempts that takes. [Worker.Run] still sends a recorded request if its message is dropped,
+// but nothing performs the rest of the job. To stop earlier, call [Worker.Cancel] first. See the
+// [queue example].
 //
 // A permanent error doesn't mean that the action had no effect: [receipt.ErrNoBody] is permanent
 // too. To find that out, test for ErrNoEffect.

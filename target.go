@@ -98,7 +98,7 @@ type Target struct {
 	// A negative value turns the breaker off.
 	//
 	// Targets whose Base has the same host share a second breaker, which delays only [Worker.Run]. It
-	// opens when that many of them in a row have had a 5xx or no response.
+	// opens when BreakerThreshold of those targets in a row have had a 5xx or no response.
 	//
 	// The breaker has a cost. A test that fails a dozen actions in a row has to wait for probes,
 	// hundreds of bad requests at the head of a backlog delay the good ones, and if most requests to
@@ -112,8 +112,8 @@ type Target struct {
 
 // InDoubt says what to do with an action whose outcome can't be determined. The zero value holds the
 // action until an operator decides. The other values are for requests that aren't worth a manual
-// review, such as notifications. They need no operator, and the log records that the decision was
-// automatic.
+// review, such as notifications. With those, the worker decides by itself, and the log records that the
+// decision was automatic.
 //
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
 // has expired, and the contract's Lookup, if there is one, has answered without finding the effect.

@@ -28,8 +28,8 @@ type HTTP struct {
 	// instead, put it there with [Contract.Key], and set Check to verify that.
 	//
 	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is empty,
-	// a POST or PATCH without a body is refused, unless it has KeyTTL, is Repeatable, or brings its own
-	// key in that header.
+	// a POST or PATCH without a body is refused, unless the contract declares KeyTTL or Repeatable for
+	// it, or the intent has its own key in that header.
 	KeyHeader string
 
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.

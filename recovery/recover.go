@@ -89,7 +89,7 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // lookup is called for each action whose request may have arrived, for up to 8 actions at a time. If it
 // is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.
 //
-// A lookup can speak for only one service. If opts.Targets has several, set the Contract.Lookup of each
+// A lookup can ask only one service. If opts.Targets has several, set the Contract.Lookup of each
 // and pass nil. Recover returns an error if it is given a lookup together with several targets, or with
 // a contract that has its own.
 //

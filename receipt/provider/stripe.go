@@ -75,8 +75,9 @@ import (
 // and for those that create a searchable object. Report returns an error for an event that can't be
 // attributed to the request, and polling then determines the outcome. Examples are
 // payment_intent.created, the result of another attempt, and invoice.paid, which doesn't say which
-// attempt has paid. Report also ignores payment_intent.payment_failed with such an error if the request
-// created the PaymentIntent and was never pending, because the response then decides.
+// attempt has paid. Report also returns such an error for payment_intent.payment_failed if the request
+// created the PaymentIntent and the action was never pending. The response to the request, or to its
+// retry, then determines the outcome.
 //
 // Sources: https://docs.stripe.com/api/idempotent_requests, https://docs.stripe.com/error-low-level,
 // https://docs.stripe.com/error-codes, https://docs.stripe.com/payments/paymentintents/lifecycle,
