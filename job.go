@@ -53,8 +53,9 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // the job is unfinished, and you must call Job again.
 //
 // An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
-// would finish the job, Job first tries to complete that action, unless the action is held or fn has given
-// up. If it stays open, Job returns its [HeldError] or [PendingError].
+// would finish the job, Job first tries to complete that action. But if the action is held or fn has given
+// up, it does so only if this run enqueued the action. If the action stays open, Job returns its
+// [HeldError] or [PendingError].
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
 // Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a

@@ -22,14 +22,17 @@ func targets(paymentsURL, paymentsKey, mailURL string) intentlog.Targets {
 	const timeout = 15 * time.Second // short enough that Worker.Close can wait for a request in flight
 
 	return intentlog.Targets{
-		// The payment service deduplicates by idempotency key for a day, and declines a card with 402.
+		// The payment service deduplicates by idempotency key for a day, and declines a card with 402. If a
+		// response is lost and the retry is declined, an operator has to check the first request. Set Replays
+		// to avoid that, if the service answers a retry with its first response.
 		"payments": {Base: paymentsURL, Auth: intentlog.Bearer(paymentsKey), Timeout: timeout, Contract: receipt.Contract{
 			KeyTTL: 24 * time.Hour,
 			HTTP:   receipt.HTTP{FinalStatuses: []int{400, 402}},
 		}},
 
 		// The mail service has no keys, so an email with an unknown outcome is held for manual review. If
-		// a duplicate is better than that, set InDoubt to AtLeastOnce.
+		// a duplicate is better than that, set InDoubt to AtLeastOnce. If the service can look up an email,
+		// set Lookup, and SettlesWithin so that "not found" allows a retry: see examples/payouts/bank.go.
 		"mail": {Base: mailURL, Timeout: timeout, Contract: receipt.Contract{
 			HTTP: receipt.HTTP{FinalStatuses: []int{400}},
 		}},

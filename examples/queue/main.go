@@ -8,7 +8,8 @@
 //
 // River decides when a job runs, and intentlog whether a request is sent. Worker.Run finishes a recorded
 // request even if River has dropped its job, so River must keep the job until the log has ended it. For
-// the same reason, stop an order with "intentctl cancel", and not in River's UI.
+// the same reason, stop an order with "intentctl cancel". Cancel it in River only if that command doesn't
+// find it, which means that River hasn't started it yet.
 //
 // The files to copy are result.go, checkout.go and main.go. The first maps intentlog's errors to River's
 // results, and works for any job.
@@ -104,7 +105,8 @@ func work(ctx context.Context, pool *pgxpool.Pool) error {
 		Targets:   targets(os.Getenv("PAYMENTS_URL"), os.Getenv("PAYMENTS_KEY"), os.Getenv("MAIL_URL")),
 		Retention: 30 * 24 * time.Hour, // longer than River keeps a job that someone could retry
 		Logger:    slog.Default(),
-		// A snoozing job looks healthy in River, so this is the only alert. See examples/alert.
+		// A snoozing job looks healthy in River, so alert an operator here: see examples/alert. Alert on
+		// "checkout failed" too, because a rejection isn't a hold.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
 				slog.ErrorContext(ctx, "action is held", "hold", h)
