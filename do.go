@@ -161,26 +161,20 @@ func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent
 
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	run.ask(name)
-	return run.answer(step{name: name}, w.enqueue(ctx, run, job, name, in))
+	return run.answer(step{name: name}, w.enqueue(ctx, job, name, in))
 }
 
-// enqueue records an action. run may be nil.
-func (w *Worker) enqueue(ctx context.Context, run *Job, job, name string, in intent.Intent) error {
+func (w *Worker) enqueue(ctx context.Context, job, name string, in intent.Intent) error {
 	leave, err := w.enter()
 	if err != nil {
 		return err
 	}
 	defer leave()
-
-	if run != nil {
-		err = run.run.Enqueue(ctx, name, in)
-	} else {
-		err = w.engine.Enqueue(ctx, job, name, in)
+	if err := w.engine.Enqueue(ctx, job, name, in); err != nil {
+		return err
 	}
-	if err == nil {
-		w.Wake()
-	}
-	return err
+	w.Wake()
+	return nil
 }
 
 // Report records what a service has said about an action without being asked, typically in a webhook.
@@ -234,7 +228,7 @@ type Cancellation struct {
 // another worker.
 //
 // If the function of [Worker.Job] calls Cancel and gets nil or ErrNotRecorded, the job can finish without
-// the action.
+// the action. After an error that isn't permanent, the job stays unfinished.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	err := w.intervene(ctx, Span{Kind: SpanCancel, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
@@ -244,8 +238,11 @@ func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) e
 		return w.engine.Cancel(ctx, job, name, c.By, c.Why)
 	})
 
-	if err == nil || errors.Is(err, ErrNotRecorded) {
+	switch {
+	case err == nil || errors.Is(err, ErrNotRecorded):
 		_ = run.answer(step{name: name}, nil)
+	case !IsPermanent(err): // The function may take the action for withdrawn, although it isn't.
+		_ = run.answer(step{name: name}, err)
 	}
 	return err
 }

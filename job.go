@@ -54,11 +54,11 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
 // would finish the job, Job first tries to complete that action. But if the action is held or fn has given
-// up, it does so only if this run enqueued the action. If the action stays open, Job returns its
-// [HeldError] or [PendingError].
+// up, Job leaves the action to [Worker.Run]. While it is open, Job returns its [HeldError] or [PendingError].
+// So if fn reports an enqueued action as failed, it must cancel that action first.
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
-// Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
+// Do, Call, Enqueue or Cancel for that name returned an error that isn't permanent, such as [ErrClosed] or a
 // HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
 // Job then returns that step's error in place of fn's result. So a shutdown can't lose an email, even if fn
 // ignores the email's error. To finish without such an action, call [Worker.Cancel] for it in fn. The step

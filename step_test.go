@@ -153,20 +153,56 @@ func TestEndOfJobSendsNoHeldAction(t *testing.T) {
 	}
 }
 
-// No worker calls Run, and the function has enqueued a refund before it gives up.
-func TestEndOfJobSendsWhatTheRunEnqueued(t *testing.T) {
+// The function enqueues a refund before it gives up.
+func TestEndOfJobLeavesEnqueuedActionToRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc, _, w := jobWorld(t)
-		svc.next(throttle, throttle, throttle)
 		refundAndGiveUp := func(ctx context.Context, _ *intentlog.Job) error {
 			require.NoError(t, w.Enqueue(ctx, "order", "refund", pay(1)))
 			return intentlog.GiveUp(errInterrupted)
 		}
+		require.True(t, isHeld(w.Job(t.Context(), "order", refundAndGiveUp)))
 
-		require.Equal(t, receipt.ReasonThrottled, heldFor(w.Job(t.Context(), "order", refundAndGiveUp)))
-		requireGivenUp(t, w.Job(t.Context(), "order", refundAndGiveUp), "interrupted")
+		startRun(t, w)
+		time.Sleep(2 * time.Second)
 		require.Equal(t, 1, svc.effectCount("order/refund"))
+		requireUnfinished(t, w, "order")
+		requireGivenUp(t, w.Job(t.Context(), "order", refundAndGiveUp), "interrupted")
 	})
+}
+
+// The function has enqueued a charge, but then has a reason to think that it won't be paid.
+func TestEndOfJobSendsNoEnqueuedActionThatLooksFailed(t *testing.T) {
+	for name, look := range map[string]func(*testing.T, context.Context, *intentlog.Worker){
+		"blocked_action": func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
+			_, err := w.Do(ctx, "order", "ship", pay(2))
+			require.True(t, isHeld(err))
+			require.ErrorIs(t, w.Cancel(ctx, "order", "ship", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+		},
+		"failed_cancellation": func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
+			ctx, cancel := context.WithCancel(ctx)
+			cancel()
+			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), context.Canceled)
+		},
+	} {
+		for ending, end := range map[string]error{"result": nil, "GiveUp": intentlog.GiveUp(errInterrupted)} {
+			runBubble(t, name+"/"+ending, func(t *testing.T) {
+				svc, _, w := jobWorld(t)
+				svc.next(throttle, throttle, throttle)
+
+				var sent int
+				err := w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+					require.NoError(t, w.Enqueue(ctx, "order", "charge", pay(1)))
+					look(t, ctx, w)
+					sent = svc.sent()
+					return end
+				})
+				require.Error(t, err)
+				require.False(t, intentlog.IsPermanent(err))
+				require.Equal(t, sent, svc.sent())
+			})
+		}
+	}
 }
 
 func TestJobStepWithoutFinalAnswer(t *testing.T) {

@@ -24,8 +24,6 @@ type Program struct {
 	unlock func()
 	asked  askedActions
 	ended  atomic.Bool // End has been called
-
-	enqueued askedActions // those for which the function has got nil from Enqueue
 }
 
 // ErrMisplaced reports a call from a function that isn't allowed to make it. It says nothing about
@@ -189,15 +187,6 @@ func (p *Program) Ended() (ending Ending, finished bool) {
 
 // Ask notes that the run's function has asked for the action with this name. See [askedActions].
 func (p *Program) Ask(name string) { p.asked.add(ids.Action(p.j.job, name)) }
-
-// Enqueue is like [Engine.Enqueue] for an action of the job.
-func (p *Program) Enqueue(ctx context.Context, name string, in intent.Intent) error {
-	err := p.j.Engine.Enqueue(ctx, p.j.job, name, in)
-	if err == nil {
-		p.enqueued.add(ids.Action(p.j.job, name))
-	}
-	return err
-}
 
 // HasAsked reports whether the run's function has asked for the action with this ID.
 func (p *Program) HasAsked(action string) bool { return p.asked.has(action) }
@@ -365,7 +354,7 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // Finish records that the job has finished, and returns the recorded ending. That differs from end
 // if another process finished the job or gave it up during the run.
 //
-// Finish first resolves any open action, if [Program.mayResolve] allows that. If one remains,
+// Finish first resolves any open action, unless that is held or the function has given up. If one remains,
 // it returns an [OpenError] and leaves the job unfinished. If end names an action that the job doesn't
 // have, it returns [ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
@@ -375,7 +364,8 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 			return endingOf(job), nil
 		case end.Action != "" && job.Action(end.Action) == nil:
 			return Ending{}, ErrNotRecorded // Such an end would read as a success.
-		case job.Open() != nil && !p.mayResolve(job.Open(), end):
+		case job.Open() != nil && (end.GivenUp || job.Open().Status == history.Held):
+			// The function may take this action for a failure. Sending it now would make that ending false.
 			return Ending{}, &OpenError{Recorded(job, cmp.Or(job.Blocker(), job.Open()))}
 		}
 
@@ -384,13 +374,6 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 		}
 		return endingOf(p.j.state), nil
 	})
-}
-
-// mayResolve reports whether Finish may send an open action on behalf of the function. One that has given
-// up, or that ignores a held action, may take that action for a failure. Sending it would then make the
-// recorded ending false.
-func (p *Program) mayResolve(a *history.Action, end history.End) bool {
-	return p.enqueued.has(a.ID) || !end.GivenUp && a.Status != history.Held
 }
 
 func completedEvent(end history.End) event {
