@@ -49,7 +49,7 @@ func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
 	}
 	if by != "" {
 		if err := history.CheckOperator(by); err != nil {
-			return err
+			return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 		}
 	}
 

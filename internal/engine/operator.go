@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -60,7 +61,7 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 	}
 	if by != "" {
 		if err := history.CheckOperator(by); err != nil {
-			return Outcome{}, err
+			return Outcome{}, fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 		}
 	}
 
