@@ -228,23 +228,22 @@ type Cancellation struct {
 // another worker.
 //
 // If the function of [Worker.Job] calls Cancel and gets nil or ErrNotRecorded, the job can finish without
-// the action. After an error that isn't permanent, the job stays unfinished.
+// the action. Any other error that isn't permanent keeps the job unfinished, so pass a context that hasn't
+// ended.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
+	span := Span{Kind: SpanCancel, Action: ids.Action(job, name)}
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
-	err := w.intervene(ctx, Span{Kind: SpanCancel, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
-		if run != nil && !run.returned.Load() {
-			return run.run.Cancel(ctx, name, c.By, c.Why)
-		}
-		return w.engine.Cancel(ctx, job, name, c.By, c.Why)
-	})
-
-	switch {
-	case err == nil || errors.Is(err, ErrNotRecorded):
-		_ = run.answer(step{name: name}, nil)
-	case !IsPermanent(err): // The function may take the action for withdrawn, although it isn't.
-		_ = run.answer(step{name: name}, err)
+	if run == nil || run.returned.Load() {
+		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
+			return w.engine.Cancel(ctx, job, name, c.By, c.Why)
+		})
 	}
-	return err
+
+	return run.withdraw(name, func() error {
+		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
+			return run.run.Cancel(ctx, name, c.By, c.Why)
+		})
+	})
 }
 
 // intervene runs a report or a cancellation, and traces it.

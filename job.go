@@ -53,17 +53,19 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // the job is unfinished, and you must call Job again.
 //
 // An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
-// would finish the job, Job first tries to complete that action. But if the action is held or fn has given
-// up, Job leaves the action to [Worker.Run]. While it is open, Job returns its [HeldError] or [PendingError].
-// So if fn reports an enqueued action as failed, it must cancel that action first.
+// would finish the job, Job first tries to complete that action. But if the action has already been tried
+// and held, or fn has given up, Job leaves it to [Worker.Run]. If the action stays open, Job returns its
+// [HeldError] or [PendingError]. An open action may still take effect, so fn must withdraw it with
+// [Worker.Cancel] before it reports it as failed.
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
-// Do, Call, Enqueue or Cancel for that name returned an error that isn't permanent, such as [ErrClosed] or a
+// Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
 // HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
 // Job then returns that step's error in place of fn's result. So a shutdown can't lose an email, even if fn
-// ignores the email's error. To finish without such an action, call [Worker.Cancel] for it in fn. The step
-// is withdrawn if Cancel returns nil or [ErrNotRecorded]. Only calls for this job count, and only if they
-// use fn's context or its [Job].
+// ignores the email's error. To finish without such an action, call Worker.Cancel for it in fn. The step
+// is withdrawn if Cancel returns nil or [ErrNotRecorded]. After any other error that isn't permanent, the
+// Cancel itself has no final answer. Only calls for this job count, and only if they use fn's context or
+// its [Job].
 //
 // The run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
 // once or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
@@ -127,7 +129,8 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 //
 // A job can't end while it has an open action, or a step without a final answer, as described at
 // Worker.Job. Worker.Job then returns that step's error, such as a [HeldError], and the next call runs the
-// function again. So call [Worker.Cancel] for such an action before you give up.
+// function again. To give up at once, first call [Worker.Cancel] for such an action. If you want its effect,
+// as with an enqueued refund, let [Worker.Run] complete it and then call Worker.Job again.
 //
 // GiveUp never returns nil, even if err is nil.
 func GiveUp(err error) error {

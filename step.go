@@ -18,11 +18,19 @@ import (
 // complete. If the function then returned the rejection that it was compensating for, the job would end,
 // and nobody would ever send the refund.
 
-// step identifies an action or a computation of a job. The two kinds have separate names.
+// step identifies something that the function of a job has asked for. Each kind has its own names.
 type step struct {
-	name          string
-	isComputation bool
+	name string
+	kind stepKind
 }
+
+type stepKind int
+
+const (
+	actionStep stepKind = iota
+	computationStep
+	cancellationStep
+)
 
 // answer is what the function last received for a step.
 type answer struct {
@@ -75,6 +83,24 @@ func (j *Job) answer(s step, err error) error {
 	return err
 }
 
+// withdraw calls cancel, which cancels an action, and notes its result.
+//
+// The cancellation is a step of its own. If it failed and the function ignored that, the end of the job
+// would send an action that the function takes for withdrawn.
+func (j *Job) withdraw(name string, cancel func() error) error {
+	cancellation := step{name: name, kind: cancellationStep}
+	j.answers.set(answer{step: cancellation}, true)
+
+	err := cancel()
+	if err != nil && !errors.Is(err, ErrNotRecorded) {
+		return j.answer(cancellation, err)
+	}
+
+	j.answers.set(answer{step: cancellation}, false)
+	j.answers.set(answer{step: step{name: name, kind: actionStep}}, false)
+	return err
+}
+
 // useLog calls use, which reads or records a computation, and notes its result.
 //
 // If ctx has already ended, the log isn't to blame for a failure. The function may have canceled the
@@ -85,7 +111,7 @@ func (j *Job) useLog(ctx context.Context, computation string, use func() error) 
 	if isCanceled {
 		return err
 	}
-	return j.answer(step{name: computation, isComputation: true}, err)
+	return j.answer(step{name: computation, kind: computationStep}, err)
 }
 
 // withoutRequest returns the answer of a Call whose function failed before it made the request. err is

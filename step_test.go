@@ -205,6 +205,77 @@ func TestEndOfJobSendsNoEnqueuedActionThatLooksFailed(t *testing.T) {
 	}
 }
 
+// Run holds an enqueued charge after the job's run has last read it.
+func TestEndOfJobSendsNoActionThatWasHeldMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		svc.next(throttle, throttle, throttle)
+		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+
+		err := w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+			defer startRun(t, w)()
+			for svc.sent() < 3 {
+				time.Sleep(10 * time.Millisecond)
+			}
+			synctest.Wait()
+			_, err := w.Receipt(ctx, "order", "charge")
+			require.Equal(t, receipt.ReasonThrottled, heldFor(err))
+			return nil
+		})
+		require.Equal(t, receipt.ReasonThrottled, heldFor(err))
+		require.Empty(t, svc.effectCounts())
+	})
+}
+
+func TestCancellationIsAStep(t *testing.T) {
+	cancel := func(ctx context.Context, w *intentlog.Worker) error {
+		return w.Cancel(ctx, "order", "charge", intentlog.Cancellation{})
+	}
+	failToCancel := func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
+		ctx, stop := context.WithCancel(ctx)
+		stop()
+		require.ErrorIs(t, cancel(ctx, w), context.Canceled)
+	}
+
+	runBubble(t, "too_late_is_final", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.NoError(t, chargeInJob(ctx, j))
+			failToCancel(t, ctx, w)
+			require.ErrorIs(t, cancel(ctx, w), intentlog.ErrTooLate)
+			return nil
+		}))
+	})
+
+	runBubble(t, "not_answered_by_Enqueue", func(t *testing.T) {
+		svc, _, w := jobWorld(t)
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+			failToCancel(t, ctx, w)
+			return w.Enqueue(ctx, "order", "charge", pay(1))
+		}), context.Canceled)
+		require.Zero(t, svc.sent())
+	})
+
+	// Another run would start a new job, and charge again.
+	runBubble(t, "notices_deletion", func(t *testing.T) {
+		_, st, w := jobWorld(t)
+		require.ErrorIs(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.NoError(t, chargeInJob(ctx, j))
+			require.NoError(t, w.GiveUp(t.Context(), "order", adaGivesUp))
+			deleteJobs(t, st, "order")
+			require.ErrorIs(t, cancel(ctx, w), intentlog.ErrJobDeleted)
+			return errInterrupted
+		}), intentlog.ErrJobDeleted)
+	})
+
+	runBubble(t, "invalid_operator", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		nobody := intentlog.Cancellation{By: "\n"}
+		require.ErrorIs(t, w.Cancel(t.Context(), "order", "charge", nobody), intent.ErrInvalid)
+		require.ErrorIs(t, w.GiveUp(t.Context(), "order", nobody), intent.ErrInvalid)
+	})
+}
+
 func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	nowhere := intent.POST("nowhere", "/payments", 1)
 

@@ -354,11 +354,17 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // Finish records that the job has finished, and returns the recorded ending. That differs from end
 // if another process finished the job or gave it up during the run.
 //
-// Finish first resolves any open action, unless that is held or the function has given up. If one remains,
-// it returns an [OpenError] and leaves the job unfinished. If end names an action that the job doesn't
+// Finish first resolves any open action, unless that is already held or the function has given up. If one
+// remains, it returns an [OpenError] and leaves the job unfinished. If end names an action that the job doesn't
 // have, it returns [ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	return lockAndTransact(ctx, p, func(ctx context.Context) (Ending, error) {
+		if p.j.state.Open() != nil { // It may have been held since the run last saw it.
+			if err := p.j.read(ctx); err != nil {
+				return Ending{}, err
+			}
+		}
+
 		switch job := p.j.state; {
 		case job.Finished:
 			return endingOf(job), nil
