@@ -51,7 +51,14 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 	// rerun runs an unfinished job whose first step times out, and which then continues with rest.
 	rerun := func(t *testing.T, w *intentlog.Worker, failNext func(appendFault), rest func(context.Context, *intentlog.Job) error) error {
 		require.Error(t, w.Job(t.Context(), "order", doThen("reserve", pay(2), errReset)))
+
+		// A run that finds an open action doesn't claim the job, so the delayed claim is its only one.
+		require.NoError(t, w.Enqueue(t.Context(), "order", "email", pay(3)))
 		return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.NoError(t, w.Cancel(ctx, "order", "email", intentlog.Cancellation{}))
+			_, err := j.Do(ctx, "email", pay(3)) // The run sees the cancellation.
+			require.ErrorIs(t, err, intentlog.ErrNoEffect)
+
 			failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(50 * time.Second)})
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
