@@ -53,10 +53,10 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // the job is unfinished, and you must call Job again.
 //
 // An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
-// would finish the job, Job first tries to complete that action. But if the action has already been tried
-// and held, or fn has given up, Job leaves it to [Worker.Run]. If the action stays open, Job returns its
-// [HeldError] or [PendingError]. An open action may still take effect, so fn must withdraw it with
-// [Worker.Cancel] before it reports it as failed.
+// would finish the job, Job first tries to complete that action. But if fn has given up, or the action is
+// held and no worker is retrying it at that moment, Job leaves it to [Worker.Run]. If the action stays open,
+// Job returns its [HeldError] or [PendingError]. An open action may still take effect, so fn must withdraw
+// it with [Worker.Cancel] before it reports it as failed.
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
 // Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
