@@ -66,7 +66,8 @@ type Resolution struct {
 }
 
 // Resolve records an operator's decision about the hold with the given ID. If the hold has already
-// been resolved, it does nothing and returns [ErrNotHeld].
+// been resolved, it does nothing and returns [ErrNotHeld]. If a field of r is invalid, the error matches
+// intent.ErrInvalid.
 //
 // [Resend] is refused for an action that the service has accepted, that has expired, or whose
 // evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with

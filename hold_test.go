@@ -673,7 +673,9 @@ func TestResolveOperatorName(t *testing.T) {
 	_, _ = w.Do(t.Context(), "order", "charge", pay(1))
 	hold := mustHolds(t, w)[0].ID
 	for _, by := range []string{"", " ", "\u00a0", "\u200b", "\u3164", "ada\n", "\x1b[2J", "ada\u202e", "\xff", "lookup", " setting", strings.Repeat("a", 257)} {
-		require.ErrorContains(t, w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: by, Why: "seen"}), "operator's name", "%q", by)
+		err := w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: by, Why: "seen"})
+		require.ErrorIs(t, err, intent.ErrInvalid, "%q", by)
+		require.ErrorContains(t, err, "operator's name", "%q", by)
 	}
 	require.NoError(t, w.Resolve(t.Context(), hold, intentlog.Resolution{Verdict: intentlog.Confirm, By: "Zoë Ådahl <zoe@example.com>", Why: "seen"}))
 }

@@ -22,7 +22,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		return fmt.Errorf("%w: %q is not a hold ID; use the ID from Worker.Holds", ErrNotHeld, r.Hold)
 	}
 	if err := r.Check(); err != nil {
-		return err
+		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
 	}
 
 	ctx, unlock, err := e.locks.Lock(ctx, job)
