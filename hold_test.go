@@ -219,6 +219,7 @@ func TestOnHold(t *testing.T) {
 		w := open(t, st.Reopen(), "here", svc.target(receipt.Contract{}), here.option)
 		stop := startRun(t, w)
 		startRun(t, open(t, st.Reopen(), "there", svc.target(receipt.Contract{}), there.option))
+		time.Sleep(time.Second) // Until both have announced that they alert, both may report a hold.
 		svc.next(loseResponse)
 		held(t, w, "order")
 		time.Sleep(time.Hour)
