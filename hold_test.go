@@ -215,11 +215,9 @@ func TestOnHold(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
 		here := &holdRecorder{}
-		there := &holdRecorder{}
 		w := open(t, st.Reopen(), "here", svc.target(receipt.Contract{}), here.option)
 		stop := startRun(t, w)
-		startRun(t, open(t, st.Reopen(), "there", svc.target(receipt.Contract{}), there.option))
-		time.Sleep(time.Second) // Until both have announced that they alert, both may report a hold.
+		_, there := alerting(t, st, "there", svc.target(receipt.Contract{}))
 		svc.next(loseResponse)
 		held(t, w, "order")
 		time.Sleep(time.Hour)
