@@ -171,6 +171,10 @@ func (t *Table) readRemote(ctx context.Context, remote *wire.RemoteLog, offset i
 		return nil, fmt.Errorf("%w: offset %d is in %.200q", ErrRemote, offset, remote.GetDir())
 	}
 	segment := remote.Segments[0]
+	if start := segment.GetStartOffset(); start > offset {
+		return nil, fmt.Errorf("offset %d: %w: the server's list of remote segments in %.200q skips to offset %d; "+
+			"Fluss 0.9 can lose a remote segment when the leader changes", offset, ErrCorrupt, remote.GetDir(), start)
+	}
 	position := int64(remote.GetFirstPosition())
 	path := fmt.Sprintf("%s/%s/%020d.log", remote.GetDir(), segment.GetId(), segment.GetStartOffset())
 	available := min(int64(segment.GetSize())-position, wire.MaxFrame)

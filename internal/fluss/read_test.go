@@ -194,6 +194,11 @@ func TestReadRemote(t *testing.T) {
 		segment = nil
 		_, err := readAll(t, table, 0, 1)
 		require.ErrorIs(t, err, fluss.ErrRemote)
+
+		segments[0].StartOffset = proto.Int64(8) // The server has lost the first segment.
+		_, err = readAll(t, table, 0, 1)
+		require.ErrorIs(t, err, fluss.ErrCorrupt)
+		require.ErrorContains(t, err, "skips to offset 8")
 	})
 }
 
