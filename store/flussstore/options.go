@@ -58,7 +58,8 @@ type Options struct {
 	Retention time.Duration
 
 	// ReadRemote reads segments that the cluster has moved to remote storage; see [RemoteDir].
-	// If nil, the table must keep all segments on the servers' disks.
+	// If nil, the table must keep all segments on the servers' disks. On Fluss 0.9.1, leave it nil
+	// for a table with several replicas: a change of leader can make remote segments unreadable.
 	ReadRemote ReadRemote
 
 	// Lake lets the cluster copy a new table to its lakehouse. The table must have a single bucket,

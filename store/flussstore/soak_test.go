@@ -106,8 +106,12 @@ func soakWorker(ctx context.Context, id, bootstrap, serviceURL string, remote Re
 }
 
 // consume is a worker's process. It runs until it is killed, or the test has ended.
-func consume(ctx context.Context, id, bootstrap, serviceURL, remote string) {
-	_, w := soakWorker(ctx, id, bootstrap, serviceURL, RemoteDir(remote))
+func consume(ctx context.Context, id, bootstrap, serviceURL, remoteDir string) {
+	var remote ReadRemote
+	if remoteDir != "" {
+		remote = RemoteDir(remoteDir)
+	}
+	_, w := soakWorker(ctx, id, bootstrap, serviceURL, remote)
 	go w.Run(ctx)
 	var wg sync.WaitGroup
 	for range 3 {
@@ -122,21 +126,37 @@ func consume(ctx context.Context, id, bootstrap, serviceURL, remote string) {
 	wg.Wait()
 }
 
-// Six workers and three servers are killed and frozen, while checkpoints are written and
-// segments move to remote storage.
+// Six workers are killed and frozen while checkpoints are written. Meanwhile, either the three servers
+// are killed and frozen too, or segments move to remote storage. Fluss 0.9.1 can't survive both: after
+// a change of leader its list of remote segments may have a gap; see "Remote storage" in docs/fluss.md.
 func TestSoak(t *testing.T) {
-	ctx := t.Context()
 	if args := flag.Args(); len(args) == 5 && args[0] == "worker" {
-		consume(ctx, args[1], args[2], args[3], args[4])
+		consume(t.Context(), args[1], args[2], args[3], args[4])
 		return
 	}
 	if *soak == 0 {
 		t.Skip("only with -soak")
 	}
+	t.Run("servers_fail", func(t *testing.T) { runSoak(t, false) })
+	t.Run("remote_storage", func(t *testing.T) { runSoak(t, true) })
+}
+
+func runSoak(t *testing.T, tiered bool) {
+	ctx := t.Context()
 	c := flusstest.NewCluster(t, flusstest.ClusterOptions{
 		TabletServers: 3, ReplicationFactor: 3, MinISR: 2, QuickStart: true,
 		Config: map[string]string{"log.segment.file-size": "128kb", "remote.log.task-interval-duration": "3s", "log.replica.max-lag-time": "10s"},
 	})
+	var remoteDir string
+	var remote ReadRemote
+	var remoteReads atomic.Int64
+	if tiered {
+		remoteDir = c.RemoteDir()
+		remote = func(ctx context.Context, f RemoteFile, p []byte, offset int64) (int, error) {
+			remoteReads.Add(1)
+			return RemoteDir(remoteDir)(ctx, f, p, offset)
+		}
+	}
 	b := &fakeService{effects: map[string]int{}}
 	service := httptest.NewServer(b)
 	defer service.Close()
@@ -144,7 +164,7 @@ func TestSoak(t *testing.T) {
 	kills := 0
 	start := func(i int) {
 		var err error
-		workers[i], err = proctest.Start(nil, os.Args[0], "-test.run=^TestSoak$", "worker", fmt.Sprint("w-", i, "-", rand.N(2)), c.Bootstrap(), service.URL, c.RemoteDir())
+		workers[i], err = proctest.Start(nil, os.Args[0], "-test.run=^TestSoak$", "worker", fmt.Sprint("w-", i, "-", rand.N(2)), c.Bootstrap(), service.URL, remoteDir)
 		require.NoError(t, err)
 		t.Cleanup(workers[i].Close)
 	}
@@ -165,11 +185,14 @@ func TestSoak(t *testing.T) {
 	}
 	disrupt()
 	for n := range *soak {
-		if s := c.TabletServer(n % 3); n%2 == 0 {
+		switch s := c.TabletServer(n % 3); {
+		case tiered:
+			disrupt()
+		case n%2 == 0:
 			s.Kill()
 			disrupt()
 			require.NoError(t, s.Restart(ctx))
-		} else {
+		default:
 			require.NoError(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
 			disrupt()
 			require.NoError(t, syscall.Kill(s.Pid(), syscall.SIGCONT))
@@ -181,11 +204,7 @@ func TestSoak(t *testing.T) {
 	jobs := (b.delivered + 1) / 2
 	b.mu.Unlock()
 
-	var remoteReads atomic.Int64
-	st, w := soakWorker(ctx, "last", c.Bootstrap(), service.URL, func(ctx context.Context, f RemoteFile, p []byte, offset int64) (int, error) {
-		remoteReads.Add(1)
-		return RemoteDir(c.RemoteDir())(ctx, f, p, offset)
-	})
+	st, w := soakWorker(ctx, "last", c.Bootstrap(), service.URL, remote)
 	defer st.Close()
 	defer w.Close()
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
@@ -241,6 +260,8 @@ func TestSoak(t *testing.T) {
 	_, err := st.FillSQLTables(ctx)
 	require.NoError(t, err)
 	require.Equal(t, len(counting), projected())
-	require.Positive(t, remoteReads.Load())
+	if tiered {
+		require.Positive(t, remoteReads.Load())
+	}
 	t.Logf("%d jobs, %d done by the six workers; %d reads of remote segments", jobs, recorded, remoteReads.Load())
 }
