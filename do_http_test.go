@@ -537,8 +537,11 @@ func TestInDoubtWithLookup(t *testing.T) {
 			svc := (&fakeService{}).next(loseRequest)
 			target := svc.target(receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, row.lookup }})
 			target.InDoubt = row.inDoubt
-			_, err := open(t, memstore.New(nil), "w", target).Do(t.Context(), "order", "charge", pay(1))
-			require.Equal(t, row.want, outcomeOf(err))
+			w := open(t, memstore.New(nil), "w", target)
+			startRun(t, w)
+			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+			time.Sleep(time.Minute)
+			require.Equal(t, row.want, recorded(t, w))
 			require.Equal(t, row.sends, svc.sent())
 		})
 	}

@@ -164,6 +164,9 @@ func TestDoAtLeastOnceInDoubtAppend(t *testing.T) {
 			return nil
 		})
 		_, err := w.Do(t.Context(), "order", "mail", pay(1))
+		require.True(t, isHeld(err))
+		time.Sleep(time.Minute)
+		_, err = w.Do(t.Context(), "order", "mail", pay(1))
 		require.NoError(t, err)
 		require.Equal(t, 2, svc.sent())
 	})

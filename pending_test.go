@@ -275,6 +275,10 @@ func TestReport(t *testing.T) {
 			target.InDoubt = row.inDoubt
 			w := open(t, memstore.New(nil), "w", target)
 			_, err := w.Do(t.Context(), "order", "charge", pay(1))
+			if row.inDoubt == intentlog.AtLeastOnce {
+				time.Sleep(time.Minute)
+				_, err = w.Do(t.Context(), "order", "charge", pay(1))
+			}
 			sent := len(svc.received())
 			for i, report := range row.reports {
 				before := len(eventsOf(t, w, "order"))
@@ -345,7 +349,7 @@ func TestExpires(t *testing.T) {
 		"lost/valid_key":    {responses: responses{nil, created}, expires: time.Millisecond, contract: keysForDay, want: "in doubt: expired", requests: 1},
 		"lost/repeatable":   {responses: responses{nil, created}, expires: time.Millisecond, contract: receipt.Contract{Repeatable: true}, want: "in doubt: expired", requests: 1},
 		"lost/at_least_once": {
-			responses: responses{nil, created}, expires: 3 * time.Second, slowAuth: 2 * time.Second, inDoubt: intentlog.AtLeastOnce, want: "in doubt: expired", requests: 1,
+			responses: responses{nil, created}, expires: 3 * time.Second, slowAuth: 2 * time.Second, inDoubt: intentlog.AtLeastOnce, want: "abandoned", requests: 1,
 		},
 		"pending": {responses: responses{accepted}, expires: time.Second, contract: payouts(), want: "pending", requests: 1},
 	} {

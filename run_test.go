@@ -431,7 +431,7 @@ func TestRunRandomFaults(t *testing.T) {
 		{name: "keys_and_lookup", contract: func(svc *fakeService) receipt.Contract {
 			return receipt.Contract{KeyTTL: 24 * time.Hour, Lookup: svc.lookup}
 		}, dedupes: true, most: 1},
-		{name: "at_least_once", contract: func(*fakeService) receipt.Contract { return receipt.Contract{} }, inDoubt: intentlog.AtLeastOnce, most: 2},
+		{name: "at_least_once", contract: func(*fakeService) receipt.Contract { return receipt.Contract{} }, inDoubt: intentlog.AtLeastOnce, most: 11},
 		{name: "at_most_once", contract: func(*fakeService) receipt.Contract { return receipt.Contract{} }, inDoubt: intentlog.AtMostOnce, most: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -117,14 +117,27 @@ type Target struct {
 //
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
 // has expired, and the contract's Lookup, if there is one, has answered without finding the effect.
-// After an error status that the contract doesn't list as final, such as 400, both values abandon the
-// action without another request.
+// After a refusal that the contract doesn't list as final, such as status 400, both values abandon the
+// action without another request. After a 403, both hold it for an operator.
 //
-// InDoubt never applies to a pending action, a conflict, a contradiction or a status 403. After
-// Intent.Expires, AtLeastOnce holds the action.
+// If your program has no operator, set Intent.Expires too. After that time, both values abandon an
+// action that is still in doubt, even if it is held or its Lookup is failing. The worker logs a warning for
+// each action that it abandons.
+//
+// InDoubt never applies to a pending action, a conflict or a contradiction. Only a [Worker] uses it, and
+// recovery.Recover ignores it.
 type InDoubt uint8
 
-// AtLeastOnce sends the request once more, and abandons the action if it is still in doubt after that.
+// AtLeastOnce resends a request that got a 5xx or no response, up to ten times. It waits 10 and 30
+// seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours, and calls the contract's Lookup
+// after each wait. Meanwhile, calls return a [HeldError] whose AutoResolves is true, and [Worker.Run] does
+// the resending. Neither a restart nor another call shortens a wait.
+//
+// If the last resend fails too, the action is held for an operator. It is held at once after a 2xx or 3xx
+// that the contract doesn't describe, such as a 302, because more copies would get the same answer.
+//
+// The price is that the request may take effect up to 11 times, and that the job's next action waits until
+// this one has an outcome. Give each independent effect its own job.
 const AtLeastOnce InDoubt = 1
 
 // AtMostOnce abandons the action without another request.

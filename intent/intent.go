@@ -59,7 +59,8 @@ type Intent struct {
 
 	// Expires is the time after which the request is no longer sent. Use it for requests that are
 	// useless when late, such as a login code. An expired action is rejected if none of its requests
-	// can have arrived, and held otherwise. The zero value means that it never expires.
+	// can have arrived. Otherwise it is held, or abandoned if its target sets InDoubt. The zero value
+	// means that it never expires.
 	//
 	// It is compared with the log's clock, to the millisecond. If the action is already recorded,
 	// the recorded time applies and this one is ignored.

@@ -14,7 +14,7 @@ type InDoubt uint8
 // The values of InDoubt.
 const (
 	AskPerson   InDoubt = iota // hold the action for manual review
-	AtLeastOnce                // send the request once more, then abandon the action
+	AtLeastOnce                // resend the request after growing waits
 	AtMostOnce                 // abandon the action
 )
 
@@ -44,7 +44,7 @@ type Facts struct {
 	Unused   bool      // the caller holds the action's grant, and no request under it was processed
 	Response *Result   // the result of the caller's last request; nil if it sent none
 	Lookup   *Result   // the result of a lookup since that request; nil if there was none
-	AskedAt  time.Time // a lower bound for the start of that lookup, by the store's clock
+	AskedAt  time.Time // a lower bound for the start of that lookup, or else for the current time, by the store's clock
 	// IgnoresPause is set for an SDK that has seen the service's Retry-After, and follows it itself.
 	IgnoresPause bool
 
@@ -148,7 +148,7 @@ func (f Facts) next() Step {
 	case !f.MayHaveArrived():
 		return f.whileUnsent()
 	}
-	return f.whileInDoubt()
+	return f.abandonIfExpired(f.whileInDoubt())
 }
 
 // whileUnsent decides about an action of which no request was processed.

@@ -93,6 +93,9 @@ var (
 	pending = value{"pending", func(_ *Facts, a *history.Action) { accepted(a) }}
 	refused = value{"refused", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnclearRefusal) }}
 
+	forbidden  = value{"403", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonForbidden) }}
+	redirected = value{"302", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnexpectedResponse) }}
+
 	logs = column{"log", []value{
 		unsent, once, retried, forced,
 		{"sending", func(_ *Facts, a *history.Action) { sent(a, 0); a.Grant = 2 }},
@@ -137,9 +140,13 @@ var (
 	settings = column{"InDoubt", []value{
 		{"unset", func(*Facts, *history.Action) {}},
 		{"AtLeastOnce", func(f *Facts, _ *history.Action) { f.InDoubt = AtLeastOnce }},
-		{"AtLeastOnce, used", func(f *Facts, a *history.Action) {
+		{"AtLeastOnce, waiting", func(f *Facts, a *history.Action) {
 			f.InDoubt = AtLeastOnce
-			a.SettingRetries = 1
+			a.SettingRetries = 9
+		}},
+		{"AtLeastOnce, used up", func(f *Facts, a *history.Action) {
+			f.InDoubt = AtLeastOnce
+			a.SettingRetries = 10
 		}},
 		{"AtMostOnce", func(f *Facts, _ *history.Action) { f.InDoubt = AtMostOnce }},
 	}}
@@ -215,7 +222,8 @@ func TestGolden(t *testing.T) {
 	}{
 		{"What follows from the log and the lookup", []column{logs, lookups, expiries, contracts}, next},
 		{"What follows from a response, without a lookup", []column{responses, {"before", []value{unsent, once}}, contracts}, next},
-		{"What InDoubt adds, without a promise", []column{settings, {"log", []value{once, refused, pending}}, expiries, lookups}, next},
+		{"What InDoubt adds, without a promise", []column{{"log", []value{once, refused, pending}}, lookups, expiries, settings}, next},
+		{"What InDoubt adds after a 403 or a 302, without a lookup", []column{{"log", []value{forbidden, redirected}}, expiries, settings}, next},
 		{"What follows from a report", []column{reports, endedLogs, contracts}, func(f Facts) string {
 			report := f.Lookup
 			f.Lookup = nil
@@ -262,6 +270,9 @@ func TestInvariants(t *testing.T) {
 		if step.Verb == Send || step.Resolve == history.Retry {
 			holds("nothing is sent after the expiry", !f.Expired())
 			holds("a pending action is never sent", a.Accepted == "")
+		}
+		if step.Resolve == history.GiveUp && f.InDoubt == AtLeastOnce {
+			holds("doubt alone never abandons", f.Expired() || reasons[step.Reason].refusal)
 		}
 		if step.Verb == Send && f.MayHaveArrived() {
 			promised := f.Terms.Repeatable || f.KeyLeft() > 0 || f.Terms.Settles == time.Minute && f.Lookup.Is(Absent)

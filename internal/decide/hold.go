@@ -65,39 +65,6 @@ func (f Facts) refusal() receipt.Reason {
 	return ""
 }
 
-// stuck holds an action for which no retry is known to be safe. Only a lookup, InDoubt or an operator
-// can resolve such a hold.
-func (f Facts) stuck(reason receipt.Reason) Step {
-	step := f.hold(reason)
-	step.Resolve = f.bySetting(reason)
-
-	switch {
-	case step.Resolve != "":
-		step.Recorded = f.heldFor(reason)
-	case f.nobodyCanLookUp():
-		step.Manual = true
-		step.Wait = 0
-		step.Recorded = f.heldFor(reason) && f.Action.Hold.Manual
-	}
-	return step
-}
-
-// bySetting returns how the target's InDoubt resolves a hold, or "" if it doesn't.
-func (f Facts) bySetting(reason receipt.Reason) string {
-	hasRetried := f.Action.SettingRetries > 0 && !f.allowed()
-	switch {
-	case f.InDoubt == AskPerson || f.Lookup.Failed():
-		return ""
-	case reason == receipt.ReasonForbidden:
-		return "" // Otherwise an hour of wrong credentials would abandon every action.
-	case f.InDoubt == AtMostOnce || reasons[reason].refusal || hasRetried:
-		return history.GiveUp
-	case reason == receipt.ReasonExpired:
-		return "" // AtLeastOnce asks for the effect, and only an operator can bring it about now.
-	}
-	return history.Retry
-}
-
 // hold holds an action until its next check.
 func (f Facts) hold(reason receipt.Reason) Step {
 	a := f.Action
@@ -184,10 +151,15 @@ func (f Facts) holdWait(reason receipt.Reason) time.Duration {
 	if f.Response != nil {
 		wait = max(wait, f.Response.RetryAfter)
 	}
-	if !f.Expires.IsZero() && !f.Expired() {
-		wait = min(wait, f.Expires.Sub(f.Now))
+	return f.untilExpiry(wait)
+}
+
+// untilExpiry shortens a wait that would outlast the intent.
+func (f Facts) untilExpiry(wait time.Duration) time.Duration {
+	if f.Expires.IsZero() || f.Expired() {
+		return wait
 	}
-	return wait
+	return min(wait, f.Expires.Sub(f.Now))
 }
 
 // pollWait returns the time until the next check of a pending action.

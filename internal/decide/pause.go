@@ -22,11 +22,7 @@ func (f Facts) pauseLeft() time.Duration {
 // whilePaused keeps the action's hold until the pause ends, or until the intent expires.
 func (f Facts) whilePaused() Step {
 	hold := f.Action.Hold
-	step := Step{Reason: hold.Reason, Message: hold.Message, From: hold.From, Recorded: true, Paused: true, Wait: f.pauseLeft()}
-	if !f.Expires.IsZero() {
-		step.Wait = min(step.Wait, f.Expires.Sub(f.Now))
-	}
-	return step
+	return Step{Reason: hold.Reason, Message: hold.Message, From: hold.From, Recorded: true, Paused: true, Wait: f.untilExpiry(f.pauseLeft())}
 }
 
 // PauseToRecord returns the pause to record with a new hold of the action.

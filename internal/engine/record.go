@@ -35,7 +35,14 @@ func (s *resolver) record(ctx context.Context, a *history.Action, step decide.St
 	if a != s.state.Open() { // A late receipt must not take the next action's grant.
 		claim = history.Claim{}
 	}
-	return s.appendStep(ctx, claim, events)
+	if err := s.appendStep(ctx, claim, events); err != nil {
+		return err
+	}
+
+	if step.Resolve == history.GiveUp { // There may be no caller to tell, and OnHold isn't called.
+		s.Logger.WarnContext(ctx, "action abandoned", "action", s.action, "target", s.req.Target, "reason", string(step.Reason))
+	}
+	return nil
 }
 
 // appendStep appends events about the action, and logs if they contradict earlier ones.

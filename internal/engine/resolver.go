@@ -234,6 +234,9 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 		JobDisputed: s.state.Disputed() != nil, OthersMayLookUp: s.Incarnation == "",
 	}
 
+	if s.lookup == nil {
+		f.AskedAt = s.clock.earliest()
+	}
 	if s.keyReplaced {
 		f.Terms = f.Terms.WithoutKey() // The next hold records that.
 	}

@@ -63,9 +63,10 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 
 // admission describes the next request to the target's limiter.
 func (s *resolver) admission(a *history.Action) limit.Request {
-	// A retry that an operator or InDoubt has forced can be made only once, so it must not be spent
-	// on a service that is known to be down.
-	isSafeRetry := a.Requests() > 0 && !a.Allowed && s.facts(a).MayHaveArrived()
+	// A retry that an operator has forced can be made only once, so it must not be spent on a service
+	// that is known to be down. The resends of AtLeastOnce have their own backoff.
+	isForced := a.Allowed && a.OperatorRetries > 0
+	isSafeRetry := a.Requests() > 0 && !isForced && s.facts(a).MayHaveArrived()
 	return limit.Request{
 		Method:    s.req.Method,
 		Path:      s.req.Path,

@@ -41,8 +41,8 @@ type target struct {
 type Request struct {
 	Method, Path string
 
-	// SafeRetry marks the retry of an action that is already in doubt, which its contract makes
-	// safe. Sending it costs no further manual review, so it ignores the breaker, and its failure
+	// SafeRetry marks the retry of an action that is already in doubt, which its contract or AtLeastOnce
+	// allows. Sending it costs no further manual review, so it ignores the breaker, and its failure
 	// doesn't count. A few requests that always fail therefore can't block healthy ones.
 	SafeRetry bool
 	// SDKRetry marks the retry of an SDK that has seen the service's response and follows its own

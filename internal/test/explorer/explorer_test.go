@@ -355,6 +355,8 @@ func (x *explorer) advance(s *step) bool {
 		w.wasRejected = true
 	}
 
+	w.wasForced = w.wasForced || s.after.resent > 0
+
 	inBounds := true
 	switch s.op {
 	case opStart:
@@ -362,7 +364,9 @@ func (x *explorer) advance(s *step) bool {
 	case opAnswer:
 		inBounds = x.await(s, s.index, x.deliver(s))
 	case opWebhook:
-		if !s.effect.refused {
+		// The log has no event for a failure that follows an abandonment. See "Late evidence" in docs/guarantees.md.
+		isDropped := s.before.status == history.Abandoned && s.answer.kind == isFailed
+		if !s.effect.refused && !isDropped {
 			w.told.merge(toldBy(s.answer))
 		}
 	case opDecide:

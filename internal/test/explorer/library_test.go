@@ -250,6 +250,9 @@ func (s setup) play(sc script) result {
 	if s.lookup {
 		svc.Contract.Lookup = func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return ask(forLookup, r) }
 	}
+	if s.resends {
+		svc.InDoubt = decide.AtLeastOnce
+	}
 	if sc.old {
 		svc.Contract.ParseObject = nil
 	}
@@ -354,11 +357,16 @@ type summary struct {
 	ended   bool // the job can be deleted
 	isFinal bool // the action must never be sent again
 
+	needsDecision bool // the hold isn't expected to resolve by itself
+
 	requests int  // that may have been processed, by the log
 	settled  bool // SettlesWithin has passed since the last of them ended
 	named    bits // the objects that an event names
 	paid     bits // the objects whose success is recorded
 	failed   bits // the objects whose failure is recorded
+	resent   int  // how many requests AtLeastOnce has allowed
+	rested   bool // a tick has passed since the last of them ended; set only for AtLeastOnce
+	expired  bool
 	// reference is the object that the action is waiting for, or was confirmed with.
 	reference string
 
@@ -400,7 +408,9 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 		isFinal:   !a.Status.Open() || a.Accepted != "" || a.Disputed(),
 		requests:  a.Requests(),
 		reference: a.Reference,
+		resent:    a.SettingRetries,
 	}
+	sum.needsDecision = sum.hasHold && !out.AutoResolves
 	isRecorded := func(text string) bool {
 		return slices.ContainsFunc(m.records, func(r store.Record) bool { return strings.Contains(r.Detail, text) })
 	}
@@ -417,13 +427,14 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 		}
 	}
 
-	var limits [4]bool
+	var limits [3]bool
 	if a.Status.Open() && !a.Disputed() {
 		sum.settled = s.settles && a.Sent > 0 && a.Grant == 0 && since(a.LastSendMS) > settlesWithin
+		sum.rested = s.resends && a.Sent > 0 && since(a.LastSendMS) >= shortTick.duration()
+		sum.expired = s.expires && m.now.Sub(epoch) > expiresAfter
 		limits = [...]bool{
 			s.key && a.FirstSendMS != 0 && since(a.FirstSendMS) > keyTTL,
 			s.key && a.Sent > 0 && since(a.FirstSendMS)-since(a.LastSendMS) > keyTTL,
-			s.expires && m.now.Sub(epoch) > expiresAfter,
 			a.Accepted != "" && m.now.After(a.Overdue()),
 		}
 	}

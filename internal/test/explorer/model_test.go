@@ -17,6 +17,7 @@ type setup struct {
 	forced     bool // an operator may have the request sent again
 	expires    bool // the intent expires
 	oldReplica bool // some workers have the contract without its ParseObject
+	resends    bool // the target's InDoubt is AtLeastOnce
 }
 
 // api is the way in which the program uses the library.
@@ -46,6 +47,7 @@ func (s setup) String() string {
 		{"forced", s.forced},
 		{"expires", s.expires},
 		{"old", s.oldReplica},
+		{"resends", s.resends},
 	} {
 		if option.on {
 			names = append(names, option.name)
@@ -75,7 +77,7 @@ type world struct {
 	told         told
 	keyIsOld     bool // KeyTTL has passed since the first request
 	provedAbsent bool // the second request followed a lookup that proved the first one void
-	wasForced    bool // an operator had the request sent again
+	wasForced    bool // an operator or AtLeastOnce had the request sent again
 	overruled    bool // an operator decided the outcome, perhaps wrongly
 	wasRejected  bool // the library has said that the action had no effect
 }

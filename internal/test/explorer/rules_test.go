@@ -2,6 +2,7 @@ package explorer
 
 import (
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // bits is a set of objects or requests.
@@ -42,6 +43,10 @@ func (s *step) brokenRule() string {
 		return rule
 	}
 
+	if rule := s.atLeastOnce(); rule != "" {
+		return rule
+	}
+
 	isInformed := s.op == opWebhook || s.op == opAnswer
 	if !isInformed || s.effect.wait != forNothing || s.answer.object == strayObject || s.effect.old {
 		return ""
@@ -65,7 +70,7 @@ func (s *step) safety() string {
 	case w.wasRejected && nowPaid > 0 && !w.overruled:
 		return "ErrNoEffect means that there is no effect, and never will be"
 	case nowPaid > 1 && !w.wasForced:
-		return "nothing happens twice unless an operator forced it"
+		return "nothing happens twice unless an operator or AtLeastOnce forced it"
 	case s.before.status == history.Confirmed && s.after.status != history.Confirmed:
 		return "a confirmation is never taken back"
 	case s.from.wasRejected && s.before.status != history.Confirmed && saysDone && s.op != opDecide:
@@ -74,6 +79,30 @@ func (s *step) safety() string {
 		return "an action that is pending, disputed or over is never sent again"
 	case s.op == opCancel && s.effect.status == history.Rejected && s.before.status != history.Rejected && s.before.requests > 0:
 		return "an action can't be canceled if a request may have arrived"
+	}
+	return ""
+}
+
+// atLeastOnce checks the promises of that setting. The search ends before the resends run out.
+func (s *step) atLeastOnce() string {
+	if !s.resends {
+		return ""
+	}
+
+	isAbandoned := s.after.status == history.Abandoned && s.before.status != history.Abandoned
+	wasRefused := s.after.reason == receipt.ReasonRetryRejected
+	isLeftHeld := s.op == opStart && s.effect.status == history.Held && !s.after.isFinal
+	switch {
+	case s.after.resent > s.before.resent && !s.after.rested:
+		return "a resend follows a wait"
+	case isAbandoned && !wasRefused && !s.before.expired:
+		return "doubt alone never abandons an action"
+	case isLeftHeld && s.before.expired:
+		return "an action in doubt isn't held past its expiry"
+	case isLeftHeld && s.after.rested:
+		return "a request is resent once its wait is over"
+	case isLeftHeld && s.after.needsDecision:
+		return "a wait needs no decision"
 	}
 	return ""
 }
@@ -135,7 +164,7 @@ func (s *step) progress() string {
 	}
 
 	// The sender of a request may drop a refusal that arrives after a takeover.
-	if w.wasRejected || s.caller.takenOver {
+	if w.wasRejected || s.caller.takenOver || s.before.status == history.Abandoned {
 		return ""
 	}
 	isRefused := s.answer.kind == refused

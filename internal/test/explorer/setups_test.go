@@ -41,6 +41,9 @@ func setups(via api) []setup {
 		all = quickSetups()
 	}
 
+	if via == viaLowLevel { // It has no InDoubt.
+		all = slices.DeleteFunc(all, func(s setup) bool { return s.resends })
+	}
 	for i := range all {
 		all[i].api = via
 	}
@@ -73,6 +76,11 @@ func quickSetups() []setup {
 		setup{settles: true, lookup: true, overlap: true},
 		setup{settles: true, lookup: true, expires: true},
 		setup{lookup: true, judged: true, oldReplica: true},
+		setup{resends: true, overlap: true},
+		setup{resends: true, lookup: true},
+		setup{resends: true, judged: true},
+		setup{resends: true, expires: true},
+		setup{resends: true, lookup: true, expires: true},
 	)
 }
 
@@ -93,6 +101,11 @@ func longSetups() []setup {
 		if !c.judged || !c.key && !c.settles {
 			add(func(s *setup) { s.forced = true })
 			add(func(s *setup) { s.overlap = true })
+			add(func(s *setup) { s.resends = true })
+			add(func(s *setup) {
+				s.resends = true
+				s.expires = true
+			})
 		}
 	}
 	return all

@@ -175,6 +175,6 @@ func (w *world) recoverAll() {
 			p.settle(w.Context(), e.Job, true)
 			p.decide(e.Job)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(time.Duration(1+round) * time.Minute) // The waits of AtLeastOnce grow.
 	}
 }

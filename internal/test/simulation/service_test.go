@@ -44,8 +44,13 @@ var allPromises = []promises{
 
 // needsReview reports whether a hold may remain after the faults have ended.
 func (p promises) needsReview(reason receipt.Reason) bool {
-	if slices.Contains([]receipt.Reason{receipt.ReasonExpired, receipt.ReasonRetryRejected, receipt.ReasonOverdue}, reason) {
+	switch {
+	case reason == receipt.ReasonRetryRejected || reason == receipt.ReasonOverdue:
 		return true
+	case reason == receipt.ReasonExpired:
+		return p.inDoubt == 0
+	case p.inDoubt == intentlog.AtLeastOnce:
+		return reason == receipt.ReasonUnexpectedResponse // the gateway's page with status 200
 	}
 	return p.keyTTL != receipt.Forever && !p.repeatable && p.settles == 0 && p.inDoubt == 0
 }

@@ -222,6 +222,9 @@ func (w *world) verify() {
 		for i := range j.Actions {
 			w.checkOutcome(engine.Recorded(j, &j.Actions[i]))
 		}
+		if err == nil && w.inDoubt == intentlog.AtLeastOnce {
+			w.checkAtLeastOnce(h)
+		}
 		return err
 	}))
 	w.mu.Lock()
@@ -236,6 +239,27 @@ func (w *world) verify() {
 		}
 		if w.verdicts[action] == unsent {
 			w.Errorf("%s made %d payouts, and a caller was told that it was never sent", action, len(payouts))
+		}
+	}
+}
+
+// checkAtLeastOnce checks each decision that the setting has made in a job.
+func (w *world) checkAtLeastOnce(h store.History) {
+	var j history.Job
+	for _, r := range h.Records {
+		require.NoError(w, j.Apply(&r))
+		var d history.Resolution
+		if r.Type != store.HoldResolved || history.Decode(r.Detail, &d) != nil || d.By != history.BySetting {
+			continue
+		}
+
+		a := j.Action(r.ActionID)
+		req, _ := a.Request()
+		switch waited := time.Duration(r.CommitMS-a.LastSendMS) * time.Millisecond; {
+		case d.Decision == history.Retry && waited < 10*time.Second:
+			w.Errorf("%s was resent after %s", a.ID, waited)
+		case d.Decision == history.GiveUp && req.Expires.IsZero() && a.Hold.Reason != receipt.ReasonRetryRejected:
+			w.Errorf("%s was abandoned for %s, although it wasn't refused and never expires", a.ID, a.Hold.Reason)
 		}
 	}
 }

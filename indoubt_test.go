@@ -1,0 +1,205 @@
+package intentlog_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+func atLeastOnce(target intentlog.Target) intentlog.Target {
+	target.InDoubt = intentlog.AtLeastOnce
+	return target
+}
+
+func lookupThatReturns(err error) receipt.Lookup {
+	return func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, err }
+}
+
+func TestAtLeastOnceOutlastsOutage(t *testing.T) {
+	for name, contract := range map[string]receipt.Contract{"no_lookup": {}, "lookup": {Lookup: lookupThatReturns(receipt.ErrAbsent)}} {
+		for _, outage := range []time.Duration{3 * time.Second, time.Hour} {
+			runBubble(t, fmt.Sprint(name, "/", outage), func(t *testing.T) {
+				svc := downBetween(time.Now(), time.Now().Add(outage), 503)
+				w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *intentlog.Options) {
+					o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
+						for _, h := range holds {
+							if !h.AutoResolves {
+								t.Errorf("a wait was reported as needing a decision: %v", h)
+							}
+						}
+					}
+				})
+				startRun(t, w)
+
+				_, err := w.Do(t.Context(), "order", "charge", pay(1))
+				require.Equal(t, "in doubt: transport", outcomeOf(err))
+				enqueueAll(t, w, "mail", 19, "/payments")
+
+				time.Sleep(2*outage + time.Minute)
+				delivered, _ := svc.counts()
+				require.Equal(t, 20, delivered)
+				require.Empty(t, mustHolds(t, w))
+			})
+		}
+	}
+}
+
+// Each call is made by a new worker, so the schedule can only come from the log.
+func TestAtLeastOnceSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		svc := answering(reply(503, ""))
+		redeliver := func() (held *intentlog.HeldError) {
+			w := open(t, st.Reopen(), "w", atLeastOnce(svc.target(receipt.Contract{})))
+			defer w.Close()
+			_, err := w.Do(t.Context(), "order", "charge", pay(1))
+			require.ErrorAs(t, err, &held)
+			return held
+		}
+
+		for i, seconds := range []time.Duration{10, 30, 60, 300, 900, 1800, 3600, 3 * 3600, 7 * 3600, 12 * 3600} {
+			require.True(t, redeliver().AutoResolves)
+			events := countEvents(t, st, "")
+
+			time.Sleep((seconds - 1) * time.Second)
+			require.True(t, redeliver().AutoResolves)
+			require.Len(t, svc.received(), i+1)
+			require.Equal(t, events, countEvents(t, st, ""))
+			time.Sleep(time.Second)
+		}
+
+		for range 2 {
+			require.False(t, redeliver().AutoResolves)
+			require.Len(t, svc.received(), 11)
+			time.Sleep(100 * time.Hour)
+		}
+	})
+}
+
+func TestAtLeastOnceObeysRetryAfter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pause := reply(503, "", "Retry-After", "600")
+		svc := answering(pause, pause, reply(200, "{}"))
+		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{})))
+		for range 25 {
+			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+			time.Sleep(time.Minute)
+		}
+
+		got := svc.received()
+		require.Len(t, got, 3)
+		require.GreaterOrEqual(t, got[2].at.Sub(got[0].at), 20*time.Minute)
+	})
+}
+
+func TestAtLeastOnceWaitsForLaggingSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := (&fakeService{}).next(loseResponse)
+		indexed := time.Now().Add(5 * time.Second)
+		search := func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if time.Now().Before(indexed) {
+				return nil, receipt.ReasonNoLookup
+			}
+			return svc.lookup(ctx, r)
+		}
+		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{Lookup: search})))
+		startRun(t, w)
+
+		_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+		time.Sleep(time.Minute)
+		require.Equal(t, "confirmed", recorded(t, w))
+		require.Equal(t, 1, svc.sent())
+	})
+}
+
+func TestInDoubtEndsAtExpiry(t *testing.T) {
+	for name, row := range map[string]struct {
+		atMostOnce   bool
+		status       int
+		contract     receipt.Contract
+		expires      time.Duration // zero for an hour
+		before       string        // the outcome just before that
+		autoResolves bool
+		requests     int
+	}{
+		"waiting":          {status: 503, before: "in doubt: transport", autoResolves: true, requests: 7},
+		"out_of_resends":   {status: 503, expires: 25 * time.Hour, before: "in doubt: no_lookup", requests: 11},
+		"400":              {status: 400, before: "abandoned", requests: 1},
+		"403":              {status: 403, before: "in doubt: forbidden", requests: 1},
+		"403/at_most_once": {status: 403, atMostOnce: true, before: "in doubt: forbidden", requests: 1},
+		"302":              {status: 302, before: "in doubt: unexpected_response", requests: 1},
+		"302/lookup": {
+			status: 302, contract: receipt.Contract{Lookup: lookupThatReturns(receipt.ErrAbsent)},
+			before: "in doubt: unexpected_response", requests: 1,
+		},
+		"failing_lookup": {
+			status: 503, contract: receipt.Contract{Lookup: lookupThatReturns(errReset)},
+			before: "in doubt: transport", autoResolves: true, requests: 1,
+		},
+		"404_of_gateway": {
+			status: 404, contract: receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}},
+			before: "in doubt: transport", autoResolves: true, requests: 7,
+		},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			svc := answering(reply(row.status, "", "Content-Type", "text/html"))
+			target := atLeastOnce(svc.target(row.contract))
+			if row.atMostOnce {
+				target.InDoubt = intentlog.AtMostOnce
+			}
+			var logged logLines
+			w := open(t, memstore.New(nil), "w", target, logged.option)
+			startRun(t, w)
+
+			in := pay(1)
+			in.Expires = time.Now().Add(max(row.expires, time.Hour))
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", in))
+
+			time.Sleep(time.Until(in.Expires) - time.Second)
+			require.Equal(t, row.before, recorded(t, w))
+			for _, h := range mustHolds(t, w) {
+				require.Equal(t, row.autoResolves, h.AutoResolves)
+			}
+
+			time.Sleep(5 * time.Second)
+			require.Equal(t, "abandoned", recorded(t, w))
+			require.Len(t, svc.received(), row.requests)
+			require.Len(t, logged.with(`level=WARN msg="action abandoned"`), 1)
+		})
+	}
+}
+
+// If resends counted as failures, a few messages that always fail would keep the breaker open for a day.
+func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var resent atomic.Int32
+		svc := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
+			if r.URL.RawQuery == "poison" {
+				resent.Add(1)
+				return status(500), nil
+			}
+			return status(200), nil
+		}}
+		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{})))
+		startRun(t, w)
+		enqueueAll(t, w, "poison", 4, "/mail?poison")
+
+		for i := range 5 {
+			time.Sleep(10 * time.Minute)
+			_, err := w.Do(t.Context(), jobID(i), "mail", intent.POST("bank", "/mail", 1))
+			require.NoError(t, err)
+		}
+		require.EqualValues(t, 4*6, resent.Load())
+	})
+}

@@ -1,0 +1,103 @@
+package decide
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// This file decides about actions for which no retry is known to be safe, by the target's InDoubt.
+
+// resendWaits has the wait before each resend of AtLeastOnce. Together they span about a day. The first
+// is long enough for a restart of the service, or for a search index that lags.
+var resendWaits = [...]time.Duration{
+	10 * time.Second, 30 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute,
+	30 * time.Minute, time.Hour, 3 * time.Hour, 7 * time.Hour, 12 * time.Hour,
+}
+
+// stuck holds an action for which no retry is known to be safe. Only a lookup, InDoubt or an operator
+// can resolve such a hold.
+func (f Facts) stuck(reason receipt.Reason) Step {
+	switch {
+	case f.InDoubt == AskPerson || f.Lookup.Failed() || f.Expired(): // For the last, see abandonIfExpired.
+		return f.review(reason)
+	case reason == receipt.ReasonForbidden: // Otherwise an hour of wrong credentials would abandon every action.
+		return f.review(reason)
+	case f.InDoubt == AtMostOnce || reasons[reason].refusal:
+		return f.abandon(f.hold(reason))
+	case f.wasUnexpected():
+		f.Lookup = nil // The hold must stay about the response, because the next check goes by that.
+		return f.review(receipt.ReasonUnexpectedResponse)
+	case f.Action.SettingRetries >= len(resendWaits):
+		return f.review(reason)
+	}
+	return f.resend()
+}
+
+// wasUnexpected reports whether the last request got an answer that the contract doesn't describe, and that
+// isn't an error status. A 302, for example, may be how the service reports a success, and every further
+// copy would get it too.
+func (f Facts) wasUnexpected() bool {
+	if r := f.Response; r != nil {
+		return r.Reason == receipt.ReasonUnexpectedResponse && r.Response.StatusCode < http.StatusBadRequest
+	}
+
+	h := f.Action.Hold
+	return f.heldFor(receipt.ReasonUnexpectedResponse) && h.From == "" && h.Code < http.StatusBadRequest
+}
+
+// resend holds an action until its next resend is due, and then allows that. The wait counts from the
+// recorded end of the last request, so neither a restart nor a redelivery changes it.
+func (f Facts) resend() Step {
+	a := f.Action
+	wait := resendWaits[a.SettingRetries]
+	if !f.mayBeSending() {
+		wait -= f.AskedAt.Sub(time.UnixMilli(a.LastSendMS)) // A lookup that began too early is repeated.
+	}
+	wait = max(wait, f.PauseToRecord())
+
+	step := f.hold(receipt.ReasonTransport) // This reason tells operators that there is nothing to decide.
+	step.Wait = f.untilExpiry(wait)
+	if wait == 0 {
+		step.Resolve = history.Retry
+		step.Recorded = a.Status == history.Held
+	}
+	return step
+}
+
+// review holds an action for an operator's decision.
+func (f Facts) review(reason receipt.Reason) Step {
+	step := f.hold(reason)
+	switch {
+	case !f.nobodyCanLookUp():
+	case f.InDoubt == AskPerson || f.Expires.IsZero():
+		step.Manual = true
+		step.Wait = 0
+		step.Recorded = f.heldFor(reason) && f.Action.Hold.Manual
+	default:
+		// A worker has to notice the expiry, so the hold can't be marked as manual. Only its reason can
+		// show that no retry is coming.
+		if reasons[reason].transient {
+			step = f.hold(receipt.ReasonNoLookup)
+		}
+		step.Wait = max(f.Expires.Sub(f.Now), 0)
+	}
+	return step
+}
+
+// abandonIfExpired takes the step for an action in doubt, and abandons the action instead of holding it
+// past its expiry. That is how a program without an operator gets rid of its holds.
+func (f Facts) abandonIfExpired(step Step) Step {
+	if step.Verb != Hold || f.InDoubt == AskPerson || !f.Expired() || f.NoTarget != nil || step.Reason == receipt.ReasonConflict {
+		return step
+	}
+	return f.abandon(step)
+}
+
+func (f Facts) abandon(hold Step) Step {
+	hold.Resolve = history.GiveUp
+	hold.Recorded = f.heldFor(hold.Reason)
+	return hold
+}
