@@ -8,8 +8,8 @@
 //	})
 //	go w.Run(ctx)
 //
-// The worker sends the message like any other request, so the message survives a Slack
-// outage or a restart.
+// The worker sends the message like any other request, so the message survives a restart, or a Slack
+// outage of up to about a day.
 package alert
 
 import (
@@ -49,9 +49,18 @@ func Post(ctx context.Context, w *intentlog.Worker, consoleURL string, holds []i
 		slog.ErrorContext(ctx, "action is held", "hold", h)
 	}
 
-	holds = slices.DeleteFunc(slices.Clone(holds), func(h intentlog.Hold) bool {
-		return h.Intent.Target == "slack" // an alert about a held alert would be held too
-	})
+	// The message lists only a few holds, so those that need a decision go first.
+	var decisions, waits []intentlog.Hold
+	for _, h := range holds {
+		switch {
+		case h.Intent.Target == "slack": // An alert about a held alert would be held too, and so on.
+		case h.AutoResolves:
+			waits = append(waits, h)
+		default:
+			decisions = append(decisions, h)
+		}
+	}
+	holds = slices.Concat(decisions, waits)
 	if len(holds) == 0 {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -119,4 +121,50 @@ func TestPostRefused(t *testing.T) {
 	require.Regexp(t, `level=ERROR msg="action is held" .*order-1729/charge`, logged.String())
 	require.Contains(t, logged.String(), `level=ERROR msg="alert not posted"`)
 	require.NotContains(t, logged.String(), "DE02")
+}
+
+type roundTrip func(*http.Request) (*http.Response, error)
+
+func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// Each hold gets its alert once Slack is back, and the alerts that were waiting get none.
+func TestPostDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		back := time.Now().Add(time.Hour)
+		messages := make(chan string, 1000)
+		slack := alert.Slack("https://slack.example/hook")
+		slack.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {
+			if time.Now().Before(back) {
+				return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: http.NoBody}, nil
+			}
+			body, err := io.ReadAll(r.Body)
+			messages <- string(body)
+			return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, err
+		})
+		bank := intentlog.Target{
+			Base:      "https://bank.example",
+			Transport: roundTrip(func(*http.Request) (*http.Response, error) { return nil, io.EOF }),
+		}
+
+		var w *intentlog.Worker
+		w = intenttest.Open(t, &intentlog.Options{
+			Targets: intentlog.Targets{"bank": bank, "slack": slack},
+			OnHold:  func(ctx context.Context, holds []intentlog.Hold) { alert.Post(ctx, w, "https://shop.example/", holds) },
+		})
+		go func() { _ = w.Run(t.Context()) }()
+
+		for i := range 3 {
+			require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", intent.POST("bank", "/charges", i)))
+			time.Sleep(10 * time.Minute)
+		}
+		time.Sleep(3 * time.Hour)
+
+		require.Len(t, messages, 3)
+		for range 3 {
+			require.NotContains(t, <-messages, "alert-")
+		}
+		holds, err := w.Holds(t.Context())
+		require.NoError(t, err)
+		require.Len(t, holds, 3, "only the payments")
+	})
 }
