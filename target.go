@@ -35,6 +35,10 @@ type Target struct {
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
 	// Defaults to the contract's HTTP.Base; one of the two is required unless Send is set. Several
 	// targets may have the same Base.
+	//
+	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. No part of Base
+	// is recorded. As in net/http, user:password@ becomes basic authentication unless the request has an
+	// Authorization header, and a fragment isn't sent.
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
 	// If it fetches a token, it must return when the request's context ends. After a 401, the worker
@@ -241,17 +245,22 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 	defer cancel()
 
 	t, err := all.find(ctx, name)
-	switch {
-	case errors.Is(err, ErrUnknownTarget):
+	if errors.Is(err, ErrUnknownTarget) {
 		return nil, err
-	case err != nil:
+	}
+	if err != nil {
 		// A pending action isn't held for this. Its polls would just stop, without anyone noticing.
 		all.findFailures.Failed(ctx, name, "error", err)
 		return nil, fmt.Errorf("%w: %q: %w", ErrUnknownTarget, name, err)
-	default:
-		all.findFailures.Succeeded(ctx, name)
-		return all.newService(name, t)
 	}
+
+	svc, err := all.newService(name, t)
+	if err != nil {
+		all.findFailures.Failed(ctx, name, "error", err)
+		return nil, err
+	}
+	all.findFailures.Succeeded(ctx, name)
+	return svc, nil
 }
 
 // newService validates a target, and converts it for the engine.

@@ -452,3 +452,59 @@ func TestLimitsFailuresNotShared(t *testing.T) {
 		}
 	})
 }
+
+// With an empty path, a worker sends what an http.Client would send to the same URL.
+func TestBaseIsUsedAsGiven(t *testing.T) {
+	for _, base := range []string{
+		"https://bank.example/hook/",
+		"https://bank.example/hook//?token=hunter2secret&cause=push",
+		"https://ada:hunter2secret@bank.example/a%2Fb/",
+		"https://bank.example/hook#hunter2secret",
+	} {
+		svc := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
+			_, password, _ := r.BasicAuth()
+			return reply(400, `{"message":"bad `+password+r.URL.Query().Get("token")+`"}`)(), nil
+		}}
+		_, _, _, err := post(t.Context(), &http.Client{Transport: svc}, base, "1")
+		require.NoError(t, err)
+
+		st := memstore.New(nil)
+		_, err = open(t, st, "w", intentlog.Target{Base: base, Transport: svc}).Do(t.Context(), "order", "hook", intent.POST("bank", "", 1))
+		require.Equal(t, receipt.ReasonUnclearRefusal, heldFor(err))
+
+		got := svc.received()
+		require.Equal(t, got[0].URL.RequestURI(), got[1].URL.RequestURI())
+		require.Equal(t, got[0].Header["Authorization"], got[1].Header["Authorization"])
+		require.NotContains(t, logText(t, st)+err.Error(), "hunter2")
+	}
+}
+
+func TestAuthOverridesUserInBase(t *testing.T) {
+	svc := answering(reply(200, "{}"))
+	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: "https://ada:pw@bank.example/v1/", Auth: intentlog.Bearer("key"), Transport: svc})
+	_, err := w.Do(t.Context(), "order", "charge", pay(1))
+	require.NoError(t, err)
+	require.Equal(t, []string{"POST /v1/payments"}, svc.lines())
+	require.Equal(t, "Bearer key", svc.received()[0].Header.Get("Authorization"))
+}
+
+func TestInvalidFoundTargetIsLogged(t *testing.T) {
+	var logged logLines
+	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: bankURL}, logged.option, func(o *intentlog.Options) {
+		o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
+			return intentlog.Target{Base: "example.com/hook"}, nil
+		}
+	})
+	require.NoError(t, w.Enqueue(t.Context(), "order", "hook", intent.POST("subscriber", "", 1)))
+	require.Len(t, logged.with("must be an absolute http or https URL"), 1)
+}
+
+func TestReferenceInArray(t *testing.T) {
+	object := receipt.Receipt{Response: receipt.Response{Body: []byte(`{"messages":[{"id":"m_1"},{"id":2}],"0":"zero"}`)}}
+	for path, want := range map[string]string{"messages.0.id": "m_1", "messages.1.id": "2", "messages.2.id": "", "messages.-1.id": "", "0": "zero"} {
+		got, err := receipt.Contract{Reference: path}.JudgeObject(receipt.Request{}, object)
+		require.NoError(t, err)
+		require.Equal(t, want, got.Reference)
+	}
+	require.ErrorContains(t, receipt.Contract{Reference: "messages[0].id"}.Check(), `"messages.0.id"`)
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
@@ -124,9 +125,9 @@ type Contract struct {
 	Lookup Lookup
 
 	// Reference names the field of the service's JSON object that holds its ID for the effect, such
-	// as "id". Dots separate nested fields, as in "payment.id". The value, a string or a number,
-	// becomes the receipt's Reference. Operators use it to find the effect at the service, and the
-	// library uses it to tell two objects apart.
+	// as "id". Dots separate nested fields and the indexes of arrays, as in "payment.id" or
+	// "messages.0.id". The value, a string or a number, becomes the receipt's Reference. Operators use
+	// it to find the effect at the service, and the library uses it to tell two objects apart.
 	//
 	// If it is empty, receipts have a reference only if one of the contract's functions sets it.
 	Reference string
@@ -247,6 +248,10 @@ func (c Contract) Check() error {
 	err := cmp.Or(duration.Check("PendingLimit", c.PendingLimit, time.Second), duration.Check("PollInterval", c.PollInterval, time.Millisecond))
 	if err != nil {
 		return fmt.Errorf("contract has an invalid duration: %w", err)
+	}
+
+	if strings.Contains(c.Reference, "[") {
+		return fmt.Errorf(`contract has the Reference %q; write the index of an array between dots, as in "messages.0.id"`, c.Reference)
 	}
 
 	general := c.everyEndpoint()

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -84,14 +85,10 @@ func inflate(body io.Reader) (io.Reader, error) {
 }
 
 // Field returns the text of a string or number field in a JSON document, or "" if there is no such
-// field. Dots separate the names of nested fields, as in "payment.id".
+// field. Dots separate the names of nested fields and the indexes of arrays, as in "payments.0.id".
 func Field(doc []byte, path string) string {
 	for name := range strings.SplitSeq(path, ".") {
-		var object map[string]json.RawMessage
-		if json.Unmarshal(doc, &object) != nil {
-			return ""
-		}
-		doc = object[name]
+		doc = member(doc, name)
 	}
 
 	var text string
@@ -101,6 +98,18 @@ func Field(doc []byte, path string) string {
 	var number json.Number
 	_ = json.Unmarshal(doc, &number) // other values have no text
 	return number.String()
+}
+
+// member returns a field of a JSON object or an element of an array, or nil if there is none.
+func member(doc []byte, name string) []byte {
+	var array []json.RawMessage
+	if i, err := strconv.Atoi(name); err == nil && json.Unmarshal(doc, &array) == nil && i >= 0 && i < len(array) {
+		return array[i]
+	}
+
+	var object map[string]json.RawMessage
+	_ = json.Unmarshal(doc, &object) // other values have no fields
+	return object[name]
 }
 
 // Message returns the human-readable message in an error response, or "" if it finds none. It tries

@@ -20,8 +20,18 @@ type signingKey struct{}
 // HTTP client that it serves, and that request must not wait for credentials in turn.
 func Signing(ctx context.Context) bool { return ctx.Value(signingKey{}) != nil }
 
-// sign lets Auth add its credentials to a request.
+// sign adds the credentials of Auth and of the base URL to a request. As with an http.Client, a user
+// in the URL counts only if there is no Authorization header.
 func (s *Service) sign(req *http.Request) error {
+	err := s.callAuth(req)
+	if user := s.base.User; user != nil && req.Header.Get("Authorization") == "" {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
+	}
+	return err
+}
+
+func (s *Service) callAuth(req *http.Request) error {
 	if s.Auth == nil {
 		return nil
 	}

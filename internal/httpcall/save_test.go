@@ -73,7 +73,7 @@ func TestBelow(t *testing.T) {
 }
 
 func TestCheckInvalidBase(t *testing.T) {
-	for _, base := range []string{"", "api.example", "ftp://api.example", "https://", "https://u:hidden@api.example", "https://api.example#hidden", "https://hidden\x7f"} {
+	for _, base := range []string{"", "api.example", "ftp://api.example", "https://", "https://hidden\x7f"} {
 		err := (&httpcall.Service{Base: base}).Check()
 		require.Error(t, err, base)
 		require.NotContains(t, err.Error(), "hidden")

@@ -47,8 +47,6 @@ func (s *Service) Check() error {
 		return errors.New("the base URL is malformed") // err quotes the URL, which may be a secret.
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
 		return errors.New(`the base must be an absolute http or https URL; set the target's Base to one such as "https://api.example.com"`)
-	case u.User != nil || u.Fragment != "":
-		return errors.New("the base URL must not contain a user or a fragment; put credentials in the target's Auth")
 	}
 	s.base = u
 	s.prefix = strings.TrimSuffix(u.EscapedPath(), "/")
@@ -124,8 +122,14 @@ func hostPort(u *url.URL) string {
 // to show in an error message.
 func (s *Service) Origin() string { return s.base.Scheme + "://" + s.base.Host }
 
-// URL joins the base and a path, without normalizing the path.
+// URL joins the base and a path, without normalizing either. The base's user is sent as a header, and
+// its fragment not at all.
 func (s *Service) URL(path string) string {
+	prefix := s.prefix
+	if !strings.HasPrefix(path, "/") {
+		prefix = s.base.EscapedPath() // The path is empty, so a trailing slash is part of the address.
+	}
+
 	if own := s.base.RawQuery; own != "" {
 		var query string
 		path, query, _ = strings.Cut(path, "?")
@@ -134,7 +138,7 @@ func (s *Service) URL(path string) string {
 		}
 		path += "?" + own
 	}
-	return s.Origin() + s.prefix + path
+	return s.Origin() + prefix + path
 }
 
 // timeout returns the idle timeout. The default for SDKs is long, because some responses take
