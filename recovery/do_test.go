@@ -3,6 +3,8 @@ package recovery_test
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -384,4 +386,66 @@ func TestLookupByKey(t *testing.T) {
 
 	require.Panics(t, func() { receipt.LookupByKey("/charges", http.StatusNotFound) })
 	require.Panics(t, func() { receipt.LookupByKey("/charges/{key}", http.StatusServiceUnavailable) })
+}
+
+func TestClaimDoWithoutPath(t *testing.T) {
+	const url = "https://ci.example/build/?token=hunter2secret&cause=push"
+	client := &http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		require.Equal(t, url, r.URL.String())
+		return respond(500, "no such token: hunter2secret"), nil
+	})}
+
+	log := memstore.New(nil)
+	claim := record(t, log, intent.POST("ci", "", 1).WithAction("push", "hook"), receipt.Contract{})
+	_, err := claim.Do(client, newRequest(t, "POST", url, nil))
+	require.ErrorContains(t, err, "status 500")
+
+	h, err := log.Load(t.Context(), "push")
+	require.NoError(t, err)
+	for _, event := range h.Records {
+		require.NotContains(t, event.Detail, "hunter2")
+	}
+}
+
+func TestHeldErrorHasResponse(t *testing.T) {
+	for _, status := range []int{500, 422} {
+		client := &http.Client{Transport: roundTrip(func(*http.Request) (*http.Response, error) { return respond(status, "ada@example.com"), nil })}
+		_, err := record(t, memstore.New(nil), order, receipt.Contract{}).Do(client, newRequest(t, "POST", chargesURL, nil))
+
+		var held *intentlog.HeldError
+		require.ErrorAs(t, err, &held)
+		require.Equal(t, status, held.Response.StatusCode)
+		require.Equal(t, "ada@example.com", string(held.Response.Body))
+
+		encoded, err := json.Marshal(held)
+		require.NoError(t, err)
+		shown := fmt.Sprintf("%+v %#v %+v %s %s", held, held, *held, held.LogValue(), encoded)
+		require.NotContains(t, shown, "ada@")
+		require.NotContains(t, shown, base64.StdEncoding.EncodeToString(held.Response.Body))
+	}
+}
+
+func TestClaimDoSetsContentType(t *testing.T) {
+	for _, row := range []struct {
+		in        intent.Intent
+		own, want string
+	}{
+		{intent.New("order", "charge", map[string]int{"amount": 1}), "", "application/json"},
+		{intent.New("order", "charge", map[string]int{"amount": 1}), "application/vnd.api+json", "application/vnd.api+json"},
+		{intent.Intent{Payload: []byte("a=1")}.WithAction("order", "charge"), "", ""},
+	} {
+		var got string
+		client := &http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+			got = r.Header.Get("Content-Type")
+			return respond(200, "{}"), nil
+		})}
+		req := newRequest(t, "POST", chargesURL, nil)
+		if row.own != "" {
+			req.Header.Set("Content-Type", row.own)
+		}
+
+		_, err := record(t, memstore.New(nil), row.in, receipt.Contract{}).Do(client, req)
+		require.NoError(t, err)
+		require.Equal(t, row.want, got)
+	}
 }

@@ -129,7 +129,10 @@ func claimOf(c *engine.Claim) *Claim {
 // and the error matches [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it
 // again. Bodies are compared as in [intentlog.Worker.Call], so the whitespace and the order of fields
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
-// add charset=utf-8. An intent from [intent.New] has no method or path, so req may use any.
+// add charset=utf-8.
+//
+// If the intent's Path is empty, req may have any URL, and no part of it is recorded. An intent from
+// [intent.New] allows any method too, and is sent as application/json unless req has a Content-Type.
 //
 // If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
 // intent's Header before you call [Record]. Any other key is a mismatch too. If the action was recorded

@@ -99,6 +99,10 @@ type HeldError struct {
 	// of the job is held or another worker is processing the job.
 	Waiting string `json:"waiting,omitempty"`
 
+	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there was
+	// none, or if a later check has replaced the hold. If Waiting is set, it belongs to the earlier action.
+	Response receipt.Response `json:"response,omitzero"`
+
 	// Cause is why the call stopped working on the action, such as intentlog.ErrClosed. It is usually
 	// nil, and never the hold's Reason.
 	Cause error `json:"-"`

@@ -193,7 +193,7 @@ func (out Outcome) Err() error {
 	case history.Abandoned:
 		return &AbandonedError{Action: action, Message: out.Message}
 	}
-	return &outcome.HeldError{Hold: out.Hold(), Waiting: out.Waiting, Cause: out.Cause}
+	return &outcome.HeldError{Hold: out.Hold(), Waiting: out.Waiting, Response: out.Response, Cause: out.Cause}
 }
 
 // Hold converts the outcome to the public description of a hold.

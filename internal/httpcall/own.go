@@ -3,6 +3,7 @@ package httpcall
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"mime"
@@ -126,7 +127,7 @@ func differentURL(req *http.Request, in intent.Intent) (part string) {
 		return "the method"
 	case !strings.HasSuffix(req.URL.EscapedPath(), path):
 		return "the path"
-	case ownQuery != query:
+	case in.Path != "" && ownQuery != query: // Without a path, the whole URL is the base.
 		return "the query"
 	}
 	return ""
@@ -181,8 +182,12 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	}
 	r.Intent.Header = header
 
-	// The method is new if the intent has none, so it wasn't checked when the intent was recorded.
 	if r.Intent.Method == "" {
+		if _, isSet := header["Content-Type"]; !isSet && json.Valid(r.Intent.Payload) { // as from intent.New
+			header.Set("Content-Type", "application/json")
+		}
+
+		// The method is new, so it wasn't checked when the intent was recorded.
 		r.Intent.Method = cmp.Or(req.Method, http.MethodGet)
 		if err := CheckEmptyBody(c, r.Intent); err != nil {
 			return nil, Outgoing{}, err
