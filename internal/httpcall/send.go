@@ -2,6 +2,7 @@ package httpcall
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -160,12 +161,28 @@ func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (res
 	if p.hideKey {
 		sending.HideKeys()
 	}
+	if isPlain(s.Transport) {
+		sending.ExpectNoDumps()
+	}
 
 	result, location = s.exchange(sending, p, r)
 	if sending.KeyReplaced() {
 		s.noteReplacedKey(ctx, result)
 	}
 	return result, location
+}
+
+// isPlain reports whether a transport is that of net/http, apart from this package's own wrappers.
+func isPlain(t http.RoundTripper) bool {
+	switch t := t.(type) {
+	case *Redactor:
+		return isPlain(t.next)
+	case clientTransport:
+		return isPlain(cmp.Or(t.client.Transport, http.DefaultTransport))
+	case *http.Transport:
+		return true
+	}
+	return false
 }
 
 // exchange passes a request to the transport, and reads and judges the response.

@@ -19,7 +19,8 @@ var ErrResend = errors.New("the transport was stopped from sending a second requ
 var ErrLate = errors.New("the request expired before it had a connection")
 
 // A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify],
-// [Sending.HideKeys] and [Sending.BeginBy], if at all, before the transport gets the request.
+// [Sending.HideKeys], [Sending.BeginBy] and [Sending.ExpectNoDumps], if at all, before the transport gets
+// the request.
 //
 // For each attempt to send a request, net/http calls these trace hooks, in this order:
 //
@@ -43,6 +44,7 @@ type Sending struct {
 	req     *http.Request // a copy whose context carries the hooks
 	cancel  context.CancelCauseFunc
 	beginBy time.Time // zero if there is no limit
+	noDumps bool      // see [Sending.ExpectNoDumps]
 
 	// mu guards the remaining fields, because the transport may call the hooks from any goroutine.
 	mu       sync.Mutex
@@ -126,6 +128,9 @@ func (s *Sending) HideKeys() {
 // and fetching a token can each outlast an intent's expiry. The zero time sets no limit.
 func (s *Sending) BeginBy(t time.Time) { s.beginBy = t }
 
+// ExpectNoDumps declares that the transport never dumps a request. That saves two walks of the call stack.
+func (s *Sending) ExpectNoDumps() { s.noDumps = true }
+
 // Request returns the request to pass to the transport.
 func (s *Sending) Request() *http.Request { return s.req }
 
@@ -196,7 +201,7 @@ func (s *Sending) onGotConn(info httptrace.GotConnInfo) {
 // noteAttempt records that the transport is starting an attempt or a dump. The caller holds mu, which
 // may be released briefly.
 func (s *Sending) noteAttempt() {
-	if isCalledByDump() {
+	if !s.noDumps && isCalledByDump() {
 		s.awaitWroteRequest() // Otherwise the last request's hook could pass for the dump's.
 		s.isDumping = true
 		return
