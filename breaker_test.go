@@ -313,3 +313,34 @@ func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
 		require.Equal(t, 1, delivered)
 	})
 }
+
+// Five failures open the tenant's own breaker, and its waiting backlog keeps that from being forgotten.
+func TestTenantRecoversAmongBrokenOnes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hiccups := 5
+		svc := &mailService{failure: func(r *http.Request) int {
+			if strings.Contains(r.Header.Get("Tenant"), "broken") {
+				return 500
+			}
+			if hiccups == 0 {
+				return 0
+			}
+			hiccups--
+			return 503
+		}}
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), perTenant(svc))
+		enqueueForTenants(t, w, "mail/broken-", 12, 30)
+		startRun(t, w)
+		time.Sleep(9 * time.Minute)
+
+		for i := range 5 {
+			_, err := w.Do(t.Context(), jobID(i), "send", intent.POST("mail/healthy-0", "/mails", i))
+			require.True(t, isHeld(err))
+		}
+		enqueueForTenants(t, w, "mail/healthy-", 1, 1)
+		time.Sleep(12 * time.Minute)
+		delivered, _ := svc.counts()
+		require.Equal(t, 1, delivered)
+	})
+}

@@ -80,6 +80,7 @@ type breaker struct {
 	failures     int
 	firstFailure uint64 // sequence number of the earliest request that failed
 	lastFailure  Result
+	failed       time.Time // when a request last failed
 	used         time.Time // when a request last failed, or was refused
 	toldHost     bool      // the host's breaker has counted one of the failures
 
@@ -121,7 +122,8 @@ func (all *breakers) noteFailure(endpoint string, sequence uint64, failure Resul
 	b.failures++
 	b.firstFailure = min(b.firstFailure, sequence)
 	b.lastFailure = failure
-	b.used = time.Now()
+	b.failed = time.Now()
+	b.used = b.failed
 	if b.isOpen() || b.failures < cmp.Or(threshold, defaultThreshold) {
 		return nil
 	}

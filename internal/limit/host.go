@@ -14,7 +14,7 @@ import (
 // answer. And a target that hasn't failed doesn't have to wait long for a probe.
 
 // healthyProbeWait is the longest time between the probes of a shared breaker, for targets that
-// haven't failed.
+// haven't failed lately.
 const healthyProbeWait = 5 * time.Second
 
 // host is the state that the targets on one host share. The mutex of the [Set] guards it.

@@ -193,7 +193,7 @@ func (p *Permit) delay() *DelayError {
 	switch own := p.target.breakers.find(p.endpoint); {
 	case shared == nil:
 		return nil
-	case own == nil || !own.toldHost: // The target hasn't had a failure that the shared breaker counts.
+	case own == nil || !own.toldHost || time.Since(own.failed) > forgetAfter: // It has no recent failure that the shared breaker counts.
 		return shared.delay(healthyProbeWait)
 	}
 	return shared.delay(receipt.Forever)
