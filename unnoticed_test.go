@@ -338,3 +338,29 @@ func TestJobMarksExistingJob(t *testing.T) {
 		require.Len(t, events, 1, "the log grows")
 	})
 }
+
+// More emails are held than one call of OnHold can take, and all of them are newer than the payout.
+func TestOnHoldPutsDecisionsFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var alerts holdRecorder
+		w := open(t, memstore.New(nil), "w", (&fakeService{}).next(loseResponse).target(receipt.Contract{}), alerts.option, func(o *intentlog.Options) {
+			o.Targets["mail"] = intentlog.Target{Send: unreachable}
+		})
+		_, err := w.Do(t.Context(), "payout", "send", pay(1))
+		require.True(t, isHeld(err))
+
+		time.Sleep(time.Second)
+		for i := range 1100 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, _ = w.Do(ctx, fmt.Sprint("mail-", i), "send", intent.POST("mail", "/mails", i))
+			cancel()
+		}
+		time.Sleep(2 * time.Minute)
+
+		startRun(t, w)
+		time.Sleep(2 * time.Second)
+		require.Len(t, alerts.messages(), 1)
+		require.Len(t, alerts.counts(), 1000)
+		require.Equal(t, 1, alerts.counts()["payout/send"])
+	})
+}

@@ -167,10 +167,12 @@ func (all *notices) adopt(e store.Entry, since time.Time, running alerters) {
 	n.listed = listed
 	n.isStale = !isNew
 
+	reason := receipt.Reason(e.Reason)
+	if urgency := urgencyOf(reason, decide.AutoResolves(reason, e.Due.IsZero())); isNew || urgency == needsDecision {
+		n.urgency = urgency
+	}
 	if isNew {
-		reason := receipt.Reason(e.Reason)
 		n.isHeld = true
-		n.urgency = urgencyOf(reason, decide.AutoResolves(reason, e.Due.IsZero()))
 		n.since = notAfterNow(since)
 	}
 }
@@ -325,8 +327,9 @@ func (r *Runner) dueHolds(ctx context.Context) (holds []engine.Outcome, markRepo
 	}
 }
 
-// toRead returns a group of notices that are due or stale. It prefers the newest, so that a new hold
-// doesn't wait behind the thousands that a restart may report again.
+// toRead returns a group of notices that are due or stale. It prefers those that need a decision, so that
+// they don't wait behind the holds of an outage, and then the newest, because a restart may report
+// thousands again.
 func (all *notices) toRead() (group []*notice) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -336,7 +339,7 @@ func (all *notices) toRead() (group []*notice) {
 			group = append(group, n)
 		}
 	}
-	slices.SortFunc(group, func(a, b *notice) int { return b.since.Compare(a.since) })
+	slices.SortFunc(group, func(a, b *notice) int { return cmp.Or(cmp.Compare(b.urgency, a.urgency), b.since.Compare(a.since)) })
 	return group[:min(len(group), maxGroup)]
 }
 
