@@ -85,6 +85,7 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 		return err
 	}
 
+	ctx = run.contextFor(ctx, step{name: name})
 	return run.useName(name, func() error {
 		answer, err := w.call(ctx, run, job, name, request, fn)
 		_ = run.answer(step{name: name}, answer)
@@ -161,7 +162,7 @@ func (w *Worker) recordedOutcome(ctx context.Context, job, name string, call *sd
 		return fmt.Errorf("action %q: %w: want %q for target %q; check that the SDK uses Worker.Client and the function's context",
 			call.Action, ErrNoRequest, call.Pattern, call.Target)
 	}
-	if err != nil {
+	if err != nil || out.IsPlaceholder {
 		return errorOf(out, err)
 	}
 

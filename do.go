@@ -51,6 +51,8 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 		return nil, err
 	}
 
+	ctx = run.contextFor(ctx, step{name: name})
+
 	// The name counts as used only once the caller has received the success. A caller that has stopped
 	// waiting must be able to ask again.
 	var got *receipt.Receipt
@@ -160,6 +162,7 @@ func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	}
 
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
+	ctx = run.contextFor(ctx, step{name: name})
 	run.ask(name)
 	return run.answer(step{name: name}, w.enqueue(ctx, job, name, in))
 }
@@ -227,9 +230,10 @@ type Cancellation struct {
 // Cancel blocks while another call is processing the job, for up to a minute if that call is in
 // another worker.
 //
-// If the function of [Worker.Job] calls Cancel and gets nil or ErrNotRecorded, the job can finish without
-// the action. Any other error that isn't permanent keeps the job unfinished, so pass a context that hasn't
-// ended.
+// In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded, for
+// example because an SDK's login failed. It records the name as canceled and returns nil, so that no later
+// run can perform the action. An error that isn't permanent keeps the job unfinished, so pass a context
+// that hasn't ended.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
 	span := Span{Kind: SpanCancel, Action: ids.Action(job, name)}
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
@@ -239,6 +243,7 @@ func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) e
 		})
 	}
 
+	ctx = run.contextFor(ctx, step{name: name})
 	return run.withdraw(name, func() error {
 		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
 			return run.run.Cancel(ctx, name, c.By, c.Why)

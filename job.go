@@ -20,6 +20,7 @@ import (
 type Job struct {
 	w        *Worker
 	id       string
+	ctx      context.Context // that of the run
 	run      *engine.Program
 	returned atomic.Bool // the function has returned
 	done     sync.Map    // names of the actions that took effect in this run
@@ -43,7 +44,7 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 
 // Job runs fn, which performs several actions as one job. After a crash, or when a queue redelivers
 // the job, call Job again with the same function. fn then runs from the start, and the actions that
-// are already done return their recorded outcomes.
+// are already done return their recorded outcomes, even if fn gives them a deadline that has passed.
 //
 // For that to work, fn must request the same actions under the same names in every run. Get anything
 // that could differ, such as the time or a model's answer, from [Compute].
@@ -63,20 +64,20 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
 // Job then returns that step's error in place of fn's result. So a shutdown can't lose an email, even if fn
 // ignores the email's error. To finish without such an action, call Worker.Cancel for it in fn. The step
-// is withdrawn if Cancel returns nil or [ErrNotRecorded]. After any other error that isn't permanent, the
+// is withdrawn, for later runs too, if Cancel returns nil. After an error that isn't permanent, the
 // Cancel itself has no final answer. Only calls for this job count, and only if they use fn's context or
 // its [Job].
 //
-// The run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
+// The first run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
 // once or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
-// don't acknowledge its message before Job has returned. Most runs add events to the job, so return
-// [GiveUp] for input that can never succeed.
+// don't acknowledge its message before Job has returned. Return [GiveUp] for input that can never
+// succeed.
 //
 // The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
 // return [ErrJobDone].
 //
-// Starting and ending a run each cost one commit, in addition to those of the job's actions
+// Starting and finishing a job each cost one commit, in addition to those of its actions
 // and computations. Replaying an action or a computation costs one round trip to the log.
 //
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
@@ -203,7 +204,7 @@ func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, er
 		}
 	}()
 
-	j := &Job{w: w, id: job, run: run}
+	j := &Job{w: w, id: job, ctx: ctx, run: run}
 	if err := run.Claim(locked); err != nil {
 		return nil, j.blockedError(ctx, err)
 	}
@@ -241,10 +242,10 @@ func (j *Job) within(ctx context.Context) context.Context {
 // the result of the run.
 func (j *Job) finish(ctx context.Context, result []byte, fnErr error) ([]byte, error) {
 	end, isFinal := j.endFor(result, fnErr)
-	if name, err := j.unanswered(); err != nil {
+	if s, err := j.unanswered(); err != nil {
 		if isFinal && !IsPermanent(err) {
-			j.w.logger.WarnContext(ctx, "job left unfinished, because a step has no final answer", "job", j.id, "step", name,
-				"hint", "run the job again, or have its function withdraw the action with Worker.Cancel")
+			j.w.logger.WarnContext(ctx, "job left unfinished, because a step has no final answer", "job", j.id, "step", s.name, "hint", s.advice())
+			err = joinErrors(err, fmt.Errorf("the job can't end while step %q has no final answer: %s", s.name, s.advice()))
 		}
 		return nil, withoutNoEffect(err)
 	}
@@ -378,6 +379,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 	if err := checkUse(ctx, j); err != nil {
 		return zero, err
 	}
+	ctx = j.contextFor(ctx, step{name: name, kind: computationStep})
 	what := fmt.Sprintf("result of computation %q", name)
 
 	var text []byte

@@ -91,7 +91,7 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 //
 // Jobs that have an open action, and jobs that a running worker has claimed, are omitted. The job of a
 // process that has died is listed after Options.TakeoverAfter at the latest. A job may be listed while
-// another process is running it, for example just after its function has called Enqueue, but two runs
+// another process is running it, for example until a rerun records its first new step, but two runs
 // don't repeat an action. If Unfinished returns an error, the list may be incomplete.
 func (w *Worker) Unfinished(ctx context.Context) ([]string, error) {
 	leave, err := w.enter()

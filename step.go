@@ -32,6 +32,14 @@ const (
 	cancellationStep
 )
 
+// advice says how to end a job that the step keeps open.
+func (s step) advice() string {
+	if s.kind != actionStep {
+		return "run the job again"
+	}
+	return "run the job again, or have its function withdraw the action with Worker.Cancel"
+}
+
 // answer is what the function last received for a step.
 type answer struct {
 	step
@@ -64,6 +72,24 @@ func (all *answers) set(a answer, keep bool) {
 	case i >= 0:
 		all.list = slices.Delete(all.list, i, i+1)
 	}
+}
+
+// contextFor returns the context in which to take a step. That is ctx, unless it has ended and the step is
+// only being replayed. If steps run under an order's deadline, every run after that deadline would otherwise
+// fail at the first step, although it succeeded in time. j may be nil.
+func (j *Job) contextFor(ctx context.Context, s step) context.Context {
+	if j == nil || ctx.Err() == nil || j.ctx.Err() != nil {
+		return ctx
+	}
+
+	isReplay := j.run.HadOutcome(s.name)
+	if s.kind == computationStep {
+		isReplay = j.run.HadResult(s.name)
+	}
+	if isReplay {
+		ctx, _ = engine.EndWith(context.WithoutCancel(ctx), j.ctx) // The end of the run cancels it.
+	}
+	return ctx
 }
 
 // ask notes that a call for an action has begun. j may be nil.
@@ -125,20 +151,19 @@ func withoutRequest(action string, err, refusal error) error {
 	case isGivenUp || IsPermanent(refusal):
 		return nil
 	case IsPermanent(err):
-		return fmt.Errorf("action %q wasn't requested, because the function of its Call failed: %v; "+
-			"run the job again, or have its function withdraw the action with Worker.Cancel", action, safelog.Error(err))
+		return fmt.Errorf("action %q wasn't requested, because the function of its Call failed: %v", action, safelog.Error(err))
 	}
 	return err
 }
 
-// unanswered returns an error if a step of the run has no final answer, and that step's name. The error
+// unanswered returns an error if a step of the run has no final answer, and that step. The error
 // isn't permanent, so that the program calls Job again, unless the job no longer exists.
-func (j *Job) unanswered() (name string, _ error) {
+func (j *Job) unanswered() (step, error) {
 	j.answers.mu.Lock()
 	defer j.answers.mu.Unlock()
 
 	if j.answers.deleted != nil {
-		return "", j.answers.deleted // Another run would start a new job, and repeat its effects.
+		return step{}, j.answers.deleted // Another run would start a new job, and repeat its effects.
 	}
 
 	for _, a := range j.answers.list {
@@ -146,13 +171,13 @@ func (j *Job) unanswered() (name string, _ error) {
 		renamed, isRenamed := errors.AsType[*engine.RenamedError](a.err)
 		switch {
 		case a.err == nil:
-			return a.name, fmt.Errorf("action %q: the job's function returned before the call did; make it wait for its goroutines", action)
+			return a.step, fmt.Errorf("action %q: the job's function returned before the call did; make it wait for its goroutines", action)
 		case !isRenamed:
-			return a.name, a.err
+			return a.step, a.err
 		case j.run.HasAsked(renamed.Other):
-			return a.name, fmt.Errorf("action %q wasn't sent, because it looked like a new name for %q, which the function asked for only later; "+
+			return a.step, fmt.Errorf("action %q wasn't sent, because it looked like a new name for %q, which the function asked for only later; "+
 				"run the job again, and request equal actions in a fixed order", action, renamed.Other)
 		}
 	}
-	return "", nil
+	return step{}, nil
 }

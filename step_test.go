@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -177,7 +179,7 @@ func TestEndOfJobSendsNoEnqueuedActionThatLooksFailed(t *testing.T) {
 		"blocked_action": func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
 			_, err := w.Do(ctx, "order", "ship", pay(2))
 			require.True(t, isHeld(err))
-			require.ErrorIs(t, w.Cancel(ctx, "order", "ship", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+			require.NoError(t, w.Cancel(ctx, "order", "ship", intentlog.Cancellation{}))
 		},
 		"failed_cancellation": func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
 			ctx, cancel := context.WithCancel(ctx)
@@ -293,7 +295,7 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
 			_, err := j.Do(ctx, "charge", nowhere)
 			require.ErrorIs(t, err, intentlog.ErrUnknownTarget)
-			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+			require.NoError(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}))
 			return nil
 		}))
 	})
@@ -325,13 +327,12 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 				short, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
 				require.Error(t, charge(short, j))
-				require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrNotRecorded)
+				require.NoError(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}))
 
 				time.Sleep(time.Minute)
 				return nil
 			}))
-			_, err := w.Receipt(t.Context(), "order", "charge")
-			require.ErrorIs(t, err, intentlog.ErrNotRecorded)
+			require.Equal(t, "canceled", recorded(t, w))
 		})
 	}
 
@@ -432,6 +433,100 @@ func TestJobJudgesOutcomeOfCall(t *testing.T) {
 			})
 			require.Equal(t, c.finishes, err == nil, err)
 			require.NotContains(t, fmt.Sprint(err), "DE89")
+			require.False(t, intentlog.IsPermanent(err))
+		})
+	}
+}
+
+// The first provider's login fails, so the function pays through a second one. Then the job runs again.
+func TestCancelBindsLaterRuns(t *testing.T) {
+	svc := answering(reply(200, "{}"))
+	w := open(t, openFile(t, filepath.Join(t.TempDir(), "log.db")), "w", svc.target(receipt.Contract{}))
+
+	run := func(login, last error) error {
+		return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			err := j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
+				if login != nil {
+					return login
+				}
+				return send(ctx, w, "POST /first", "1")
+			})
+			require.NotErrorIs(t, err, intentlog.ErrMismatch)
+			if err == nil {
+				return nil
+			}
+			if err := w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}); err != nil && !errors.Is(err, intentlog.ErrNotRecorded) {
+				return err
+			}
+			return doThen("fallback", intent.POST("bank", "/second", 1), last)(ctx, j)
+		})
+	}
+	require.ErrorIs(t, run(errReset, errInterrupted), errInterrupted)
+	require.ErrorIs(t, run(errReset, errInterrupted), errInterrupted)
+	require.NoError(t, run(nil, nil))
+	require.Equal(t, []string{"POST /second"}, svc.lines())
+
+	_, err := w.Do(t.Context(), "order", "charge", pay(1))
+	require.Equal(t, "canceled", outcomeOf(err))
+}
+
+func TestRedeliveredJobAddsNoEvents(t *testing.T) {
+	_, _, w := jobWorld(t)
+	waitForOtherJob := doThen("charge", pay(1), errInterrupted)
+	require.Error(t, w.Job(t.Context(), "order", waitForOtherJob))
+	before := eventsOf(t, w, "order")
+
+	require.Error(t, w.Job(t.Context(), "order", waitForOtherJob))
+	require.Equal(t, before, eventsOf(t, w, "order"))
+	requireUnfinished(t, w, "order")
+}
+
+func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := answering(reply(200, "{}"))
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))
+		deadline := time.Now().Add(time.Minute)
+
+		run := func(last func(context.Context, *intentlog.Job) error) error {
+			return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				ctx, cancel := context.WithDeadline(ctx, deadline)
+				defer cancel()
+				require.NoError(t, computePrice(ctx, j))
+				require.NoError(t, w.Enqueue(ctx, "order", "email", pay(2)))
+				require.NoError(t, w.Cancel(ctx, "order", "gift", intentlog.Cancellation{}))
+				require.NoError(t, chargeInJob(ctx, j))
+				require.NoError(t, j.Call(ctx, "ship", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /ship", "1") }))
+				return last(ctx, j)
+			})
+		}
+		require.ErrorIs(t, run(func(context.Context, *intentlog.Job) error { return errInterrupted }), errInterrupted)
+
+		time.Sleep(time.Hour)
+		require.ErrorIs(t, run(doThen("new", pay(3), nil)), context.DeadlineExceeded)
+		require.NoError(t, run(func(context.Context, *intentlog.Job) error { return nil }))
+		require.Len(t, svc.received(), 3)
+	})
+}
+
+func TestErrorNamesStepThatKeepsJobOpen(t *testing.T) {
+	for name, fn := range map[string]func(context.Context, *intentlog.Job) error{
+		"validation": func(ctx context.Context, j *intentlog.Job) error {
+			return intentlog.GiveUp(j.Call(ctx, "email", anyPOST, func(context.Context) error { return errors.New("invalid address") }))
+		},
+		"errgroup": func(ctx context.Context, j *intentlog.Job) error {
+			group, ctx := errgroup.WithContext(ctx)
+			group.Go(func() error { return chargeInJob(ctx, j) })
+			group.Go(func() error {
+				<-ctx.Done()
+				return doThen("email", pay(2), nil)(ctx, j)
+			})
+			return group.Wait()
+		},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			target := answering(reply(402, "{}")).target(receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}})
+			err := open(t, memstore.New(nil), "w", target).Job(t.Context(), "order", fn)
+			require.Regexp(t, `step "email" .* Worker\.Cancel`, err)
 			require.False(t, intentlog.IsPermanent(err))
 		})
 	}

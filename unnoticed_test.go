@@ -303,12 +303,14 @@ func TestUnfinishedAfterCrash(t *testing.T) {
 }
 
 func TestJobMarksExistingJob(t *testing.T) {
-	runBubble(t, "rerun_is_not_listed", func(t *testing.T) {
+	runBubble(t, "rerun_is_listed_until_its_first_event", func(t *testing.T) {
 		svc, st, other := jobWorld(t)
 		require.Error(t, other.Job(t.Context(), "order", doThen("charge", pay(1), errInterrupted)))
 
 		w := open(t, st.Reopen(), "started-later", svc.target(receipt.Contract{}))
-		require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			requireUnfinished(t, other, "order")
+			require.NoError(t, computePrice(ctx, j))
 			requireUnfinished(t, other)
 			return nil
 		}))

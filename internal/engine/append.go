@@ -68,10 +68,15 @@ func (j *journal) workerClaim() history.Claim {
 // After a nil error, the state may already include later events from other calls.
 func (j *journal) append(ctx context.Context, claim history.Claim, events ...event) error {
 	if !j.hasClaim() || len(events) == 0 {
-		claim.Unsent = j.hasUnusedGrant(j.state.Open())
-		events = slices.Insert(events, 0, event{typ: store.Started, detail: encode(claim)})
+		return j.appendWithClaim(ctx, claim, events)
 	}
 	return j.appendAsIs(ctx, events)
+}
+
+// appendWithClaim is like append, but always prepends claim.
+func (j *journal) appendWithClaim(ctx context.Context, claim history.Claim, events []event) error {
+	claim.Unsent = j.hasUnusedGrant(j.state.Open())
+	return j.appendAsIs(ctx, slices.Insert(events, 0, event{typ: store.Started, detail: encode(claim)}))
 }
 
 // appendAsIs is like append, but adds no claim.

@@ -47,6 +47,8 @@ type Outcome struct {
 	Decision decide.Verb
 	// Postponed reports that the target's limits kept the action waiting, and nothing was recorded.
 	Postponed bool
+	// IsPlaceholder is the result of [history.Action.IsPlaceholder].
+	IsPlaceholder bool
 	// IsOwnResponse reports that the outcome comes from the response to this call's last request.
 	IsOwnResponse bool
 	// Waiting is the ID of the action that the caller asked for, if it wasn't sent because this
@@ -68,7 +70,7 @@ func Recorded(j *history.Job, a *history.Action) Outcome {
 func recordedWith(j *history.Job, a *history.Action, req history.Request, own *receipt.Receipt) Outcome {
 	out := Outcome{
 		Request: requestOf(req), Status: a.Status, Trace: req.Trace, By: a.By, OperatorRetries: a.OperatorRetries,
-		Requested: time.UnixMilli(a.RequestedMS), Since: time.UnixMilli(cmp.Or(a.SettledMS, a.RequestedMS)),
+		Requested: time.UnixMilli(a.RequestedMS), Since: time.UnixMilli(cmp.Or(a.SettledMS, a.RequestedMS)), IsPlaceholder: a.IsPlaceholder(),
 	}
 
 	r := &out.Request

@@ -12,8 +12,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -24,6 +26,10 @@ type Program struct {
 	unlock func()
 	asked  askedActions
 	ended  atomic.Bool // End has been called
+
+	// The names of the actions that had an outcome when the run began, and of the computations that
+	// had a result.
+	outcomes, results map[string]bool
 }
 
 // ErrMisplaced reports a call from a function that isn't allowed to make it. It says nothing about
@@ -63,8 +69,23 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 		unlock()
 		return ctx, nil, err
 	}
-	return locked, &Program{j: j, unlock: unlock}, nil
+
+	p := &Program{j: j, unlock: unlock, outcomes: map[string]bool{}, results: map[string]bool{}}
+	for i := range j.state.Actions {
+		_, name := ids.Split(j.state.Actions[i].ID)
+		p.outcomes[name] = !j.state.Actions[i].Status.Open()
+	}
+	for _, c := range j.state.Results {
+		p.results[c.Name] = true
+	}
+	return locked, p, nil
 }
+
+// HadOutcome reports whether an action had an outcome when the run began, so that it is never sent again.
+func (p *Program) HadOutcome(name string) bool { return p.outcomes[name] }
+
+// HadResult reports whether a computation had a result when the run began.
+func (p *Program) HadResult(name string) bool { return p.results[name] }
 
 // Claim marks the job as that of a function, before the function starts. Call it right after Begin. If
 // another worker keeps sending a request of the job, Claim returns an [OpenError].
@@ -98,16 +119,13 @@ func (p *Program) Claim(ctx context.Context) error {
 	return err
 }
 
-// needsClaim reports whether [Program.Claim] has anything to record. A blocked job needs only the mark,
-// so that a queue that keeps redelivering it neither grows the log nor takes the job from another run.
-func (p *Program) needsClaim() bool {
-	j := p.j
-	return !j.state.Finished && !(j.state.Program && j.isBlocked())
-}
+// needsClaim reports whether [Program.Claim] has anything to record. A job is marked only once, so that a
+// queue that keeps redelivering it neither grows the log nor takes the job from another run.
+func (p *Program) needsClaim() bool { return !p.j.state.Finished && !p.j.state.Program }
 
-// appendClaim appends a claim for the run, without disturbing the job's open action. If another worker is
-// processing the job, it waits instead, and returns errStartOver or [ErrJobBusy].
-func (p *Program) appendClaim(ctx context.Context) error {
+// appendClaim appends a claim for the run, followed by events, without disturbing the job's open action. If
+// another worker is processing the job, it waits instead, and returns errStartOver or [ErrJobBusy].
+func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	j := p.j
 	if err := j.interruption(ctx); err != nil {
 		return j.withAppendError(err)
@@ -117,12 +135,12 @@ func (p *Program) appendClaim(ctx context.Context) error {
 	case !j.free(): // A claim would make that worker's request look abandoned.
 		return j.await(ctx)
 	case !j.isBlocked():
-		return j.append(context.WithoutCancel(ctx), j.workerClaim())
+		return j.append(context.WithoutCancel(ctx), j.workerClaim(), events...)
 	}
 
 	// A claim that named the worker would carry a grant for the open action. A crash of the function
 	// would then leave that action in doubt, although nothing was sent.
-	if err := j.append(context.WithoutCancel(ctx), history.Claim{Program: true}); err != nil {
+	if err := j.appendWithClaim(context.WithoutCancel(ctx), history.Claim{Program: true}, events); err != nil {
 		return err
 	}
 	j.id = uuid.NewString() // The run's next event needs a claim that names its worker.
@@ -220,11 +238,11 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 	return p.j.do(ctx, want)
 }
 
-// Cancel is like [Engine.Cancel] for an action of the job.
+// Cancel is like [Engine.Cancel], but also withdraws an action that isn't recorded.
 //
-// After ErrNotRecorded, the function will go on without the action. But the append that should have
-// recorded it may have failed only in appearance, and still be on its way. The run's next step would then
-// find an open action, and send it. So Cancel takes that append's place in the log, and looks again.
+// The function will continue without the action, and may pay through another provider. So neither a later
+// run nor a delayed append may perform it. Cancel prevents both by recording an empty request under its
+// name, together with the cancellation. See [history.Action.IsPlaceholder].
 func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, error) {
 	j := p.j
 	out, err := j.Engine.Cancel(ctx, j.job, name, by, why)
@@ -232,14 +250,16 @@ func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, er
 		return out, err
 	}
 
+	a := &history.Action{ID: ids.Action(j.job, name), Digest: intent.Digest(nil)}
+	canceled := history.Hold{Reason: receipt.ReasonCanceled, Message: decide.Clip(why), By: by, Unsent: true}
 	_, err = lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
-		if j.state.Finished {
+		if j.state.Finished || j.state.Action(a.ID) != nil {
 			return none, nil
 		}
-		return none, p.appendClaim(ctx)
+		return none, p.appendClaim(ctx, eventAbout(a, store.ActionRequested, ""), eventAbout(a, store.ActionRejected, canceled))
 	})
 	if err != nil {
-		return Outcome{}, actionError(ids.Action(j.job, name), err)
+		return Outcome{}, actionError(a.ID, err)
 	}
 	return j.Engine.Cancel(ctx, j.job, name, by, why)
 }

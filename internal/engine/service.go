@@ -138,6 +138,9 @@ func (s *Service) terms(a *history.Action, req history.Request) history.Terms {
 // checkSame returns nil if want is the same request as the recorded one, and otherwise an
 // [ErrMismatch] that names the first difference. s may be nil.
 func (s *Service) checkSame(a *history.Action, want *Request) error {
+	if a.IsPlaceholder() {
+		return nil
+	}
 	if want.Invalid != nil {
 		return fmt.Errorf("action %q: %w, which is %s; the new request is invalid, and needs its own name if it is a separate action: %v",
 			a.ID, ErrMismatch, a.Status, want.Invalid)

@@ -140,6 +140,10 @@ func (a *Action) MayHaveArrived() bool {
 	return a.Requests() > 0 || a.Accepted != "" || a.Status == Confirmed
 }
 
+// IsPlaceholder reports whether the action was canceled before its request was recorded. Its empty request
+// then stands for any request with that name.
+func (a *Action) IsPlaceholder() bool { return a.Status == Rejected && a.Detail == "" }
+
 // Overdue returns the time at which a pending action is held.
 func (a *Action) Overdue() time.Time {
 	return time.UnixMilli(a.AcceptedMS).Add(millis(a.pendingTerms.LimitMS))
