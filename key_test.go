@@ -523,3 +523,19 @@ func TestIntactKeyIsNotTakenForReplaced(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+// Neither request has a body, so the library can't tell the token request from the action without its key.
+func TestFailedTokenRequestIsNamedAsCause(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	login := roundTrip(func(r *http.Request) (*http.Response, error) {
+		_, _, _, _ = post(r.Context(), server.Client(), server.URL+"/token", "")
+		return nil, errors.New("login refused")
+	})
+
+	var logged logLines
+	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: server.URL, Contract: keysForDay, Transport: login}, logged.option)
+	_, err := w.Do(t.Context(), "order", "capture", intent.POST("bank", "/capture", nil))
+	require.Regexp(t, "a token request of the Transport failed.*login refused", err)
+	require.Len(t, logged.with("if it fetches tokens"), 1)
+}

@@ -321,8 +321,8 @@ func (all *targets) warnReplacedCredential(ctx context.Context, target, credenti
 // warnReplacedKey warns of a Transport that changes idempotency keys. Otherwise nobody would notice
 // until a response is lost.
 func (all *targets) warnReplacedKey(ctx context.Context, target string) {
-	all.warnOnce(ctx, target, "Target.Transport changed a request's idempotency key, so retries aren't safe; "+
-		`set your key in the intent or with HTTP.Key instead, or set HTTP.KeyHeader to "-" if the service has no keys`)
+	all.warnOnce(ctx, target, "Target.Transport sent a request without the action's idempotency key, so retries aren't safe; "+
+		`if it fetches tokens, do that in Target.Auth; if it changes the key, set yours in the intent or with HTTP.Key, or set HTTP.KeyHeader to "-" if the service has no keys`)
 }
 
 func (all *targets) warnOnce(ctx context.Context, target, message string, args ...any) {

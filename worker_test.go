@@ -465,3 +465,13 @@ func TestLoggerRecoveryOutcome(t *testing.T) {
 		require.NotContains(t, line, "error=")
 	})
 }
+
+func TestFirstSendIsNotLoggedAsRecovery(t *testing.T) {
+	var logged logLines
+	w := open(t, memstore.New(nil), "w", (&fakeService{}).target(keysForDay), logged.option)
+	require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+	_, err := w.RunOnce(t.Context())
+	require.NoError(t, err)
+	require.Len(t, logged.with(`"first attempt finished" action=order/charge outcome=confirmed`), 1)
+	require.Empty(t, logged.with("recovery"))
+}

@@ -25,7 +25,7 @@ const (
 
 	// These need manual review, unless a lookup or a webhook supplies the outcome first.
 	ReasonUnsafeRetry    Reason = "unsafe_retry"    // the service has no record, but the contract doesn't allow a retry
-	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup for the request
+	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup, or its lookup can't decide
 	ReasonKeyExpired     Reason = "key_expired"     // the service may have deleted the idempotency key
 	ReasonUnclearRefusal Reason = "unclear_refusal" // an error status, or a state of the object, that the contract doesn't list as final
 	ReasonForbidden      Reason = "forbidden"       // status 403, and the contract doesn't allow a retry

@@ -47,6 +47,8 @@ type Outcome struct {
 	Decision decide.Verb
 	// Postponed reports that the target's limits kept the action waiting, and nothing was recorded.
 	Postponed bool
+	// IsFirstSend reports that a [Recovery] found the action waiting for its first request, as after Enqueue.
+	IsFirstSend bool
 	// IsPlaceholder is the result of [history.Action.IsPlaceholder].
 	IsPlaceholder bool
 	// IsOwnResponse reports that the outcome comes from the response to this call's last request.

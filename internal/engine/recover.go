@@ -41,7 +41,9 @@ func (r *Recovery) ResolveNext(ctx context.Context) (Outcome, error) {
 	}
 	if a := j.state.Open(); a != nil && j.state.Blocker() == nil {
 		id := a.ID
+		isFirstSend := a.Holds == 0 && !a.MayHaveArrived()
 		out, err := j.newResolver(id, r.role).run(ctx)
+		out.IsFirstSend = isFirstSend
 		return out, actionError(id, err)
 	}
 

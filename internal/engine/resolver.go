@@ -179,7 +179,7 @@ func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.D
 	if s.lookup.Is(decide.Absent) && (s.keyReplaced || a.KeyReplaced) {
 		// The lookup may have asked for a key that the service never got. "No record" would invite an
 		// operator to retry.
-		err := errors.New("the Transport changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
+		err := errors.New("the Transport may have changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
 		s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: err}
 	}
 	endSpan(s.lookup.Err)

@@ -186,7 +186,7 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.Store, g *Group, t
 
 	// A worker holds the first few requests to an unknown target and skips the rest.
 	if n := o.behindUnknownTargets(g.Query(target)); n > 0 {
-		warnings = append(warnings, Requests(n)+" to "+g.Name()+" cannot be sent: the target is not configured in the program.")
+		warnings = append(warnings, Requests(n)+" to "+g.Name()+" cannot be sent: the program's target is missing, or needs a change.")
 	}
 	if time.Since(g.Oldest) <= late {
 		return warnings, nil

@@ -17,15 +17,15 @@ const checkRecords = "Check its records, then decide."
 
 var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonTransport:   {"# gave no clear response.", "The worker will check again automatically."},
-	receipt.ReasonThrottled:   {"# is throttling requests.", "The worker will retry automatically."},
-	receipt.ReasonUnreachable: {"# could not be reached.", "The worker will retry automatically."},
+	receipt.ReasonThrottled:   {"# is turning requests away for now.", "The worker will retry automatically."},
+	receipt.ReasonUnreachable: {"A request to # could not be sent.", "The worker will retry automatically. If that doesn't help, the message gives the cause."},
 	receipt.ReasonInFlight:    {"# may still be working on it.", "The worker will check again automatically."},
 	receipt.ReasonAuth: {
-		"The credentials for # do not work.",
+		"The credentials for # were refused, or could not be obtained.",
 		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover.",
 	},
 
-	receipt.ReasonUnknownTarget: {"A target for # is not configured in the program.", "Ask a developer to add it or, if it exists, to make the change that the message describes. The worker will then continue automatically."},
+	receipt.ReasonUnknownTarget: {"The program's target for # is missing, or can't handle this request.", "Ask a developer to add it or, if it exists, to make the change that the message describes. The worker will then continue automatically."},
 	receipt.ReasonNewerVersion: {
 		"This job was written by a newer version of intentlog.", "It is not damaged, and workers of that version can continue it. Upgrade this program to view it.",
 	},
@@ -34,9 +34,9 @@ var holdWording = map[receipt.Reason]wording{
 	},
 
 	receipt.ReasonUnsafeRetry:    {"# has no record, and a retry is not safe.", "The request may still arrive. " + checkRecords},
-	receipt.ReasonNoLookup:       {"There is no way to ask # what happened.", "It may have received the request. " + checkRecords},
+	receipt.ReasonNoLookup:       {"The program can't find out what happened at #.", "It may have received the request. " + checkRecords},
 	receipt.ReasonKeyExpired:     {"The request is too old to retry safely.", "# may have forgotten the idempotency key. " + checkRecords},
-	receipt.ReasonUnclearRefusal: {"# refused the request, but that may not be final.", "Its contract does not list this response as a final refusal. Read the response, then decide."},
+	receipt.ReasonUnclearRefusal: {"# refused or stopped the request, but that may not be final.", "Its contract does not list this response as a final refusal. Read the response, then decide."},
 	receipt.ReasonForbidden:      {"# denied access, but may have processed the request.", "Correct the permissions. " + checkRecords},
 	receipt.ReasonRetryRejected:  {"# refused one attempt, but the first request may have arrived.", checkRecords},
 	receipt.ReasonOverdue:        {"# accepted the request, but its result is overdue.", "It won't be sent again. Ask # for the result, then decide."},
@@ -45,7 +45,7 @@ var holdWording = map[receipt.Reason]wording{
 
 	receipt.ReasonConflict: {"# has a different request with this ID, or may know this one under another key.", "Retrying won't help. Ask a developer to find out which request is right, then decide."},
 	receipt.ReasonUnexpectedResponse: {
-		"# sent a response that its contract does not describe.", "Ask a developer to investigate, or decide if you know what happened.",
+		"The contract for # could not interpret the result of a request.", "Ask a developer to investigate, or decide if you know what happened.",
 	},
 	receipt.ReasonContradicted: {
 		"# may have done this, although it was recorded as failed or rejected.",

@@ -46,11 +46,11 @@ func KeyOf(c receipt.Contract, in intent.Intent) (string, error) {
 		return "", fmt.Errorf("the header %s has %d values; set only one", KeyHeader(c), len(own))
 	case c.HTTP.Key != nil && c.Key(in.Action) != own[0]:
 		return "", fmt.Errorf("the header %s differs from the key that the contract's HTTP.Key returns; "+
-			"set HTTP.Key to nil to keep your own key, or remove the header", KeyHeader(c))
+			"set HTTP.Key to nil to keep your own key, or remove the header if that key was never sent", KeyHeader(c))
 	}
 
 	if err := history.CheckKey(own[0]); err != nil {
-		return "", fmt.Errorf("the header %s is invalid: %w; use a key without spaces, or remove the header", KeyHeader(c), err)
+		return "", fmt.Errorf("the header %s is invalid: %w; if it was never sent, use a key without spaces, or remove the header", KeyHeader(c), err)
 	}
 	return own[0], nil
 }
@@ -84,11 +84,12 @@ func shouldHideKey(c receipt.Contract, in intent.Intent) bool {
 	return len(in.Payload) == 0 && KeysIn(c, in.Header) == nil && c.EndpointOf(in).KeyTTL == 0
 }
 
-// noteReplacedKey adds to the result of a request that the transport has changed its key.
+// noteReplacedKey adds to the result of a request that the transport may have changed its key. All that
+// is known is that its last request lacked the key, which is also true of a failed request for a token.
 func (s *Service) noteReplacedKey(ctx context.Context, result *decide.Result) {
 	result.KeyReplaced = true
 	if result.Is(decide.Unknown) {
-		result.Err = fmt.Errorf("the Transport changed the header %s, and must leave it alone for a retry to be safe: %w", KeyHeader(s.Contract), result.Err)
+		result.Err = fmt.Errorf("either a token request of the Transport failed, or the Transport changed the header %s, so a retry isn't safe: %w", KeyHeader(s.Contract), result.Err)
 	}
 	if s.OnReplacedKey != nil {
 		s.OnReplacedKey(ctx)

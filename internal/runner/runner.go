@@ -233,7 +233,14 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 }
 
 func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error) {
-	attrs := []any{"action", out.Request.Intent.Action, "decision", out.Decision.String(), "outcome", out.Status.String()}
+	message := "first attempt finished"
+	attrs := []any{"action", out.Request.Intent.Action}
+	if !out.IsFirstSend {
+		message = "recovery attempt finished"
+		attrs = append(attrs, "decision", out.Decision.String())
+	}
+
+	attrs = append(attrs, "outcome", out.Status.String())
 	if out.Reason != "" {
 		attrs = append(attrs, "reason", string(out.Reason))
 	}
@@ -248,7 +255,7 @@ func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error)
 		level = slog.LevelDebug
 	}
 
-	r.Logger.Log(ctx, level, "recovery attempt finished", attrs...)
+	r.Logger.Log(ctx, level, message, attrs...)
 }
 
 // unreadable returns the result for a job whose events can't be read. If they are damaged, it

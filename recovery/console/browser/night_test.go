@@ -317,5 +317,5 @@ func (w *world) testAllClear(t *testing.T) {
 	require.NoError(t, err)
 	do(t, w.ctx, chromedp.Navigate(w.page))
 	require.Contains(t, w.text(t), "2 requests need a decision")
-	require.Contains(t, w.text(t), "A target for Fax is not configured in the program.")
+	require.Contains(t, w.text(t), "The program's target for Fax is missing")
 }
