@@ -1205,3 +1205,19 @@ func TestDoCallbackBlocks(t *testing.T) {
 		})
 	}
 }
+
+// A caller who follows the advice must not cause a second effect.
+func TestMismatchSuggestsNewNameOnlyWithoutEffect(t *testing.T) {
+	for name, faults := range map[string][]fault{
+		"confirmed": nil, "in_doubt": {loseResponse}, "unsent": {throttle, throttle, throttle},
+		"pending": {failWith(receipt.ErrPending)}, "rejected": {refuse},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			w := open(t, memstore.New(nil), "w", (&fakeService{}).next(faults...).target(receipt.Contract{}))
+			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+			_, err := w.Do(t.Context(), "order", "charge", pay(2))
+			require.ErrorIs(t, err, intentlog.ErrMismatch)
+			require.Equal(t, name == "rejected", strings.Contains(err.Error(), "name"), err)
+		})
+	}
+}

@@ -90,7 +90,7 @@ func (s *Service) checkKeyUnused(job *history.Job, req history.Request) error {
 		if s.hasKey(a, key) && a.Target() == req.Target && (a.Status.Open() || a.MayHaveArrived()) {
 			_, name := ids.Split(a.ID)
 			return fmt.Errorf("the job's action %.40q has the same idempotency key, so the service would drop this one; "+
-				"give each action its own key, and cancel this one if it is enqueued", name)
+				"to retry it, use that name; give only a separate effect its own key; and cancel this one if it is enqueued", name)
 		}
 	}
 	return nil
@@ -142,8 +142,7 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 		return nil
 	}
 	if want.Invalid != nil {
-		return fmt.Errorf("action %q: %w, which is %s; the new request is invalid, and needs its own name if it is a separate action: %v",
-			a.ID, ErrMismatch, a.Status, want.Invalid)
+		return fmt.Errorf("action %q: %w: the new one is invalid (%v); %s", a.ID, ErrMismatch, want.Invalid, adviceFor(a))
 	}
 
 	saved, err := a.Request()
@@ -165,12 +164,23 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 		return nil
 	}
 
-	advice := "use a new name for a separate action"
-	if s != nil && difference == "the header "+httpcall.KeyHeader(s.Contract) {
-		advice = "an action keeps its first idempotency key, so pass the same one on every delivery"
+	remedy := "if the difference doesn't matter, set Target.Equivalent"
+	if s != nil && a.Status != history.Rejected && !slices.Equal(httpcall.KeysIn(s.Contract, saved.Header), httpcall.KeysIn(s.Contract, want.Header)) {
+		remedy = "an action keeps its first idempotency key, so pass the same one on every delivery"
 	}
-	return fmt.Errorf("action %q: %w: %s differs, and the recorded request is %s; %s, or set Target.Equivalent if the difference doesn't matter",
-		a.ID, ErrMismatch, difference, a.Status, advice)
+	return fmt.Errorf("action %q: %w: %s differs; %s; %s", a.ID, ErrMismatch, difference, adviceFor(a), remedy)
+}
+
+// adviceFor says what to do after a mismatch with a recorded action. The caller may be trying to pay with
+// another card, so it suggests a new name only if that can't cause a second effect.
+func adviceFor(a *history.Action) string {
+	switch {
+	case a.Status == history.Confirmed:
+		return "the recorded request is confirmed, so don't repeat it"
+	case a.Status == history.Rejected && !a.Disputed():
+		return "the recorded request had no effect, so use a new name to try again"
+	}
+	return "the recorded request may take effect or already have, so don't repeat it unless Worker.Receipt returns ErrNoEffect or Worker.Cancel succeeds"
 }
 
 // prepare builds an HTTP request and adds its credentials. If that fails, it returns a result that

@@ -122,6 +122,6 @@ func (c *Call) CheckRecorded(in intent.Intent) error {
 	if in.Target == c.Target && p.Match(recorded) {
 		return nil
 	}
-	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; use a new name for a new action",
+	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; correct the pattern, or get the recorded outcome from Worker.Receipt",
 		c.Action, engine.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target)
 }

@@ -87,7 +87,7 @@ func checkFiles(path string, readOnly bool) error {
 		case !info.Mode().IsRegular():
 			return fmt.Errorf("%w: %s is not a file", store.ErrWrongLog, name)
 		case suffix == "" && info.Size() == 0:
-			return fmt.Errorf("%w: %s is empty: restore the log, or delete the file to start a new one", store.ErrWrongLog, name)
+			return fmt.Errorf("%w: %s is empty: restore the log, or delete the file to start a new one that doesn't know what was sent", store.ErrWrongLog, name)
 		case links > 1:
 			return fmt.Errorf("%w: %s has %d hard links: remove the others", store.ErrWrongLog, name, links)
 		case owner != me && owner != 0 && !rootReads:
@@ -125,7 +125,7 @@ func hasData(path string) bool {
 func checkNoLeftovers(path string, suffixes ...string) error {
 	for _, suffix := range suffixes {
 		if hasData(path + suffix) {
-			return fmt.Errorf("%w, but %s shows that there used to be one: restore the log, or delete that file to start a new one", store.ErrNotFound, path+suffix)
+			return fmt.Errorf("%w, but %s shows that there used to be one: restore the log, or delete that file to start a new one that doesn't know what was sent", store.ErrNotFound, path+suffix)
 		}
 	}
 	return nil

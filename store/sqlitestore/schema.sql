@@ -87,7 +87,7 @@ BEGIN
     WHEN payload_digest = NEW.digest AND substr(detail, 1, length(NEW.head)) = NEW.head
       AND (substr(detail, length(NEW.head) + 1, 1) IN (char(10), '~') OR substr(detail, length(NEW.head) + 1, 10) = 'intentlog-')
     THEN RAISE(IGNORE)
-    ELSE RAISE(ABORT, 'intentlog: the action is already recorded with a different request: use a new action name')
+    ELSE RAISE(ABORT, 'intentlog: the action is already recorded with a different request: do not repeat it unless it was rejected')
   END FROM (
     SELECT payload_digest, detail FROM intentlog_job_events
     WHERE job_id = NEW.job_id AND step = 2 AND action_id = NEW.action_id AND event_type = 'ACTION_REQUESTED'

@@ -89,7 +89,7 @@ BEGIN
   IF FOUND AND known.payload_digest = digest AND intentlog.request_head(convert_from(known.detail, 'UTF8')) = intentlog.request_head(request) THEN
     RETURN false;
   ELSIF FOUND THEN
-    RAISE 'action % is already recorded with a different request: use a new action name', id USING ERRCODE = 'unique_violation';
+    RAISE 'action % is already recorded with a different request: do not repeat it unless it was rejected', id USING ERRCODE = 'unique_violation';
   END IF;
 
   now_ms := greatest(now_ms, last.commit_ms);
