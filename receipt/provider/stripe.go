@@ -65,8 +65,8 @@ import (
 //
 // # Lookups and webhooks
 //
-// The lookup polls a pending object for up to 21 days. If a response was lost and the key has
-// expired, it searches for a charge, customer, invoice, PaymentIntent, price, product or
+// The lookup polls a pending object for up to 21 days. If a response was lost and the key or the intent
+// has expired, it searches for a charge, customer, invoice, PaymentIntent, price, product or
 // subscription, provided that one of the request's metadata values is the action's ID. If the
 // search finds a PaymentIntent that was declined, the action is rejected. After a failed or missing
 // authentication, it is pending.
@@ -352,11 +352,12 @@ func checkStripeID(r receipt.Request, kind stripeKind, id string) error {
 
 func lookUpStripe(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	kind, listed := stripeKindOf(r)
+	isExpired := !r.Intent.Expires.IsZero() && !time.Now().Before(r.Intent.Expires)
 	switch {
 	case listed && r.Pending != nil:
 		return pollStripe(ctx, r, kind)
-	case time.Now().Before(r.Deadline):
-		// While the key is valid, a retry is better evidence, because it returns the original response.
+	case time.Now().Before(r.Deadline) && !isExpired:
+		// While a retry is possible, it is better evidence, because it returns the original response.
 		return nil, receipt.ReasonNoLookup
 	case kind.searchable && pathOf(r) == kind.path():
 		return searchStripe(ctx, r)
