@@ -3,9 +3,12 @@ package adopting
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -14,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 // This file contains the code in docs/adopting.md.
@@ -86,4 +90,66 @@ func Example_keepKeys() {
 
 	fmt.Println(contract.Key("order-1729/charge"), contract.Check())
 	// Output: charge-order-1729 <nil>
+}
+
+func checkout(ctx context.Context, w *intentlog.Worker, order Order, card string) error {
+	attempts, err := w.Actions(ctx, order.ID) // This job has only the order's charges.
+	if err != nil {
+		return err
+	}
+	n := len(attempts)
+	if n == 0 || errors.Is(attempts[n-1].Err, intentlog.ErrNoEffect) {
+		n++ // Otherwise this click joins the last attempt.
+	}
+	name := fmt.Sprint("charge-", n)
+
+	charge := intent.POST("stripe", "/v1/payment_intents", url.Values{
+		"amount": {fmt.Sprint(order.Amount)}, "currency": {"eur"},
+		"confirm": {"true"}, "payment_method": {card}, "payment_method_types[]": {"card"},
+		"metadata[action]": {order.ID + "/" + name}, // lets Run find the charge after a crash
+	})
+	charge.Expires = time.Now().Add(15 * time.Second)
+	_, err = w.Do(ctx, order.ID, name, charge)
+
+	// Don't answer the customer while Run may still send the charge.
+	for held := new(intentlog.HeldError); errors.As(err, &held) && held.AutoResolves; {
+		time.Sleep(time.Second)
+		_, err = w.Receipt(ctx, order.ID, name)
+	}
+	return err
+}
+
+// sameCharge ignores the payment method, which is new with each click.
+func sameCharge(saved, now intent.Intent) bool {
+	a, _ := url.ParseQuery(string(saved.Payload))
+	b, _ := url.ParseQuery(string(now.Payload))
+	a.Del("payment_method")
+	b.Del("payment_method")
+	return saved.Path == now.Path && a.Encode() == b.Encode()
+}
+
+// markPaid runs even if the customer has left, or the process has restarted.
+func markPaid(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+	if o.State != store.OutcomeConfirmed || !strings.HasPrefix(o.Name, "charge-") {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, "UPDATE orders SET paid = true WHERE id = ?", o.Job)
+	return err
+}
+
+func openShop(ctx context.Context, db *sql.DB, base string, transport http.RoundTripper) (*intentlog.Worker, error) {
+	stripe := intentlog.Target{Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey), Equivalent: sameCharge}
+	log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: markPaid})
+	if err != nil {
+		return nil, err
+	}
+
+	stripe.Base = base
+	stripe.Transport = transport
+	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"stripe": stripe}})
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	go w.Run(ctx)
+	return w, nil
 }

@@ -17,13 +17,18 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// TestMain runs a worker if the first argument is "worker". The other arguments are those of work.
+// TestMain runs a child process if the first argument is "worker" or "shop". The other arguments are those
+// of work or checkOutOnce.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 5 && os.Args[1] == "worker" {
 		if err := work(context.Background(), os.Args[2], os.Args[3], os.Args[4]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+		return
+	}
+	if len(os.Args) == 4 && os.Args[1] == "shop" {
+		fmt.Fprintln(os.Stderr, checkOutOnce(context.Background(), os.Args[2], os.Args[3]))
 		return
 	}
 	testenv.IOBound(m, 12) // Many tests wait for a backoff.
