@@ -144,10 +144,11 @@ func firebaseClient() client {
 
 // notifyAll sends a message to several devices. SendEachForMulticast makes a request for each, so it
 // can't be one action.
-func notifyAll(ctx context.Context, w *intentlog.Worker, fcm *messaging.Client, job string, devices []string) (err error) {
+func notifyAll(ctx context.Context, w *intentlog.Worker, fcm *messaging.Client, event string, devices []string) (err error) {
 	request := intent.Match("service", "POST /v1/projects/{project}/messages:send")
-	for i, device := range devices {
-		err = errors.Join(err, w.Call(ctx, job, fmt.Sprint("push-", i), request, func(ctx context.Context) error {
+	for _, device := range devices {
+		job := event + "/" + intent.Digest([]byte(device))
+		err = errors.Join(err, w.Call(ctx, job, "push", request, func(ctx context.Context) error {
 			_, err := fcm.Send(ctx, &messaging.Message{Token: device})
 			return err
 		}))
@@ -172,4 +173,9 @@ func TestMulticast(t *testing.T) {
 	})
 	require.ErrorIs(t, err, intentlog.ErrActionReused)
 	require.NoError(t, s.count(4, 4))
+
+	// One recipient's hold doesn't block the others.
+	s.next(lose)
+	require.Error(t, notifyAll(t.Context(), s.worker, fcm, "order-3", devices))
+	require.NoError(t, s.count(7, 7))
 }
