@@ -15,7 +15,7 @@ issues:
 
 linters:
   default: standard
-  enable: [depguard, misspell, revive, unconvert]
+  enable: [depguard, misspell, nolintlint, revive, unconvert]
   exclusions:
     presets: [std-error-handling]
     rules:

@@ -449,7 +449,7 @@ func TestCallTransportGoexit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", intentlog.Target{Base: "http://bank.example", Transport: goexitTransport{}})
 		require.Error(t, w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
-			_, err := w.ClientFor(ctx).Post("http://bank.example/", "", strings.NewReader("{}")) //nolint:bodyclose // there is none
+			_, err := w.ClientFor(ctx).Post("http://bank.example/", "", strings.NewReader("{}"))
 			return err
 		}))
 	})
@@ -723,7 +723,7 @@ func TestCallStreamNeverRead(t *testing.T) {
 		})
 		go func() {
 			_ = w.Call(t.Context(), "order", "chat", anyPOST, func(ctx context.Context) error {
-				_, err := w.ClientFor(ctx).Post("http://bot.test/", "", strings.NewReader("{}")) //nolint:bodyclose // never read or closed
+				_, err := w.ClientFor(ctx).Post("http://bot.test/", "", strings.NewReader("{}")) // never read or closed
 				return err
 			})
 		}()
@@ -812,7 +812,7 @@ func slowStream(t *testing.T) (*intentlog.Worker, *atomic.Int32) {
 
 // postUnread sends a request, and neither reads nor closes the response.
 func postUnread(ctx context.Context, w *intentlog.Worker, url string) error {
-	_, err := w.ClientFor(ctx).Post(url, "text/plain", strings.NewReader(url)) //nolint:bodyclose,noctx // on purpose
+	_, err := w.ClientFor(ctx).Post(url, "text/plain", strings.NewReader(url))
 	return err
 }
 

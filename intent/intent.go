@@ -28,9 +28,9 @@ var ErrInvalid = errors.New("invalid intent")
 // kept in the Intent, and returned by [Intent.Check] and by any call that tries to record it.
 //
 // Printing an Intent, logging it or encoding it as JSON omits Payload and Header, because they
-// often contain personal data. An Intent that was decoded from such JSON is therefore incomplete,
-// and Check refuses it. To pass a request through a queue, pass the data that it is made from, or
-// record it with Worker.Enqueue.
+// often contain personal data. An Intent that was decoded from such JSON is therefore incomplete:
+// its field PayloadOmitted is set, and Check refuses it. To pass a request through a queue, pass the data
+// that it is made from, or record it with Worker.Enqueue.
 //
 // Functions that receive an Intent must not modify its Payload or Header.
 type Intent struct {
@@ -86,6 +86,9 @@ func (alwaysTrue) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
 // so equal values produce equal bytes. A []byte must therefore contain JSON; for other data, use an
 // [Intent] literal with a Payload, and call [Intent.WithAction].
 //
+// Canonicalizing sorts fields and removes whitespace, which breaks a signature over the original bytes.
+// Sign the intent's Payload instead, or pass the signed bytes to [POST].
+//
 // The intent has no method or path, and its target is "". For an HTTP request, prefer [POST] with
 // [Intent.WithAction]: the log then shows where the request goes, and a Worker can send it too.
 func New(job, name string, body any) Intent {
@@ -105,6 +108,11 @@ func New(job, name string, body any) Intent {
 //
 // A string is refused, because it could mean either text or JSON. An io.Reader is refused too.
 // Convert either to a []byte first.
+//
+// Unlike [New], POST doesn't canonicalize the body. If the action is already recorded, the two bodies are
+// compared by their Content-Type: JSON may differ in whitespace and in the order of fields, forms in the
+// order of fields, and multipart bodies in their boundary. Other bodies must be identical. It is always the
+// recorded bytes that are sent.
 func POST(target, path string, body any) Intent {
 	return newRequest(http.MethodPost, target, path, body)
 }

@@ -47,8 +47,8 @@ type Options struct {
 	// listed. A guarantee, such as KeyTTL, applies only if both the recorded contract and the current
 	// one declare it.
 	//
-	// Recover uses only a target's Contract and, for lookups, its Base, Auth and Transport. The same
-	// map can be shared with a Worker.
+	// Recover uses only a target's Contract and, for lookups, its Base, Auth and Transport. It ignores
+	// InDoubt, and has no backoff, rate limit or circuit breaker, because those belong to a Worker.
 	//
 	// If Targets is nil, Recover decides about all actions by the guarantees that were recorded with
 	// them. The rest of a contract isn't in the log, so the lookup must set the receipt's Reference
@@ -78,9 +78,10 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 	return engine.New(log, engine.Options{Worker: "recovery", Lease: opts.Lease, Alone: opts.Alone, Services: services})
 }
 
-// Recover decides what to do about the unfinished actions in a log. It reads the log up to its
-// current end, and returns a decision for the first open action of each job, sorted by action ID.
-// It skips jobs that were claimed too recently; see [Options.Lease] and [Options.Alone].
+// Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix
+// [0, H), where H is the end of the log when the call begins, and returns a decision for the first open
+// action of each job, sorted by action ID. It skips jobs that were claimed too recently; see
+// [Options.Lease] and [Options.Alone].
 //
 // Recover only decides. It records no events and sends nothing but lookups, so it is safe to call at
 // any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,
@@ -283,16 +284,21 @@ const HoldUnknown Kind = 0
 const Retry Kind = 1
 
 // Reconcile means that the request took effect. Record its receipt.
-const Reconcile Kind = 3
+const Reconcile Kind = 2
 
 // Pending means that the service has accepted the request, and that the result comes later.
-const Pending Kind = 4
+const Pending Kind = 3
 
 // Rejected means that the action has failed or expired, and will never take effect.
-const Rejected Kind = 5
+const Rejected Kind = 4
 
 // String returns the name of the constant, such as "Retry".
-func (k Kind) String() string { return decide.Verb(k).String() }
+func (k Kind) String() string {
+	if k > Rejected {
+		return fmt.Sprintf("Kind(%d)", uint8(k))
+	}
+	return decide.Verb(k).String()
+}
 
 // MarshalText encodes the kind as its name.
 func (k Kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }

@@ -206,3 +206,7 @@ func TestRecoverRefusesAmbiguousLookup(t *testing.T) {
 		})
 	}
 }
+
+func TestKindsAreConsecutive(t *testing.T) {
+	require.Equal(t, "[HoldUnknown Retry Reconcile Pending Rejected Kind(5)]", fmt.Sprint([]recovery.Kind{0, 1, 2, 3, 4, 5}))
+}

@@ -89,7 +89,7 @@ func (s *shop) place(ctx context.Context, o order) error {
 	if err != nil {
 		return err
 	}
-	defer tx.Rollback() //nolint:errcheck // It does nothing after a commit.
+	defer tx.Rollback() // It does nothing after a commit.
 
 	placed, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1, $2, $3) ON CONFLICT DO NOTHING", o.ID, o.Total, o.Email)
 	if err != nil {

@@ -38,7 +38,7 @@ func TestServiceContracts(t *testing.T) {
 		"receipt protocol":   {receipt.Protocol("/receipts/", time.Hour), post("/"), false, 1},
 		"Adyen":              {provider.Adyen(), post("/payments"), false, 2},
 		"Anthropic":          {provider.Anthropic(), post("/v1/messages"), true, 1},
-		"FIFO":               {provider.FIFO(), sqs, false, 2},
+		"SQSFIFO":            {provider.SQSFIFO(), sqs, false, 2},
 		"GitHub":             {provider.GitHub(), post("/repos/a/b/issues"), false, 1},
 		"OpenAI":             {provider.OpenAI(), post("/responses"), true, 1},
 		"PagerDuty":          {provider.PagerDuty(), post("/v2/enqueue"), true, 1},

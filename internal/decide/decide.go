@@ -62,16 +62,16 @@ type Verb uint8
 const (
 	Hold    Verb = iota // record that nothing is sent for now
 	Send                // send the recorded request, with the same key
-	LookUp              // ask the service, and decide again
 	Confirm             // record the receipt
 	Pend                // record that the service has accepted the request
 	Reject              // record that there is no effect, and never will be
+	LookUp              // ask the service, and decide again
 	Done                // do nothing: the action has ended, or is waiting for a disputed one
 )
 
 // String returns the name of the decision, as package recovery calls it.
 func (v Verb) String() string {
-	names := [...]string{"HoldUnknown", "Retry", "LookUp", "Reconcile", "Pending", "Rejected", "Done"}
+	names := [...]string{"HoldUnknown", "Retry", "Reconcile", "Pending", "Rejected", "LookUp", "Done"}
 	if int(v) >= len(names) {
 		return fmt.Sprintf("Verb(%d)", uint8(v))
 	}

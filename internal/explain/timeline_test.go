@@ -117,7 +117,7 @@ func TestStepsAfterRestart(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}})
-		go dying.Do(t.Context(), "j", "pay", intent.POST("bank", "/", nil)) //nolint:errcheck // its process dies
+		go dying.Do(t.Context(), "j", "pay", intent.POST("bank", "/", nil)) // its process dies
 		<-begun
 		w := open(t, dying.Log(), intentlog.Target{Send: lose, Contract: receipt.Contract{Lookup: absent}})
 		require.Equal(t, `A worker started the job.

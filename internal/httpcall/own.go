@@ -51,9 +51,8 @@ func Differs(req *http.Request, r receipt.Request, c receipt.Contract) (differen
 
 // HasOtherKey reports whether a program's request has an idempotency key that isn't the action's.
 func HasOtherKey(req *http.Request, r receipt.Request, c receipt.Contract) bool {
-	// Earlier versions recorded an intent's key header, but sent the action's ID in its place.
 	keys := KeysIn(c, req.Header)
-	return keys != nil && !slices.Equal(keys, []string{r.Key}) && !slices.Equal(keys, KeysIn(c, r.Intent.Header))
+	return keys != nil && !slices.Equal(keys, []string{r.Key})
 }
 
 // differentContent compares a program's body and headers with the recorded ones, as Worker.Call does

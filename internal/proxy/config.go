@@ -165,7 +165,7 @@ func (t targetJSON) auth(r *http.Request) error {
 
 // builtInContracts maps names to the contracts of package provider.
 var builtInContracts = map[string]func() receipt.Contract{
-	"Adyen": provider.Adyen, "Anthropic": provider.Anthropic, "FIFO": provider.FIFO, "GitHub": provider.GitHub, "OpenAI": provider.OpenAI,
+	"Adyen": provider.Adyen, "Anthropic": provider.Anthropic, "SQSFIFO": provider.SQSFIFO, "GitHub": provider.GitHub, "OpenAI": provider.OpenAI,
 	"PagerDuty": provider.PagerDuty, "PayPal": provider.PayPal, "Resend": provider.Resend, "S3": provider.S3, "SES": provider.SES,
 	"SQS": provider.SQS, "SendGrid": provider.SendGrid, "Slack": provider.Slack, "Stripe": provider.Stripe, "Twilio": provider.Twilio,
 }

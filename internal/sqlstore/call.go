@@ -42,7 +42,7 @@ func call(ctx context.Context, timeout time.Duration, fn func(context.Context) e
 // detach copies the text of the program's error. The error's methods are the program's code too,
 // so they must not run in the dispatcher's goroutine.
 func detach(err error) error {
-	if err == nil || err == ErrYield { //nolint:errorlint // errors.Is would call the program's methods
+	if err == nil || err == ErrYield { // errors.Is would call the program's methods
 		return err
 	}
 	if IsNilPointer(err) {

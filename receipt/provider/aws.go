@@ -89,14 +89,14 @@ func parseSQSResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 	return nil, unclear("%d of %d entries in the batch failed: %s", len(batch.Failed), total, batch.Failed[0].Code)
 }
 
-// FIFO returns the contract for FIFO queues in Amazon SQS. Set Target.Base and Target.Auth as for
+// SQSFIFO returns the contract for FIFO queues in Amazon SQS. Set Target.Base and Target.Auth as for
 // [SQS], whose other rules apply too.
 //
 // The MessageDeduplicationId of a SendMessage request must be the action's ID, JOB/NAME. SQS keeps
 // it for 5 minutes, during which the worker can safely retry. SendMessageBatch is not retried.
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/FIFO-key-terms.html.
-func FIFO() receipt.Contract {
+func SQSFIFO() receipt.Contract {
 	const send = sqsRequest + "SendMessage"
 
 	c := SQS()

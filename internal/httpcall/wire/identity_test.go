@@ -219,7 +219,7 @@ func TestSendingRepeatedOnIdleConnection(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	for n := range int32(20) { // net/http chooses at random between the connection and the cancellation
 		s := beginKeyed(t, srv, "")
-		_, err := login{transport, srv.URL + "/login", 2}.RoundTrip(s.Request()) //nolint:bodyclose // there is none
+		_, err := login{transport, srv.URL + "/login", 2}.RoundTrip(s.Request())
 		require.Equal(t, n+1, effects.Load())
 		unsent, err := s.Failed(err)
 		require.False(t, unsent)

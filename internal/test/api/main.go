@@ -135,12 +135,7 @@ func describe(pkg *types.Package) (lines []string) {
 func describeType(t types.Type) (lines []string) {
 	switch underlying := t.Underlying().(type) {
 	case *types.Struct:
-		lines = append(lines, "struct")
-		for i := range underlying.NumFields() {
-			if field := underlying.Field(i); field.Exported() {
-				lines = append(lines, strings.TrimSpace(fmt.Sprint("field ", field.Name(), " ", typeText(field.Type()), " ", underlying.Tag(i))))
-			}
-		}
+		lines = append(describeFields(underlying), "struct")
 	case *types.Interface:
 		lines = append(lines, "interface")
 	default:
@@ -153,6 +148,20 @@ func describeType(t types.Type) (lines []string) {
 	for selection := range types.NewMethodSet(t).Methods() {
 		if method := selection.Obj(); method.Exported() {
 			lines = append(lines, "method "+method.Name()+signatureText(method.Type()))
+		}
+	}
+	return lines
+}
+
+// describeFields returns the exported fields of a struct, including those that are promoted from an
+// unexported type.
+func describeFields(s *types.Struct) (lines []string) {
+	for i := range s.NumFields() {
+		field := s.Field(i)
+		if field.Exported() {
+			lines = append(lines, strings.TrimSpace(fmt.Sprint("field ", field.Name(), " ", typeText(field.Type()), " ", s.Tag(i))))
+		} else if embedded, ok := field.Type().Underlying().(*types.Struct); ok && field.Embedded() {
+			lines = append(lines, describeFields(embedded)...)
 		}
 	}
 	return lines

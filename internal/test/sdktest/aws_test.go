@@ -139,7 +139,7 @@ func sqsClient(fifo bool) client {
 		c.name = "aws-sdk-go-v2 sqs fifo"
 		c.keys = true
 		c.alwaysKeys = true
-		c.target.Contract = provider.FIFO()
+		c.target.Contract = provider.SQSFIFO()
 		in.MessageDeduplicationId = aws.String(job + "/" + name)
 		in.MessageGroupId = aws.String("orders")
 	}
