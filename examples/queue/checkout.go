@@ -95,7 +95,7 @@ func (w *checkoutWorker) tryToGiveUp(ctx context.Context, j *intentlog.Job) erro
 
 	err := w.intents.Cancel(ctx, j.ID(), "charge", intentlog.Cancellation{Why: reason})
 	switch {
-	case err == nil, errors.Is(err, intentlog.ErrNotRecorded):
+	case err == nil:
 		return intentlog.GiveUp(errors.New(reason))
 	case errors.Is(err, intentlog.ErrTooLate):
 		return nil
