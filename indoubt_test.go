@@ -143,6 +143,10 @@ func TestInDoubtEndsAtExpiry(t *testing.T) {
 			status: 302, contract: receipt.Contract{Lookup: lookupThatReturns(receipt.ErrAbsent)},
 			before: "in doubt: unexpected_response", requests: 1,
 		},
+		"302/failing_lookup": {
+			status: 302, contract: receipt.Contract{Lookup: lookupThatReturns(errReset)},
+			before: "in doubt: unexpected_response", requests: 1,
+		},
 		"failing_lookup": {
 			status: 503, contract: receipt.Contract{Lookup: lookupThatReturns(errReset)},
 			before: "in doubt: transport", autoResolves: true, requests: 1,

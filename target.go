@@ -128,14 +128,16 @@ type Target struct {
 // action that is still in doubt, even if it is held or its Lookup is failing. The worker logs a warning for
 // each action that it abandons.
 //
-// InDoubt never applies to a pending action, a conflict or a contradiction. Only a [Worker] uses it, and
+// InDoubt never applies to a conflict, a contradiction, or a request that the service is still processing.
+// Only a [Worker] that has the target applies it, so keep a target until its actions have ended.
 // recovery.Recover ignores it.
 type InDoubt uint8
 
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times. It waits 10 and 30
 // seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours, and calls the contract's Lookup
 // after each wait. Meanwhile, calls return a [HeldError] whose AutoResolves is true, and [Worker.Run] does
-// the resending. Neither a restart nor another call shortens a wait.
+// the resending, for which it needs Target.Auth even if an SDK has its own credentials. Nothing shortens a
+// wait, not even Intent.Expires: a request that expires after five minutes is last sent after 100 seconds.
 //
 // If the last resend fails too, the action is held for an operator. It is held at once after a 2xx or 3xx
 // that the contract doesn't describe, such as a 302, because more copies would get the same answer.

@@ -194,6 +194,8 @@ func (f Facts) whileInDoubt() Step {
 		return f.send("a decision allows one more request")
 	case f.Terms.Repeatable:
 		return f.send("the contract declares the request repeatable")
+	case f.Lookup.Failed() && f.InDoubt == AtLeastOnce && f.wasUnexpected():
+		return f.reviewResponse()
 	case f.Lookup.Failed():
 		return f.hold(f.Lookup.Reason)
 	case f.KeyLeft() > 0:

@@ -28,8 +28,7 @@ func (f Facts) stuck(reason receipt.Reason) Step {
 	case f.InDoubt == AtMostOnce || reasons[reason].refusal:
 		return f.abandon(f.hold(reason))
 	case f.wasUnexpected():
-		f.Lookup = nil // The hold must stay about the response, because the next check goes by that.
-		return f.review(receipt.ReasonUnexpectedResponse)
+		return f.reviewResponse()
 	case f.Action.SettingRetries >= len(resendWaits):
 		return f.review(reason)
 	}
@@ -46,6 +45,13 @@ func (f Facts) wasUnexpected() bool {
 
 	h := f.Action.Hold
 	return f.heldFor(receipt.ReasonUnexpectedResponse) && h.From == "" && h.Code < http.StatusBadRequest
+}
+
+// reviewResponse holds an action for its unexpected response. The result of a lookup must not replace that
+// hold, because the next check goes by it.
+func (f Facts) reviewResponse() Step {
+	f.Lookup = nil
+	return f.review(receipt.ReasonUnexpectedResponse)
 }
 
 // resend holds an action until its next resend is due, and then allows that. The wait counts from the
@@ -90,8 +96,11 @@ func (f Facts) review(reason receipt.Reason) Step {
 // abandonIfExpired takes the step for an action in doubt, and abandons the action instead of holding it
 // past its expiry. That is how a program without an operator gets rid of its holds.
 func (f Facts) abandonIfExpired(step Step) Step {
-	if step.Verb != Hold || f.InDoubt == AskPerson || !f.Expired() || f.NoTarget != nil || step.Reason == receipt.ReasonConflict {
+	switch {
+	case step.Verb != Hold || f.InDoubt == AskPerson || !f.Expired() || f.NoTarget != nil:
 		return step
+	case step.Reason == receipt.ReasonConflict || step.Reason == receipt.ReasonInFlight:
+		return step // Neither is doubt: the service has said what is wrong, or that a result is coming.
 	}
 	return f.abandon(step)
 }
