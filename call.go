@@ -119,7 +119,7 @@ func (w *Worker) call(ctx context.Context, run *Job, job, name string, request i
 	others := joinErrors(withoutNoEffect(result.Refusal), withoutNoEffect(fnErr))
 	outcome := result.Err
 	if !result.Made {
-		outcome = w.recordedOutcome(ctx, job, name, call)
+		outcome = w.recordedOutcome(run.contextFor(ctx, step{name: name}), job, name, call) // fn may have used up its time.
 	}
 
 	noRequest := errors.Is(outcome, ErrNoRequest)

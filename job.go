@@ -369,7 +369,7 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // fn must have no effects on other services, so Do and Call return [ErrMisplaced] if they are called
 // with its context. The result must survive a round trip through encoding/json and take at most 1 MiB,
 // or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns it and records
-// no result.
+// no result. Each such attempt adds events to the job, so don't use Compute to wait for something.
 //
 // Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already returned a
 // result in this run, Compute returns [ErrActionReused], because a loop would otherwise get its first

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -37,7 +38,7 @@ func (s step) advice() string {
 	if s.kind != actionStep {
 		return "run the job again"
 	}
-	return "run the job again, or have its function withdraw the action with Worker.Cancel"
+	return "run the job again, or have its function withdraw the action for good with Worker.Cancel"
 }
 
 // answer is what the function last received for a step.
@@ -86,9 +87,13 @@ func (j *Job) contextFor(ctx context.Context, s step) context.Context {
 	if s.kind == computationStep {
 		isReplay = j.run.HadResult(s.name)
 	}
-	if isReplay {
-		ctx, _ = engine.EndWith(context.WithoutCancel(ctx), j.ctx) // The end of the run cancels it.
+	if !isReplay {
+		return ctx
 	}
+
+	// A replay still needs a time limit, because the function of a Call may log in or poll.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	context.AfterFunc(j.ctx, cancel)
 	return ctx
 }
 

@@ -468,6 +468,7 @@ func TestCancelBindsLaterRuns(t *testing.T) {
 
 	_, err := w.Do(t.Context(), "order", "charge", pay(1))
 	require.Equal(t, "canceled", outcomeOf(err))
+	require.ErrorIs(t, w.Report(t.Context(), "order", "charge", []byte("{}")), intentlog.ErrContradicted)
 }
 
 func TestRedeliveredJobAddsNoEvents(t *testing.T) {
@@ -496,6 +497,8 @@ func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
 				require.NoError(t, w.Cancel(ctx, "order", "gift", intentlog.Cancellation{}))
 				require.NoError(t, chargeInJob(ctx, j))
 				require.NoError(t, j.Call(ctx, "ship", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /ship", "1") }))
+				_, err := w.Receipt(ctx, "order", "charge")
+				require.NoError(t, err)
 				return last(ctx, j)
 			})
 		}
@@ -503,7 +506,18 @@ func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
 
 		time.Sleep(time.Hour)
 		require.ErrorIs(t, run(doThen("new", pay(3), nil)), context.DeadlineExceeded)
-		require.NoError(t, run(func(context.Context, *intentlog.Job) error { return nil }))
+		require.NoError(t, run(func(ctx context.Context, j *intentlog.Job) error {
+			err := j.Call(ctx, "gift", anyPOST, func(ctx context.Context) error { // Its login hangs.
+				select {
+				case <-ctx.Done():
+				case <-time.After(time.Minute):
+					t.Error("the replay has no deadline")
+				}
+				return ctx.Err()
+			})
+			require.ErrorIs(t, err, intentlog.ErrNoEffect)
+			return nil
+		}))
 		require.Len(t, svc.received(), 3)
 	})
 }

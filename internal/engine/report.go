@@ -18,6 +18,9 @@ import (
 // and respond only after the webhook has returned, so waiting would deadlock.
 func (e *Engine) Report(ctx context.Context, job, name string, object []byte) (Outcome, error) {
 	return e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
+		if a.IsPlaceholder() { // It has no target that could judge the object.
+			return decide.Step{}, fmt.Errorf("%w: no request was sent", decide.ErrContradicted)
+		}
 		if err := s.findService(ctx, a); err != nil || s.noTarget != nil {
 			return decide.Step{}, errors.Join(err, s.noTarget)
 		}

@@ -164,6 +164,9 @@ func (n *narrator) requested(a *history.Action) {
 		what = "the request " + Route(req.Intent)
 	}
 	text := "Saved " + what + " to " + ServiceName(req.Target) + "."
+	if a.Detail == "" {
+		text = "Saved the name " + Line(a.ID, 310) + ", without a request."
+	}
 	if !req.Expires.IsZero() {
 		// This step is also read after that time, and after the request has succeeded.
 		text += " Deadline for sending it: " + Clock(req.Expires, n.now) + "."
