@@ -223,6 +223,14 @@ func (c *Client) CallCoordinator(ctx context.Context, api wire.API, req, resp pr
 		if addr == "" {
 			return fmt.Errorf("%w: no coordinator is known", errNoResponse)
 		}
+
+		cn, err := c.connect(ctx, addr)
+		if err != nil {
+			return err
+		}
+		if cn.isTablet {
+			return cn.closeMisdirected()
+		}
 		return c.call(ctx, addr, api, req, resp)
 	})
 }
@@ -323,7 +331,9 @@ func (c *Client) call(ctx context.Context, addr string, api wire.API, req, resp 
 	if err != nil {
 		return err
 	}
-	return cn.call(ctx, api, req, resp)
+	err = cn.call(ctx, api, req, resp)
+	cn.closeIfNotLeader(err)
+	return err
 }
 
 // connect returns the connection to an address, and dials if there is none.

@@ -21,14 +21,16 @@ import (
 // conn is a connection to one server. Callers write their own requests, and one goroutine reads
 // all responses.
 type conn struct {
-	addr  string
-	opts  *Options
-	ctx   context.Context // ends when the connection is closed, with the reason as its cause
-	close context.CancelCauseFunc
+	addr   string
+	opts   *Options
+	ctx    context.Context // ends when the connection is closed, with the reason as its cause
+	close  context.CancelCauseFunc
+	dialed time.Time
 
-	ready    chan struct{} // closed after the handshake; netConn and versions don't change then
+	ready    chan struct{} // closed after the handshake; the next three fields don't change then
 	netConn  net.Conn
 	versions map[wire.API]int16
+	isTablet bool // the server is a tablet server, and not a coordinator
 
 	writing   chan struct{} // a lock whose callers can stop waiting
 	lastID    atomic.Int32
@@ -38,7 +40,7 @@ type conn struct {
 
 func newConn(ctx context.Context, addr string, opts *Options) *conn {
 	c := &conn{
-		addr: addr, opts: opts, ready: make(chan struct{}), writing: make(chan struct{}, 1),
+		addr: addr, opts: opts, dialed: time.Now(), ready: make(chan struct{}), writing: make(chan struct{}, 1),
 		versions: map[wire.API]int16{wire.API_API_VERSIONS: 0},
 	}
 	c.ctx, c.close = context.WithCancelCause(ctx)
@@ -99,6 +101,28 @@ func (c *conn) awaitReady(ctx context.Context) error {
 
 func (c *conn) noResponse(cause error) error {
 	return fmt.Errorf("%w from %s: %w", errNoResponse, c.addr, cause)
+}
+
+// closeMisdirected closes a connection that seems to have reached the wrong server, and returns an
+// error that is retried. When pods restart on each other's IP addresses, a name can briefly lead to
+// another server. That connection is healthy, so nothing else would make us resolve the name again.
+func (c *conn) closeMisdirected() error {
+	c.close(errMisdirected)
+	return c.noResponse(errMisdirected)
+}
+
+// redialAfter keeps an ordinary election from causing a new connection for every retry.
+const redialAfter = 10 * time.Second
+
+// closeIfNotLeader closes the connection if err says that its server isn't the leader. Servers don't
+// report their IDs, so this is the only sign that two of the same kind have swapped addresses.
+func (c *conn) closeIfNotLeader(err error) {
+	switch CodeOf(err) {
+	case wire.Code_NOT_LEADER_OR_FOLLOWER, wire.Code_UNKNOWN_TABLE_OR_BUCKET, wire.Code_NOT_COORDINATOR_LEADER:
+		if time.Since(c.dialed) > redialAfter {
+			c.close(errMisdirected)
+		}
+	}
 }
 
 // readResponses passes each response to its caller, and discards it if the caller has stopped
@@ -227,6 +251,9 @@ func (c *conn) handshake(ctx context.Context) error {
 		return err
 	}
 	for _, r := range m.Ranges {
+		if r.GetApi() == wire.API_PRODUCE_LOG {
+			c.isTablet = true
+		}
 		newest := int32(0)
 		if r.GetApi() == wire.API_PUT_KV || r.GetApi() == wire.API_LOOKUP {
 			newest = 1

@@ -32,8 +32,9 @@ var (
 )
 
 var (
-	errNoResponse = errors.New("no response")
-	errProtocol   = errors.New("response violates the protocol")
+	errNoResponse  = errors.New("no response")
+	errProtocol    = errors.New("response violates the protocol")
+	errMisdirected = errors.New("the address seems to lead to another server of the cluster")
 )
 
 // serverError is a server's refusal of a request.

@@ -89,6 +89,7 @@ func (t *Table) onLeader(ctx context.Context, what string, bucket int, attempt f
 		l.conn, err = t.connect(ctx, r.leaders[bucket])
 		if err == nil {
 			err = attempt(ctx, l)
+			l.closeIfNotLeader(err)
 		}
 		if isTransient(err, 0) && !errors.Is(err, context.Canceled) {
 			r.stale.Store(true)
@@ -107,7 +108,11 @@ func (t *Table) connect(ctx context.Context, addr string) (*conn, error) {
 		t.client.preferNext()
 		return nil, fmt.Errorf("%w: no leader is known", errNoResponse)
 	}
-	return t.client.connect(ctx, addr)
+	cn, err := t.client.connect(ctx, addr)
+	if err == nil && !cn.isTablet {
+		return nil, cn.closeMisdirected()
+	}
+	return cn, err
 }
 
 // currentRoutes returns the cached routes. It refreshes them first if a request that used them has
