@@ -3,13 +3,18 @@ package pgstore_test
 import (
 	"context"
 	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -197,4 +202,76 @@ func TestRestoreOpenConnections(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrLogRegressed)
 	_, err = open(t, asRole(s.URL("postgres")), schema).Load(t.Context(), "job")
 	require.NoError(t, err, "a new process can't detect the loss")
+}
+
+// dialing returns a pool whose new connections go to the server that resolve returns, as if the
+// database's name led there.
+func dialing(t *testing.T, resolve func() *pgtest.Server) *pgxpool.Pool {
+	t.Helper()
+	config, err := pgxpool.ParseConfig(asRole(resolve().URL("postgres")))
+	require.NoError(t, err)
+	config.MaxConns = 1
+	config.ConnConfig.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", resolve().Address())
+	}
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+// After a failover, the database's name leads to a standby for a while.
+func TestOnOutcomeLeavesStandby(t *testing.T) {
+	t.Parallel()
+	primary := run(t)
+	schema := migrate(t, primary)
+	standby, err := primary.Standby(t.Context(), nil)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, standby.Close()) }()
+
+	var named atomic.Pointer[pgtest.Server]
+	named.Store(primary)
+	var delivered atomic.Bool
+	st, err := pgstore.New(t.Context(), dialing(t, named.Load), &pgstore.Options{Schema: schema, OnOutcome: func(context.Context, pgx.Tx, store.Outcome) error {
+		delivered.Store(true)
+		return nil
+	}})
+	require.NoError(t, err)
+	defer st.Close()
+
+	named.Store(standby)
+	require.NoError(t, primary.Stop(pgtest.Fast))
+	require.NoError(t, primary.Start(t.Context()))
+	sqltest.Confirm(t, open(t, primary.URL("postgres"), schema), "order")
+	require.Eventually(t, func() bool { return strings.Contains(standby.Log(), "FOR UPDATE") }, time.Minute, 10*time.Millisecond)
+
+	named.Store(primary)
+	require.Eventually(t, delivered.Load, time.Minute, 10*time.Millisecond)
+}
+
+// A planned switchover makes the old primary read-only, and leaves its connections open.
+func TestAppendLeavesReadOnlyServer(t *testing.T) {
+	t.Parallel()
+	old := run(t)
+	schema := migrate(t, old)
+	promoted, err := old.Standby(t.Context(), nil)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, promoted.Close()) }()
+	exec(t, promoted.URL("postgres"), "SELECT pg_promote()")
+	exec(t, old.URL("postgres"), "ALTER ROLE "+role+" SET default_transaction_read_only = on")
+
+	var named atomic.Pointer[pgtest.Server]
+	named.Store(old)
+	st, err := pgstore.New(t.Context(), dialing(t, named.Load), &pgstore.Options{Schema: schema})
+	require.NoError(t, err)
+	defer st.Close()
+	_, err = st.View(t.Context(), "job")
+	require.NoError(t, err)
+
+	named.Store(promoted)
+	require.ErrorContains(t, add(t.Context(), st, "job", store.Head{}), "read-only transaction")
+	after := put(t, st, "job", store.Head{}, 1, store.Active)
+	h, err := st.View(t.Context(), "job")
+	require.NoError(t, err)
+	require.Equal(t, after, h.Head, "reads have moved too")
 }

@@ -110,6 +110,9 @@ func (s *Store) beginBatch(ctx context.Context, limit int, onlyRetries bool) (sq
 
 	b := &batch{s: s, conn: conn, socket: conn.Conn().PgConn().Conn(), tx: tx}
 	if err := b.take(ctx, limit, onlyRetries); err != nil || len(b.due) == 0 {
+		if isReadOnly(err) { // this pool doesn't run checkServer, so it can connect to a standby
+			s.callbacks.Reset()
+		}
 		b.Close(ctx)
 		return nil, nil, err
 	}

@@ -55,9 +55,7 @@ func (s *Store) checkRecordedLoss(ctx context.Context) error {
 		return err
 	}
 
-	s.readers.Reset()
-	s.writer.Reset()
-	s.lockedPool.Reset()
+	s.resetPools()
 	return lossError(event)
 }
 

@@ -140,15 +140,24 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 		}
 
 		// The server may be down, and then each pooled connection would fail one more call.
-		s.readers.Reset()
-		s.writer.Reset()
+		s.resetPools()
 		return fmt.Errorf("%w: %w", errBroken, err)
+	case isReadOnly(err):
+		s.resetPools()
+		return err
 	case err != nil:
 		return denied(err)
 	case ses.warning != nil:
 		return fmt.Errorf("the server warned: %s (SQLSTATE %s)", ses.warning.Message, ses.warning.Code)
 	}
 	return nil
+}
+
+// isReadOnly reports whether the server refuses writes, as a former primary does after a failover or
+// a switchover. Its connections stay healthy, so a pool would keep them long after the database's
+// name has moved to the new primary.
+func isReadOnly(err error) bool {
+	return hasCode(err, "25006")
 }
 
 // exec calls take for each row of the last step, until it returns false. Only the end

@@ -230,6 +230,15 @@ func (s *Store) Close() error {
 	return nil
 }
 
+// resetPools drops all connections. One that is in use is dropped when it is released.
+func (s *Store) resetPools() {
+	for _, pool := range []*pgxpool.Pool{s.writer, s.readers, s.lockedPool, s.callbacks} {
+		if pool != nil {
+			pool.Reset()
+		}
+	}
+}
+
 func (s *Store) closePools() {
 	for _, pool := range []*pgxpool.Pool{s.writer, s.readers, s.lockedPool, s.callbacks} {
 		if pool != nil {
