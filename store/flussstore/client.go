@@ -42,6 +42,15 @@ type table interface {
 // ownClient adapts the client of package fluss.
 type ownClient struct{ *fluss.Client }
 
+// checkBootstrap refuses the fluss:// address that intentctl takes. The error doesn't quote it,
+// because it may contain a password.
+func checkBootstrap(bootstrap string) error {
+	if strings.Contains(bootstrap, "://") {
+		return errors.New("the address is a URL: pass only HOST:PORT, or several separated by commas, and set Database, Table, User and the rest in Options")
+	}
+	return nil
+}
+
 func newClient(bootstrap string, o Options) client {
 	var c ownClient
 	options := fluss.Options{

@@ -424,3 +424,14 @@ func TestStartupDuringFailover(t *testing.T) {
 		})
 	}
 }
+
+// The address that intentctl takes is refused, without repeating its password.
+func TestOpenURL(t *testing.T) {
+	const address = "fluss://ada:hunter2@127.0.0.1:9123/intentlog.job_events"
+	_, logErr := flussstore.Open(t.Context(), address, nil)
+	_, projectionErr := flussstore.OpenProjection(t.Context(), address, nil)
+	for _, err := range []error{logErr, projectionErr} {
+		require.ErrorContains(t, err, "pass only HOST:PORT")
+		require.NotContains(t, err.Error(), "hunter2")
+	}
+}

@@ -257,6 +257,10 @@ type Projection struct {
 // It returns store.ErrNotFound if the table doesn't exist, and [ErrUnfit] if its columns, key or
 // merge engine differ from those of [DDL].
 func OpenProjection(ctx context.Context, bootstrap string, opts *Options) (*Projection, error) {
+	if err := checkBootstrap(bootstrap); err != nil {
+		return nil, fmt.Errorf("open projection: %w", err)
+	}
+
 	o := opts.withDefaults()
 	c := newClient(bootstrap, o)
 	path := fluss.Path{Database: o.Database, Table: eventsTableName}

@@ -85,7 +85,7 @@ var (
 // A store that is only used for View, List and Count never writes to the cluster.
 func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
 	o := opts.withDefaults()
-	if err := o.check(); err != nil {
+	if err := errors.Join(checkBootstrap(bootstrap), o.check()); err != nil {
 		return nil, fmt.Errorf("open log %s.%s: %w", o.Database, o.Table, err)
 	}
 
