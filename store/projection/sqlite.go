@@ -66,7 +66,7 @@ func openSQLite(path string) (*SQLite, error) {
 	}
 
 	name := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(abs), "/")}
-	name.RawQuery = "_pragma=busy_timeout(5000)&_pragma=synchronous(NORMAL)&_txlock=immediate"
+	name.RawQuery = "_pragma=busy_timeout(5000)&_pragma=synchronous(NORMAL)&_pragma=temp_store(MEMORY)&_txlock=immediate"
 	db, err := sql.Open("sqlite", name.String())
 	if err != nil {
 		return nil, err

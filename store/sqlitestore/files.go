@@ -192,9 +192,12 @@ func buildFile(path string, fill func(temp string) error) error {
 }
 
 // openDB returns a pool for an existing file. Each of params is a parameter of the driver.
+//
+// Large sorts stay in memory, because a container with a read-only root file system has no place
+// for SQLite's temporary files.
 func openDB(path string, params ...string) (*sql.DB, error) {
 	uri := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
-	uri.RawQuery = strings.Join(append(params, "_pragma=synchronous(FULL)", "_pragma=trusted_schema(OFF)"), "&")
+	uri.RawQuery = strings.Join(append(params, "_pragma=synchronous(FULL)", "_pragma=trusted_schema(OFF)", "_pragma=temp_store(MEMORY)"), "&")
 	return sql.Open("sqlite", uri.String())
 }
 

@@ -3,6 +3,7 @@ package sqlitestore
 import (
 	"database/sql"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -61,4 +62,38 @@ func TestOpenMountedDirectory(t *testing.T) {
 	st, err := Open(t.Context(), filepath.Join(dir, "log.db"), nil)
 	require.NoError(t, err)
 	require.NoError(t, st.Close())
+}
+
+// In a container with a read-only root file system, SQLite has no place for temporary files.
+func TestCountReadOnlyRoot(t *testing.T) {
+	t.Parallel()
+	const volumeVariable, jobs = "SQLITESTORE_TEST_VOLUME", 30_000
+	volume := os.Getenv(volumeVariable)
+	if volume == "" { // run this test again, in a process with its own mounts
+		volume = t.TempDir()
+		bindMount(t, volume, volume)
+		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCountReadOnlyRoot$")
+		cmd.Env = append(os.Environ(), volumeVariable+"="+volume)
+		cmd.SysProcAttr = &unix.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return
+	}
+
+	readOnly := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
+	writable := &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY}
+	require.NoError(t, unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, readOnly))
+	defer unix.MountSetattr(unix.AT_FDCWD, "/", 0, writable) // go test -cover writes files at exit
+	require.NoError(t, unix.MountSetattr(unix.AT_FDCWD, volume, 0, writable))
+
+	st, err := Open(t.Context(), filepath.Join(volume, "log.db"), nil)
+	require.NoError(t, err)
+	defer st.Close()
+	_, err = st.writer.db.Exec(`WITH RECURSIVE s (n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM s WHERE n < ?)
+		INSERT INTO intentlog_open_jobs SELECT 'order-' || n, 1, 'active', '', 'payments-of-the-european-shop', '', n, n FROM s`, jobs)
+	require.NoError(t, err)
+
+	groups, err := st.Count(t.Context(), store.Filter{})
+	require.NoError(t, err)
+	require.EqualValues(t, jobs, groups[0].Jobs)
 }

@@ -58,6 +58,9 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 // [store.ErrNotDurableEnough], as does any later append that gets such a connection. New also
 // checks the database's files and directory in the same way as [Open], and returns the same errors.
 //
+// If no temporary directory is writable, as in a container with a read-only root file system, add
+// _pragma=temp_store(MEMORY). Otherwise large queries fail with "disk I/O error (6410)".
+//
 // The store holds a connection only for one transaction or query at a time, so a pool of one
 // connection works, as long as the callback of Scan doesn't use db.
 func New(ctx context.Context, db *sql.DB, opts *Options) (_ *Store, err error) {
