@@ -96,7 +96,7 @@ linters:
         # A store never decides or sends.
         stores:
           list-mode: strict
-          files: ["${base-path}/store/*/*.go", "${base-path}/internal/sqlstore/*.go", "${base-path}/internal/browse/*.go", "!$test"]
+          files: ["${base-path}/store/*/*.go", "${base-path}/internal/sqlitedriver/*.go", "${base-path}/internal/sqlstore/*.go", "${base-path}/internal/browse/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/backoff
@@ -109,6 +109,7 @@ linters:
             - github.com/intentlog/intentlog/internal/history
             - github.com/intentlog/intentlog/internal/browse
             - github.com/intentlog/intentlog/internal/safelog
+            - github.com/intentlog/intentlog/internal/sqlitedriver
             - github.com/intentlog/intentlog/internal/sqlstore
             - github.com/intentlog/intentlog/internal/fluss$
             - github.com/intentlog/intentlog/internal/fluss/record

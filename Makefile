@@ -71,9 +71,10 @@ fuzz:
 		go -C "$$(dirname $$file)" test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit; \
 	done
 
-# The tag leaves out the parts of Google's SDK that the tests don't use.
+# The first tag leaves out the parts of Google's SDK that the tests don't use.
 slow-modules:
 	@$(call each,$(slow_modules),go test -tags disable_grpc_modules -timeout 30m ./...)
+	go -C internal/test/drivertest test -tags intentlog_nosqlitedriver ./...
 
 # Tests other versions of Go and PostgreSQL. The newest Go runs only the packages that depend most
 # on net/http and the runtime.

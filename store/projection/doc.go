@@ -12,4 +12,7 @@
 // it was imported is lost. Run imports more often than your retention period.
 //
 // The table is only a copy, and may lag behind or be edited. Recovery never reads it.
+//
+// Like sqlitestore, this package imports modernc.org/sqlite. If your program panics with "sql:
+// Register called twice for driver sqlite", build it with -tags intentlog_nosqlitedriver.
 package projection

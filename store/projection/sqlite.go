@@ -11,9 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/intentlog/intentlog/internal/sqlitedriver"
 	"github.com/intentlog/intentlog/store"
-
-	_ "modernc.org/sqlite" // the driver
 )
 
 // The format of the file.
@@ -67,7 +66,7 @@ func openSQLite(path string) (*SQLite, error) {
 
 	name := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(abs), "/")}
 	name.RawQuery = "_pragma=busy_timeout(5000)&_pragma=synchronous(NORMAL)&_pragma=temp_store(MEMORY)&_txlock=immediate"
-	db, err := sql.Open("sqlite", name.String())
+	db, err := sqlitedriver.Open(name.String())
 	if err != nil {
 		return nil, err
 	}

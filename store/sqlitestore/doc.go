@@ -20,6 +20,16 @@
 // short, and never call a worker from inside one. An append gives up after waiting 5 seconds, or
 // your database's busy_timeout if that is longer.
 //
+// # Other drivers
+//
+// This package imports modernc.org/sqlite. If your program imports another driver named "sqlite",
+// such as github.com/glebarez/sqlite, it fails at startup:
+//
+//	panic: sql: Register called twice for driver sqlite
+//
+// Build and test it with -tags intentlog_nosqlitedriver, which leaves our driver out. [Open] and
+// [Store.Backup] then use yours, which must support _pragma parameters in the data source name.
+//
 // # Durability
 //
 // An acknowledged append survives a crash or a power cut, because SQLite runs in WAL mode with

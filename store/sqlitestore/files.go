@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	_ "modernc.org/sqlite" // the driver of Open
 
+	"github.com/intentlog/intentlog/internal/sqlitedriver"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -198,7 +198,7 @@ func buildFile(path string, fill func(temp string) error) error {
 func openDB(path string, params ...string) (*sql.DB, error) {
 	uri := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
 	uri.RawQuery = strings.Join(append(params, "_pragma=synchronous(FULL)", "_pragma=trusted_schema(OFF)", "_pragma=temp_store(MEMORY)"), "&")
-	return sql.Open("sqlite", uri.String())
+	return sqlitedriver.Open(uri.String())
 }
 
 // position identifies a log and counts its commits.

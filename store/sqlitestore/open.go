@@ -34,7 +34,7 @@ import (
 //   - [store.ErrNotDurableEnough] if the file itself is a mount point, unless it is opened
 //     read-only. Mount its directory instead.
 //
-// Open uses the driver modernc.org/sqlite. If your process also opens the file with another driver,
+// By default, Open uses modernc.org/sqlite. If your process also opens the file with another driver,
 // use New, because two copies of SQLite in one process break each other's locks.
 func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error) {
 	defer wrap(&err, "open log %s", path)

@@ -1,5 +1,7 @@
-// Package drivertest tests sqlitestore with a second driver. It is a separate module, so that
-// users don't depend on that driver.
+//go:build !intentlog_nosqlitedriver
+
+// Package drivertest tests sqlitestore with other drivers. It is a separate module, so that
+// users don't depend on them.
 package drivertest
 
 import (

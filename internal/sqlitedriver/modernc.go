@@ -1,0 +1,5 @@
+//go:build !intentlog_nosqlitedriver
+
+package sqlitedriver
+
+import _ "modernc.org/sqlite" // registers the driver "sqlite"

@@ -1,0 +1,20 @@
+// Package sqlitedriver opens SQLite files for packages sqlitestore and projection.
+//
+// It imports modernc.org/sqlite unless the build tag intentlog_nosqlitedriver is set. Programs that
+// use github.com/glebarez/sqlite need that tag, because both drivers are named "sqlite", and
+// database/sql panics if a name is registered twice.
+package sqlitedriver
+
+import (
+	"database/sql"
+	"errors"
+	"slices"
+)
+
+// Open opens a database with the driver that is registered as "sqlite".
+func Open(dataSource string) (*sql.DB, error) {
+	if !slices.Contains(sql.Drivers(), "sqlite") {
+		return nil, errors.New(`no SQL driver is named "sqlite": import github.com/glebarez/go-sqlite, or build without the tag intentlog_nosqlitedriver`)
+	}
+	return sql.Open("sqlite", dataSource)
+}
