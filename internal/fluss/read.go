@@ -173,7 +173,7 @@ func (t *Table) readRemote(ctx context.Context, remote *wire.RemoteLog, offset i
 	segment := remote.Segments[0]
 	if start := segment.GetStartOffset(); start > offset {
 		return nil, fmt.Errorf("offset %d: %w: the server's list of remote segments in %.200q skips to offset %d; "+
-			"Fluss 0.9 can lose a remote segment when the leader changes", offset, ErrCorrupt, remote.GetDir(), start)
+			"Fluss 0.9 can lose a remote segment when the leader changes: see Remote storage in docs/fluss.md for a possible repair", offset, ErrCorrupt, remote.GetDir(), start)
 	}
 	position := int64(remote.GetFirstPosition())
 	path := fmt.Sprintf("%s/%s/%020d.log", remote.GetDir(), segment.GetId(), segment.GetStartOffset())
