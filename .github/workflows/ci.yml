@@ -7,24 +7,24 @@ jobs:
     # An early result for pull requests, which needs neither root nor Java. With -short, the tests
     # don't use the Java and PostgreSQL that the runner happens to have.
     if: github.event_name == 'pull_request'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x }
       - run: go test -short ./...
   check:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-java@v4
         with: { distribution: temurin, java-version: 17 }
       - uses: actions/setup-go@v5
-        with: { go-version-file: go.mod }
-      # Some tests mount file systems, so they need root. PATH is kept for Go and Java.
-      - run: sudo -E env "PATH=$PATH" bash .ci/run
+        with: { go-version: 1.26.x }
+      # Some tests mount file systems, so they need root. sudo resets the environment.
+      - run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" bash .ci/run
   embedded:
     # Most users develop on these systems, with a SQLite log.
     strategy:
@@ -36,7 +36,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x }
       - run: go vet ./...
       - run: go run ./examples/crash
       - run: go test . ./intent ./receipt/... ./recovery ./store ./store/memstore ./store/sqlitestore ./store/storetest ./cmd/...

@@ -7,18 +7,18 @@ permissions:
   contents: read
 jobs:
   nightly:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-java@v4
         with: { distribution: temurin, java-version: 17 }
       - uses: actions/setup-go@v5
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x }
       - uses: mamba-org/setup-micromamba@v2
-      - run: sudo -E env "PATH=$PATH" bash .ci/run nightly
+      - run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" bash .ci/run nightly
   vulnerabilities:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 15
     strategy:
       fail-fast: false

@@ -10,7 +10,7 @@ permissions:
   actions: read
 jobs:
   release:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     env:
       GH_TOKEN: ${{ github.token }}
       VERSION: ${{ inputs.version }}
