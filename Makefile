@@ -31,6 +31,7 @@ test:
 lint:
 	@$(call each,. $(modules),$(GOLANGCI_LINT) run)
 	go mod tidy -diff
+	.ci/tidy $(modules)
 	go run ./internal/test/readable
 	$(call api)
 	$(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
@@ -73,6 +74,7 @@ fuzz:
 
 # The first tag leaves out the parts of Google's SDK that the tests don't use.
 slow-modules:
+	.ci/tidy $(slow_modules)
 	@$(call each,$(slow_modules),go test -tags disable_grpc_modules -timeout 30m ./...)
 	go -C internal/test/drivertest test -tags intentlog_nosqlitedriver ./...
 
