@@ -283,7 +283,7 @@ func TestReport(t *testing.T) {
 			for i, report := range row.reports {
 				before := len(eventsOf(t, w, "order"))
 				err = w.Report(t.Context(), "order", "charge", []byte(report))
-				if err != nil || i > 0 && report == row.reports[i-1] {
+				if err != nil || (i > 0 && report == row.reports[i-1]) {
 					require.Len(t, eventsOf(t, w, "order"), before)
 				}
 			}

@@ -78,7 +78,7 @@ func hasRoundedNumber(v reflect.Value) bool {
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			isEncoded := field.IsExported() || field.Anonymous && field.Type.Kind() == reflect.Struct
+			isEncoded := field.IsExported() || (field.Anonymous && field.Type.Kind() == reflect.Struct)
 			if isEncoded && field.Tag.Get("json") != "-" && hasRoundedNumber(value) {
 				return true
 			}

@@ -109,7 +109,7 @@ func (j *Job) ask(name string) {
 func (j *Job) answer(s step, err error) error {
 	if j != nil {
 		_, isRenamed := errors.AsType[*engine.RenamedError](err) // The rest of the run may disprove that.
-		j.answers.set(answer{s, err}, err != nil && !IsPermanent(err) || isRenamed)
+		j.answers.set(answer{s, err}, (err != nil && !IsPermanent(err)) || isRenamed)
 	}
 	return err
 }

@@ -68,7 +68,7 @@ func parseDocument(key string, resp Response) (doc document, err error) {
 		err = fmt.Errorf("receipt document: contract is %.80q, want %q", doc.Contract, protocolVersion)
 	case doc.Action != key:
 		err = fmt.Errorf("receipt document: action_id is %.80q, want %q", doc.Action, key)
-	case !known || resp.StatusCode != statuses[0] && resp.StatusCode != statuses[1]:
+	case !known || (resp.StatusCode != statuses[0] && resp.StatusCode != statuses[1]):
 		err = fmt.Errorf("receipt document: state %.80q is not valid with this status", doc.State)
 	case (doc.State == committed) != (doc.Receipt != nil):
 		err = fmt.Errorf("receipt document: state is %q, but a receipt must be present if and only if the state is %q", doc.State, committed)

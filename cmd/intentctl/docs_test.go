@@ -124,7 +124,7 @@ func TestDocsCommandLines(t *testing.T) {
 	repo := os.DirFS("../..")
 	checked := 0
 	require.NoError(t, fs.WalkDir(repo, ".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".md") && path != "llms.txt" {
+		if err != nil || (!strings.HasSuffix(path, ".md") && path != "llms.txt") {
 			return err
 		}
 		text, err := fs.ReadFile(repo, path)

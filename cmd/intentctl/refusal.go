@@ -58,7 +58,7 @@ func explainRefusal(ctx context.Context, log store.Store, job string, err error)
 		return err
 	}
 
-	isRefusal := errors.Is(err, store.ErrJobOpen) || errors.Is(err, decide.ErrTooLate) || errors.Is(err, errNoAction) && t.CanGiveUp()
+	isRefusal := errors.Is(err, store.ErrJobOpen) || errors.Is(err, decide.ErrTooLate) || (errors.Is(err, errNoAction) && t.CanGiveUp())
 	switch {
 	case !isRefusal:
 		return err

@@ -154,7 +154,7 @@ func copyJob(ctx context.Context, dest store.Store, h store.History) error {
 	}
 
 	head := existing.Head
-	isPrefix := head.Events == 0 || head.Events <= h.Events && h.Records[head.Events-1].EventID == head.Last
+	isPrefix := head.Events == 0 || (head.Events <= h.Events && h.Records[head.Events-1].EventID == head.Last)
 	if !isPrefix {
 		return fmt.Errorf("job %s already exists in the PostgreSQL log with different events: use a new log", h.Job)
 	}

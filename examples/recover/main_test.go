@@ -115,7 +115,7 @@ func TestKilledAtEachStep(t *testing.T) {
 					n := int(count.Add(1)) - 1
 					key := keyOf(r)
 					_, again := posted.LoadOrStore(key, true)
-					isLost := n == step/2 && step%2 == 0 || !again && key == "case-2/ticket"
+					isLost := (n == step/2 && step%2 == 0) || (!again && key == "case-2/ticket")
 					reply := httptest.NewRecorder()
 					if !isLost {
 						repeated.CompareAndSwap(false, r.Method == http.MethodPost && service.has(key))

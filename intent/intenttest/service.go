@@ -316,9 +316,9 @@ func (s *Service) record(in intent.Intent, pending bool) int {
 
 	promises := s.contract.EndpointOf(in)
 	hasKey := o.Key != "" || s.contract.HTTP.KeyHeader == "-" // in which case the key is in the body
-	if promises.Repeatable || promises.KeyTTL > 0 && hasKey {
+	if promises.Repeatable || (promises.KeyTTL > 0 && hasKey) {
 		isSame := func(earlier object) bool {
-			return o.actionKey != "" && earlier.actionKey == o.actionKey || earlier.Effect == o.Effect
+			return (o.actionKey != "" && earlier.actionKey == o.actionKey) || earlier.Effect == o.Effect
 		}
 		if i := slices.IndexFunc(s.objects, isSame); i >= 0 {
 			return i
@@ -346,7 +346,7 @@ func (s *Service) lookup(_ context.Context, r receipt.Request) (*receipt.Receipt
 	defer s.mu.Unlock()
 
 	i := slices.IndexFunc(s.objects, func(o object) bool {
-		return o.actionKey == r.Key || o.actionKey == "" && o.Effect == effectOf(r.Intent)
+		return o.actionKey == r.Key || (o.actionKey == "" && o.Effect == effectOf(r.Intent))
 	})
 	if i < 0 {
 		return nil, receipt.ErrAbsent

@@ -13,7 +13,7 @@ type deadlineKey struct{}
 func NoteDeadline(ctx, caller context.Context) context.Context {
 	deadline, hasDeadline := caller.Deadline()
 	noted, hasNote := ctx.Value(deadlineKey{}).(time.Time)
-	if !hasDeadline || hasNote && noted.Before(deadline) {
+	if !hasDeadline || (hasNote && noted.Before(deadline)) {
 		return ctx
 	}
 	return context.WithValue(ctx, deadlineKey{}, deadline)

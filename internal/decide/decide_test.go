@@ -275,7 +275,7 @@ func TestInvariants(t *testing.T) {
 			holds("doubt alone never abandons", f.Expired() || reasons[step.Reason].refusal)
 		}
 		if step.Verb == Send && f.MayHaveArrived() {
-			promised := f.Terms.Repeatable || f.KeyLeft() > 0 || f.Terms.Settles == time.Minute && f.Lookup.Is(Absent)
+			promised := f.Terms.Repeatable || f.KeyLeft() > 0 || (f.Terms.Settles == time.Minute && f.Lookup.Is(Absent))
 			holds("doubt is no reason to retry", promised || a.Allowed)
 		}
 		if step.Verb == Reject && f.MayHaveArrived() {

@@ -53,7 +53,7 @@ func (f Facts) hasFailed(reference string) bool {
 	if reference == "" {
 		return false
 	}
-	return f.Action.HasFailed(reference) || f.Response.Is(Rejected) && f.Response.Receipt.Reference == reference
+	return f.Action.HasFailed(reference) || (f.Response.Is(Rejected) && f.Response.Receipt.Reference == reference)
 }
 
 // receive returns the step that records a successful or pending object. It reports false if r is about
@@ -83,7 +83,7 @@ func (f Facts) success(r *Result, from string) (_ Step, isNews bool) {
 		return f.contradiction(r, from, message), !isRepeated
 	case a.Status == history.Confirmed:
 		// An operator's confirmation still lacks the service's own receipt.
-		return confirmation, a.Receipt == "" || a.Reference == "" && reference != ""
+		return confirmation, a.Receipt == "" || (a.Reference == "" && reference != "")
 
 	// The program may already have acted on a rejection, and a payout that was paid and then returned
 	// looks the same if its two webhooks are swapped. Only an operator can find out which is true.

@@ -49,7 +49,7 @@ func (f Facts) nobodyCanLookUp() bool {
 	if f.HasLookup {
 		return false
 	}
-	return !f.OthersMayLookUp || f.Action.Status == history.Held && f.Action.Hold.Manual
+	return !f.OthersMayLookUp || (f.Action.Status == history.Held && f.Action.Hold.Manual)
 }
 
 // refusal returns the reason if the service has refused the last request, and "" otherwise.

@@ -38,7 +38,7 @@ func (f Facts) PauseToRecord() time.Duration {
 // manual review.
 func (f Facts) RetryableFor() time.Duration {
 	left := max(f.KeyLeft(), 0)
-	if f.Terms.Repeatable || f.Terms.Settles > 0 && f.HasLookup {
+	if f.Terms.Repeatable || (f.Terms.Settles > 0 && f.HasLookup) {
 		left = receipt.Forever
 	}
 	if !f.Expires.IsZero() {

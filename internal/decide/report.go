@@ -39,7 +39,7 @@ func Report(f Facts, report *Result) (Step, error) {
 	}
 
 	step, isNews := f.receive(report, history.FromReport)
-	if !isNews || report.Is(Pending) && a.HasFailed(reference) {
+	if !isNews || (report.Is(Pending) && a.HasFailed(reference)) {
 		return Step{Verb: Done}, nil
 	}
 	return f.addFailures(step), nil
@@ -70,7 +70,7 @@ func (f Facts) reportedFailure(report *Result) (Step, error) {
 	// If the action is confirmed, the object of an earlier request may well have failed. But if the
 	// successful object fails, that is a return or a chargeback, which the program must handle itself.
 	isEarlierObject := a.IsOther(reference) && !slices.Contains(a.ExtraSuccesses, reference) && !f.oneObject()
-	isRepeated := a.HasFailed(reference) || reference == "" && f.heldFor(receipt.ReasonRetryRejected)
+	isRepeated := a.HasFailed(reference) || (reference == "" && f.heldFor(receipt.ReasonRetryRejected))
 
 	var step Step
 	switch {

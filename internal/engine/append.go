@@ -213,7 +213,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 
 	// If the job is still empty, any events that it gets will be recent enough.
 	isEmpty := err == nil && h.Events == 0
-	j.mayRestartJob = j.mayRestartJob || first.Step == 1 && !isEmpty
+	j.mayRestartJob = j.mayRestartJob || (first.Step == 1 && !isEmpty)
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (c *Claim) interpret(got *receipt.Receipt, sendErr error) {
 // one, unless it is a receipt.
 func (c *Claim) addResult(result *decide.Result) {
 	hadNoEffect := func(r *decide.Result) bool { return r.Is(decide.Unprocessed) || r.Is(decide.Rejected) }
-	isReceipt := result.Is(decide.Confirmed) || result.Is(decide.Pending) && !c.result.Is(decide.Confirmed)
+	isReceipt := result.Is(decide.Confirmed) || (result.Is(decide.Pending) && !c.result.Is(decide.Confirmed))
 
 	switch {
 	case c.result == nil || isReceipt:

@@ -68,7 +68,7 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 // afterShutdown corrects the result of a call that shutdown has interrupted. A bare ErrClosed would
 // suggest that nothing will happen, but if the action is recorded, another worker will send it.
 func (e *Engine) afterShutdown(ctx context.Context, action string, out Outcome, err error) (Outcome, error) {
-	isInterrupted := errors.Is(err, ErrClosed) || err == nil && out.AutoResolves && e.Lifetime.Open.Err() != nil
+	isInterrupted := errors.Is(err, ErrClosed) || (err == nil && out.AutoResolves && e.Lifetime.Open.Err() != nil)
 	if !isInterrupted {
 		return out, err
 	}

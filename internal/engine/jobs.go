@@ -25,7 +25,7 @@ func (e *Engine) Delete(ctx context.Context, jobs ...string) error {
 	for _, job := range jobs {
 		err := e.deleteJob(ctx, job)
 		all = errors.Join(all, err)
-		hasOpenJob = hasOpenJob || errors.Is(err, store.ErrJobOpen) && !errors.Is(err, ErrTooRecent)
+		hasOpenJob = hasOpenJob || (errors.Is(err, store.ErrJobOpen) && !errors.Is(err, ErrTooRecent))
 	}
 
 	if hasOpenJob {

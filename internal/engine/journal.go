@@ -251,7 +251,7 @@ func (j *journal) release(ctx context.Context, claim history.Claim) error {
 // delayed append is stored.
 func (j *journal) mayHaveClaim() bool {
 	isUnsure := j.state == nil || j.hasStrayAppend
-	return j.appended && (isUnsure || j.madeClaim() && !j.state.Idle())
+	return j.appended && (isUnsure || (j.madeClaim() && !j.state.Idle()))
 }
 
 // close ends the call. If its claim may still be in force, close queues the job for

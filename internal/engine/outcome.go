@@ -150,7 +150,7 @@ func (out *Outcome) explain(a *history.Action) {
 	}
 
 	out.Message = withSource(h.From, h.Message)
-	out.OthersMayHaveArrived = a.Sent > 1 || h.Unsent && a.Sent > 0
+	out.OthersMayHaveArrived = a.Sent > 1 || (h.Unsent && a.Sent > 0)
 }
 
 // withSource labels a hold's message if it comes from a lookup. Otherwise a message such as

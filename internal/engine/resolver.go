@@ -77,7 +77,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 		case errors.Is(err, ErrJobDeleted) && s.response.Is(decide.Confirmed):
 			return s.recordOrphan(ctx), nil
 
-		case isLogUnavailable && (s.response != nil && s.response.Receipt != nil || s.keyReplaced):
+		case isLogUnavailable && ((s.response != nil && s.response.Receipt != nil) || s.keyReplaced):
 			// The log is unavailable, and only this process knows the service's verdict, or that the key
 			// can't make a retry safe. That is worth waiting for as long as the worker lives.
 			_ = backoff.Sleep(s.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, failures))

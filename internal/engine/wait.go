@@ -155,13 +155,13 @@ func (s *resolver) backoffFor(cause *decide.Result) time.Duration {
 // waits out a longer pause that the service asked for.
 func (s *resolver) mayWait(ctx context.Context, wait time.Duration, cause *decide.Result) bool {
 	deadline, hasDeadline := ctx.Deadline()
-	if s.role == forRun || hasDeadline && time.Until(deadline) <= wait+wait/4 {
+	if s.role == forRun || (hasDeadline && time.Until(deadline) <= wait+wait/4) {
 		return false
 	}
 
 	delay := delayOf(cause)
-	isPause := cause.RetryAfter > 0 || delay != nil && delay.Closed == nil
-	return hasDeadline && isPause || elapsed(s.begun)+wait <= maxBusy
+	isPause := cause.RetryAfter > 0 || (delay != nil && delay.Closed == nil)
+	return (hasDeadline && isPause) || elapsed(s.begun)+wait <= maxBusy
 }
 
 // delayOf returns the limiter's refusal behind a result, or nil if the result has another cause.

@@ -102,7 +102,7 @@ var (
 // does.
 func (f Field) rank(words []string) int {
 	last := strings.ToLower(f.Name[strings.LastIndexByte(f.Name, '.')+1:])
-	if i := slices.IndexFunc(words, func(word string) bool { return last == word || len(word) > 2 && strings.Contains(last, word) }); i >= 0 {
+	if i := slices.IndexFunc(words, func(word string) bool { return last == word || (len(word) > 2 && strings.Contains(last, word)) }); i >= 0 {
 		return i
 	}
 	return len(words)

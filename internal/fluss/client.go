@@ -285,7 +285,7 @@ func (c *Client) callAny(ctx context.Context, api wire.API, req, resp proto.Mess
 			limited, cancel := context.WithTimeout(ctx, patience)
 			err := c.call(limited, addr, api, req, resp)
 			cancel()
-			if code := CodeOf(err); err == nil || code != wire.Code_NONE && code != wire.Code_NOT_COORDINATOR_LEADER {
+			if code := CodeOf(err); err == nil || (code != wire.Code_NONE && code != wire.Code_NOT_COORDINATOR_LEADER) {
 				return err
 			}
 			c.preferNext()

@@ -189,7 +189,7 @@ func (t *Table) readRemote(ctx context.Context, remote *wire.RemoteLog, offset i
 			return nil, fmt.Errorf("%w: %.300q: %w", ErrRemote, path, cmp.Or(err, io.ErrUnexpectedEOF))
 		}
 		batches, err := batchesFrom(log, offset)
-		if len(batches) > 0 || err != nil && !errors.Is(err, record.ErrCut) {
+		if len(batches) > 0 || (err != nil && !errors.Is(err, record.ErrCut)) {
 			return batches, err
 		}
 	}

@@ -48,7 +48,7 @@ func checkPath(path string) error {
 
 	// A path that begins with "//" would be resolved as another host.
 	hasOneSlash := strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//")
-	if path != "" && !hasOneSlash || !pathByte.ContainsAll(path) {
+	if (path != "" && !hasOneSlash) || !pathByte.ContainsAll(path) {
 		return fmt.Errorf("path %q must begin with a single slash and be escaped; use url.PathEscape for its segments", path)
 	}
 	if !queryByte.ContainsAll(query) {

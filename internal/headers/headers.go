@@ -95,7 +95,7 @@ func RedactFunc(text string, secret func(name, value string) bool) string {
 // SecretParameter is like [Secret] for a query parameter, and also considers its value. A long "code"
 // is an access key, as in Azure Functions, but a short one is a coupon or a country.
 func SecretParameter(name, value string) bool {
-	return Secret(name) || strings.EqualFold(name, "code") && len(value) >= 40
+	return Secret(name) || (strings.EqualFold(name, "code") && len(value) >= 40)
 }
 
 func contains(name string, words []string) bool {

@@ -190,7 +190,7 @@ func (j *Job) Over() bool {
 	if j.Open() != nil {
 		return false
 	}
-	return j.Finished || !j.Program && len(j.Actions) > 0
+	return j.Finished || (!j.Program && len(j.Actions) > 0)
 }
 
 // MinRetention is how long a job must stay in the log after its last event.

@@ -174,7 +174,7 @@ func (a *Action) pend(r *store.Record) error {
 	// The action waits for the latest object, unless that belongs to a void request. More news about
 	// the same object doesn't extend its time limit.
 	isVoid := a.ObjectAfterProof != "" && doc.Reference != a.ObjectAfterProof
-	if a.Accepted == "" || doc.Reference != a.Reference && !isVoid {
+	if a.Accepted == "" || (doc.Reference != a.Reference && !isVoid) {
 		a.Accepted = r.Detail
 		a.AcceptedMS = r.CommitMS
 		a.Reference = doc.Reference
@@ -190,7 +190,7 @@ func (a *Action) confirm(r *store.Record) error {
 	if err != nil {
 		return err
 	}
-	if a.Status == Rejected || a.Disputed() || a.Status == Confirmed && a.IsOther(doc.Reference) {
+	if a.Status == Rejected || a.Disputed() || (a.Status == Confirmed && a.IsOther(doc.Reference)) {
 		return a.unexpected(r)
 	}
 
@@ -199,7 +199,7 @@ func (a *Action) confirm(r *store.Record) error {
 		a.forgetFailedReference()
 		a.settle(r, Confirmed, doc.By, "")
 	}
-	if a.Receipt == "" || a.Reference == "" && doc.Reference != "" {
+	if a.Receipt == "" || (a.Reference == "" && doc.Reference != "") {
 		a.Receipt = r.Detail
 		a.Reference = cmp.Or(doc.Reference, a.Reference)
 	}

@@ -145,7 +145,7 @@ func jsonHasField(text []byte, name string) bool {
 		}
 		word, _ := token.(string)
 		isKey := bytes.HasPrefix(bytes.TrimLeft(text[dec.InputOffset():], " \t\r\n"), []byte(":"))
-		if isKey && strings.EqualFold(word, name) || embedsField(word, name) {
+		if (isKey && strings.EqualFold(word, name)) || embedsField(word, name) {
 			return true
 		}
 	}

@@ -80,7 +80,7 @@ func (c *Client) complete(req *http.Request) {
 	signed := isSigned(c.req.Header)
 	for name, values := range c.req.Header {
 		key := http.CanonicalHeaderKey(name)
-		if recorded[key] == nil || signed && key != "Content-Type" {
+		if recorded[key] == nil || (signed && key != "Content-Type") {
 			delete(req.Header, key)
 			req.Header[name] = slices.Clone(values)
 		}

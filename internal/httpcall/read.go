@@ -172,7 +172,7 @@ func (r *responseReader) Write(p []byte) (int, error) {
 
 	r.size += int64(len(p))
 	tooLong := r.size > maxKept
-	if r.isStream || tooLong && r.own.StatusCode/100 == 2 {
+	if r.isStream || (tooLong && r.own.StatusCode/100 == 2) {
 		r.handOver()
 	}
 

@@ -106,7 +106,7 @@ func cutQuery(query string) (rest string, secrets []string) {
 	var kept []string
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value := parsePair(pair)
-		if headers.SecretParameter(name, value) || signed && slices.Contains(signatureParams, strings.ToLower(name)) {
+		if headers.SecretParameter(name, value) || (signed && slices.Contains(signatureParams, strings.ToLower(name))) {
 			secrets = append(secrets, pair)
 		} else {
 			kept = append(kept, pair)

@@ -45,7 +45,7 @@ func (s *Service) Check() error {
 	switch {
 	case err != nil:
 		return errors.New("the base URL is malformed") // err quotes the URL, which may be a secret.
-	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
+	case (u.Scheme != "http" && u.Scheme != "https") || u.Host == "":
 		return errors.New(`the base must be an absolute http or https URL; set the target's Base to one such as "https://api.example.com"`)
 	}
 	s.base = u
@@ -88,7 +88,7 @@ func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 	}
 
 	path, ok = strings.CutPrefix(u.EscapedPath(), s.prefix)
-	if !ok || path != "" && path[0] != '/' {
+	if !ok || (path != "" && path[0] != '/') {
 		return "", 0, false
 	}
 
@@ -180,7 +180,7 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 	defer cancel()
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL(path), nil)
-	if err != nil || path != "" && !strings.ContainsAny(path[:1], "/?") {
+	if err != nil || (path != "" && !strings.ContainsAny(path[:1], "/?")) {
 		return receipt.Response{}, decide.Mark(errors.New("invalid path for a lookup: Request.Get needs an escaped path that begins with a slash"), receipt.ReasonUnexpectedResponse)
 	}
 	for name, values := range r.Intent.Header {

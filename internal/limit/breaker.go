@@ -41,7 +41,7 @@ type Breaker struct {
 // Covers reports whether a target has the breaker's name, or matches its pattern.
 func (b Breaker) Covers(target string) bool {
 	prefix, isShared := strings.CutSuffix(b.Target, "*")
-	return target == b.Target || isShared && strings.HasPrefix(target, prefix)
+	return target == b.Target || (isShared && strings.HasPrefix(target, prefix))
 }
 
 // Waiting returns how many of a log's open jobs are waiting to send a request to the breaker's

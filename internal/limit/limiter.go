@@ -202,7 +202,7 @@ func (p *Permit) delay() *DelayError {
 // ownBreaker returns the target's breaker if it is open and the request must obey it, and otherwise nil.
 func (p *Permit) ownBreaker() *breaker {
 	b := p.target.breakers.findOpen(p.endpoint)
-	if b == nil || !p.obeysBreaker() || p.request.FirstOfCall && b.lastFailure.IsRateLimit {
+	if b == nil || !p.obeysBreaker() || (p.request.FirstOfCall && b.lastFailure.IsRateLimit) {
 		return nil
 	}
 	return b

@@ -59,7 +59,7 @@ func (s *Set) Note() string {
 	n := note{Targets: map[string]int64{}, Alerts: s.alerters > 0}
 	for name, t := range s.targets {
 		hasLimits := t.config.Parallel > 0 || t.config.PerSecond > 0
-		if left := t.pauseLeft(); left > 0 || hasLimits && time.Since(t.used) < sharedFor {
+		if left := t.pauseLeft(); left > 0 || (hasLimits && time.Since(t.used) < sharedFor) {
 			n.Targets[name] = left.Milliseconds()
 		}
 	}

@@ -236,7 +236,7 @@ func verdictOf(t *testing.T, log store.Store, in input) verdict {
 		return accepted
 	}
 	lacksHeader := len(recorded.AsSent().Header) == 1
-	if lacksHeader || len(recorded.Missing) == 1 && len(recorded.Path) < len(in.path) {
+	if lacksHeader || (len(recorded.Missing) == 1 && len(recorded.Path) < len(in.path)) {
 		return leftOut
 	}
 	return verdict("changed in " + difference)

@@ -93,7 +93,7 @@ func (n *notice) update(h engine.Outcome) {
 	}
 
 	urgency := urgencyOf(h.Reason, h.AutoResolves)
-	if n.since.IsZero() || urgency == lacksTarget && n.urgency != lacksTarget {
+	if n.since.IsZero() || (urgency == lacksTarget && n.urgency != lacksTarget) {
 		n.since = notAfterNow(h.Since)
 	}
 	n.isHeld = true

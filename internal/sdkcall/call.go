@@ -211,7 +211,7 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	want.IsSDKRetry = before.responded
 	want.WasRecorded = before.recorded
 	out, err := c.Perform(ctx, want)
-	c.attempts.recorded = before.recorded || out.Status != history.Unrequested && out.Waiting == ""
+	c.attempts.recorded = before.recorded || (out.Status != history.Unrequested && out.Waiting == "")
 
 	if errors.Is(err, engine.ErrClosed) && before.made && out.Status == history.Unrequested {
 		// The worker is shutting down and refused the SDK's retry, so the previous outcome stands.

@@ -85,7 +85,7 @@ func parseGitHubResponse(r receipt.Request, resp receipt.Response) (*receipt.Rec
 func judgeGitHubError(resp receipt.Response) error {
 	message := field(resp.Body, "message")
 	isRateLimit := resp.Header.Get("Retry-After") != "" || strings.Contains(message, "rate limit")
-	if resp.StatusCode == http.StatusForbidden && isRateLimit || containsAny(message, gitHubRetryMessages) {
+	if (resp.StatusCode == http.StatusForbidden && isRateLimit) || containsAny(message, gitHubRetryMessages) {
 		return unprocessed(receipt.ReasonThrottled, message)
 	}
 

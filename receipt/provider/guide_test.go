@@ -82,7 +82,7 @@ func (s *cardService) RoundTrip(r *http.Request) (*http.Response, error) {
 	case s.declined:
 		s.stored = s.declineIs
 		return respond(s.decline)
-	case s.charges == 0 || age >= s.contract.KeyTTL && !s.contract.Repeatable:
+	case s.charges == 0 || (age >= s.contract.KeyTTL && !s.contract.Repeatable):
 		s.charges++
 	}
 	s.stored = paid

@@ -339,7 +339,7 @@ func parseOrder(r receipt.Request, object []byte) (string, error) {
 
 // paymentKindOf returns the kind of payment that a request about an order creates.
 func paymentKindOf(r receipt.Request) string {
-	if matches(r, authorizeOrder) || matches(r, createOrder) && field(r.Intent.Payload, "intent") == "AUTHORIZE" {
+	if matches(r, authorizeOrder) || (matches(r, createOrder) && field(r.Intent.Payload, "intent") == "AUTHORIZE") {
 		return authorizations
 	}
 	return captures

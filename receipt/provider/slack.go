@@ -172,7 +172,7 @@ func lookUpSlack(ctx context.Context, r receipt.Request) (*receipt.Receipt, erro
 
 		for _, object := range page.Messages {
 			m := decode[slackMessage](object)
-			isOurs := m.User != "" && m.User == self.User || m.Bot != "" && m.Bot == self.Bot
+			isOurs := (m.User != "" && m.User == self.User) || (m.Bot != "" && m.Bot == self.Bot)
 			if isOurs && reflect.DeepEqual(m.Metadata, want.Metadata) {
 				// Rebuild the response of chat.postMessage, so that an SDK can decode it.
 				response, err := json.Marshal(map[string]any{"ok": true, "channel": want.Channel, "ts": m.TS, "message": object})

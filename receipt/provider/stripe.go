@@ -331,7 +331,7 @@ func parseStripeObject(r receipt.Request, object []byte) (string, error) {
 
 	// A charge that is merely authorized has the same statuses as one that is captured.
 	isCaptured := decode[struct{ Captured bool }](object).Captured
-	if matches(r, captureCharge) && !isCaptured && (err == nil || r.Reported && errors.Is(err, receipt.ErrPending)) {
+	if matches(r, captureCharge) && !isCaptured && (err == nil || (r.Reported && errors.Is(err, receipt.ErrPending))) {
 		return "", errors.New("the object shows the charge before its capture")
 	}
 	return "", err

@@ -36,7 +36,7 @@ const (
 )
 
 func (r requirement) isMetBy(result result) bool {
-	return r == unrelated || result == passed || r == mustNotFail && result == skipped
+	return r == unrelated || result == passed || (r == mustNotFail && result == skipped)
 }
 
 // checks lists the checks in the order in which they run. Those that crash the service or change its

@@ -156,7 +156,7 @@ func (c *appendCall) isClaim() bool { return c.events[0].Type == store.Started }
 // idempotency key look older, and for its last, on whose time nothing depends. In between, a claim
 // or a hold starts a wait that must not end early.
 func (c *appendCall) needsCommitTime() bool {
-	return c.isMark() || len(c.after) > 0 && c.index.State != store.Ended
+	return c.isMark() || (len(c.after) > 0 && c.index.State != store.Ended)
 }
 
 func (c *appendCall) isAbandoned() bool {

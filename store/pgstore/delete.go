@@ -94,7 +94,7 @@ func (s *Store) expire(ctx context.Context, ageMS int64) (int, error) {
 			old = append(old, next.job)
 			return err
 		}, step{oldSQL, []any{ageMS, from.commitMS, from.job}})
-		if err != nil || len(old) == 0 && from == next {
+		if err != nil || (len(old) == 0 && from == next) {
 			return 0, err
 		}
 

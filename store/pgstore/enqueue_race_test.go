@@ -120,7 +120,7 @@ func TestEnqueueBesideWorkers(t *testing.T) {
 	}
 	t.Log(len(wanted), "actions")
 	for key, must := range wanted {
-		require.True(t, effects[key] == 1 || !must && effects[key] == 0, "%s: %d", key, effects[key])
+		require.True(t, effects[key] == 1 || (!must && effects[key] == 0), "%s: %d", key, effects[key])
 	}
 	for key := range effects {
 		require.Contains(t, wanted, key, "it was rolled back")

@@ -197,7 +197,7 @@ func (q *queue) take(least int, running *bool) []*pending {
 	events := 0
 	size := 0
 	q.waiting = slices.DeleteFunc(q.waiting, func(p *pending) bool {
-		isFull := events >= groupEvents || events > 0 && size+p.size > groupBytes
+		isFull := events >= groupEvents || (events > 0 && size+p.size > groupBytes)
 		if isFull || jobs[p.job] {
 			return false
 		}

@@ -142,7 +142,7 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 					}
 				}
 				t.Logf("%d bytes, %d corruptions, %d reported; so far only Verify noticed %d lost jobs", len(whole), len(used)/step+1, reported, v.onlyVerify)
-				if killed && ext == "-wal" || !killed && ext == "" { // where the jobs are
+				if (killed && ext == "-wal") || (!killed && ext == "") { // where the jobs are
 					require.Positive(t, reported)
 				}
 			})

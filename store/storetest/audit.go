@@ -134,7 +134,7 @@ func (l *log) list(f store.Filter) (all []store.Entry) {
 	limit := cmp.Or(f.Limit, 100)
 	for full := true; len(all) < 10_000; f.After = all[len(all)-1] {
 		page := get(l.st.List(l.ctx, f))
-		if len(page) > limit || len(page) > 0 && !full {
+		if len(page) > limit || (len(page) > 0 && !full) {
 			l.fail("List returned a page of %d entries, limit %d, or a page after an incomplete one", len(page), limit)
 		}
 		if len(page) == 0 {

@@ -97,7 +97,7 @@ func (s *Server) awaitReady(ctx context.Context, n int) error {
 			return err
 		}
 		knowsItself := slices.ContainsFunc(known, func(t *wire.MetadataResponse_Server) bool { return int(t.GetId()) == s.id })
-		if len(known) < n || s.id >= 0 && !knowsItself {
+		if len(known) < n || (s.id >= 0 && !knowsItself) {
 			return fmt.Errorf("it knows %d tablet servers: %v", len(known), known)
 		}
 		return nil

@@ -50,7 +50,7 @@ func TestNextChangedByte(t *testing.T) {
 	for _, name := range []string{"arrow-none-1", "arrow-none-statistics-5"} {
 		batch := readGolden(t)[name]
 		for at := range batch {
-			if setByServer := at < lengthAt || at >= commitAt && at < crcAt; setByServer {
+			if setByServer := at < lengthAt || (at >= commitAt && at < crcAt); setByServer {
 				continue
 			}
 			b := slices.Clone(batch)

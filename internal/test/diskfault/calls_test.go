@@ -104,7 +104,7 @@ func runWithFault(t *testing.T, left *fixture, n int, f fault) (at Op, inAppend 
 			at = op
 			inAppend = trying.Match(text)
 		}
-		if op.N == n || f.ever && op.N > n {
+		if op.N == n || (f.ever && op.N > n) {
 			return f.Fault
 		}
 		return Fault{}

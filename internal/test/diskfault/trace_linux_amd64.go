@@ -108,7 +108,7 @@ func (t *tracer) reap() error {
 		tid, err := syscall.Wait4(-t.pid, &ws, syscall.WALL, nil)
 		switch {
 		case errors.Is(err, syscall.EINTR):
-		case err != nil || tid == t.pid && (ws.Exited() || ws.Signaled()):
+		case err != nil || (tid == t.pid && (ws.Exited() || ws.Signaled())):
 			return err
 		case ws.Stopped():
 			_ = syscall.PtraceCont(tid, 0)
@@ -201,7 +201,7 @@ func (t *tracer) syscall(tid int) error {
 	}
 
 	path, err := t.path(tid, info, call.path)
-	if err != nil || path != t.dir && !strings.HasPrefix(path, t.dir+"/") {
+	if err != nil || (path != t.dir && !strings.HasPrefix(path, t.dir+"/")) {
 		return err
 	}
 

@@ -238,7 +238,7 @@ func (x *explorer) moves(all []move, w *world) []move {
 	isRecorded := log.status != history.Unrequested
 	var buffer [12]answer
 
-	if w.calls[0].id == 0 || x.overlap && w.calls[1].id == 0 {
+	if w.calls[0].id == 0 || (x.overlap && w.calls[1].id == 0) {
 		all = append(all, move{op: opStart})
 		if x.oldReplica && log.requests > 0 {
 			all = append(all, move{op: opStart, old: true})
@@ -370,8 +370,8 @@ func (x *explorer) advance(s *step) bool {
 			w.told.merge(toldBy(s.answer))
 		}
 	case opDecide:
-		w.wasForced = w.wasForced || s.effect.appended && s.decision == retry
-		w.overruled = w.overruled || s.effect.appended && s.decision != retry
+		w.wasForced = w.wasForced || (s.effect.appended && s.decision == retry)
+		w.overruled = w.overruled || (s.effect.appended && s.decision != retry)
 	case opTick:
 		x.pass(w, s.tick)
 	case opCrash:
@@ -428,7 +428,7 @@ func (x *explorer) deliver(s *step) told {
 		return t
 	}
 	t.merge(toldBy(s.answer))
-	isOwn := s.isResponse && s.caller.request == 1 || !s.isResponse && waiter.given == ""
+	isOwn := (s.isResponse && s.caller.request == 1) || (!s.isResponse && waiter.given == "")
 	if w.provedAbsent && isOwn && s.answer.namesObject() && s.answer.object == 1 && !s.caller.overrun {
 		t.namedSecond = true
 	}

@@ -293,7 +293,7 @@ func (s setup) findings(all []answer, w *world, o objects, given string) []answe
 		if s.judged {
 			all = append(all, answer{noBody, found.object})
 		}
-		mustFind = mustFind || s.settles && !each.fresh
+		mustFind = mustFind || (s.settles && !each.fresh)
 	}
 
 	if !mustFind {

@@ -64,7 +64,7 @@ func contracts() []setup {
 
 // isLarge reports whether a contract allows a retry that creates a second object, which may be pending,
 // paid, failed or returned independently of the first. That multiplies the number of states.
-func (s setup) isLarge() bool { return s.judged && (s.repeatable || s.settles && s.lookup) }
+func (s setup) isLarge() bool { return s.judged && (s.repeatable || (s.settles && s.lookup)) }
 
 // quickSetups returns the 33 small contracts, the two simplest large ones, and a sample of the options.
 func quickSetups() []setup {
@@ -98,7 +98,7 @@ func longSetups() []setup {
 		if c.judged {
 			add(func(s *setup) { s.oldReplica = true })
 		}
-		if !c.judged || !c.key && !c.settles {
+		if !c.judged || (!c.key && !c.settles) {
 			add(func(s *setup) { s.forced = true })
 			add(func(s *setup) { s.overlap = true })
 			add(func(s *setup) { s.resends = true })

@@ -131,7 +131,7 @@ func TestDoNetworkFaults(t *testing.T) {
 						switch {
 						case *number == 1 && place.lost == kind:
 							return faultproxy.Action{Drop: true, Cut: true}
-						case f.Response == fault.response && (*number == at || ever && *number > at):
+						case f.Response == fault.response && (*number == at || (ever && *number > at)):
 							hits++
 							return fault.do(f, later)
 						}

@@ -1,10 +1,11 @@
-// Command readable reports statements that hide a change of state from a reader. make lint runs it
+// Command readable reports statements that are easy to misread. make lint runs it
 // on all Go files below the current directory, including those of tests and nested modules.
 //
-// It enforces two rules, for which golangci-lint has no linter:
+// It enforces three rules, for which golangci-lint has no linter:
 //
 //   - The header of an if or a switch may declare variables, but may not change anything.
 //   - Each assignment has its own line. Swaps and calls with several results are fine.
+//   - An expression that mixes && and || has parentheses.
 package main
 
 import (
@@ -70,6 +71,10 @@ func checkFile(path string, src any) (findings []string, err error) {
 
 	for node := range ast.Preorder(file) {
 		switch node := node.(type) {
+		case *ast.BinaryExpr:
+			if node.Op == token.LOR && (isAnd(node.X) || isAnd(node.Y)) {
+				report(node, "put the operands of && in parentheses, or name them")
+			}
 		case *ast.IfStmt:
 			checkHeader(node.Init)
 		case *ast.SwitchStmt:
@@ -85,6 +90,11 @@ func checkFile(path string, src any) (findings []string, err error) {
 		}
 	}
 	return findings, nil
+}
+
+func isAnd(expr ast.Expr) bool {
+	binary, ok := expr.(*ast.BinaryExpr)
+	return ok && binary.Op == token.LAND
 }
 
 func isDeclaration(stmt ast.Stmt) bool {

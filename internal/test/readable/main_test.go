@@ -14,6 +14,8 @@ func TestCheckFile(t *testing.T) {
 		"for i, j := 0, 9; i < j; i++ {}":   0,
 		"if err = f(); err != nil {}":       1,
 		"if a {} else if n++; n > 1 {}":     1,
+		"_ = a || (b && c)":                 0,
+		"_ = a || b && c":                   1,
 		"switch f(); {}":                    1,
 		"a, b := 1, 2":                      1,
 		"select { case <-c: a, b = b, 1; }": 1,

@@ -231,7 +231,7 @@ func TestClients(t *testing.T) {
 	for _, c := range clients() {
 		for _, sc := range scenarios {
 			for keeps, applies := range map[bool]bool{true: c.keys, false: !c.alwaysKeys} {
-				if !applies || sc.name == "stream" && c.stream == nil {
+				if !applies || (sc.name == "stream" && c.stream == nil) {
 					continue
 				}
 				places <- struct{}{}

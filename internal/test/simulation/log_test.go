@@ -131,7 +131,7 @@ func newHandle(l *log, over chan struct{}, dies bool) *handle {
 func (h *handle) step() error {
 	h.log.pause(20 * time.Second)
 	h.mu.Lock()
-	h.dead = h.dead || h.dies && h.log.chance(40)
+	h.dead = h.dead || (h.dies && h.log.chance(40))
 	dead := h.dead
 	h.mu.Unlock()
 	if dead {

@@ -217,7 +217,7 @@ func callbackFails(t *testing.T, l Log) {
 	pay(t, w, "other", "mail")
 	eventually(t, func() bool {
 		all := undelivered(t, log)
-		return len(all) < 2 || len(all) == 2 && min(all[0].Failures, all[1].Failures) >= 3
+		return len(all) < 2 || (len(all) == 2 && min(all[0].Failures, all[1].Failures) >= 3)
 	})
 
 	require.Len(t, undelivered(t, log), 2)
