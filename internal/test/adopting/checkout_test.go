@@ -111,7 +111,7 @@ type shop struct {
 }
 
 func openDatabase(file string) (*sql.DB, error) {
-	return sql.Open("sqlite", file+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)")
+	return sql.Open("sqlite", file+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_txlock=immediate")
 }
 
 func newShop(t *testing.T) *shop {
@@ -194,12 +194,12 @@ func TestCheckoutOutage(t *testing.T) {
 		next, toldNext string // the order that the customer pays afterward; empty if they leave
 		paid           string
 	}{
-		{"refused", 3 * time.Second, "paid", "", "", "A"},
+		{"refused", time.Second, "paid", "", "", "A"},
 		{"refused", long, "not paid", "A", "paid", "A"},
 		{"refused", long, "not paid", "B", "paid", "B"},
 		{"refused", long, "not paid", "", "", ""},
 
-		{"503", 3 * time.Second, "paid", "", "", "A"},
+		{"503", time.Second, "paid", "", "", "A"},
 		{"503", long, "checking", "A", "checking", ""},
 		{"503", long, "checking", "B", "paid", "B"},
 		{"503", long, "checking", "", "", ""},
@@ -224,6 +224,22 @@ func TestCheckoutOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Stripe is back before the expiry, but the customer has closed the page by then.
+func TestCheckoutClosedPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t).start()
+		s.stripe.fail("refused")
+		ctx, closePage := context.WithCancel(t.Context())
+		time.AfterFunc(300*time.Millisecond, closePage)
+		require.Error(t, checkout(ctx, s.w, Order{ID: "A", Amount: 1799}, "pm_1"))
+
+		s.stripe.fail("")
+		require.Equal(t, "paid", s.click("B", "pm_2"))
+		time.Sleep(time.Minute)
+		s.requirePaid("B")
+	})
 }
 
 // checkOutOnce is the process that TestCheckoutKilled kills.

@@ -108,13 +108,16 @@ func checkout(ctx context.Context, w *intentlog.Worker, order Order, card string
 		"confirm": {"true"}, "payment_method": {card}, "payment_method_types[]": {"card"},
 		"metadata[action]": {order.ID + "/" + name}, // lets Run find the charge after a crash
 	})
-	charge.Expires = time.Now().Add(15 * time.Second)
+	charge.Expires = time.Now().Add(5 * time.Second)
 	_, err = w.Do(ctx, order.ID, name, charge)
 
 	// Don't answer the customer while Run may still send the charge.
 	for held := new(intentlog.HeldError); errors.As(err, &held) && held.AutoResolves; {
 		time.Sleep(time.Second)
 		_, err = w.Receipt(ctx, order.ID, name)
+	}
+	if ctx.Err() != nil { // The customer has left. Cancel fails if Stripe may have the request.
+		_ = w.Cancel(context.WithoutCancel(ctx), order.ID, name, intentlog.Cancellation{})
 	}
 	return err
 }
@@ -138,7 +141,10 @@ func markPaid(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 }
 
 func openShop(ctx context.Context, db *sql.DB, base string, transport http.RoundTripper) (*intentlog.Worker, error) {
-	stripe := intentlog.Target{Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey), Equivalent: sameCharge}
+	stripe := intentlog.Target{
+		Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey),
+		Equivalent: sameCharge, Timeout: 30 * time.Second,
+	}
 	log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: markPaid})
 	if err != nil {
 		return nil, err
