@@ -1,0 +1,311 @@
+package webhook
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+const (
+	secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
+	// promptly allows for one poll of the log. It is only compared with the clock of synctest.
+	promptly = 2 * time.Second
+)
+
+// Besides a status, a fake subscriber can do one of these.
+const (
+	hang = -1 - iota
+	refuseConnection
+)
+
+// bodyOf returns JSON that would change if it were encoded again.
+func bodyOf(event string) []byte { return fmt.Appendf(nil, `{"type": "order.paid", "id": %q}`, event) }
+
+// verify checks a request as a subscriber would, and returns who it is for and its webhook-id.
+func verify(t *testing.T, r *http.Request) (subscriber, event string) {
+	body, err := io.ReadAll(r.Body)
+	assert.NoError(t, err)
+	verifier, err := standardwebhooks.NewWebhook(secret)
+	assert.NoError(t, err)
+	assert.NoError(t, verifier.Verify(body, r.Header))
+
+	event = r.Header.Get("Webhook-Id")
+	assert.Equal(t, string(bodyOf(event)), string(body))
+	return strings.TrimPrefix(r.URL.Path, "/"), event
+}
+
+type endpoint struct {
+	Subscriber
+	findErr  error
+	status   int
+	requests int
+	delays   map[string]time.Duration // by event, from publishing to accepting it
+}
+
+// world is a worker and its subscribers, who all share one host, in a synctest bubble.
+type world struct {
+	*intentlog.Worker
+	t       *testing.T
+	stopRun func()
+
+	mu        sync.Mutex
+	endpoints map[string]*endpoint
+	published map[string]time.Time
+}
+
+func simulate(t *testing.T, test func(*testing.T, *world)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, endpoints: map[string]*endpoint{}, published: map[string]time.Time{}}
+		opts := Options(func(_ context.Context, id string) (Subscriber, error) {
+			e := w.get(id)
+			return e.Subscriber, e.findErr
+		}, w)
+		opts.Logger = nil
+
+		var err error
+		w.Worker, err = intentlog.Open(t.Context(), memstore.New(nil), opts)
+		require.NoError(t, err)
+		defer w.Close()
+
+		ctx, cancel := context.WithCancel(t.Context())
+		w.stopRun = cancel
+		go w.Run(ctx)
+
+		test(t, w)
+	})
+}
+
+func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
+	defer r.Body.Close()
+	assert.Equal(w.t, "hooks.example", r.URL.Host)
+	assert.Equal(w.t, "hooks.example", r.Host)
+
+	status := w.get(r.URL.Path[1:]).status
+	if status == refuseConnection {
+		refuse := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("connection refused") }
+		return (&http.Transport{DialContext: refuse}).RoundTrip(r)
+	}
+
+	id, event := verify(w.t, r)
+	w.change(id, func(e *endpoint) {
+		e.requests++
+		if status == http.StatusOK {
+			e.delays[event] = time.Since(w.published[event])
+		}
+	})
+	if status == hang {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+
+	resp := httptest.NewRecorder()
+	resp.Header().Set("Location", "https://hooks.example/healthy")
+	resp.WriteHeader(status)
+	return resp.Result(), nil
+}
+
+func (w *world) subscribe(id string, status int) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.endpoints[id] = &endpoint{Subscriber: Subscriber{"https://hooks.example/" + id, secret}, status: status, delays: map[string]time.Duration{}}
+	return id
+}
+
+func (w *world) change(id string, f func(*endpoint)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f(w.endpoints[id])
+}
+
+func (w *world) get(id string) endpoint {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return *w.endpoints[id]
+}
+
+// publish stands in for Publish, because the log in memory has no transactions.
+func (w *world) publish(subscribers ...string) {
+	w.mu.Lock()
+	event := fmt.Sprint("evt_", len(w.published))
+	w.published[event] = time.Now()
+	w.mu.Unlock()
+
+	for _, id := range subscribers {
+		job, name, in := delivery(event, bodyOf(event), id)
+		require.NoError(w.t, w.Enqueue(w.t.Context(), job, name, in))
+	}
+}
+
+// requirePrompt checks that a subscriber got each of its events once, and without delay.
+func (w *world) requirePrompt(id string, events int) {
+	w.t.Helper()
+	e := w.get(id)
+	require.Len(w.t, e.delays, events)
+	require.Equal(w.t, events, e.requests)
+	for event, delay := range e.delays {
+		require.LessOrEqual(w.t, delay, promptly, event)
+	}
+}
+
+func openJobs(t *testing.T, w *intentlog.Worker) int {
+	stats, err := w.Stats(t.Context())
+	require.NoError(t, err)
+	return stats.Held + stats.Pending + stats.Active + stats.Waiting
+}
+
+func TestHourOf502(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.subscribe("down", 502)
+		w.subscribe("healthy", 200)
+		for range 60 {
+			w.publish("down", "healthy")
+			time.Sleep(time.Minute)
+		}
+		w.requirePrompt("healthy", 60)
+
+		w.change("down", func(e *endpoint) { e.status = 200 })
+		time.Sleep(65 * time.Minute)
+		require.Len(t, w.get("down").delays, 60)
+		require.Zero(t, openJobs(t, w.Worker))
+	})
+}
+
+func TestNothingWaitsForAnOperator(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		requests := map[int]int{302: 1, 307: 1, 401: 1, 403: 1, 404: 1, 410: 1, 502: 11, hang: 11, refuseConnection: 0}
+		faults := map[string]func(*endpoint){
+			"deleted":    func(e *endpoint) { e.findErr = sql.ErrNoRows },
+			"malformed":  func(e *endpoint) { e.URL = "https://[" },
+			"no-host":    func(e *endpoint) { e.URL = "https:///no-host" },
+			"plain-http": func(e *endpoint) { e.URL = "http://hooks.example/healthy" },
+			"bad-secret": func(e *endpoint) { e.Secret = "?" },
+			"429":        func(e *endpoint) { e.status = 429 },
+		}
+		for status := range requests {
+			faults[fmt.Sprint(status)] = func(e *endpoint) { e.status = status }
+		}
+
+		// Each fault begins before the first request, while a resend is waiting, and during a hold.
+		var all []string
+		for name, fault := range faults {
+			all = append(all, w.subscribe(name, 200), w.subscribe(name+"-in-doubt", 502), w.subscribe(name+"-held", 403))
+			w.change(name, fault)
+		}
+		w.publish(append(all, w.subscribe("healthy", 200))...)
+		time.Sleep(5 * time.Second)
+		for name, fault := range faults {
+			require.Equal(t, 1, w.get(name+"-in-doubt").requests)
+			w.change(name+"-in-doubt", fault)
+			w.change(name+"-held", fault)
+		}
+
+		// This backlog is long enough to open the subscriber's circuit breaker.
+		w.subscribe("backlog", 502)
+		for range 10 {
+			w.publish("backlog")
+			time.Sleep(promptly)
+		}
+
+		time.Sleep(27 * time.Hour)
+		holds, err := w.Holds(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, holds)
+		require.Zero(t, openJobs(t, w.Worker))
+		w.requirePrompt("healthy", 1)
+		for status, want := range requests {
+			assert.Equal(t, want, w.get(fmt.Sprint(status)).requests, "status %d", status)
+		}
+
+		w.stopRun() // Simulating a week of polls would be slow.
+		time.Sleep(7 * 24 * time.Hour)
+		go w.Run(t.Context())
+		time.Sleep(2 * time.Hour)
+		for _, id := range all {
+			actions, _ := w.Actions(t.Context(), "evt_0/"+id)
+			require.Empty(t, actions, "the job has outlived the retention")
+		}
+	})
+}
+
+func TestDeliveryWaitsForARepair(t *testing.T) {
+	for name, fault := range map[string]func(*endpoint){
+		"secret":   func(e *endpoint) { e.Secret = "?" },
+		"database": func(e *endpoint) { e.findErr = sql.ErrConnDone },
+		"429":      func(e *endpoint) { e.status = 429 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *world) {
+				w.publish(w.subscribe("ada", 502))
+				time.Sleep(5 * time.Second)
+				w.change("ada", fault)
+				w.publish("ada")
+				time.Sleep(10 * time.Minute)
+
+				w.subscribe("ada", 200)
+				time.Sleep(time.Hour)
+				require.Len(t, w.get("ada").delays, 2)
+			})
+		})
+	}
+}
+
+func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
+	for name, c := range map[string]struct{ status, events int }{
+		"502":  {502, 10},  // A shared breaker would open at once.
+		"hang": {hang, 60}, // Without breakers, the resends would add up until they fill the worker.
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(_ *testing.T, w *world) {
+				var broken []string
+				for i := range 20 {
+					broken = append(broken, w.subscribe(fmt.Sprint("broken-", i), c.status))
+				}
+				w.subscribe("healthy", 200)
+
+				// The broken ones go first, so that no success comes between their failures.
+				for range c.events {
+					w.publish(broken...)
+					time.Sleep(2 * time.Second)
+					w.publish("healthy")
+					time.Sleep(8 * time.Second)
+				}
+				w.requirePrompt("healthy", c.events)
+			})
+		})
+	}
+}
+
+func TestPublicTransport(t *testing.T) {
+	for _, ip := range strings.Fields(`127.0.0.1 10.0.0.1 172.16.0.1 192.168.0.1 169.254.169.254 100.100.100.200
+		0.0.0.0 0.0.0.1 192.0.0.192 198.18.0.1 224.0.0.1 240.0.0.1 255.255.255.255
+		:: ::1 fe80::1%eth0 fd00:ec2::254 fec0::1%eth0 ff02::1 ::ffff:127.0.0.1 ::ffff:100.64.0.1
+		::10.0.0.1 64:ff9b::10.0.0.1 64:ff9b:1::1 2001::1 2002:a00:1::`) {
+		assert.ErrorContains(t, refusePrivate("tcp", net.JoinHostPort(ip, "443"), nil), "not a public address", ip)
+	}
+	for _, ip := range []string{"8.8.8.8", "100.128.0.1", "::ffff:8.8.8.8", "2001:4860:4860::8888"} {
+		assert.NoError(t, refusePrivate("tcp", net.JoinHostPort(ip, "443"), nil))
+	}
+
+	client := &http.Client{Transport: PublicTransport()}
+	_, err := client.Get("https://localhost/")
+	require.ErrorContains(t, err, "not a public address")
+	require.Nil(t, PublicTransport().Proxy)
+}
