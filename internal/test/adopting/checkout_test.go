@@ -185,7 +185,7 @@ func TestCheckoutAfterDecline(t *testing.T) {
 }
 
 func TestCheckoutOutage(t *testing.T) {
-	const long = 2 * time.Minute
+	const short, long = 200 * time.Millisecond, 2 * time.Minute
 	for _, row := range []struct {
 		outage string
 		length time.Duration
@@ -194,12 +194,12 @@ func TestCheckoutOutage(t *testing.T) {
 		next, toldNext string // the order that the customer pays afterward; empty if they leave
 		paid           string
 	}{
-		{"refused", time.Second, "paid", "", "", "A"},
+		{"refused", short, "paid", "", "", "A"},
 		{"refused", long, "not paid", "A", "paid", "A"},
 		{"refused", long, "not paid", "B", "paid", "B"},
 		{"refused", long, "not paid", "", "", ""},
 
-		{"503", time.Second, "paid", "", "", "A"},
+		{"503", short, "paid", "", "", "A"},
 		{"503", long, "checking", "A", "checking", ""},
 		{"503", long, "checking", "B", "paid", "B"},
 		{"503", long, "checking", "", "", ""},

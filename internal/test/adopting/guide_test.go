@@ -108,12 +108,12 @@ func checkout(ctx context.Context, w *intentlog.Worker, order Order, card string
 		"confirm": {"true"}, "payment_method": {card}, "payment_method_types[]": {"card"},
 		"metadata[action]": {order.ID + "/" + name}, // lets Run find the charge after a crash
 	})
-	charge.Expires = time.Now().Add(5 * time.Second)
+	charge.Expires = time.Now().Add(2 * time.Second) // to start a request, by the log's clock
 	_, err = w.Do(ctx, order.ID, name, charge)
 
 	// Don't answer the customer while Run may still send the charge.
 	for held := new(intentlog.HeldError); errors.As(err, &held) && held.AutoResolves; {
-		time.Sleep(time.Second)
+		time.Sleep(100 * time.Millisecond)
 		_, err = w.Receipt(ctx, order.ID, name)
 	}
 	if ctx.Err() != nil { // The customer has left. Cancel fails if Stripe may have the request.
