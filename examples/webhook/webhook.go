@@ -12,7 +12,8 @@
 // count their outcomes in the store's OnOutcome.
 //
 // A worker makes up to 128 deliveries at a time. If so many subscribers hang at once that they use up all
-// of those, the others have to wait for some to time out.
+// of those, the others have to wait for some to time out. Subscribers on the same host also share a circuit
+// breaker, so if five of them fail in a row, a healthy one there may wait about ten seconds.
 package webhook
 
 import (
@@ -86,30 +87,20 @@ func Options(find func(ctx context.Context, id string) (Subscriber, error), tran
 			if err != nil {
 				return intentlog.Target{}, err
 			}
-			return s.target(id, transport), nil
+			return s.target(transport), nil
 		},
 	}
 }
 
-func (s Subscriber) target(id string, transport http.RoundTripper) intentlog.Target {
+func (s Subscriber) target(transport http.RoundTripper) intentlog.Target {
 	u, err := url.Parse(s.URL)
 	if err != nil || u.Scheme != "https" || u.Host == "" {
 		return undeliverable("the subscriber has no valid https URL")
 	}
 
-	// Targets whose Base has the same host share a circuit breaker, so broken subscribers at a service
-	// such as Zapier would delay the healthy ones. Each Base therefore gets a made-up host, and Auth puts
-	// the real one back. Don't turn the breakers off instead: subscribers that hang would tie up the worker.
-	host := u.Host
-	u.Host = fmt.Sprintf("%x.invalid", id)
-
 	return intentlog.Target{
-		Base: u.String(),
-		Auth: func(r *http.Request) error {
-			r.URL.Host = host
-			r.Host = host
-			return s.sign(r)
-		},
+		Base:      s.URL,
+		Auth:      s.sign,
 		Transport: transport,
 		InDoubt:   intentlog.AtLeastOnce,
 		Contract: receipt.Contract{HTTP: receipt.HTTP{

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -61,6 +62,8 @@ type endpoint struct {
 
 // world is a worker and its subscribers, who all share one host, in a synctest bubble.
 type world struct {
+	sharedHost string // if empty, each subscriber has its own
+
 	*intentlog.Worker
 	t       *testing.T
 	stopRun func()
@@ -95,8 +98,6 @@ func simulate(t *testing.T, test func(*testing.T, *world)) {
 
 func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer r.Body.Close()
-	assert.Equal(w.t, "hooks.example", r.URL.Host)
-	assert.Equal(w.t, "hooks.example", r.Host)
 
 	status := w.get(r.URL.Path[1:]).status
 	if status == refuseConnection {
@@ -125,7 +126,7 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 func (w *world) subscribe(id string, status int) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.endpoints[id] = &endpoint{Subscriber: Subscriber{"https://hooks.example/" + id, secret}, status: status, delays: map[string]time.Duration{}}
+	w.endpoints[id] = &endpoint{Subscriber: Subscriber{"https://" + cmp.Or(w.sharedHost, id+".example") + "/" + id, secret}, status: status, delays: map[string]time.Duration{}}
 	return id
 }
 
@@ -154,14 +155,14 @@ func (w *world) publish(subscribers ...string) {
 	}
 }
 
-// requirePrompt checks that a subscriber got each of its events once, and without delay.
-func (w *world) requirePrompt(id string, events int) {
+// requirePrompt checks that a subscriber got each of its events once, and within limit.
+func (w *world) requirePrompt(id string, events int, limit time.Duration) {
 	w.t.Helper()
 	e := w.get(id)
 	require.Len(w.t, e.delays, events)
 	require.Equal(w.t, events, e.requests)
 	for event, delay := range e.delays {
-		require.LessOrEqual(w.t, delay, promptly, event)
+		require.LessOrEqual(w.t, delay, limit, event)
 	}
 }
 
@@ -179,7 +180,7 @@ func TestHourOf502(t *testing.T) {
 			w.publish("down", "healthy")
 			time.Sleep(time.Minute)
 		}
-		w.requirePrompt("healthy", 60)
+		w.requirePrompt("healthy", 60, promptly)
 
 		w.change("down", func(e *endpoint) { e.status = 200 })
 		time.Sleep(65 * time.Minute)
@@ -229,7 +230,7 @@ func TestNothingWaitsForAnOperator(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, holds)
 		require.Zero(t, openJobs(t, w.Worker))
-		w.requirePrompt("healthy", 1)
+		w.requirePrompt("healthy", 1, promptly)
 		for status, want := range requests {
 			assert.Equal(t, want, w.get(fmt.Sprint(status)).requests, "status %d", status)
 		}
@@ -269,11 +270,12 @@ func TestDeliveryWaitsForARepair(t *testing.T) {
 
 func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
 	for name, c := range map[string]struct{ status, events int }{
-		"502":  {502, 10},  // A shared breaker would open at once.
+		"502":  {502, 10},  // The shared breaker opens at once.
 		"hang": {hang, 60}, // Without breakers, the resends would add up until they fill the worker.
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(_ *testing.T, w *world) {
+				w.sharedHost = "hooks.example"
 				var broken []string
 				for i := range 20 {
 					broken = append(broken, w.subscribe(fmt.Sprint("broken-", i), c.status))
@@ -287,7 +289,8 @@ func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
 					w.publish("healthy")
 					time.Sleep(8 * time.Second)
 				}
-				w.requirePrompt("healthy", c.events)
+				time.Sleep(20 * time.Second)
+				w.requirePrompt("healthy", c.events, 20*time.Second)
 			})
 		})
 	}
