@@ -75,10 +75,15 @@ func (all *answers) set(a answer, keep bool) {
 	}
 }
 
+type replayKey struct{} // context key of the context that [Job.contextFor] has replaced
+
 // contextFor returns the context in which to take a step. That is ctx, unless it has ended and the step is
 // only being replayed. If steps run under an order's deadline, every run after that deadline would otherwise
 // fail at the first step, although it succeeded in time. j may be nil.
 func (j *Job) contextFor(ctx context.Context, s step) context.Context {
+	if ended, ok := ctx.Value(replayKey{}).(context.Context); ok {
+		ctx = ended // A step within a replayed Call is still past its deadline.
+	}
 	if j == nil || ctx.Err() == nil || j.ctx.Err() != nil {
 		return ctx
 	}
@@ -92,9 +97,9 @@ func (j *Job) contextFor(ctx context.Context, s step) context.Context {
 	}
 
 	// A replay still needs a time limit, because the function of a Call may log in or poll.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	replay, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	context.AfterFunc(j.ctx, cancel)
-	return ctx
+	return context.WithValue(replay, replayKey{}, ctx)
 }
 
 // ask notes that a call for an action has begun. j may be nil.

@@ -507,8 +507,11 @@ func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.ErrorIs(t, run(doThen("new", pay(3), nil)), context.DeadlineExceeded)
 		require.NoError(t, run(func(ctx context.Context, j *intentlog.Job) error {
-			err := j.Call(ctx, "gift", anyPOST, func(ctx context.Context) error { // Its login hangs.
-				select {
+			err := j.Call(ctx, "gift", anyPOST, func(ctx context.Context) error {
+				_, err := w.Do(ctx, "other", "nested", pay(4))
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+
+				select { // Its login hangs.
 				case <-ctx.Done():
 				case <-time.After(time.Minute):
 					t.Error("the replay has no deadline")
