@@ -13,7 +13,8 @@
 //
 // A worker makes up to 128 deliveries at a time. If so many subscribers hang at once that they use up all
 // of those, the others have to wait for some to time out. Subscribers on the same host also share a circuit
-// breaker, so if five of them fail in a row, a healthy one there may wait about ten seconds.
+// breaker, so if five of them fail in a row, a healthy one there has to wait its turn for a probe. Those
+// are five seconds apart, and it gets no turn for up to ten minutes after a failure of its own.
 package webhook
 
 import (
@@ -171,7 +172,8 @@ func refusePrivate(_, address string, _ syscall.RawConn) error {
 
 // reserved lists the internal ranges that package netip doesn't know. Add those of your own network.
 var reserved = []string{
-	"100.64.0.0/10", // carrier-grade NAT, which clouds and VPNs use too
+	"100.64.0.0/10",    // carrier-grade NAT, which clouds and VPNs use too
+	"168.63.129.16/32", // Azure's platform services
 	"0.0.0.0/8", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "fec0::/10",
 	"::/8", "2001::/32", "2002::/16", // NAT64 and tunnels, which can lead to any IPv4 address
 }

@@ -289,8 +289,12 @@ func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
 					w.publish("healthy")
 					time.Sleep(8 * time.Second)
 				}
-				time.Sleep(20 * time.Second)
-				w.requirePrompt("healthy", c.events, 20*time.Second)
+
+				// At worst, each broken one gets a probe first. Those are five seconds apart, and a job that is
+				// waiting for one is checked at the same interval.
+				const limit = 20 * (5 + 5) * time.Second
+				time.Sleep(limit)
+				w.requirePrompt("healthy", c.events, limit)
 			})
 		})
 	}
