@@ -224,8 +224,8 @@ type Cancellation struct {
 //
 // A nil error means that the action had no effect and never will, which includes an action that was
 // already rejected. If a request may have arrived, Cancel returns [ErrTooLate] and changes nothing.
-// If the action isn't recorded, the error matches [ErrNotRecorded], and a later call can still
-// perform it.
+// Outside a Job, if the action isn't recorded, the error matches [ErrNotRecorded], and a later call
+// can still perform it.
 //
 // Cancel blocks while another call is processing the job, for up to a minute if that call is in
 // another worker.

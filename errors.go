@@ -38,7 +38,7 @@ var (
 	// [Worker.Receipt] returns its outcome. Try again under a new name only if that is ErrNoEffect.
 	ErrMismatch = engine.ErrMismatch
 	// ErrActionReused reports that the name was already used for an effect in the
-	// same run of a job, or in the same [Worker.Call]. Use a new name for each
+	// same run of a job, or in the same [Worker.Call]. Use a new name only for a separate
 	// effect.
 	ErrActionReused = sdkcall.ErrActionReused
 	// ErrActionRenamed reports that an action's name seems to have changed between two runs of a job,
@@ -53,7 +53,8 @@ var (
 	// its request. The SDK may have sent it with another HTTP client.
 	ErrNoRequest = errors.New("the function made no matching request with the worker's client")
 	// ErrJobDone reports that the job has already finished, as it does when the function of
-	// [Worker.Job] returns nil. The call sent nothing. Use a new job ID for new actions.
+	// [Worker.Job] returns nil. The call sent nothing. Use a new job ID for the new action
+	// only, because rerunning the whole job under it would repeat its effects.
 	ErrJobDone = engine.ErrJobDone
 	// ErrGivenUp reports that the job was ended by [GiveUp] or [Worker.GiveUp]. Some of its actions
 	// may have taken effect: [Worker.Actions] lists them. Such an error also matches [ErrJobDone].

@@ -325,7 +325,7 @@ func (j *Job) useName(name string, perform func() error) error {
 		return perform()
 	}
 
-	reused := fmt.Errorf("action %q of job %q: %w; it took effect, so only a separate effect needs its own name, for example with a step number", name, j.id, ErrActionReused)
+	reused := fmt.Errorf("action %q of job %q: %w; it already took effect; if this is a separate effect, give it its own name, for example with a step number", name, j.id, ErrActionReused)
 	if _, done := j.done.Load(name); done {
 		return reused
 	}

@@ -38,7 +38,7 @@ type Target struct {
 	//
 	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. No part of Base
 	// is recorded. As in net/http, user:password@ becomes basic authentication unless the request has an
-	// Authorization header, and a fragment isn't sent.
+	// Authorization header, and a fragment isn't sent. A trailing slash is kept even if an SDK's URL has none.
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
 	// If it fetches a token, it must return when the request's context ends. After a 401, the worker
@@ -133,11 +133,13 @@ type Target struct {
 // recovery.Recover ignores it.
 type InDoubt uint8
 
-// AtLeastOnce resends a request that got a 5xx or no response, up to ten times. It waits 10 and 30
-// seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours, and calls the contract's Lookup
-// after each wait. Meanwhile, calls return a [HeldError] whose AutoResolves is true, and [Worker.Run] does
-// the resending, for which it needs Target.Auth even if an SDK has its own credentials. Nothing shortens a
-// wait, not even Intent.Expires: a request that expires after five minutes is last sent after 100 seconds.
+// AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
+// retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. After
+// each wait it calls the contract's Lookup, and sends nothing while that fails. Nothing shortens a wait,
+// so a request that expires after five minutes is last sent after 100 seconds.
+//
+// Meanwhile, calls return a [HeldError] whose AutoResolves is true. [Worker.Run] does the resending, so
+// set Target.Auth even if your SDK has its own credentials.
 //
 // If the last resend fails too, the action is held for an operator. It is held at once after a 2xx or 3xx
 // that the contract doesn't describe, such as a 302, because more copies would get the same answer.

@@ -49,7 +49,7 @@ const (
 	ReasonCanceled Reason = "canceled" // withdrawn before any request may have arrived
 
 	// ReasonExpired means that Intent.Expires has passed. If a request may have arrived, the action is
-	// held with this reason instead of being rejected.
+	// held with this reason instead, or abandoned if its target sets InDoubt.
 	ReasonExpired Reason = "expired"
 )
 

@@ -135,7 +135,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		case invalid != nil:
 			return decide.Mark(invalid, outcome.ErrNoEffect)
 		case j.state.Finished:
-			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for this action alone, because the job's earlier actions would be repeated under it", ErrJobDone))
+			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", ErrJobDone))
 		case !j.free():
 			return j.blocked(in.Action).Err()
 		case j.state.Blocker() != nil:

@@ -90,7 +90,7 @@ func (s *Service) checkKeyUnused(job *history.Job, req history.Request) error {
 		if s.hasKey(a, key) && a.Target() == req.Target && (a.Status.Open() || a.MayHaveArrived()) {
 			_, name := ids.Split(a.ID)
 			return fmt.Errorf("the job's action %.40q has the same idempotency key, so the service would drop this one; "+
-				"to retry it, use that name; give only a separate effect its own key; and cancel this one if it is enqueued", name)
+				"if this is a retry, use that action's name, and otherwise give it its own key; cancel this one if it is enqueued", name)
 		}
 	}
 	return nil
@@ -180,7 +180,7 @@ func adviceFor(a *history.Action) string {
 	case a.Status == history.Rejected && !a.Disputed():
 		return "the recorded request had no effect, so use a new name to try again"
 	}
-	return "the recorded request may take effect or already have, so don't repeat it unless Worker.Receipt returns ErrNoEffect or Worker.Cancel succeeds"
+	return "the recorded request may have taken effect or still may, so don't repeat it unless Worker.Receipt returns ErrNoEffect or Worker.Cancel succeeds"
 }
 
 // prepare builds an HTTP request and adds its credentials. If that fails, it returns a result that

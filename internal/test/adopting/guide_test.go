@@ -99,7 +99,7 @@ func checkout(ctx context.Context, w *intentlog.Worker, order Order, card string
 	}
 	n := len(attempts)
 	if n == 0 || errors.Is(attempts[n-1].Err, intentlog.ErrNoEffect) {
-		n++ // Otherwise this click joins the last attempt.
+		n++ // Start a new attempt. Otherwise this click gets the last one's outcome.
 	}
 	name := fmt.Sprint("charge-", n)
 
@@ -108,11 +108,12 @@ func checkout(ctx context.Context, w *intentlog.Worker, order Order, card string
 		"confirm": {"true"}, "payment_method": {card}, "payment_method_types[]": {"card"},
 		"metadata[action]": {order.ID + "/" + name}, // lets Run find the charge after a crash
 	})
-	charge.Expires = time.Now().Add(2 * time.Second) // to start a request, by the log's clock
+	charge.Expires = time.Now().Add(2 * time.Second) // A request in flight may take longer.
 	_, err = w.Do(ctx, order.ID, name, charge)
 
 	// Don't answer the customer while Run may still send the charge.
-	for held := new(intentlog.HeldError); errors.As(err, &held) && held.AutoResolves; {
+	var held *intentlog.HeldError
+	for errors.As(err, &held) && held.AutoResolves && time.Since(charge.Expires) < 10*time.Second {
 		time.Sleep(100 * time.Millisecond)
 		_, err = w.Receipt(ctx, order.ID, name)
 	}
