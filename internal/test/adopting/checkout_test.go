@@ -242,8 +242,8 @@ func TestCheckoutClosedPage(t *testing.T) {
 	})
 }
 
-// checkOutOnce is the process that TestCheckoutKilled kills.
-func checkOutOnce(ctx context.Context, file, stripeURL string) error {
+// runShop is the process that TestCheckoutKilled kills.
+func runShop(ctx context.Context, file, stripeURL string) error {
 	db, err := openDatabase(file)
 	if err != nil {
 		return err
@@ -252,7 +252,12 @@ func checkOutOnce(ctx context.Context, file, stripeURL string) error {
 	if err != nil {
 		return err
 	}
-	return checkout(ctx, w, Order{ID: "A", Amount: 1799}, "pm_1")
+
+	for { // On a busy machine an attempt can expire unsent, and the customer then clicks again.
+		if err := checkout(ctx, w, Order{ID: "A", Amount: 1799}, "pm_1"); !errors.Is(err, intentlog.ErrNoEffect) {
+			return err
+		}
+	}
 }
 
 func TestCheckoutKilled(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 )
 
 // TestMain runs a child process if the first argument is "worker" or "shop". The other arguments are those
-// of work or checkOutOnce.
+// of work or runShop.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 5 && os.Args[1] == "worker" {
 		if err := work(context.Background(), os.Args[2], os.Args[3], os.Args[4]); err != nil {
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	if len(os.Args) == 4 && os.Args[1] == "shop" {
-		fmt.Fprintln(os.Stderr, checkOutOnce(context.Background(), os.Args[2], os.Args[3]))
+		fmt.Fprintln(os.Stderr, runShop(context.Background(), os.Args[2], os.Args[3]))
 		return
 	}
 	testenv.IOBound(m, 12) // Many tests wait for a backoff.
