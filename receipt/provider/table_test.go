@@ -28,7 +28,7 @@ const job, name, action = "order-1", "send", "order-1/send"
 
 // contracts lists all of the package's contracts, by the name of their file in testdata.
 var contracts = map[string]func() receipt.Contract{
-	"adyen": provider.Adyen, "anthropic": provider.Anthropic, "fifo": provider.SQSFIFO, "github": provider.GitHub, "openai": provider.OpenAI,
+	"adyen": provider.Adyen, "anthropic": provider.Anthropic, "sqsfifo": provider.SQSFIFO, "github": provider.GitHub, "openai": provider.OpenAI,
 	"pagerduty": provider.PagerDuty, "paypal": provider.PayPal, "resend": provider.Resend, "s3": provider.S3, "sendgrid": provider.SendGrid,
 	"ses": provider.SES, "slack": provider.Slack, "sqs": provider.SQS, "stripe": provider.Stripe, "twilio": provider.Twilio,
 }

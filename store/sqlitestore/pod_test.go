@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // Two processes in one pod have the same POD_NAME. The second one must leave a request alone while
@@ -22,7 +23,7 @@ func TestProcessesSharePodName(t *testing.T) {
 	const pathVariable, bankVariable = "SQLITESTORE_TEST_POD_LOG", "SQLITESTORE_TEST_POD_BANK"
 	startWorker := func(path, bank string) *intentlog.Worker {
 		w, err := intentlog.Open(t.Context(), open(t, path, nil), &intentlog.Options{
-			Targets: intentlog.Targets{"bank": {Base: bank, InDoubt: intentlog.AtLeastOnce}},
+			Targets: intentlog.Targets{"bank": {Base: bank, Contract: receipt.Contract{Repeatable: true}}},
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { w.Close() })
