@@ -23,6 +23,14 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
+// patientStore finishes each append even if its caller times out. Otherwise the events could be stored
+// later, between two reads that a test compares.
+type patientStore struct{ *pgstore.Store }
+
+func (s patientStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
+	return s.Store.Append(context.WithoutCancel(ctx), job, after, events, x)
+}
+
 // The view actions reads the events without the library. On random histories, it must agree
 // with the library.
 func TestActionsView(t *testing.T) {
@@ -31,7 +39,7 @@ func TestActionsView(t *testing.T) {
 	ctx := t.Context()
 	url := asRole(s.URL("postgres"))
 	schema := migrate(t, s)
-	st := open(t, url, schema)
+	st := patientStore{open(t, url, schema)}
 	c := connect(t, url)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	send := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
