@@ -207,3 +207,27 @@ func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
 		require.EqualValues(t, 4*6, resent.Load())
 	})
 }
+
+// A resend that is turned away doesn't count toward the ten, so only the breaker limits its attempts.
+func TestResendsThatAreTurnedAwayObeyBreaker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var code atomic.Int32
+		svc := &webService{respond: func(*http.Request, int) (*http.Response, error) {
+			time.Sleep(50 * time.Millisecond)
+			return status(int(code.Load())), nil
+		}}
+		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{})))
+		enqueueAll(t, w, "mail", 20, "/mail")
+
+		code.Store(503)
+		startRun(t, w)
+		time.Sleep(5 * time.Second)
+		code.Store(401)
+		time.Sleep(30 * time.Minute)
+		require.Less(t, len(svc.received()), 250)
+
+		code.Store(200)
+		time.Sleep(2 * time.Minute)
+		require.Empty(t, mustHolds(t, w))
+	})
+}

@@ -64,8 +64,9 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 // admission describes the next request to the target's limiter.
 func (s *resolver) admission(a *history.Action) limit.Request {
 	// A retry that an operator has forced can be made only once, so it must not be spent on a service
-	// that is known to be down. The resends of AtLeastOnce have their own backoff.
-	isForced := a.Allowed && a.OperatorRetries > 0
+	// that is known to be down. A resend of AtLeastOnce has had its own backoff, but that covers one
+	// attempt. If it is held while still allowed, that attempt was turned away.
+	isForced := a.Allowed && (a.OperatorRetries > 0 || a.Status == history.Held)
 	isSafeRetry := a.Requests() > 0 && !isForced && s.facts(a).MayHaveArrived()
 	return limit.Request{
 		Method:    s.req.Method,
