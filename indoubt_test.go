@@ -231,3 +231,23 @@ func TestResendsThatAreTurnedAwayObeyBreaker(t *testing.T) {
 		require.Empty(t, mustHolds(t, w))
 	})
 }
+
+// The hold is the only record of the 302, so a worker that lacks the target must not replace it.
+func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		svc := answering(reply(302, ""))
+		w := open(t, st, "w", atLeastOnce(svc.target(receipt.Contract{Lookup: lookupThatReturns(receipt.ErrAbsent)})))
+		other := open(t, st.Reopen(), "other", intentlog.Target{}, func(o *intentlog.Options) {
+			o.Targets = intentlog.Targets{"mail": svc.target(receipt.Contract{})}
+		})
+
+		for range 3 {
+			_, err := w.Do(t.Context(), "order", "charge", pay(1))
+			require.Equal(t, "in doubt: unexpected_response", outcomeOf(err))
+			time.Sleep(2 * time.Hour)
+			_, _ = other.RunOnce(t.Context())
+		}
+		require.Len(t, svc.received(), 1)
+	})
+}

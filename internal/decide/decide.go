@@ -168,7 +168,7 @@ func (f Facts) whileUnsent() Step {
 // matters: the first group rules out another request, and the second lists what makes one safe.
 func (f Facts) whileInDoubt() Step {
 	refusal := f.refusal()
-	needsReview := f.Action.Status == history.Held && (refusal != "" || f.Action.Hold.Manual)
+	needsReview := f.Action.Status == history.Held && (refusal != "" || f.Action.Hold.Manual || f.wasUnexpected())
 
 	switch {
 	case f.NoTarget != nil && needsReview:
