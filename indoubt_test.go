@@ -251,3 +251,26 @@ func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
 		require.Len(t, svc.received(), 1)
 	})
 }
+
+// OnHold reports an action's need for a decision once, so a false alarm would also hide the real one.
+func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := answering(reply(404, "", "Content-Type", "text/html"))
+		contract := receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}, Lookup: lookupThatReturns(receipt.ErrAbsent)}
+		var decisions atomic.Int32
+		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *intentlog.Options) {
+			o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
+				if !holds[0].AutoResolves {
+					decisions.Add(1)
+				}
+			}
+		})
+		startRun(t, w)
+		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+
+		time.Sleep(23 * time.Hour)
+		require.Zero(t, decisions.Load())
+		time.Sleep(2 * time.Hour)
+		require.NotZero(t, decisions.Load())
+	})
+}

@@ -267,7 +267,12 @@ func Later(f Facts, cause *Result) Step {
 	later.Response = f.weigh(cause)
 	later.Lookup = nil
 	later.HasLookup = true // Keep the hold automatic: a later check may get further.
-	return f.addFailures(later.hold(later.Response.Reason))
+
+	reason := later.Response.Reason
+	if f.InDoubt == AtLeastOnce && reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected() {
+		reason = receipt.ReasonTransport // An error page leads to a resend, so there is nothing to decide.
+	}
+	return f.addFailures(later.hold(reason))
 }
 
 // Unclaimed returns the step for a program that first told Claim.Finish that its request had no effect,
