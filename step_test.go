@@ -468,6 +468,7 @@ func TestCancelBindsLaterRuns(t *testing.T) {
 
 	_, err := w.Do(t.Context(), "order", "charge", pay(1))
 	require.Equal(t, "canceled", outcomeOf(err))
+	require.Equal(t, "canceled", outcomeOf(w.Enqueue(t.Context(), "order", "charge", pay(1))))
 	require.ErrorIs(t, w.Report(t.Context(), "order", "charge", []byte("{}")), intentlog.ErrContradicted)
 }
 

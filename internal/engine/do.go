@@ -264,11 +264,12 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	j.assume(e.enqueueCache.take(job))
 	conflicts := 0
 	err = j.update(ctx, func() error {
-		// The contract may refuse a request that is already recorded, for example by another release.
-		if a := j.state.Action(in.Action); a != nil {
+		switch a := j.state.Action(in.Action); {
+		case a != nil && a.IsPlaceholder():
+			return Recorded(j.state, a).Err()
+		case a != nil: // The contract may refuse a request that is already recorded, for example by another release.
 			return svc.checkSame(a, want)
-		}
-		if refusal != nil {
+		case refusal != nil:
 			return refusal
 		}
 		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
