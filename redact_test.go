@@ -88,6 +88,7 @@ func TestEchoedCredentialIsRedacted(t *testing.T) {
 		"unusual_header": {Auth: intentlog.HeaderAuth("X-Acme", apiKey)},
 		"basic":          {Auth: auth(func(req *http.Request) { req.SetBasicAuth("api", apiKey) })},
 		"query":          {Auth: auth(func(req *http.Request) { req.URL.RawQuery = "k=" + url.QueryEscape(apiKey) })},
+		"raw_query":      {Base: "/hook?k=" + keyPart + "+a/b="},
 		"body":           {Auth: intentlog.BodyField("k", apiKey)},
 		"base_path":      {Base: "/hooks/T000" + keyPart},
 		"transport":      {Transport: bearerTransport{}},

@@ -131,6 +131,12 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 	for name, values := range req.URL.Query() {
 		found.addUnrecorded(name, values, recordedQuery[name])
 	}
+	for pair := range strings.SplitSeq(req.URL.RawQuery, "&") { // An error may also quote the URL as it was spelled.
+		name, value, _ := strings.Cut(pair, "=")
+		if !strings.Contains(rawQuery, pair) {
+			found.addUnrecorded(name, []string{value}, recordedQuery[name])
+		}
+	}
 
 	if req.GetBody != nil {
 		if body, err := req.GetBody(); err == nil {
