@@ -1218,6 +1218,7 @@ func TestMismatchSuggestsNewNameOnlyWithoutEffect(t *testing.T) {
 			_, err := w.Do(t.Context(), "order", "charge", pay(2))
 			require.ErrorIs(t, err, intentlog.ErrMismatch)
 			require.Equal(t, name == "rejected", strings.Contains(err.Error(), "name"), err)
+			require.Equal(t, name == "rejected", strings.Contains(err.Error(), "later attempt"), "a second card may have paid already")
 		})
 	}
 }

@@ -35,10 +35,14 @@ const (
 
 // advice says how to end a job that the step keeps open.
 func (s step) advice() string {
-	if s.kind != actionStep {
+	switch s.kind {
+	case actionStep:
+		return "run the job again, or, if the action wasn't sent, have the function withdraw it for good with Worker.Cancel"
+	case cancellationStep:
+		return "run the job again, and pass Worker.Cancel a context that hasn't ended"
+	default:
 		return "run the job again"
 	}
-	return "run the job again, or have its function withdraw the action for good with Worker.Cancel"
 }
 
 // answer is what the function last received for a step.

@@ -249,6 +249,14 @@ func TestCancellationIsAStep(t *testing.T) {
 		}))
 	})
 
+	runBubble(t, "error_names_the_context", func(t *testing.T) {
+		_, _, w := jobWorld(t)
+		require.ErrorContains(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+			failToCancel(t, ctx, w)
+			return nil
+		}), "a context that hasn't ended")
+	})
+
 	runBubble(t, "not_answered_by_Enqueue", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
 		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {

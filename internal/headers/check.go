@@ -111,8 +111,8 @@ func CheckSecrets(path string, header http.Header) error {
 			name = plain // as the service reads it
 		}
 		if SecretParameter(name, value) {
-			return fmt.Errorf("query parameter %q may carry a credential, which can't be recorded; set it in Target.Auth, or leave the path empty "+
-				"and put the whole URL in Target.Base or in the request for Claim.Do", name)
+			return fmt.Errorf("query parameter %q may carry a credential, which can't be recorded; set it in Target.Auth, or, if all of the target's "+
+				"requests go to one URL, leave the path empty and put that URL in Target.Base or in the request for Claim.Do", name)
 		}
 	}
 	return nil
