@@ -37,8 +37,9 @@ type Target struct {
 	// targets may have the same Base.
 	//
 	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. No part of Base
-	// is recorded. As in net/http, user:password@ becomes basic authentication unless the request has an
-	// Authorization header, and a fragment isn't sent. A trailing slash is kept even if an SDK's URL has none.
+	// is recorded, unless a successful response quotes it. As in net/http, user:password@ becomes basic
+	// authentication unless the request has an Authorization header, and a fragment isn't sent. A trailing
+	// slash is kept even if an SDK's URL has none.
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
 	// If it fetches a token, it must return when the request's context ends. After a 401, the worker
@@ -109,8 +110,9 @@ type Target struct {
 	// an endpoint always fail, its healthy ones are held too. For details, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#outages.
 	BreakerThreshold int
-	// MaxResponse is the size of the largest response body to record, in bytes. A larger response is
-	// recorded without its body. Defaults to 256 KiB. Values above 1 MiB are treated as 1 MiB.
+	// MaxResponse is the size of the largest response body to record in a receipt, in bytes. A larger response
+	// is recorded without its body. Defaults to 256 KiB. Values above 1 MiB are treated as 1 MiB. For an error
+	// response, the limit is always 64 KiB.
 	MaxResponse int64
 }
 

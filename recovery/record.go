@@ -131,7 +131,8 @@ func claimOf(c *engine.Claim) *Claim {
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
 // add charset=utf-8.
 //
-// If the intent's Path is empty, req may have any URL, and no part of it is recorded. An intent from
+// If the intent's Path is empty, req may have any URL, and no part of it is recorded, unless a successful
+// response quotes it. A Worker that recovers such an action sends it to its target's Base. An intent from
 // [intent.New] allows any method too, and is sent as application/json unless req has a Content-Type.
 //
 // If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the

@@ -110,7 +110,7 @@ func (s Subscriber) target(transport http.RoundTripper) intentlog.Target {
 			RetryStatuses: []int{http.StatusTooManyRequests}, // By default, a 401 would be retried all day too.
 		}},
 		MaxDuration: 15 * time.Second, // Unlike Timeout, this also ends a response that trickles in.
-		MaxResponse: 1 << 10,          // Subscribers shouldn't be able to fill the log.
+		MaxResponse: 1 << 10,          // Nobody reads the bodies of these receipts.
 	}
 }
 
