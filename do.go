@@ -151,8 +151,8 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 // new action for a job that [Worker.Job] has finished, and Run sends it.
 //
 // Enqueueing the same request again does nothing and returns nil, while a different request under the
-// same name returns [ErrMismatch]. If a job has canceled the name before any request was recorded under it,
-// Enqueue returns that [RejectedError]. After any other error the action may or may not be recorded, so
+// same name returns [ErrMismatch]. If a job canceled the action before it was recorded,
+// Enqueue returns a [RejectedError]. After any other error the action may or may not be recorded, so
 // call Enqueue again, unless [IsPermanent] is true. The target doesn't have to be known to this
 // worker, because another one may send the request.
 //

@@ -36,7 +36,7 @@ var (
 	// ErrMismatch reports that a different request is already recorded under this name. The new
 	// request wasn't sent, but the recorded one may have been, even earlier in the same [Worker.Call].
 	// [Worker.Receipt] returns its outcome. Try again under a new name only if every attempt so far has
-	// ended with ErrNoEffect. [Worker.Actions] lists them.
+	// ended in ErrNoEffect. See [Worker.Actions].
 	ErrMismatch = engine.ErrMismatch
 	// ErrActionReused reports that the name was already used for an effect in the
 	// same run of a job, or in the same [Worker.Call]. Use a new name only for a separate

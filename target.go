@@ -36,8 +36,8 @@ type Target struct {
 	// Defaults to the contract's HTTP.Base; one of the two is required unless Send is set. Several
 	// targets may have the same Base.
 	//
-	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. No part of Base
-	// is recorded, unless a successful response quotes it. As in net/http, user:password@ becomes basic
+	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. Base isn't
+	// recorded, but a response that quotes it may be. As in net/http, user:password@ becomes basic
 	// authentication unless the request has an Authorization header, and a fragment isn't sent. A trailing
 	// slash is kept even if an SDK's URL has none.
 	Base string

@@ -131,9 +131,9 @@ func claimOf(c *engine.Claim) *Claim {
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
 // add charset=utf-8.
 //
-// If the intent's Path is empty, req may have any URL, and no part of it is recorded, unless a successful
-// response quotes it. A Worker that recovers such an action sends it to its target's Base. An intent from
-// [intent.New] allows any method too, and is sent as application/json unless req has a Content-Type.
+// If the intent's Path is empty, req may have any URL. An intent from [intent.New] allows any method too,
+// and is sent as application/json unless req has a Content-Type. That URL isn't recorded, although a
+// response that quotes it may be. So a Worker's retry goes to Target.Base, and not to req's URL.
 //
 // If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
 // intent's Header before you call [Record]. Any other key is a mismatch too. If the action was recorded

@@ -270,7 +270,7 @@ func Later(f Facts, cause *Result) Step {
 
 	reason := later.Response.Reason
 	if f.InDoubt == AtLeastOnce && reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected() {
-		reason = receipt.ReasonTransport // An error page leads to a resend, so there is nothing to decide.
+		reason = receipt.ReasonTransport // An error page leads to a resend, so no operator is needed.
 	}
 	return f.addFailures(later.hold(reason))
 }

@@ -64,8 +64,8 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 // admission describes the next request to the target's limiter.
 func (s *resolver) admission(a *history.Action) limit.Request {
 	// A retry that an operator has forced can be made only once, so it must not be spent on a service
-	// that is known to be down. A resend of AtLeastOnce has had its own backoff, but that covers one
-	// attempt. If it is held while still allowed, that attempt was turned away.
+	// that is known to be down. A resend of AtLeastOnce has waited out its own backoff, so it obeys the
+	// breaker only after it has been turned away, which leaves the action held but still allowed.
 	isForced := a.Allowed && (a.OperatorRetries > 0 || a.Status == history.Held)
 	isSafeRetry := a.Requests() > 0 && !isForced && s.facts(a).MayHaveArrived()
 	return limit.Request{

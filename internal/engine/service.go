@@ -178,7 +178,7 @@ func adviceFor(a *history.Action) string {
 	case a.Status == history.Confirmed:
 		return "the recorded request is confirmed, so don't repeat it"
 	case a.Status == history.Rejected && !a.Disputed():
-		return "the recorded request had no effect, so use a new name to try again, unless Worker.Actions shows a later attempt that may have one"
+		return "the recorded request had no effect; if Worker.Actions shows that no later attempt can have an effect, use a new name to try again"
 	}
 	return "the recorded request may have taken effect or still may, so don't repeat it unless Worker.Receipt returns ErrNoEffect or Worker.Cancel succeeds"
 }
