@@ -185,27 +185,35 @@ func TestInDoubtEndsAtExpiry(t *testing.T) {
 }
 
 // If resends counted as failures, a few messages that always fail would keep the breaker open for a day.
+// After a spell of 429s, those resends are its probes.
 func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var resent atomic.Int32
-		svc := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
-			if r.URL.RawQuery == "poison" {
-				resent.Add(1)
-				return status(500), nil
-			}
-			return status(200), nil
-		}}
-		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{})))
-		startRun(t, w)
-		enqueueAll(t, w, "poison", 4, "/mail?poison")
+	for _, throttled := range []time.Duration{0, 2 * time.Minute} {
+		runBubble(t, fmt.Sprint("throttled_for_", throttled), func(t *testing.T) {
+			from := time.Now().Add(90 * time.Second)
+			var resent atomic.Int32
+			svc := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
+				switch since := time.Since(from); {
+				case since > 0 && since < throttled:
+					return status(429), nil
+				case r.URL.RawQuery == "poison":
+					resent.Add(1)
+					return status(500), nil
+				}
+				return status(200), nil
+			}}
+			w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(receipt.Contract{})))
+			startRun(t, w)
+			enqueueAll(t, w, "poison", 4, "/mail?poison")
 
-		for i := range 5 {
-			time.Sleep(10 * time.Minute)
-			_, err := w.Do(t.Context(), jobID(i), "mail", intent.POST("bank", "/mail", 1))
-			require.NoError(t, err)
-		}
-		require.EqualValues(t, 4*6, resent.Load())
-	})
+			time.Sleep(4 * time.Minute)
+			for i := range 45 {
+				time.Sleep(time.Minute)
+				_, err := w.Do(t.Context(), fmt.Sprint("healthy-", i), "mail", intent.POST("bank", "/mail", 1))
+				require.NoError(t, err)
+			}
+			require.EqualValues(t, 4*6, resent.Load())
+		})
+	}
 }
 
 // A resend that is turned away doesn't count toward the ten, so only the breaker limits its attempts.

@@ -222,11 +222,14 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 		failure.RetryableFor = receipt.Forever
 		failure.IsRateLimit = result.Reason == receipt.ReasonThrottled && !failure.IsOutage
 		return failure
-	case result.Proof == decide.Unknown && result.Reason != receipt.ReasonUnclearRefusal:
+	case result.Proof == decide.Unknown && result.Reason == receipt.ReasonUnclearRefusal:
+		return limit.Result{Answered: true, RetryAfter: result.RetryAfter}
+	case result.Proof == decide.Unknown && a.Allowed && a.OperatorRetries == 0:
+		// A resend of AtLeastOnce has failed before, so the request may be to blame, and not the service.
+		return limit.Result{RetryAfter: result.RetryAfter}
+	case result.Proof == decide.Unknown:
 		failure.RetryableFor = s.facts(a).RetryableFor()
 		return failure
-	case result.Proof == decide.Unknown:
-		return limit.Result{Answered: true, RetryAfter: result.RetryAfter}
 	default:
 		return limit.Result{Answered: true}
 	}
