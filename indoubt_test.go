@@ -260,25 +260,28 @@ func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
 	})
 }
 
-// OnHold reports an action's need for a decision once, so a false alarm would also hide the real one.
+// OnHold reports an action's need for a decision once, so a false alarm would also hide the real one. But
+// the retries of a repeatable request never run out, so that alarm is the only one.
 func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		svc := answering(reply(404, "", "Content-Type", "text/html"))
-		contract := receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}, Lookup: lookupThatReturns(receipt.ErrAbsent)}
-		var decisions atomic.Int32
-		w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *intentlog.Options) {
-			o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
-				if !holds[0].AutoResolves {
-					decisions.Add(1)
+	for _, isRepeatable := range []bool{false, true} {
+		runBubble(t, fmt.Sprint("repeatable_", isRepeatable), func(t *testing.T) {
+			svc := answering(reply(404, "", "Content-Type", "text/html"))
+			contract := receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}, Lookup: lookupThatReturns(receipt.ErrAbsent), Repeatable: isRepeatable}
+			var needsDecision atomic.Bool
+			w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *intentlog.Options) {
+				o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
+					if !holds[0].AutoResolves {
+						needsDecision.Store(true)
+					}
 				}
-			}
-		})
-		startRun(t, w)
-		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+			})
+			startRun(t, w)
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 
-		time.Sleep(23 * time.Hour)
-		require.Zero(t, decisions.Load())
-		time.Sleep(2 * time.Hour)
-		require.NotZero(t, decisions.Load())
-	})
+			time.Sleep(23 * time.Hour)
+			require.Equal(t, isRepeatable, needsDecision.Load())
+			time.Sleep(2 * time.Hour)
+			require.True(t, needsDecision.Load())
+		})
+	}
 }

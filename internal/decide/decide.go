@@ -269,8 +269,9 @@ func Later(f Facts, cause *Result) Step {
 	later.HasLookup = true // Keep the hold automatic: a later check may get further.
 
 	reason := later.Response.Reason
-	if f.InDoubt == AtLeastOnce && reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected() {
-		reason = receipt.ReasonTransport // An error page leads to a resend, so no operator is needed.
+	isErrorPage := reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected()
+	if isErrorPage && f.InDoubt == AtLeastOnce && f.RetryableFor() <= 0 {
+		reason = receipt.ReasonTransport // A resend follows, so no operator is needed.
 	}
 	return f.addFailures(later.hold(reason))
 }
