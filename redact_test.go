@@ -108,6 +108,13 @@ func TestEchoedCredentialIsRedacted(t *testing.T) {
 		}
 	}
 
+	t.Run("recorded_query_in_another_spelling", func(t *testing.T) {
+		target := intentlog.Target{Base: startEcho(t, func(*http.Request) int { return 400 })}
+		target.Auth = auth(func(req *http.Request) { req.URL.RawQuery = req.URL.Query().Encode() })
+		text, _ := everythingRecorded(t, target, intent.POST("bank", "/charges?to=ada@example.com", 1))
+		require.Contains(t, text, "you sent /charges?to=ada%40example.com")
+	})
+
 	t.Run("message_cut_off_within_key", func(t *testing.T) {
 		in := pay(1)
 		in.Header.Set("Padding", strings.Repeat(".", 200-len("you sent sk_live_"+keyPart)))

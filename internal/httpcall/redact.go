@@ -128,13 +128,13 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 
 	_, rawQuery, _ := strings.Cut(recorded.Path, "?")
 	recordedQuery, _ := url.ParseQuery(rawQuery) // it returns the pairs that are valid
-	for name, values := range req.URL.Query() {
-		found.addUnrecorded(name, values, recordedQuery[name])
-	}
-	for pair := range strings.SplitSeq(req.URL.RawQuery, "&") { // An error may also quote the URL as it was spelled.
-		name, value, _ := strings.Cut(pair, "=")
-		if !strings.Contains(rawQuery, pair) {
-			found.addUnrecorded(name, []string{value}, recordedQuery[name])
+	for pair := range strings.SplitSeq(req.URL.RawQuery, "&") {
+		_, spelled, _ := strings.Cut(pair, "=") // An error may also quote the URL itself.
+		parsed, _ := url.ParseQuery(pair)
+		for name, values := range parsed {
+			if !slices.Contains(recordedQuery[name], values[0]) {
+				found.addUnrecorded(name, []string{values[0], spelled}, nil)
+			}
 		}
 	}
 
