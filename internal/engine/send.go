@@ -64,10 +64,11 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 // admission describes the next request to the target's limiter.
 func (s *resolver) admission(a *history.Action) limit.Request {
 	// A retry that an operator has forced can be made only once, so it must not be spent on a service
-	// that is known to be down. A resend of AtLeastOnce has waited out its own backoff, so it obeys the
-	// breaker only after it has been turned away, which leaves the action held but still allowed.
-	isForced := a.Allowed && (a.OperatorRetries > 0 || a.Status == history.Held)
-	isSafeRetry := a.Requests() > 0 && !isForced && s.facts(a).MayHaveArrived()
+	// that is known to be down.
+	isForced := a.Allowed && !isResend(a)
+	// A resend has waited out its own backoff. If it is turned away, only the breaker limits its attempts.
+	wasTurnedAway := isResend(a) && a.Status == history.Held
+	isSafeRetry := a.Requests() > 0 && !isForced && !wasTurnedAway && s.facts(a).MayHaveArrived()
 	return limit.Request{
 		Method:    s.req.Method,
 		Path:      s.req.Path,
@@ -79,6 +80,9 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 		HadRetryAfter: a.HadRetryAfter || s.hadRetryAfter,
 	}
 }
+
+// isResend reports whether the next request is one that AtLeastOnce has allowed, and not an operator.
+func isResend(a *history.Action) bool { return a.Allowed && a.OperatorRetries == 0 }
 
 // outgoing describes the next request to the HTTP code.
 func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
@@ -224,8 +228,8 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 		return failure
 	case result.Proof == decide.Unknown && result.Reason == receipt.ReasonUnclearRefusal:
 		return limit.Result{Answered: true, RetryAfter: result.RetryAfter}
-	case result.Proof == decide.Unknown && a.Allowed && a.OperatorRetries == 0:
-		// A resend of AtLeastOnce has failed before, so the request may be to blame, and not the service.
+	case result.Proof == decide.Unknown && isResend(a):
+		// This request has failed before, so it may be to blame, and not the service.
 		return limit.Result{RetryAfter: result.RetryAfter}
 	case result.Proof == decide.Unknown:
 		failure.RetryableFor = s.facts(a).RetryableFor()
