@@ -151,10 +151,10 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 // new action for a job that [Worker.Job] has finished, and Run sends it.
 //
 // Enqueueing the same request again does nothing and returns nil, while a different request under the
-// same name returns [ErrMismatch]. If a job canceled the action before it was recorded,
-// Enqueue returns a [RejectedError]. After any other error the action may or may not be recorded, so
-// call Enqueue again, unless [IsPermanent] is true. The target doesn't have to be known to this
-// worker, because another one may send the request.
+// same name returns [ErrMismatch]. If a job canceled the action before it was recorded, Enqueue returns
+// a [RejectedError]. After any other error the action may or may not be recorded, so call Enqueue again,
+// unless [IsPermanent] is true. The target doesn't have to be known to this worker, because another one
+// may send the request.
 //
 // On Fluss, Enqueue blocks while a request of the same job is in flight.
 func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {

@@ -132,8 +132,8 @@ func claimOf(c *engine.Claim) *Claim {
 // add charset=utf-8.
 //
 // If the intent's Path is empty, req may have any URL. An intent from [intent.New] allows any method too,
-// and is sent as application/json unless req has a Content-Type. That URL isn't recorded, although a
-// response that quotes it may be. So a Worker's retry goes to Target.Base, and not to req's URL.
+// and is sent as application/json unless req has a Content-Type. The URL isn't recorded, so a Worker's
+// retry goes to Target.Base instead. A response that quotes the URL may still be recorded.
 //
 // If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
 // intent's Header before you call [Record]. Any other key is a mismatch too. If the action was recorded

@@ -271,7 +271,7 @@ func Later(f Facts, cause *Result) Step {
 	reason := later.Response.Reason
 	isErrorPage := reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected()
 	if isErrorPage && f.InDoubt == AtLeastOnce && f.RetryableFor() <= 0 {
-		reason = receipt.ReasonTransport // A resend follows, so no operator is needed.
+		reason = receipt.ReasonTransport // As after a 5xx, the next step is a lookup or a resend.
 	}
 	return f.addFailures(later.hold(reason))
 }
