@@ -520,7 +520,7 @@ func TestDoAlwaysUnprocessed(t *testing.T) {
 	})
 }
 
-// InDoubt applies once the lookup has answered, and not while it fails.
+// A failing lookup delays AtMostOnce, but not AtLeastOnce.
 func TestInDoubtWithLookup(t *testing.T) {
 	for name, row := range map[string]struct {
 		inDoubt intentlog.InDoubt
@@ -530,7 +530,8 @@ func TestInDoubtWithLookup(t *testing.T) {
 	}{
 		"at_least_once/absent":    {intentlog.AtLeastOnce, receipt.ErrAbsent, "confirmed", 2},
 		"at_least_once/no_lookup": {intentlog.AtLeastOnce, receipt.ReasonNoLookup, "confirmed", 2},
-		"at_least_once/failing":   {intentlog.AtLeastOnce, errReset, "in doubt: transport", 1},
+		"at_least_once/failing":   {intentlog.AtLeastOnce, errReset, "confirmed", 2},
+		"at_most_once/failing":    {intentlog.AtMostOnce, errReset, "in doubt: transport", 1},
 		"at_most_once/absent":     {intentlog.AtMostOnce, receipt.ErrAbsent, "abandoned", 1},
 	} {
 		runBubble(t, name, func(t *testing.T) {

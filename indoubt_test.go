@@ -149,7 +149,7 @@ func TestInDoubtEndsAtExpiry(t *testing.T) {
 		},
 		"failing_lookup": {
 			status: 503, contract: receipt.Contract{Lookup: lookupThatReturns(errReset)},
-			before: "in doubt: transport", autoResolves: true, requests: 1,
+			before: "in doubt: transport", autoResolves: true, requests: 7,
 		},
 		"404_of_gateway": {
 			status: 404, contract: receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}},
@@ -283,5 +283,60 @@ func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
 			time.Sleep(2 * time.Hour)
 			require.True(t, needsDecision.Load())
 		})
+	}
+}
+
+// The service takes ten requests a second, and answers the rest with 503.
+func TestResendsSpreadOutABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		accepted := map[int64]int{}
+		svc := &mailService{failure: func(*http.Request) int {
+			second := time.Now().Unix()
+			if accepted[second] == 10 {
+				return 503
+			}
+			accepted[second]++
+			return 0
+		}}
+		w := open(t, memstore.New(nil), "w", withoutBreaker(atLeastOnce(svc.target(receipt.Contract{}))))
+		enqueueAll(t, w, "mail", 200, "/mail")
+		startRun(t, w)
+
+		time.Sleep(30 * time.Minute)
+		delivered, _ := svc.counts()
+		require.Equal(t, 200, delivered)
+	})
+}
+
+func TestAtLeastOnceWithFailingLookup(t *testing.T) {
+	contracts := map[string]receipt.Contract{
+		"none": {}, "keys": keysForHour, "repeatable": {Repeatable: true}, "settles": {SettlesWithin: time.Minute},
+	}
+	for name, contract := range contracts {
+		for _, failure := range []error{errReset, receipt.ReasonAuth, receipt.ReasonThrottled} {
+			contract.Lookup = lookupThatReturns(failure)
+
+			runBubble(t, fmt.Sprint(name, "/", failure, "/one_503"), func(t *testing.T) {
+				svc := answering(reply(503, ""), reply(200, "{}"))
+				w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)))
+				startRun(t, w)
+				require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+
+				time.Sleep(20 * time.Second)
+				require.Equal(t, "confirmed", recorded(t, w))
+				require.Len(t, svc.received(), 2)
+			})
+
+			runBubble(t, fmt.Sprint(name, "/", failure, "/out_of_resends"), func(t *testing.T) {
+				w := open(t, memstore.New(nil), "w", atLeastOnce(answering(reply(503, "")).target(contract)))
+				require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+				for range 48 {
+					_, _ = w.RunOnce(t.Context())
+					time.Sleep(time.Hour)
+				}
+
+				require.Equal(t, contract.Repeatable, mustHolds(t, w)[0].AutoResolves, "only those retries never run out")
+			})
+		}
 	}
 }

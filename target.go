@@ -122,7 +122,7 @@ type Target struct {
 // decision was automatic.
 //
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
-// has expired, and the contract's Lookup, if there is one, has answered without finding the effect.
+// has expired, and the contract's Lookup, if there is one, hasn't found the effect.
 // After a refusal that the contract doesn't list as final, such as status 400, both values abandon the
 // action without another request. After a 403, both hold it for an operator.
 //
@@ -136,9 +136,13 @@ type Target struct {
 type InDoubt uint8
 
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
-// retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. After
-// each wait it calls the contract's Lookup, and sends nothing while that fails. Nothing shortens a wait,
-// so a request that expires after five minutes is last sent after 100 seconds.
+// retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. To spread
+// out a burst, [Worker.Run] lengthens each wait at random, by up to half and by at most a minute. So a request
+// that expires after five minutes is last sent after 100 to 150 seconds. After each wait the worker calls the
+// contract's Lookup, if there is one. A lookup that fails doesn't prevent the resend.
+//
+// A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
+// such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.
 //
 // Meanwhile, calls return a [HeldError] whose AutoResolves is true. [Worker.Run] does the resending, so
 // set Target.Auth even if your SDK has its own credentials.
@@ -150,7 +154,8 @@ type InDoubt uint8
 // this one has an outcome. Give each independent effect its own job.
 const AtLeastOnce InDoubt = 1
 
-// AtMostOnce abandons the action without another request.
+// AtMostOnce abandons the action without another request. If the contract's Lookup is failing, it first
+// waits for an answer.
 const AtMostOnce InDoubt = 2
 
 // Bearer returns an Auth function that sends a bearer token.

@@ -167,6 +167,7 @@ func (f Facts) whileUnsent() Step {
 // whileInDoubt decides about an action whose request may have arrived. The order of the cases
 // matters: the first group rules out another request, and the second lists what makes one safe.
 func (f Facts) whileInDoubt() Step {
+	f.Lookup = f.lookupInDoubt()
 	refusal := f.refusal()
 	needsReview := f.Action.Status == history.Held && (refusal != "" || f.Action.Hold.Manual || f.wasUnexpected())
 
@@ -194,8 +195,6 @@ func (f Facts) whileInDoubt() Step {
 		return f.send("a decision allows one more request")
 	case f.Terms.Repeatable:
 		return f.send("the contract declares the request repeatable")
-	case f.Lookup.Failed() && f.InDoubt == AtLeastOnce && f.wasUnexpected():
-		return f.reviewResponse()
 	case f.Lookup.Failed():
 		return f.hold(f.Lookup.Reason)
 	case f.KeyLeft() > 0:

@@ -17,6 +17,18 @@ var resendWaits = [...]time.Duration{
 	30 * time.Minute, time.Hour, 3 * time.Hour, 7 * time.Hour, 12 * time.Hour,
 }
 
+// lookupInDoubt returns the lookup's result as it counts for an action in doubt. AtLeastOnce prefers a
+// duplicate to a loss, so it treats a failing lookup as no lookup. Otherwise one that lacks a permission
+// would block every resend. A lookup that has found an object in an unclear state still counts.
+func (f Facts) lookupInDoubt() *Result {
+	if f.InDoubt == AtLeastOnce && f.Lookup.Failed() && !f.Lookup.isUnclear() {
+		undecided := *f.Lookup
+		undecided.Reason = receipt.ReasonNoLookup
+		return &undecided
+	}
+	return f.Lookup
+}
+
 // stuck holds an action for which no retry is known to be safe. Only a lookup, InDoubt or an operator
 // can resolve such a hold.
 func (f Facts) stuck(reason receipt.Reason) Step {
@@ -55,7 +67,7 @@ func (f Facts) reviewResponse() Step {
 }
 
 // resend holds an action until its next resend is due, and then allows that. The wait counts from the
-// recorded end of the last request, so neither a restart nor a redelivery changes it.
+// recorded end of the last request, so neither a restart nor a redelivery starts it over.
 func (f Facts) resend() Step {
 	a := f.Action
 	wait := resendWaits[a.SettingRetries]
@@ -63,6 +75,9 @@ func (f Facts) resend() Step {
 		wait -= f.AskedAt.Sub(time.UnixMilli(a.LastSendMS)) // A lookup that began too early is repeated.
 	}
 	wait = max(wait, f.PauseToRecord())
+
+	// Without jitter, a burst that the service has shed would return as a burst, and be shed again.
+	wait += time.Duration(f.Jitter * float64(min(wait/2, time.Minute)))
 
 	step := f.hold(receipt.ReasonTransport) // This reason tells operators that there is nothing to decide.
 	step.Wait = f.untilExpiry(wait)
