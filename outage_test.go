@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -481,5 +482,43 @@ func TestWaitingCallReleasesClaimAfterConflict(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		require.Equal(t, "unsent: in_flight", recorded(t, w), "a crash now would need manual review")
 		time.Sleep(time.Minute)
+	})
+}
+
+func TestOldBacklogIsRereadRarely(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int32
+		log := &pausingLoad{Store: memstore.New(nil), pause: func() { reads.Add(1) }}
+		svc := downBetween(time.Time{}, time.Now().Add(4*time.Hour), 503)
+		target := svc.target(receipt.Contract{})
+		target.Parallel = 1
+		w := open(t, log, "w", target)
+		enqueueAll(t, w, "mail", 150, "/mails") // The probes use up about 50.
+		startRun(t, w)
+
+		time.Sleep(3 * time.Hour)
+		reads.Store(0)
+		time.Sleep(time.Hour)
+		t.Logf("%d reads for %d waiting actions", reads.Load(), mustStats(t, w).Active)
+		require.Less(t, int(reads.Load()), 3000)
+
+		time.Sleep(time.Hour)
+		require.Zero(t, mustStats(t, w).Active)
+	})
+}
+
+func TestRunWarnsOfExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged logLines
+		w := open(t, memstore.New(nil), "w", intentlog.Target{Send: unreachable}, logged.option)
+		startRun(t, w)
+
+		in := pay(1)
+		in.Expires = time.Now().Add(time.Minute)
+		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", in))
+		time.Sleep(time.Hour)
+		require.Equal(t, "expired", recorded(t, w))
+		require.Len(t, logged.with(`level=WARN msg="action expired" action=order/charge target=bank`), 1)
 	})
 }

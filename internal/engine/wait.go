@@ -193,7 +193,7 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	later := decide.Later(s.facts(a), cmp.Or(s.response, cause))
 	later.Wait = delay.Wait
 	if delay.Closed != nil { // The breaker may close at any time.
-		later.Wait = min(later.Wait, limit.RestInterval)
+		later.Wait = min(later.Wait, s.rereadInterval(a))
 	}
 	if left := s.req.Expires.Sub(s.clock.latest()); left > 0 {
 		later.Wait = min(later.Wait, left)
@@ -206,6 +206,18 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 		later.Recorded = true
 	}
 	return s.record(ctx, a, later)
+}
+
+// rereadInterval returns how soon to check again whether the action's circuit breaker has closed. It grows
+// with the action's age, so that the backlog of a dead service puts little load on the log. It shrinks
+// again before the expiry, so that the action doesn't sleep through its last chance.
+func (s *resolver) rereadInterval(a *history.Action) time.Duration {
+	now := s.clock.latest()
+	interval := now.Sub(time.UnixMilli(a.RequestedMS)) / 10
+	if !s.req.Expires.IsZero() {
+		interval = min(interval, s.req.Expires.Sub(now)/2)
+	}
+	return max(interval, limit.RestInterval)
 }
 
 // releasingGrantIfSlow calls wait, which may block for an unknown time. If the call has an unused grant

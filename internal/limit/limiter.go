@@ -8,7 +8,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// While a target refuses requests, Run reads BatchSize jobs of its backlog every RestInterval. That
+// While a target refuses requests, Run reads up to BatchSize jobs of its backlog every RestInterval. That
 // is enough for actions to expire and for probes to vary, and it keeps the load on the log low.
 const (
 	BatchSize    = 32

@@ -233,6 +233,11 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 }
 
 func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error) {
+	if out.Status == history.Rejected && out.Reason == receipt.ReasonExpired { // There is no caller to tell.
+		r.Logger.WarnContext(ctx, "action expired", "action", out.Request.Intent.Action, "target", out.Request.Intent.Target)
+		return
+	}
+
 	message := "first attempt finished"
 	attrs := []any{"action", out.Request.Intent.Action}
 	if !out.IsFirstSend {
