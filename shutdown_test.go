@@ -393,3 +393,33 @@ func TestClosedBeforeResponseIsRecorded(t *testing.T) {
 		require.Equal(t, 1, svc.sent())
 	})
 }
+
+// slowDue leases jobs at once, but takes a second to say which.
+type slowDue struct{ store.Store }
+
+func (s slowDue) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
+	due, err := s.Store.Due(ctx, limit, lease, skip)
+	select {
+	case <-time.After(time.Second):
+		return due, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestStopDuringPollReleasesJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		svc := &fakeService{}
+		w := open(t, slowDue{st.Reopen()}, "old", svc.target(receipt.Contract{}))
+		enqueueAll(t, w, "mail", 10, "/mails")
+		stop := startRun(t, w)
+		synctest.Wait()
+		stop()
+		require.Zero(t, svc.sent())
+
+		startRun(t, open(t, st.Reopen(), "new", svc.target(receipt.Contract{})))
+		time.Sleep(2 * time.Second)
+		require.Equal(t, 10, svc.sent())
+	})
+}

@@ -20,7 +20,8 @@ const (
 	maxJobs      = 128             // jobs in progress at once
 	perTarget    = limit.BatchSize // jobs of one target, so that a slow service doesn't block the others
 
-	yieldFor = 3 * pollInterval // see [scheduler.yield]
+	yieldFor  = 3 * pollInterval // see [scheduler.yield]
+	stopGrace = 3 * time.Second  // how long a stop waits for the log to lease or release a job
 )
 
 // scheduler polls the log for due jobs, and recovers as many at once as its limits allow.
@@ -87,7 +88,10 @@ func (s *scheduler) round(ctx context.Context) (more bool) {
 	s.pollPending(ctx, resting)
 	skip = append(skip, resting...)
 
-	due, _ := s.Log.Due(ctx, room, s.Engine.Lease, skip) // After an error, the next round tries again.
+	// If a stop interrupted Due, it might lease jobs without returning them, and nobody could release those.
+	graceful, cancel := withGrace(ctx)
+	defer cancel()
+	due, _ := s.Log.Due(graceful, room, s.Engine.Lease, skip) // After an error, the next round tries again.
 	for _, entry := range due {
 		s.begin(ctx, entry)
 	}
@@ -196,13 +200,34 @@ func (s *scheduler) begin(ctx context.Context, entry store.Entry) {
 			}
 			return s.move(&entry, nextTarget)
 		})
-		// Store.Due has leased the job to us, but a local call is using it. That call holds no
-		// claim, so it may finish without an append, and the job would then sit out the whole lease.
-		// Make it due again soon.
-		if isBusy && entry.State == store.Active && entry.Worker == "" {
-			_ = s.Log.Postpone(ctx, entry.Job, entry.Events, pollInterval) // On an error, the lease expires instead.
+
+		switch {
+		case ctx.Err() != nil || s.Engine.Lifetime.Open.Err() != nil:
+			// Run is stopping, perhaps while the job was still waiting for its turn to send.
+			s.release(ctx, entry, 0)
+		case isBusy && entry.State == store.Active && entry.Worker == "":
+			// A local call is using the job. It holds no claim, so it may finish without an append.
+			s.release(ctx, entry, pollInterval)
 		}
 	})
+}
+
+// release makes a job due after wait, so that it doesn't sit out the whole lease of Store.Due. It does
+// nothing if an append has already replaced that lease.
+func (s *scheduler) release(ctx context.Context, entry store.Entry, wait time.Duration) {
+	ctx, cancel := withGrace(ctx)
+	defer cancel()
+	_ = s.Log.Postpone(ctx, entry.Job, entry.Events, wait) // On an error, the lease expires instead.
+}
+
+// withGrace returns a context that outlasts ctx by stopGrace.
+func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	graceful, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })
+	return graceful, func() {
+		stop()
+		cancel()
+	}
 }
 
 // avoid leaves the jobs of a target to other workers for a while, if this worker doesn't know the

@@ -19,3 +19,8 @@ func TestRedeliveryAfterFailedWrite(t *testing.T) {
 	t.Parallel()
 	outage.Redeliver(t, newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{}).open())
 }
+
+func TestStopReleasesJobs(t *testing.T) {
+	t.Parallel()
+	outage.Stop(t, newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{}).open())
+}

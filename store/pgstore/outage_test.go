@@ -32,6 +32,12 @@ func TestRedeliveryAfterFailedWrite(t *testing.T) {
 	outage.Redeliver(t, open(t, s.URL("postgres"), migrate(t, s)))
 }
 
+func TestStopReleasesJobs(t *testing.T) {
+	t.Parallel()
+	s := share(t)
+	outage.Stop(t, open(t, asRole(s.URL("postgres")), migrate(t, s)))
+}
+
 // A program closes its worker and then its log, and both must fit into one grace period.
 func TestShutdownWhileServerIsSilent(t *testing.T) {
 	t.Parallel()

@@ -26,3 +26,12 @@ func TestRedeliveryAfterFailedWrite(t *testing.T) {
 
 	outage.Redeliver(t, log)
 }
+
+func TestStopReleasesJobs(t *testing.T) {
+	t.Parallel()
+	log, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
+	require.NoError(t, err)
+	defer log.Close()
+
+	outage.Stop(t, log)
+}
