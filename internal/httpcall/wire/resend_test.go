@@ -3,10 +3,13 @@ package wire_test
 import (
 	"go/version"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
@@ -86,6 +89,30 @@ func TestResend(t *testing.T) {
 			require.Equal(t, 1, res.times)
 			require.EqualValues(t, 1, w.seen.Load())
 		})
+	}
+}
+
+// HTTP/1 sometimes begins to write a resend before it notices the cancellation.
+func TestStoppedResendIsCountedOnlyIfItCanArrive(t *testing.T) {
+	for firstHeader, want := range map[string]int{"Host": 1, ":authority": 2} {
+		s, err := wire.Begin(newWorld(t).postEmpty("http://127.0.0.1:1", "Idempotency-Key"))
+		require.NoError(t, err)
+		trace := httptrace.ContextClientTrace(s.Request().Context())
+
+		open := 0
+		for range 2 {
+			conn, _ := net.Pipe()
+			trace.GetConn("127.0.0.1:1")
+			trace.GotConn(httptrace.GotConnInfo{Conn: conn})
+			trace.WroteHeaderField(firstHeader, []string{"127.0.0.1:1"})
+			trace.WroteHeaderField("User-Agent", []string{"test"})
+			if conn.SetDeadline(time.Time{}) == nil {
+				open++
+			}
+		}
+		s.End()
+		require.Equal(t, want, open, firstHeader)
+		require.Equal(t, want, s.Times(), firstHeader)
 	}
 }
 

@@ -137,7 +137,8 @@ func (s *Sending) Request() *http.Request { return s.req }
 // End cancels the request's context, which also aborts a response that is still being read.
 func (s *Sending) End() { s.cancel(nil) }
 
-// Times returns how many times the transport may have begun to write the request.
+// Times returns how many times the transport may have begun to write the request. An attempt doesn't
+// count if its connection was closed before the first header.
 func (s *Sending) Times() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -237,10 +238,6 @@ func (s *Sending) onHeaderField(name string, values []string) {
 	if s.isDumping {
 		return
 	}
-	if !s.conn.written {
-		s.conn.written = true
-		s.progress.writes++
-	}
 
 	// Host is the first header of HTTP/1, so closing the connection now leaves the server without a
 	// complete request. HTTP/2 has no such header, and its connection is shared with other requests.
@@ -248,6 +245,10 @@ func (s *Sending) onHeaderField(name string, values []string) {
 	if s.stopped && isHTTP1 && s.conn.Conn != nil {
 		_ = s.conn.Close()
 		s.conn.closed = true
+	}
+	if !s.conn.closed && !s.conn.written {
+		s.conn.written = true
+		s.progress.writes++
 	}
 	if !s.conn.closed {
 		// If the request was stopped, the transport has ignored that, and is sending it anyway.
