@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -282,7 +283,7 @@ func (j *Job) endFor(result []byte, fnErr error) (end history.End, isFinal bool)
 		return history.EndWith(result), true
 	}
 	if _, ok := errors.AsType[*finalError](fnErr); ok {
-		return engine.GivenUp("", fnErr.Error()), true
+		return engine.GivenUp("", decide.ErrorText(fnErr, "")), true
 	}
 
 	if rejected, ok := errors.AsType[*RejectedError](fnErr); ok {

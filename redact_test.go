@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -145,6 +146,77 @@ func TestEchoedCredentialIsRedacted(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, string(r.Body), apiKey)
 	})
+}
+
+func TestQuotedURLKeepsOnlyOwnPath(t *testing.T) {
+	const secret = "swordfish"
+	inPath := func(before, after string) func(*http.Request) error {
+		return func(req *http.Request) error {
+			req.URL.Path = before + req.URL.Path + after
+			return nil
+		}
+	}
+
+	for name, target := range map[string]intentlog.Target{
+		"no_value":       {Base: "/?" + secret},
+		"semicolon":      {Base: "/?k=" + secret + ";v=1"},
+		"stray_percent":  {Base: "/?k=" + secret + "%"},
+		"lowercase_path": {Base: "/hooks/" + secret},
+		"auth_prepends":  {Auth: inPath("/bot1:"+secret, "")},
+		"auth_appends":   {Auth: inPath("", "/"+secret)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			target.Base = startEcho(t, func(*http.Request) int { return 500 }) + target.Base
+			target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				_, err := r.Get(ctx, "/receipts")
+				return nil, err
+			}
+
+			text, _ := everythingRecorded(t, target, pay(1))
+			require.Regexp(t, `you sent \S*/payments`, text)
+			require.Regexp(t, `you sent \S*/receipts`, text)
+			require.NotContains(t, text, secret)
+		})
+	}
+}
+
+// The program's own http.Client quotes the whole URL in its errors.
+func TestClientErrorIsRecordedWithoutURL(t *testing.T) {
+	failure := fmt.Errorf("notify: %v", &url.Error{Op: "Post", URL: bankURL + "/bot" + keyPart + "/payments?" + keyPart, Err: errReset})
+	do := func(target intentlog.Target) func(*testing.T, store.Store) {
+		return func(t *testing.T, log store.Store) {
+			_, _ = open(t, log, "w", target).Do(t.Context(), "order", "charge", pay(1))
+		}
+	}
+
+	for name, fail := range map[string]func(*testing.T, store.Store){
+		"Send":   do(intentlog.Target{Send: lookupThatReturns(failure)}),
+		"Lookup": do(answering(nil).target(receipt.Contract{Lookup: lookupThatReturns(failure)})),
+		"Auth":   do(intentlog.Target{Base: bankURL, Auth: func(*http.Request) error { return failure }}),
+		"Finish": func(t *testing.T, log store.Store) {
+			claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
+			require.NoError(t, err)
+			_ = claim.Finish(t.Context(), nil, failure)
+		},
+		"GiveUp": func(t *testing.T, log store.Store) {
+			w := open(t, log, "w", intentlog.Target{Base: bankURL})
+			_ = w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(failure) })
+		},
+		"FindTarget": func(t *testing.T, log store.Store) {
+			require.NoError(t, open(t, log, "web", intentlog.Target{Base: bankURL}).Enqueue(t.Context(), "order", "charge", pay(1)))
+			_, _ = open(t, log, "w", intentlog.Target{}, func(o *intentlog.Options) {
+				o.Targets = nil
+				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return intentlog.Target{}, failure }
+			}).RunOnce(t.Context())
+		},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			st := memstore.New(nil)
+			fail(t, st)
+			require.Regexp(t, bankURL+`/xxxxx\S*: connection reset`, logText(t, st))
+			require.NotContains(t, logText(t, st), keyPart)
+		})
+	}
 }
 
 // Services quote the requests that they refuse, so their messages count as payload.

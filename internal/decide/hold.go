@@ -71,7 +71,7 @@ func (f Facts) hold(reason receipt.Reason) Step {
 	step := Step{Reason: reason, Evidence: f.Response, Message: f.Response.Message()}
 	switch found := f.lookupMessage(); {
 	case reason == receipt.ReasonUnknownTarget && f.NoTarget != nil:
-		step.Message = Clip(f.NoTarget.Error())
+		step.Message = ErrorText(f.NoTarget, "")
 	case found != "" && (!reasons[reason].refusal || f.Lookup.Is(Conflict) || f.Lookup.isUnclear()): // A refusal's own message is more useful.
 		step.From = history.FromLookup
 		step.Message = found

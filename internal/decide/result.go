@@ -55,6 +55,8 @@ type Result struct {
 	// the result may be about the object of any request: for a report, and for a lookup that was
 	// told which object to read.
 	Attempt int32
+
+	path string // the intent's Path, which Message doesn't hide; may be empty
 }
 
 // Message returns the text of Err, safe for the log. It is empty if Err only names a reason.
@@ -62,7 +64,12 @@ func (r *Result) Message() string {
 	if r == nil || r.Err == nil || r.Err == r.Reason {
 		return ""
 	}
-	return Clip(headers.Redact(r.Err.Error()))
+	return ErrorText(r.Err, r.path)
+}
+
+// ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for ownPath.
+func ErrorText(err error, ownPath string) string {
+	return Clip(headers.Redact(headers.HideURLs(err.Error(), ownPath)))
 }
 
 // Is reports whether r has the given proof. r may be nil.
@@ -163,7 +170,7 @@ func interpret(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err 
 		isObject = proofOf(verdict) == Rejected
 	}
 
-	result := &Result{Proof: proofOf(err), Reason: reasonOf(err), Err: err, Stored: c.HTTP.Stored == nil, IsObject: isObject}
+	result := &Result{Proof: proofOf(err), Reason: reasonOf(err), Err: err, Stored: c.HTTP.Stored == nil, IsObject: isObject, path: r.Intent.Path}
 	if got != nil {
 		result.Response = got.Response
 	}

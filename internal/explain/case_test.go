@@ -204,7 +204,7 @@ func TestCasePasswordInError(t *testing.T) {
 		Send: failing(&url.Error{Op: "Post", URL: "https://bank.example/pay?id=7&password=swordfish&api_key=swordfish", Err: io.EOF}),
 	})
 	hold(t, w, "pay", nil)
-	require.Contains(t, strings.Join(explain.CaseOf(read(t, w)).Known, " "), `?id=7&password=xxxxx&api_key=xxxxx": EOF`)
+	require.Contains(t, strings.Join(explain.CaseOf(read(t, w)).Known, " "), `"https://bank.example/xxxxx": EOF`)
 }
 
 func TestCaseKeyAddedLater(t *testing.T) {

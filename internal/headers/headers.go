@@ -92,6 +92,34 @@ func RedactFunc(text string, secret func(name, value string) bool) string {
 	})
 }
 
+// absoluteURL matches a URL in quotes, which may contain spaces, or a bare one without the punctuation after it.
+var absoluteURL = regexp.MustCompile(`"\w+://(?:[^"\\]|\\.)+|\w+://[^\s"]*[^\s"'>).,:;]`)
+
+// HideURLs reduces each absolute URL in the text of an error to its scheme, its host and, if it contains
+// that, the intent's own path. Any other part may be a credential, as in /bot<token>/sendMessage. ownPath may
+// be empty.
+func HideURLs(text, ownPath string) string {
+	hide := func(part string) string {
+		secret := strings.TrimLeft(part, "/?&#")
+		if secret == "" {
+			return part
+		}
+		return strings.TrimSuffix(part, secret) + "xxxxx"
+	}
+
+	return absoluteURL.ReplaceAllStringFunc(text, func(url string) string {
+		scheme, rest, _ := strings.Cut(url, "://")
+		end := strings.IndexAny(rest+"/", "/?#")
+		host := rest[strings.LastIndexByte(rest[:end], '@')+1 : end]
+
+		before, after, found := strings.Cut(rest[end:], ownPath)
+		if !found {
+			return scheme + "://" + host + hide(before)
+		}
+		return scheme + "://" + host + hide(before) + ownPath + hide(after)
+	})
+}
+
 // SecretParameter is like [Secret] for a query parameter, and also considers its value. A long "code"
 // is an access key, as in Azure Functions, but a short one is a coupon or a country.
 func SecretParameter(name, value string) bool {

@@ -90,3 +90,18 @@ func TestRedact(t *testing.T) {
 		require.Equal(t, want, headers.Redact(text))
 	}
 }
+
+func TestHideURLs(t *testing.T) {
+	for text, want := range map[string]string{
+		`Post "https://a.example/bot1:secret/send": EOF`:          `Post "https://a.example/xxxxx/send": EOF`,
+		`Post "https://a.example/send?k=a \"b\" c": EOF`:          `Post "https://a.example/send?xxxxx": EOF`,
+		`Get "https://secret@a.example:8443?secret": EOF`:         `Get "https://a.example:8443?xxxxx": EOF`,
+		`at https://a.example/secret: EOF (http://[::1]/secret).`: `at https://a.example/xxxxx: EOF (http://[::1]/xxxxx).`,
+		`https://a.example/send, https://a.example/ or /other`:    `https://a.example/send, https://a.example/ or /other`,
+	} {
+		require.Equal(t, want, headers.HideURLs(text, "/send"))
+	}
+	for _, path := range []string{"", "/"} {
+		require.Equal(t, "https://a.example/xxxxx", headers.HideURLs("https://a.example/secret", path))
+	}
+}

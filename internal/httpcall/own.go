@@ -142,7 +142,7 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 		timeout = max(timeout, time.Until(deadline))
 	}
 
-	// Whatever precedes the recorded path is the base. It may be a secret, which a Redactor must know.
+	// Whatever precedes the recorded path is the base.
 	path, _, _ := strings.Cut(r.Intent.Path, "?")
 	s := &Service{
 		Contract:    c,

@@ -29,8 +29,9 @@ type Redactor struct {
 	Service
 	next http.RoundTripper
 
-	mu   sync.Mutex // a lookup may make several requests at once
-	sent []*http.Request
+	mu    sync.Mutex // a lookup may make several requests at once
+	sent  []*http.Request
+	paths []string // those that the lookup has passed to Get
 }
 
 // Redactor returns a new Redactor for the service.
@@ -57,6 +58,14 @@ func (r *Redactor) RoundTrip(req *http.Request) (*http.Response, error) {
 func (r *Redactor) Send(ctx context.Context, p *Prepared, req receipt.Request) (*decide.Result, *url.URL) {
 	r.remember(p.req)
 	return r.Service.Send(ctx, p, req)
+}
+
+// Get is like [Service.Get]. It remembers the path, so that an object's ID in it isn't taken for a credential.
+func (r *Redactor) Get(ctx context.Context, req receipt.Request, missing []string, path string) (receipt.Response, error) {
+	r.mu.Lock()
+	r.paths = append(r.paths, path)
+	r.mu.Unlock()
+	return r.Service.Get(ctx, req, missing, path)
 }
 
 func (r *Redactor) remember(req *http.Request) {
@@ -110,7 +119,7 @@ const (
 
 // credentialsIn returns whatever a request has in addition to its record. Target.Auth may put a
 // credential anywhere and under any name, so that is more reliable than a list of names.
-func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (found credentials) {
+func (r *Redactor) credentialsIn(req *http.Request, recorded intent.Intent) (found credentials) {
 	if user, password, ok := req.BasicAuth(); ok {
 		found.add(user, minOtherSecret) // some services take the API key as the user name
 		found.add(password, minNamedSecret)
@@ -120,23 +129,15 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 	for name, values := range req.Header {
 		name = http.CanonicalHeaderKey(name)
 		describesFormat := (strings.HasPrefix(name, "Content-") || strings.HasPrefix(name, "Accept")) && !headers.Secret(name)
-		describesRequest := describesFormat || name == KeyHeader(s.Contract) || name == "User-Agent" || isPerRequest(name)
+		describesRequest := describesFormat || name == KeyHeader(r.Contract) || name == "User-Agent" || isPerRequest(name)
 		if !describesRequest {
 			found.addUnrecorded(name, values, recorded.Header.Values(name))
 		}
 	}
 
-	_, rawQuery, _ := strings.Cut(recorded.Path, "?")
-	recordedQuery, _ := url.ParseQuery(rawQuery) // it returns the pairs that are valid
-	for pair := range strings.SplitSeq(req.URL.RawQuery, "&") {
-		_, spelled, _ := strings.Cut(pair, "=") // An error may also quote the URL itself.
-		parsed, _ := url.ParseQuery(pair)
-		for name, values := range parsed {
-			if !slices.Contains(recordedQuery[name], values[0]) {
-				found.addUnrecorded(name, []string{values[0], spelled}, nil)
-			}
-		}
-	}
+	recordedPath, recordedQuery, _ := strings.Cut(recorded.Path, "?")
+	found.addPath(req.URL, recordedPath+strings.Join(r.paths, ""))
+	found.addQuery(req.URL, recordedQuery)
 
 	if req.GetBody != nil {
 		if body, err := req.GetBody(); err == nil {
@@ -146,13 +147,6 @@ func (s *Service) credentialsIn(req *http.Request, recorded intent.Intent) (foun
 			for name, values := range fieldsOf(contentType, sent) {
 				found.addUnrecorded(name, values, recordedFields[name])
 			}
-		}
-	}
-
-	// The path of a webhook's URL is its credential. An error may quote it escaped or not.
-	for segment := range strings.SplitSeq(s.base.Path+s.prefix, "/") {
-		if strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
-			found.add(segment, minOtherSecret)
 		}
 	}
 	return found
@@ -178,6 +172,41 @@ func fieldsOf(contentType string, body []byte) url.Values {
 
 // credentials is a list of texts to redact.
 type credentials []string
+
+// addPath adds the segments of a URL's path, escaped or not, except those that occur in known.
+func (c *credentials) addPath(u *url.URL, known string) {
+	unescaped, _ := url.PathUnescape(known)
+	for segment := range strings.SplitSeq(u.EscapedPath()+u.Path, "/") {
+		if len(segment) < minNamedSecret || strings.Contains(known+unescaped, segment) {
+			continue
+		}
+
+		// What may be an ordinary word, such as "notifications", is redacted only as part of a path.
+		c.add("/"+segment, minNamedSecret)
+		if strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
+			c.add(segment, minOtherSecret)
+		}
+	}
+}
+
+// addQuery adds the parameters of a URL that weren't recorded, including any that are malformed or have no value.
+func (c *credentials) addQuery(u *url.URL, recorded string) {
+	unescape := func(text string) string {
+		unescaped, _ := url.QueryUnescape(text)
+		return cmp.Or(unescaped, text)
+	}
+
+	for pair := range strings.SplitSeq(u.RawQuery, "&") {
+		if strings.Contains(recorded+unescape(recorded), unescape(pair)) {
+			continue
+		}
+		for _, spelling := range []string{pair, unescape(pair)} {
+			name, value, _ := strings.Cut(spelling, "=")
+			c.add(spelling, minNamedSecret)
+			c.addUnrecorded(name, []string{value}, nil)
+		}
+	}
+}
 
 // addUnrecorded adds the values of a header, parameter or field that weren't recorded.
 func (c *credentials) addUnrecorded(name string, values, recorded []string) {
@@ -224,7 +253,12 @@ func (c credentials) redact(text string) string {
 		if strings.Trim(secret, "0123456789") == "" {
 			filler = "9" // JSON may repeat it as a number.
 		}
-		text = strings.ReplaceAll(text, secret, strings.Repeat(filler, len(secret)))
+
+		mask := strings.Repeat(filler, len(secret))
+		if secret[0] == '/' {
+			mask = "/" + mask[1:] // A URL's host stays readable.
+		}
+		text = strings.ReplaceAll(text, secret, mask)
 	}
 	return text
 }
@@ -250,6 +284,9 @@ func (c credentials) redactResponse(resp receipt.Response) receipt.Response {
 
 	resp.Header = resp.Header.Clone()
 	for name, values := range resp.Header {
+		if name == "Content-Type" { // It may look like a path, as application/graphql does.
+			continue
+		}
 		for i, value := range values {
 			values[i] = c.redact(value)
 

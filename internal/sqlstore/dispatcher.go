@@ -12,6 +12,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/faillog"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -278,7 +279,7 @@ func (d *Dispatcher) report(ctx context.Context, delivery Delivery, cause error)
 	return Failure{
 		Delivery: delivery,
 		Wait:     backoff.Exponential(firstRetry, lastRetry, delivery.Failures),
-		Cause:    clip(cause.Error()),
+		Cause:    clip(headers.HideURLs(cause.Error(), "")),
 	}
 }
 

@@ -206,7 +206,7 @@ func callbackFails(t *testing.T, l Log) {
 		case o.Job == "panics":
 			panic("no such order")
 		}
-		return errors.New("no such order\x00\xff")
+		return errors.New("no such order\x00\xff at https://erp.example/secret")
 	}, slog.New(slog.NewTextHandler(&logged, nil)))
 	w := worker(t, log)
 	for _, job := range []string{"fails", "panics"} {
@@ -223,7 +223,7 @@ func callbackFails(t *testing.T, l Log) {
 	require.Len(t, undelivered(t, log), 2)
 	require.Equal(t, []string{"other/mail"}, l.Rows())
 	first := undelivered(t, log)[0]
-	require.Equal(t, "fails/charge: no such order", first.Job+"/"+first.Name+": "+first.LastError)
+	require.Equal(t, "fails/charge: no such order at https://erp.example/xxxxx", first.Job+"/"+first.Name+": "+first.LastError)
 	require.Less(t, first.Failures, 10, "the store heeds the pauses")
 	require.Regexp(t, `level=ERROR msg="OnOutcome failed" job=\w+ action=charge failures=3 error=".*no such order`, logged.String())
 	require.Equal(t, "panic: no such order", undelivered(t, log)[1].LastError)
