@@ -18,7 +18,8 @@ import (
 // look like /payments. Send your API key in the X-API-Key header.
 //
 // Adyen keeps the idempotency key of a POST for at least 7 days, per company account and region,
-// and replays its response. The keys come from [receipt.UUIDKey].
+// and replays its response. The keys come from [receipt.UUIDKey], so job IDs must be unique across all
+// programs that use the account. A response with another reference than the request's is held as a conflict.
 //
 // A payment that is Refused or Cancelled is rejected, even though its status is 200, and so is a
 // request that fails with the errorType "validation". A payment that is Authorised has taken effect.
@@ -69,7 +70,14 @@ func isFromAdyen(resp receipt.Response) bool {
 	return hasHeader("Pspreference", "")(resp) || has("pspReference") || has("resultCode") || has("id")
 }
 
-func parseAdyenResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+func parseAdyenResponse(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+	// Adyen doesn't mark a replay, so only the reference can show that the response is another request's.
+	sent := field(r.Intent.Payload, "reference")
+	echoed := cmp.Or(field(resp.Body, "merchantReference"), field(resp.Body, "reference"))
+	if knownToDiffer(sent, echoed) {
+		return nil, outcomef(receipt.ErrConflict, "Adyen's response is for the reference %.80q, "+
+			"so the key was used before; check whether another log uses the same job IDs", echoed)
+	}
 	if isSuccess(resp) {
 		return nil, nil
 	}
