@@ -25,7 +25,7 @@ type HTTP struct {
 
 	// KeyHeader is the name of the request header that carries the idempotency key. It defaults to
 	// "Idempotency-Key". Use "-" to send no such header. If the service expects the key in the body
-	// instead, put it there with [Contract.Key], and set Check to verify that.
+	// instead, put your own or that of [Contract.Key] there, and set Check to verify that.
 	//
 	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is empty,
 	// a POST or PATCH without a body is refused, unless the contract declares KeyTTL or Repeatable for
@@ -258,7 +258,8 @@ func (h HTTP) checkKey() error {
 	for _, action := range actions {
 		key := h.Key(action)
 		if other, known := seen[key]; known {
-			return fmt.Errorf("HTTP.Key returns the same key for actions %q and %q; use receipt.UUIDKey", other, action)
+			return fmt.Errorf("HTTP.Key returns the same key for actions %q and %q; "+
+				"if you store your keys, leave it nil and put each key in its intent's header or body; if you have never sent any, use receipt.UUIDKey", other, action)
 		}
 		seen[key] = action
 	}
