@@ -1,7 +1,7 @@
 -- +goose Up
 -- A single row that identifies the log and its version.
 CREATE TABLE intentlog.log (
-  log_id uuid NOT NULL DEFAULT gen_random_uuid(),
+  log_id uuid PRIMARY KEY DEFAULT gen_random_uuid(), -- a table in a publication can't be updated without a key
   version int NOT NULL,                 -- the last migration that was applied
   min_version int NOT NULL,             -- programs that don't know this migration refuse the log
   deleted_ms bigint NOT NULL DEFAULT 0, -- commit time of the latest event that was deleted

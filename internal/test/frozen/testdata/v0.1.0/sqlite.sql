@@ -68,7 +68,7 @@ BEGIN
     WHEN payload_digest = NEW.digest AND substr(detail, 1, length(NEW.head)) = NEW.head
       AND (substr(detail, length(NEW.head) + 1, 1) IN (char(10), '~') OR substr(detail, length(NEW.head) + 1, 10) = 'intentlog-')
     THEN RAISE(IGNORE)
-    ELSE RAISE(ABORT, 'intentlog: the action is already recorded with a different request: use a new action name')
+    ELSE RAISE(ABORT, 'intentlog: the action is already recorded with a different request: do not repeat it unless it was rejected')
   END FROM (
     SELECT payload_digest, detail FROM intentlog_job_events
     WHERE job_id = NEW.job_id AND step = 2 AND action_id = NEW.action_id AND event_type = 'ACTION_REQUESTED'
@@ -104,7 +104,7 @@ BEGIN
   SELECT job_id, step, 'active', '', NEW.target, '', commit_ms, NEW.now_ms FROM intentlog_job_events WHERE job_id = NEW.job_id ORDER BY step DESC LIMIT 1
   ON CONFLICT (job_id) DO UPDATE SET step = excluded.step, due_ms = CASE reason WHEN 'duplicate_effect' THEN excluded.due_ms ELSE due_ms END;
 END;
-INSERT INTO intentlog_log (id, log_id, version, commits, events, deleted_ms, on_outcome) VALUES (1, '86ec4b33fc746329d828de33d4cfb390', 1, 122, 119, 946684800000, 1);
+INSERT INTO intentlog_log (id, log_id, version, commits, events, deleted_ms, on_outcome) VALUES (1, 'fb6cdfc7ca6491166f030717bc85b10a', 1, 122, 119, 946684800000, 1);
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('confirmed', 'confirmed/1.00000000-0000-4000-8000-000000000001/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, -585465439394327988, '{"worker":"billing-0","incarnation":"00000000-0000-4000-8000-00000000000a"}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('confirmed', 'confirmed/1.00000000-0000-4000-8000-000000000001/2', 1, 2, 'ACTION_REQUESTED', 'confirmed/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, 1433946139189505965, 'intentlog/1 POST bank /charges
 intentlog-key-ttl: 2562047h47m16.854775807s
@@ -300,8 +300,8 @@ INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, a
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('keep-duplicate', 'keep-duplicate/1.00000000-0000-4000-8000-000000000001/3', 1, 3, 'ACTION_CONFIRMED', 'keep-duplicate/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 1, 1968030249681837979, '{"action_id":"keep-duplicate/charge","payload_digest":"8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd","reference":"ch_1","code":201,"header":{"Content-Type":"application/json"},"body":"{\"id\":\"ch_1\"}"}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('keep-duplicate', 'keep-duplicate/2.00000000-0000-4000-8000-000000000002/4', 2, 4, 'STARTED', '', '', 946684800000, 946684800000, 1, 582811780503741528, '{}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('keep-duplicate', 'keep-duplicate/2.00000000-0000-4000-8000-000000000002/5', 2, 5, 'HOLD_UNKNOWN', 'keep-duplicate/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, -912927016011878081, '{"reason":"duplicate_effect","manual":true,"reference":"ch_2","pending":true}');
-INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.1d2868f3-f952-4468-887f-e09b648d60b0/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, -104387897202132150, '{}');
-INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.1d2868f3-f952-4468-887f-e09b648d60b0/2', 1, 2, 'ACTION_REQUESTED', 'sql-enqueued/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, 400360401979512739, 'intentlog/1 POST bank /charges
+INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.080b5c6d-3d3a-4991-b4e0-f328e98f9311/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, 827300452372776994, '{}');
+INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.080b5c6d-3d3a-4991-b4e0-f328e98f9311/2', 1, 2, 'ACTION_REQUESTED', 'sql-enqueued/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, -1827519803223774148, 'intentlog/1 POST bank /charges
 
 {"amount":1799}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-undelivered', 'sql-undelivered/1.00000000-0000-4000-8000-000000000001/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, -1429764413678752922, '{"worker":"billing-0","incarnation":"00000000-0000-4000-8000-00000000000a"}');
@@ -325,5 +325,5 @@ INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, si
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-terms-in-claim', 3, 'active', 'billing-0', 'bank', '', 946684800000, 946684860000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-throttled', 3, 'held', 'billing-0', 'bank', 'throttled', 946684800000, 946684802000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('sql-enqueued', 2, 'active', '', 'bank', '', 946684800000, 946684800000);
-INSERT INTO intentlog_workers (incarnation, worker, seen_ms, note) VALUES ('00000000-0000-4000-8000-00000000000a', 'billing-0', 946684800000, '{"targets":{"bank":1500},"breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}]}');
+INSERT INTO intentlog_workers (incarnation, worker, seen_ms, note) VALUES ('00000000-0000-4000-8000-00000000000a', 'billing-0', 946684800000, '{"targets":{"bank":1500},"breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}],"alerts":true}');
 INSERT INTO intentlog_undelivered_outcomes (job_id, step, action, since_ms, due_ms, failures, last_error) VALUES ('sql-undelivered', 3, 'charge', 946684800000, 0, 0, '');
