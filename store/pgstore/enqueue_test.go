@@ -92,7 +92,7 @@ func TestEnqueueTransactions(t *testing.T) {
 // table of the inputs that the function accepts.
 func TestEnqueueSqlFunction(t *testing.T) {
 	t.Parallel()
-	s := share(t)
+	s := run(t) // A role would outlive the test on a shared server.
 	schema := migrate(t, s)
 	st := open(t, asRole(s.URL("postgres")), schema)
 	exec(t, s.URL("postgres"), "CREATE ROLE web LOGIN; "+documentedGrants(t, schema))
