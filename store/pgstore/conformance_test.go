@@ -1,6 +1,10 @@
 package pgstore_test
 
 import (
+	"context"
+	"crypto/rand"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -34,5 +38,24 @@ func TestConformanceThroughPgBouncer(t *testing.T) {
 	url := asRole(s.Bouncer(t, "postgres", role))
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
 		return harness(t, url, &pgstore.Options{Schema: migrate(t, s), PgBouncer: true})
+	})
+}
+
+// TestConformanceOnYourServer uses the database at INTENTLOG_POSTGRES_URL, in schemas that it drops afterward.
+func TestConformanceOnYourServer(t *testing.T) {
+	url := os.Getenv("INTENTLOG_POSTGRES_URL")
+	if url == "" {
+		t.Skip("runs only with INTENTLOG_POSTGRES_URL")
+	}
+
+	storetest.Run(t, func(t *testing.T) storetest.Harness {
+		schema := "intentlog_test_" + strings.ToLower(rand.Text())
+		require.NoError(t, pgstore.Migrate(t.Context(), url, &pgstore.MigrateOptions{Schema: schema}))
+		c := connect(t, url)
+		t.Cleanup(func() {
+			_, err := c.Exec(context.Background(), "DROP SCHEMA "+schema+" CASCADE")
+			require.NoError(t, err)
+		})
+		return harness(t, url, &pgstore.Options{Schema: schema, UnsafeNoFsync: true})
 	})
 }

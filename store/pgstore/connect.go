@@ -59,8 +59,7 @@ type identity struct {
 
 // checkServerSQL reads the server's settings and the log's version, and lists the marked events
 // that are missing. Events old enough to have been deleted don't count.
-const checkServerSQL = `SELECT log_id::text, lost_event, version, min_version, {table}::regclass::oid::text, pg_is_in_recovery(),
-  CASE WHEN NOT pg_is_in_recovery() THEN {server} ELSE '' END,
+const checkServerSQL = `SELECT log_id::text, lost_event, version, min_version, {table}::regclass::oid::text, pg_is_in_recovery(), {server},
   current_setting('fsync'), current_setting('synchronous_standby_names'),
   current_setting('default_transaction_isolation'), current_setting('server_version_num')::int,
   ARRAY(SELECT event FROM unnest($1::text[], $2::int[], $3::text[], $4::bigint[]) AS m(job, step, event, ms)
@@ -110,7 +109,7 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case standby:
 		return fmt.Errorf("%w: the server is a standby; with several hosts add target_session_attrs=read-write", store.ErrReadOnly)
 	case fsync != "on" && !s.opts.UnsafeNoFsync:
-		return fmt.Errorf("%w: the server runs with fsync=%s: turn it on, or set Options.UnsafeNoFsync in tests", store.ErrNotDurableEnough, fsync)
+		return fmt.Errorf("%w: the server runs with fsync=%s: turn it on, or set Options.UnsafeNoFsync in tests or if its storage is durable without fsync", store.ErrNotDurableEnough, fsync)
 	case id.durability.Standbys < want:
 		return fmt.Errorf("%w: synchronous_standby_names waits for %d standbys, but Options.Require asks for %d", store.ErrNotDurableEnough, id.durability.Standbys, want)
 	case isolated != "read committed":

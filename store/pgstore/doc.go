@@ -24,7 +24,8 @@
 // # Durability
 //
 // An acknowledged append survives a crash of the server. The store turns on synchronous_commit for
-// its own connections, and refuses a server that runs with fsync=off. To survive the loss of the
+// its own connections, and refuses a server that runs with fsync=off (see [Options.UnsafeNoFsync]).
+// To survive the loss of the
 // server as well, configure synchronous_standby_names, and set [Options.Require] so that the store
 // verifies it.
 //

@@ -17,9 +17,11 @@ WHERE (cardinality($1::text[]) = 0 OR state = ANY($1)) AND ($2 = '' OR target = 
   AND (NOT $5 OR due_ms IS NULL) AND ($6 = '' OR strpos(job_id, $6) > 0) AND (since_ms, job_id) > ($7, $8) AND since_ms <= $9`
 
 const (
-	// The two statements that lease due jobs skip the rows that another caller has locked.
+	// The two statements that lease due jobs skip the rows that another caller has locked. They don't
+	// check {server}, because discarding their result after a restart would leave the jobs leased to
+	// nobody. Each job is loaded, and the server checked, before anything is sent.
 	leaseSQL  = `UPDATE {schema}.open_jobs SET due_ms = {now} + $2 WHERE job_id = ANY(`
-	leasedSQL = `) RETURNING {server}, ` + entrySQL
+	leasedSQL = `) RETURNING NULL, ` + entrySQL
 
 	// dueSQL is used if no target is skipped. It reads only the jobs that it returns.
 	dueJobsSQL = `SELECT job_id FROM {schema}.open_jobs WHERE due_ms <= {now} AND `

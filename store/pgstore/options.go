@@ -35,9 +35,9 @@ type Options struct {
 	// seconds, which is also the maximum.
 	Timeout time.Duration
 
-	// UnsafeNoFsync accepts a server that runs with fsync=off. Use it only for disposable test
-	// servers: if such a server crashes, acknowledged events are lost and requests may be sent
-	// again.
+	// UnsafeNoFsync accepts a server that runs with fsync=off. Use it for a disposable test server, or
+	// for a hosted one whose storage makes commits durable without fsync, as Neon's is documented to. If
+	// any other such server crashes, acknowledged events are lost and requests may be sent again.
 	UnsafeNoFsync bool
 
 	// AllowRegressed opens a log even though a process has found that it lost events, as after

@@ -42,9 +42,9 @@ func onNotice(c *pgconn.PgConn, n *pgconn.Notice) {
 var (
 	// errBroken reports that the connection ended before the response was complete.
 	errBroken = errors.New("the connection broke")
-	// errMoved reports that a pooler has switched servers, or that the tables were
-	// replaced. The next connection checks for lost events.
-	errMoved = errors.New("the server has changed, or its tables were restored")
+	// errMoved reports that the server behind a pooler has restarted or is another one, or that the
+	// tables were replaced. The next connection checks for lost events.
+	errMoved = errors.New("the server has restarted or changed, or its tables were restored")
 )
 
 // step is a statement with its parameters.
@@ -53,7 +53,7 @@ type step struct {
 	args []any
 }
 
-// row is a row of a result, whose first column is {server}.
+// row is a row of a result, whose first column is {server}, or NULL if any server will do.
 type row struct{ rows pgx.Rows }
 
 // scan reads the columns after {server}. A nil dest skips its column.
@@ -114,7 +114,7 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 	var rowErr error
 	err := s.exec(limited, c, steps, func(rows pgx.Rows) bool {
 		idle.Stop() // fn may take its time
-		if string(rows.RawValues()[0]) == ses.server {
+		if server := rows.RawValues()[0]; server == nil || string(server) == ses.server {
 			rowErr = fn(row{rows})
 		} else {
 			rowErr = errMoved
@@ -130,6 +130,7 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 	switch {
 	case errors.Is(rowErr, errMoved):
 		_ = pg.Close(ctx)
+		s.resetPools() // Otherwise each pooled connection would fail one more call.
 		return rowErr
 	case rowErr != nil:
 		return rowErr

@@ -16,9 +16,10 @@ var parts = map[string]string{
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,
 	"entry": `job_id, step, tag, commit_ms, state, worker, target, reason, since_ms, due_ms`,
 
-	// Identifies the timeline, which a failover changes, and the table, which a restore changes.
-	// Every result starts with this column, so that either is noticed even behind a pooler.
-	"server": `(SELECT left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) || ' ' || {table}::regclass::oid)`,
+	// Identifies the server, which a failover changes, and the table, which a restore changes. Results
+	// start with this column, so that either is noticed even behind a pooler. The WAL's timeline would
+	// survive a restart, but some hosted servers refuse the functions that return it.
+	"server": `(SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || {table}::regclass::oid)`,
 
 	// A read-only transaction commits immediately, even on the old primary of a split brain, so its
 	// result could be stale. This call writes to the WAL, which makes the commit wait for the disk

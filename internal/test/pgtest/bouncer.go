@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -36,6 +37,27 @@ func (s *Server) Bouncer(tb testing.TB, users ...string) string {
 	return strings.Replace(s.URL("postgres"), s.Address(), s.bouncer, 1)
 }
 
+// MoveBouncer points the server's PgBouncer at another server, while its clients stay connected. The
+// user postgres must be allowed to log in.
+func (s *Server) MoveBouncer(tb testing.TB, to *Server) {
+	tb.Helper()
+	config := filepath.Join(s.dir, "pgbouncer.ini")
+	text, err := os.ReadFile(config)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	text = regexp.MustCompile(`port=\d+`).ReplaceAll(text, fmt.Appendf(nil, "port=%d", to.port))
+	if err := os.WriteFile(config, text, 0o644); err != nil {
+		tb.Fatal(err)
+	}
+
+	console := strings.Replace(s.URL("pgbouncer"), s.Address(), s.bouncer, 1)
+	out, err := exec.CommandContext(tb.Context(), filepath.Join(s.bin, "psql"), "-c", "RELOAD", "-c", "WAIT_CLOSE", console).CombinedOutput()
+	if err != nil {
+		tb.Fatalf("%v: %s", err, out)
+	}
+}
+
 func (s *Server) bounce(tb testing.TB, program string, users []string) error {
 	ports, release, err := javatest.Ports(1)
 	if err != nil {
@@ -61,6 +83,8 @@ listen_addr = 127.0.0.1
 listen_port = %d
 unix_socket_dir =
 auth_type = trust
+admin_users = postgres
+server_login_retry = 1
 auth_file = %s
 pool_mode = transaction
 default_pool_size = 3
