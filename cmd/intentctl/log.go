@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/url"
 	"os"
@@ -91,16 +92,21 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err 
 	return log, nil
 }
 
-// openPostgres also opens a log that has lost events, because an operator needs intentctl to
-// inspect and repair it. The exception is the proxy, which sends requests.
+// openPostgres also opens a log that has lost events, or whose server runs with fsync=off, because an
+// operator needs intentctl to inspect and repair it. The exception is the proxy, which sends requests.
 func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Store, error) {
-	log, err := pgstore.Open(ctx, l.address(), &pgstore.Options{Schema: l.schema, Logger: l.logger})
+	opts := &pgstore.Options{Schema: l.schema, Logger: l.logger, UnsafeNoFsync: mode != runWorker}
+	log, err := pgstore.Open(ctx, l.address(), opts)
+	if errors.Is(err, store.ErrNotDurableEnough) { // The store's advice names an option that the proxy lacks.
+		return nil, fmt.Errorf("%w: the proxy needs a server with fsync=on; turn that on, or give the proxy a SQLite log", store.ErrNotDurableEnough)
+	}
 	if !errors.Is(err, store.ErrLogRegressed) || mode == runWorker {
 		return log, err
 	}
 
 	l.loss = err
-	return pgstore.Open(ctx, l.address(), &pgstore.Options{Schema: l.schema, AllowRegressed: true})
+	opts.AllowRegressed = true
+	return pgstore.Open(ctx, l.address(), opts)
 }
 
 func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {

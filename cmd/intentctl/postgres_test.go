@@ -30,9 +30,9 @@ func TestProxyShowsStoreLog(t *testing.T) {
 	require.Contains(t, runAt(t, url, exitFailure, "proxy", "missing.json"), `level=WARN msg="log is on one server"`)
 }
 
-// Workers see what intentctl writes to their log.
+// Workers see what intentctl writes to their log. The server runs with fsync=off, as some hosted ones do.
 func TestPostgres(t *testing.T) {
-	url := pgtest.Run(t, nil).URL("postgres")
+	url := pgtest.Run(t, &pgtest.Options{Conf: []string{"fsync = off"}}).URL("postgres")
 	ctl := func(want exitStatus, args ...string) string {
 		t.Helper()
 		var out, errs bytes.Buffer
@@ -41,7 +41,8 @@ func TestPostgres(t *testing.T) {
 		return out.String() + errs.String()
 	}
 	ctl(exitOK, "migrate")
-	st, err := pgstore.Open(t.Context(), url, nil)
+	require.Contains(t, ctl(exitFailure, "proxy", "missing.json"), "fsync=on")
+	st, err := pgstore.Open(t.Context(), url, &pgstore.Options{UnsafeNoFsync: true})
 	require.NoError(t, err)
 	defer st.Close()
 	var known atomic.Bool
