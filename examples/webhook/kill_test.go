@@ -20,7 +20,7 @@ import (
 )
 
 // Three processes are killed: in the middle of the fan-out, after the commit, and with a request in flight.
-// The test takes ten seconds, because that is how long AtLeastOnce waits before it resends.
+// The test takes 10 to 15 seconds, because that is how long AtLeastOnce waits before it resends.
 func TestKills(t *testing.T) {
 	if event := os.Getenv("WEBHOOK_EVENT"); event != "" {
 		runChild(t, event, os.Getenv("WEBHOOK_DB"), os.Getenv("WEBHOOK_URL"))

@@ -6,18 +6,18 @@
 //	go w.Run(ctx)
 //	err = webhook.Publish(ctx, tx, "evt_1729", body, subscriberIDs)
 //
-// After a 5xx, a 429 or no response, a delivery is retried for up to a day. After a response such
-// as 302, 401, 403, 404 or 410, it isn't. Events can arrive out of order or more than once, so subscribers
-// should ignore a webhook-id that they have already processed. To disable subscribers that keep failing,
-// count their outcomes in the store's OnOutcome.
+// A 2xx is a success, and a 3xx or a 410 ends the delivery. After any other response, or none, the event is
+// resent up to ten times over a day; a 429 doesn't count toward those. Events can arrive out of order or more
+// than once, so subscribers should ignore a webhook-id that they have already processed. To disable
+// subscribers that keep failing, count their outcomes in the store's OnOutcome.
 //
-// A worker makes up to 128 deliveries at a time. If so many subscribers hang at once that they use up all
-// of those, the others have to wait for some to time out. Subscribers on the same host also share a circuit
-// breaker, so if five of them fail in a row, a healthy one there has to wait its turn for a probe. Those
-// are five seconds apart, and it gets no turn for up to ten minutes after a failure of its own.
+// If a subscriber is down or overloaded, its circuit breaker opens, and its new events wait until a request
+// gets through. After a long outage, that can take an hour. A worker makes up to 128 deliveries at a
+// time. If so many hang at once that they use up all of those, the others have to wait for some to time out.
 package webhook
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -28,7 +28,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
 	"syscall"
@@ -45,7 +44,7 @@ import (
 // Subscriber is a row of your own table. It is read again for each attempt, so a change also applies
 // to the deliveries that are waiting for a retry.
 type Subscriber struct {
-	URL    string // must be https; check that when it is saved, because events for an invalid URL are dropped
+	URL    string // must be https; check that when it is saved
 	Secret string // "whsec_", followed by 32 random bytes in base64
 }
 
@@ -77,81 +76,95 @@ func delivery(eventID string, body json.RawMessage, subscriberID string) (job, n
 // Options configures the worker. find must return [sql.ErrNoRows] for a subscriber that was deleted. Any
 // other error postpones the delivery. Pass [PublicTransport] as the transport, except in tests.
 func Options(find func(ctx context.Context, id string) (Subscriber, error), transport http.RoundTripper) *intentlog.Options {
+	client := &http.Client{
+		Transport:     transport,
+		Timeout:       15 * time.Second,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	send := func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+		s, err := find(ctx, r.Intent.Target)
+		switch {
+		case errors.Is(err, sql.ErrNoRows):
+			return nil, fmt.Errorf("%w: the subscriber was deleted", receipt.ErrRejected)
+		case err != nil:
+			return nil, fmt.Errorf("%w: find the subscriber: %w", receipt.ErrUnprocessed, err)
+		}
+		return s.post(ctx, client, r)
+	}
+
 	return &intentlog.Options{
 		Retention: 7 * 24 * time.Hour, // Until then, publishing an event again doesn't send it again.
 		Logger:    slog.Default(),
-		FindTarget: func(ctx context.Context, id string) (intentlog.Target, error) {
-			s, err := find(ctx, id)
-			if errors.Is(err, sql.ErrNoRows) {
-				return undeliverable("the subscriber was deleted"), nil
-			}
-			if err != nil {
-				return intentlog.Target{}, err
-			}
-			return s.target(transport), nil
+		// Each subscriber is a target, so that it has its own circuit breaker and its own Retry-After.
+		FindTarget: func(context.Context, string) (intentlog.Target, error) {
+			return intentlog.Target{Send: send, InDoubt: intentlog.AtLeastOnce}, nil
 		},
 	}
 }
 
-func (s Subscriber) target(transport http.RoundTripper) intentlog.Target {
-	u, err := url.Parse(s.URL)
-	if err != nil || u.Scheme != "https" || u.Host == "" {
-		return undeliverable("the subscriber has no valid https URL")
+// post makes one attempt. It signs each anew, because subscribers refuse a timestamp that is over five minutes old.
+func (s Subscriber) post(ctx context.Context, client *http.Client, r receipt.Request) (*receipt.Receipt, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL, bytes.NewReader(r.Intent.Payload))
+	if err != nil || req.URL.Scheme != "https" {
+		return nil, errors.New("the subscriber has no valid https URL")
 	}
+	req.Header = r.Intent.Header
 
-	return intentlog.Target{
-		Base:      s.URL,
-		Auth:      s.sign,
-		Transport: transport,
-		InDoubt:   intentlog.AtLeastOnce,
-		Contract: receipt.Contract{HTTP: receipt.HTTP{
-			KeyHeader:     "-", // Subscribers go by webhook-id.
-			FinalStatuses: []int{http.StatusGone},
-			RetryStatuses: []int{http.StatusTooManyRequests}, // By default, a 401 would be retried all day too.
-		}},
-		MaxDuration: 15 * time.Second, // Unlike Timeout, this also ends a response that trickles in.
-		MaxResponse: 1 << 10,          // Nobody reads the bodies of these receipts.
-	}
-}
-
-// undeliverable returns a target that drops every delivery. If FindTarget returned an error
-// instead, there would be no InDoubt to apply, and a delivery that may have arrived would be held forever.
-func undeliverable(why string) intentlog.Target {
-	return intentlog.Target{
-		InDoubt: intentlog.AtLeastOnce,
-		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-			return nil, fmt.Errorf("%w: %s", receipt.ErrRejected, why)
-		},
-	}
-}
-
-// sign runs before every attempt, because subscribers refuse a timestamp that is over five minutes old.
-func (s Subscriber) sign(r *http.Request) error {
 	signer, err := standardwebhooks.NewWebhook(s.Secret)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	body, err := r.GetBody() // Reading r.Body would leave nothing to send.
-	if err != nil {
-		return err
-	}
-	payload, err := io.ReadAll(body)
-	if err != nil {
-		return err
-	}
-
 	now := time.Now()
-	signature, err := signer.Sign(r.Header.Get(standardwebhooks.HeaderWebhookID), now, payload)
-	r.Header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
-	r.Header.Set(standardwebhooks.HeaderWebhookSignature, signature)
-	return err
+	signature, err := signer.Sign(req.Header.Get(standardwebhooks.HeaderWebhookID), now, r.Intent.Payload)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
+	req.Header.Set(standardwebhooks.HeaderWebhookSignature, signature)
+
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // Draining a short body lets the connection be reused.
+
+	// What Judge gets is recorded, so give it as little of a stranger's response as possible.
+	retryAfter := fmt.Sprintf("%.40s", resp.Header.Get("Retry-After"))
+	return contract.Judge(r, receipt.Response{StatusCode: resp.StatusCode, Header: http.Header{"Retry-After": {retryAfter}}})
 }
+
+// contract says what a status means. Even a 401 or a 404 is worth a resend, because gateways answer so during a deploy.
+var contract = receipt.Contract{HTTP: receipt.HTTP{
+	RetryStatuses: []int{http.StatusTooManyRequests},
+	FinalStatuses: []int{http.StatusGone},
+	ParseResponse: func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+		switch status := resp.StatusCode; {
+		case status/100 == 3: // The event may have been processed, and a resend would get the same answer.
+			return nil, fmt.Errorf("%w: status %d", receipt.ReasonUnclearRefusal, status)
+		case status >= 400 && status <= 500 && status != http.StatusGone:
+			return nil, eventError(status)
+		}
+		return nil, nil // Judge decides.
+	},
+}}
+
+// eventError is a status that may be about just one event, for example of a type that the subscriber doesn't
+// handle. It matches ErrInFlight, after which the worker resends without counting a failure of the service.
+// Otherwise such events would keep the circuit breaker open, and the wanted ones would expire behind them.
+type eventError int
+
+func (e eventError) Error() string { return fmt.Sprint("status ", int(e)) }
+func (e eventError) Unwrap() error { return receipt.ErrInFlight }
 
 // PublicTransport connects only to public addresses, so that a subscriber's URL can't reach into your
 // network (server-side request forgery). It ignores HTTPS_PROXY, because a proxy would bypass the check.
 func PublicTransport() *http.Transport {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: refusePrivate}
-	return &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: 30 * time.Second}
+	return &http.Transport{
+		DialContext: dialer.DialContext, TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: 30 * time.Second,
+		DisableCompression: true, MaxResponseHeaderBytes: 64 << 10,
+	}
 }
 
 // refusePrivate checks the address that is about to be dialed. Checking the URL wouldn't be enough,

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -56,11 +56,14 @@ type endpoint struct {
 	Subscriber
 	findErr  error
 	status   int
-	requests int
+	header   http.Header              // of its responses
+	body     io.Reader                // of its responses; may be nil
+	wants    func(event string) bool  // events that get a 200 whatever the status; may be nil
+	requests int                      // including refused connections
 	delays   map[string]time.Duration // by event, from publishing to accepting it
 }
 
-// world is a worker and its subscribers, who all share one host, in a synctest bubble.
+// world is a worker and its subscribers, in a synctest bubble.
 type world struct {
 	sharedHost string // if empty, each subscriber has its own
 
@@ -99,8 +102,13 @@ func simulate(t *testing.T, test func(*testing.T, *world)) {
 func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer r.Body.Close()
 
-	status := w.get(r.URL.Path[1:]).status
+	to := w.get(r.URL.Path[1:])
+	status := to.status
+	if to.wants != nil && to.wants(r.Header.Get("Webhook-Id")) {
+		status = http.StatusOK
+	}
 	if status == refuseConnection {
+		w.change(r.URL.Path[1:], func(e *endpoint) { e.requests++ })
 		refuse := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("connection refused") }
 		return (&http.Transport{DialContext: refuse}).RoundTrip(r)
 	}
@@ -117,10 +125,12 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, r.Context().Err()
 	}
 
-	resp := httptest.NewRecorder()
-	resp.Header().Set("Location", "https://hooks.example/healthy")
-	resp.WriteHeader(status)
-	return resp.Result(), nil
+	resp := &http.Response{StatusCode: status, ProtoMajor: 2, Header: http.Header{"Location": {"https://hooks.example/healthy"}}, Body: http.NoBody}
+	maps.Copy(resp.Header, to.header)
+	if to.body != nil {
+		resp.Body = io.NopCloser(to.body)
+	}
+	return resp, nil
 }
 
 func (w *world) subscribe(id string, status int) string {
@@ -189,9 +199,97 @@ func TestHourOf502(t *testing.T) {
 	})
 }
 
+func TestRefusalsDuringDeploy(t *testing.T) {
+	for _, status := range []int{400, 401, 403, 404} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *world) {
+				w.subscribe("ada", status)
+				for range 10 {
+					w.publish("ada")
+					time.Sleep(3 * time.Second)
+				}
+
+				w.subscribe("ada", 200)
+				time.Sleep(2 * time.Minute)
+				w.requirePrompt("ada", 10, 2*time.Minute)
+			})
+		})
+	}
+}
+
+// Some frameworks answer a successful POST with a redirect.
+func TestRedirectAfterSuccess(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.subscribe("ada", 302)
+		for i := range 288 {
+			w.publish("ada")
+			time.Sleep(5 * time.Minute)
+			require.Equal(t, i+1, w.get("ada").requests)
+		}
+		require.Zero(t, openJobs(t, w.Worker))
+	})
+}
+
+// Some subscribers answer with an error to every type of event that they don't handle.
+func TestSubscriberRefusesMostEvents(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		ids := []string{w.subscribe("400", 400), w.subscribe("500", 500)}
+		for _, id := range ids {
+			w.change(id, func(e *endpoint) { e.wants = func(event string) bool { return strings.HasSuffix(event, "50") } })
+		}
+		for range 300 {
+			w.publish(ids...)
+			time.Sleep(10 * time.Second)
+		}
+
+		for _, id := range ids {
+			require.Len(t, w.get(id).delays, 3)
+			for event, delay := range w.get(id).delays {
+				require.LessOrEqual(t, delay, promptly, event)
+			}
+		}
+	})
+}
+
+func TestRetryAfter(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.change(w.subscribe("ada", 429), func(e *endpoint) { e.header = http.Header{"Retry-After": {"600"}} })
+		w.publish("ada")
+		time.Sleep(195 * time.Minute)
+		require.Equal(t, 20, w.get("ada").requests, "these don't count toward the ten resends")
+
+		w.subscribe("ada", 200)
+		time.Sleep(10 * time.Minute)
+		require.Len(t, w.get("ada").delays, 1)
+	})
+}
+
+func TestHugeResponse(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		junk := strings.Repeat("junk", 1<<18)
+		for i, status := range []int{200, 410, 500} {
+			body := strings.NewReader(junk)
+			id := w.subscribe(fmt.Sprint(status), status)
+			w.change(id, func(e *endpoint) {
+				e.body = body
+				e.header = http.Header{"X-Error": {junk[:10_000]}, "Retry-After": {junk[:10_000]}}
+			})
+			w.publish(id)
+			time.Sleep(promptly)
+
+			h, err := w.Log().Load(t.Context(), fmt.Sprint("evt_", i, "/", id))
+			require.NoError(t, err)
+			require.Equal(t, 4<<10, len(junk)-body.Len())
+			for _, r := range h.Records {
+				require.Less(t, len(r.Detail), 1000)
+			}
+		}
+	})
+}
+
 func TestNothingWaitsForAnOperator(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
-		requests := map[int]int{302: 1, 307: 1, 401: 1, 403: 1, 404: 1, 410: 1, 502: 11, hang: 11, refuseConnection: 0}
+		requests := map[int]int{302: 1, 307: 1, 410: 1, 400: 11, 401: 11, 403: 11, 404: 11, 502: 11, hang: 11, refuseConnection: 11}
 		faults := map[string]func(*endpoint){
 			"deleted":    func(e *endpoint) { e.findErr = sql.ErrNoRows },
 			"malformed":  func(e *endpoint) { e.URL = "https://[" },
@@ -204,10 +302,10 @@ func TestNothingWaitsForAnOperator(t *testing.T) {
 			faults[fmt.Sprint(status)] = func(e *endpoint) { e.status = status }
 		}
 
-		// Each fault begins before the first request, while a resend is waiting, and during a hold.
+		// Each fault begins before the first request, and while a resend is waiting.
 		var all []string
 		for name, fault := range faults {
-			all = append(all, w.subscribe(name, 200), w.subscribe(name+"-in-doubt", 502), w.subscribe(name+"-held", 403))
+			all = append(all, w.subscribe(name, 200), w.subscribe(name+"-in-doubt", 502))
 			w.change(name, fault)
 		}
 		w.publish(append(all, w.subscribe("healthy", 200))...)
@@ -215,7 +313,6 @@ func TestNothingWaitsForAnOperator(t *testing.T) {
 		for name, fault := range faults {
 			require.Equal(t, 1, w.get(name+"-in-doubt").requests)
 			w.change(name+"-in-doubt", fault)
-			w.change(name+"-held", fault)
 		}
 
 		// This backlog is long enough to open the subscriber's circuit breaker.
@@ -269,9 +366,12 @@ func TestDeliveryWaitsForARepair(t *testing.T) {
 }
 
 func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
-	for name, c := range map[string]struct{ status, events int }{
-		"502":  {502, 10},  // The shared breaker opens at once.
-		"hang": {hang, 60}, // Without breakers, the resends would add up until they fill the worker.
+	for name, c := range map[string]struct {
+		status, events int
+		delay          time.Duration
+	}{
+		"502":  {502, 10, promptly},
+		"hang": {hang, 60, 15*time.Second + promptly}, // Without breakers, the resends would add up until they fill the worker.
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(_ *testing.T, w *world) {
@@ -290,11 +390,8 @@ func TestBrokenSubscribersOnTheSameHost(t *testing.T) {
 					time.Sleep(8 * time.Second)
 				}
 
-				// At worst, each broken one gets a probe first. Those are five seconds apart, and a job that is
-				// waiting for one is checked at the same interval.
-				const limit = 20 * (5 + 5) * time.Second
-				time.Sleep(limit)
-				w.requirePrompt("healthy", c.events, limit)
+				time.Sleep(time.Minute)
+				w.requirePrompt("healthy", c.events, c.delay)
 			})
 		})
 	}
