@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"net/url"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,47 +31,85 @@ import (
 
 // These tests run the checkout of docs/adopting.md, which is in guide_test.go.
 
-// fakeStripe charges cards, and replays its responses by key.
+// fakeStripe reserves, captures and cancels payments, and replays its responses by key.
 type fakeStripe struct {
-	afterCharge func() // may be nil
+	beforeResponse func(*http.Request) // may be nil
 
 	mu        sync.Mutex
 	outage    string // how requests fail in RoundTrip; empty if they don't
-	responses map[string]string
-	objects   []string
-	charged   []string // one order for each charge
+	responses map[string]response
+	payments  map[string]*payment
 }
+
+type response struct {
+	status int
+	body   string
+}
+
+type payment struct{ order, card, status string }
 
 func (s *fakeStripe) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	key := r.Header.Get(keyHeader)
+	resp, isStored := s.responses[key]
+	if isStored && key != "" {
+		w.Header().Set("Idempotent-Replayed", "true")
+	} else {
+		resp = s.perform(r)
+		s.responses[key] = resp
+	}
+	s.mu.Unlock()
+
+	if s.beforeResponse != nil {
+		s.beforeResponse(r)
+	}
 	w.Header().Set("Request-Id", "req_1")
-	body := s.respond(r, w.Header())
-	if strings.Contains(body, "card_declined") {
-		w.WriteHeader(http.StatusPaymentRequired)
-	}
-	if s.afterCharge != nil {
-		s.afterCharge()
-	}
-	fmt.Fprint(w, body)
+	w.WriteHeader(resp.status)
+	fmt.Fprint(w, resp.body)
 }
 
-func (s *fakeStripe) respond(r *http.Request, header http.Header) string {
+func (s *fakeStripe) perform(r *http.Request) response {
+	id := path.Base(path.Dir(r.URL.Path))
+	p := s.payments[id]
+
+	switch card := r.FormValue("payment_method"); {
+	case card == "declined":
+		return response{402, `{"error":{"type":"card_error","code":"card_declined"}}`}
+	case card != "":
+		id = fmt.Sprint("pi_", len(s.payments))
+		p = &payment{r.FormValue("metadata[order]"), card, "requires_capture"}
+		if card == "3ds" {
+			p.status = "requires_action"
+		}
+		s.payments[id] = p
+	case p.status != "requires_capture":
+		return response{400, fmt.Sprintf(`{"error":{"code":"payment_intent_unexpected_state","payment_intent":{"status":%q}}}`, p.status)}
+	case path.Base(r.URL.Path) == "cancel":
+		p.status = "canceled"
+	case p.card == "capture_refused":
+		p.status = "canceled"
+		return response{400, `{"error":{"code":"charge_expired_for_capture"}}`}
+	case p.card == "capture_500":
+		return response{500, `{"error":{"type":"api_error"}}`}
+	default:
+		p.status = "succeeded"
+	}
+	return response{200, fmt.Sprintf(`{"id":%q,"object":"payment_intent","status":%q}`, id, p.status)}
+}
+
+// ordersWith returns the order of each payment that has a status.
+func (s *fakeStripe) ordersWith(status string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	key := r.Header.Get(keyHeader)
-	switch action := r.FormValue("metadata[action]"); {
-	case r.URL.Path == "/v1/payment_intents/search":
-		return `{"data":[` + strings.Join(s.objects, ",") + `]}`
-	case s.responses[key] != "":
-		header.Set("Idempotent-Replayed", "true")
-	case r.FormValue("payment_method") == "declined":
-		s.responses[key] = `{"error":{"type":"card_error","code":"card_declined"}}`
-	default:
-		s.responses[key] = fmt.Sprintf(`{"id":"pi_%d","object":"payment_intent","status":"succeeded","amount":1799,"currency":"eur","metadata":{"action":%q}}`, len(s.objects), action)
-		s.objects = append(s.objects, s.responses[key])
-		s.charged = append(s.charged, path.Dir(action))
+	var orders []string
+	for _, p := range s.payments {
+		if p.status == status {
+			orders = append(orders, p.order)
+		}
 	}
-	return s.responses[key]
+	slices.Sort(orders)
+	return strings.Join(orders, "")
 }
 
 func (s *fakeStripe) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -85,6 +126,7 @@ func (s *fakeStripe) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		return nil, errors.New("connection refused")
 	case "503":
+		time.Sleep(3 * time.Second)
 		recorder.WriteHeader(http.StatusServiceUnavailable)
 	case "responses_lost":
 		s.ServeHTTP(recorder, r)
@@ -119,12 +161,17 @@ func newShop(t *testing.T) *shop {
 	db, err := openDatabase(file)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec("CREATE TABLE orders (id TEXT, paid BOOLEAN); INSERT INTO orders VALUES ('A', false), ('B', false)")
+	_, err = db.Exec("CREATE TABLE orders (id TEXT, state TEXT DEFAULT 'unpaid', payment TEXT); INSERT INTO orders (id) VALUES ('A'), ('B')")
 	require.NoError(t, err)
-	return &shop{T: t, stripe: &fakeStripe{responses: map[string]string{}}, file: file, db: db}
+	return &shop{T: t, stripe: &fakeStripe{responses: map[string]response{}, payments: map[string]*payment{}}, file: file, db: db}
 }
 
 func (s *shop) start() *shop {
+	// SQLite stamps an enqueued action with the real time, so the bubble's clock must catch up first.
+	var now int64
+	require.NoError(s, s.db.QueryRow("SELECT unixepoch()").Scan(&now))
+	time.Sleep(time.Until(time.Unix(now, 0)))
+
 	w, err := openShop(s.Context(), s.db, "", s.stripe)
 	require.NoError(s, err)
 	s.Cleanup(func() {
@@ -135,110 +182,156 @@ func (s *shop) start() *shop {
 	return s
 }
 
-// click returns what the customer is told.
-func (s *shop) click(order, card string) string {
-	switch err := checkout(s.Context(), s.w, Order{ID: order, Amount: 1799}, card); {
-	case err == nil:
-		return "paid"
-	case errors.Is(err, intentlog.ErrNoEffect):
-		return "not paid"
+// checkout is the shop's own code around the recipe.
+func checkout(ctx context.Context, db *sql.DB, client *http.Client, stripeURL, order, card string) error {
+	resp, err := client.PostForm(stripeURL+"/v1/payment_intents", url.Values{
+		"confirm": {"true"}, "capture_method": {"manual"}, "payment_method": {card}, "metadata[order]": {order},
+	})
+	if err != nil {
+		return err
 	}
-	return "checking"
+	defer resp.Body.Close()
+
+	var reserved struct{ ID, Status string }
+	if err := json.NewDecoder(resp.Body).Decode(&reserved); err != nil || reserved.Status != "requires_capture" {
+		return errors.New("not reserved")
+	}
+	return collect(ctx, db, order, reserved.ID)
 }
 
-// requirePaid checks that exactly these orders are marked as paid, and that each was charged once.
-func (s *shop) requirePaid(orders string) {
-	require.EventuallyWithT(s, func(t *assert.CollectT) {
-		var marked string
-		require.NoError(t, s.db.QueryRow("SELECT coalesce(group_concat(id, ''), '') FROM orders WHERE paid").Scan(&marked))
-		require.Equal(t, orders, marked)
-	}, 3*time.Minute, 100*time.Millisecond)
+// click reports whether the customer is told that the order was received.
+func (s *shop) click(order, card string) bool {
+	_ = checkout(s.Context(), s.db, &http.Client{Transport: s.stripe}, "https://stripe.example", order, card)
+	return !strings.Contains(s.ordersIn("unpaid"), order)
+}
 
-	s.stripe.mu.Lock()
-	defer s.stripe.mu.Unlock()
-	require.Equal(s, orders, strings.Join(s.stripe.charged, ""))
+func (s *shop) ordersIn(state string) (orders string) {
+	assert.NoError(s, s.db.QueryRow("SELECT coalesce(group_concat(id, ''), '') FROM orders WHERE state = ?", state).Scan(&orders))
+	return orders
+}
+
+// requirePaid lets the worker finish. It then checks that exactly these orders are marked as paid, that
+// each was charged once, and that the others can be paid.
+func (s *shop) requirePaid(orders string) {
+	s.Helper()
+	time.Sleep(6 * time.Minute)
+	require.Equal(s, orders, s.ordersIn("paid"))
+	require.Equal(s, orders, s.stripe.ordersWith("succeeded"))
+	require.Empty(s, s.ordersIn("capturing"))
 }
 
 func TestCheckoutDoubleClick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
-		told := make(chan string)
+		told := make(chan bool)
 		go func() { told <- s.click("A", "pm_1") }()
-		require.Equal(t, "paid", s.click("A", "pm_2"))
-		require.Equal(t, "paid", <-told)
-		require.Equal(t, "paid", s.click("A", "pm_3"))
+		require.True(t, s.click("A", "pm_2"))
+		require.True(t, <-told)
+		for _, reloaded := range []string{"pi_0", "pi_1"} {
+			require.NoError(t, collect(t.Context(), s.db, "A", reloaded))
+		}
 		s.requirePaid("A")
 
-		require.ErrorIs(t, checkout(t.Context(), s.w, Order{ID: "A", Amount: 9999}, "pm_4"), intentlog.ErrMismatch)
+		require.True(t, s.click("A", "pm_3"))
+		s.requirePaid("A")
+		require.Equal(t, "AA", s.stripe.ordersWith("canceled"))
 	})
 }
 
 func TestCheckoutAfterDecline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
-		require.Equal(t, "not paid", s.click("A", "declined"))
-		time.Sleep(time.Minute)
+		require.False(t, s.click("A", "declined"))
 		s.requirePaid("")
-		require.Equal(t, "paid", s.click("A", "pm_2"))
+		require.True(t, s.click("A", "pm_2"))
+		s.requirePaid("A")
+	})
+}
+
+func TestCheckoutRefusedCapture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t).start()
+		require.True(t, s.click("A", "capture_refused"))
+		s.requirePaid("")
+
+		require.NoError(t, collect(t.Context(), s.db, "A", "pi_0"), "a late webhook must not block the order")
+		require.True(t, s.click("A", "pm_2"))
+		s.requirePaid("A")
+	})
+}
+
+func TestCheckoutStored500(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t).start()
+		require.True(t, s.click("A", "capture_500"))
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, "A", s.ordersIn("capturing"))
+
+		require.Eventually(t, func() bool { // A retry may be in flight.
+			holds, _ := s.w.Holds(t.Context())
+			return len(holds) == 1 && s.w.Resolve(t.Context(), holds[0].ID, intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not captured"}) == nil
+		}, time.Minute, time.Second)
+		s.requirePaid("")
+		require.True(t, s.click("A", "pm_2"))
 		s.requirePaid("A")
 	})
 }
 
 func TestCheckoutOutage(t *testing.T) {
-	const short, long = 200 * time.Millisecond, 2 * time.Minute
-	for _, row := range []struct {
-		outage string
-		length time.Duration
-		told   string
+	for _, outage := range []string{"refused", "503", "responses_lost"} {
+		for _, next := range []string{"A", "B", ""} { // the order that the customer pays afterward, if any
+			t.Run(outage+"/reservation/then_"+cmp.Or(next, "leaves"), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newShop(t).start()
+					s.stripe.fail(outage)
+					for range 12 {
+						require.False(t, s.click("A", "pm_1"))
+					}
 
-		next, toldNext string // the order that the customer pays afterward; empty if they leave
-		paid           string
-	}{
-		{"refused", short, "paid", "", "", "A"},
-		{"refused", long, "not paid", "A", "paid", "A"},
-		{"refused", long, "not paid", "B", "paid", "B"},
-		{"refused", long, "not paid", "", "", ""},
-
-		{"503", short, "paid", "", "", "A"},
-		{"503", long, "checking", "A", "checking", ""},
-		{"503", long, "checking", "B", "paid", "B"},
-		{"503", long, "checking", "", "", ""},
-
-		{"responses_lost", long, "checking", "A", "paid", "A"},
-		{"responses_lost", long, "checking", "B", "paid", "AB"}, // as without the library, but A is marked too
-		{"responses_lost", long, "checking", "", "", "A"},
-	} {
-		t.Run(fmt.Sprint(row.outage, "/", row.length, "/then_", cmp.Or(row.next, "leaves")), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newShop(t).start()
-				s.stripe.fail(row.outage)
-				time.AfterFunc(row.length, func() { s.stripe.fail("") })
-				require.Equal(t, row.told, s.click("A", "pm_1"))
-
-				time.Sleep(row.length)
-				if row.next != "" {
-					require.Equal(t, row.toldNext, s.click(row.next, "pm_2"))
-				}
-				time.Sleep(10 * time.Minute)
-				s.requirePaid(row.paid)
+					s.stripe.fail("")
+					if next != "" {
+						require.True(t, s.click(next, "pm_2"))
+					}
+					s.requirePaid(next)
+				})
 			})
-		})
+		}
+
+		for _, length := range []time.Duration{2 * time.Second, 10 * time.Minute} {
+			t.Run(fmt.Sprint(outage, "/capture/", length), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newShop(t).start()
+					require.True(t, s.click("A", "pm_1"))
+					s.stripe.fail(outage)
+					time.Sleep(length)
+					require.Equal(t, "A", s.ordersIn("capturing"))
+
+					s.stripe.fail("")
+					require.True(t, s.click("A", "pm_2"))
+					require.True(t, s.click("B", "pm_3"))
+					time.Sleep(2 * length)
+					s.requirePaid("AB")
+				})
+			})
+		}
 	}
 }
 
-// Stripe is back before the expiry, but the customer has closed the page by then.
+// Both customers pass 3-D Secure, but the first has closed the page by then.
 func TestCheckoutClosedPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
-		s.stripe.fail("refused")
-		ctx, closePage := context.WithCancel(t.Context())
-		time.AfterFunc(300*time.Millisecond, closePage)
-		require.Error(t, checkout(ctx, s.w, Order{ID: "A", Amount: 1799}, "pm_1"))
+		require.False(t, s.click("A", "3ds"))
+		require.False(t, s.click("B", "3ds"))
+		s.stripe.mu.Lock()
+		for _, p := range s.stripe.payments {
+			p.status = "requires_capture"
+		}
+		s.stripe.mu.Unlock()
 
-		s.stripe.fail("")
-		require.Equal(t, "paid", s.click("B", "pm_2"))
-		time.Sleep(time.Minute)
+		require.NoError(t, collect(t.Context(), s.db, "B", "pi_1"))
 		s.requirePaid("B")
+		require.Equal(t, "A", s.stripe.ordersWith("requires_capture"))
 	})
 }
 
@@ -248,42 +341,53 @@ func runShop(ctx context.Context, file, stripeURL string) error {
 	if err != nil {
 		return err
 	}
-	w, err := openShop(ctx, db, stripeURL, nil)
-	if err != nil {
+	if _, err := openShop(ctx, db, stripeURL, nil); err != nil {
 		return err
 	}
-
-	for { // On a busy machine an attempt can expire unsent, and the customer then clicks again.
-		if err := checkout(ctx, w, Order{ID: "A", Amount: 1799}, "pm_1"); !errors.Is(err, intentlog.ErrNoEffect) {
-			return err
-		}
+	if err := checkout(ctx, db, http.DefaultClient, stripeURL, "A", "pm_1"); err != nil {
+		return err
 	}
+	select {}
 }
 
 func TestCheckoutKilled(t *testing.T) {
 	exe, err := os.Executable()
 	require.NoError(t, err)
 
-	for name, downtime := range map[string]time.Duration{"restart_at_once": 0, "restart_after_expiry": time.Hour} {
-		t.Run(name, func(t *testing.T) {
+	for _, row := range []struct {
+		during     string // the end of the path of the request whose response the shop never gets
+		downtime   time.Duration
+		next, paid string
+	}{
+		{"payment_intents", 0, "A", "A"},
+		{"payment_intents", 0, "B", "B"}, // The customer orders again, and pays only once.
+		{"capture", 0, "A", "A"},
+		{"capture", time.Hour, "A", "A"},
+		{"capture", 0, "B", "AB"}, // They were told that A was received.
+	} {
+		t.Run(fmt.Sprint(row.during, "/", row.downtime, "/then_", row.next), func(t *testing.T) {
 			s := newShop(t)
-			charged := proctest.NewBarrier()
-			s.stripe.afterCharge = func() { charged.Pass()() }
+			performed := proctest.NewBarrier()
+			s.stripe.beforeResponse = func(r *http.Request) {
+				if path.Base(r.URL.Path) == row.during {
+					performed.Pass()()
+				}
+			}
 			server := httptest.NewServer(s.stripe)
 			defer server.Close()
 
 			func() {
-				defer charged.Open()
+				defer performed.Open()
 				child, err := proctest.Start(nil, exe, "shop", s.file, server.URL)
 				require.NoError(t, err)
 				defer child.Close()
-				require.NoError(t, child.Reached(t.Context(), charged))
+				require.NoError(t, child.Reached(t.Context(), performed))
 				require.NoError(t, child.Kill())
 			}()
 			server.Close()
-			s.stripe.afterCharge = nil
+			s.stripe.beforeResponse = nil
 
-			restart := time.Now().Add(downtime).Round(0)
+			restart := time.Now().Add(row.downtime).Round(0)
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(restart))
 				s.T = t
@@ -291,9 +395,8 @@ func TestCheckoutKilled(t *testing.T) {
 				require.NoError(t, err)
 				t.Cleanup(func() { s.db.Close() })
 
-				s.start().requirePaid("A")
-				require.Equal(t, "paid", s.click("A", "pm_2"))
-				s.requirePaid("A")
+				require.True(t, s.start().click(row.next, "pm_2"))
+				s.requirePaid(row.paid)
 			})
 		})
 	}

@@ -2,17 +2,23 @@ package adopting
 
 import (
 	"database/sql"
+	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -66,4 +72,32 @@ func TestEnqueueKeepsKey(t *testing.T) {
 		require.NoError(t, err)
 		check(t, log)
 	})
+}
+
+// The key travels in the body, so the retry after a 503 has it too, and no header competes with it.
+func TestStoredKeyInBody(t *testing.T) {
+	seen := make(chan string, 10)
+	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		seen <- r.FormValue("key") + r.Header.Get(keyHeader)
+		if len(seen) == 1 {
+			rw.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer server.Close()
+
+	contract := receipt.Contract{KeyTTL: time.Hour, HTTP: receipt.HTTP{KeyHeader: "-", Check: func(r receipt.Request) error {
+		if form, _ := url.ParseQuery(string(r.Intent.Payload)); !form.Has("key") {
+			return errors.New("no key")
+		}
+		return nil
+	}}}
+	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"payments": {Base: server.URL, Contract: contract}}})
+	require.NoError(t, err)
+	defer w.Close()
+
+	_, err = w.Do(t.Context(), "order-1", "charge", intent.POST("payments", "/charges", url.Values{"key": {"stored"}}))
+	require.NoError(t, err)
+	require.Equal(t, []string{"stored", "stored"}, []string{<-seen, <-seen})
+	_, err = w.Do(t.Context(), "order-2", "charge", intent.POST("payments", "/charges", url.Values{"amount": {"1"}}))
+	require.ErrorIs(t, err, intent.ErrInvalid)
 }

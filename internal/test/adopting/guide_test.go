@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -92,61 +91,69 @@ func Example_keepKeys() {
 	// Output: charge-order-1729 <nil>
 }
 
-func checkout(ctx context.Context, w *intentlog.Worker, order Order, card string) error {
-	attempts, err := w.Actions(ctx, order.ID) // This job has only the order's charges.
+func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id string) error {
+	// This locks the row. The caller commits only if cancelPayment returns nil.
+	err := tx.QueryRowContext(ctx, `UPDATE payments SET state = 'canceled'
+		WHERE id = $1 AND state = 'ready' RETURNING id`, id).Scan(&id)
 	if err != nil {
 		return err
 	}
-	n := len(attempts)
-	if n == 0 || errors.Is(attempts[n-1].Err, intentlog.ErrNoEffect) {
-		n++ // Start a new attempt. Otherwise this click gets the last one's outcome.
-	}
-	name := fmt.Sprint("charge-", n)
 
-	charge := intent.POST("stripe", "/v1/payment_intents", url.Values{
-		"amount": {fmt.Sprint(order.Amount)}, "currency": {"eur"},
-		"confirm": {"true"}, "payment_method": {card}, "payment_method_types[]": {"card"},
-		"metadata[action]": {order.ID + "/" + name}, // lets Run find the charge after a crash
-	})
-	charge.Expires = time.Now().Add(2 * time.Second) // A request in flight may take longer.
-	_, err = w.Do(ctx, order.ID, name, charge)
-
-	// Don't answer the customer while Run may still send the charge.
-	var held *intentlog.HeldError
-	for errors.As(err, &held) && held.AutoResolves && time.Since(charge.Expires) < 10*time.Second {
-		time.Sleep(100 * time.Millisecond)
-		_, err = w.Receipt(ctx, order.ID, name)
+	err = w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
+	if errors.Is(err, intentlog.ErrNotRecorded) {
+		// A worker may be about to call Do. Within a Job, Cancel prevents that too. This ends the job.
+		err = w.Job(ctx, id, func(ctx context.Context, _ *intentlog.Job) error {
+			return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
+		})
 	}
-	if ctx.Err() != nil { // The customer has left. Cancel fails if Stripe may have the request.
-		_ = w.Cancel(context.WithoutCancel(ctx), order.ID, name, intentlog.Cancellation{})
-	}
-	return err
+	return err // After ErrTooLate, roll back: the payment may have been made, or still may be.
 }
 
-// sameCharge ignores the payment method, which is new with each click.
-func sameCharge(saved, now intent.Intent) bool {
-	a, _ := url.ParseQuery(string(saved.Payload))
-	b, _ := url.ParseQuery(string(now.Payload))
-	a.Del("payment_method")
-	b.Del("payment_method")
-	return saved.Path == now.Path && a.Encode() == b.Encode()
+// collect takes a payment whose status is requires_capture. Calling it again is harmless.
+func collect(ctx context.Context, db *sql.DB, order, payment string) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+
+	_, err = tx.ExecContext(ctx, `UPDATE orders SET state = 'capturing', payment = $1
+		WHERE id = $2 AND state = 'unpaid' AND coalesce(payment, '') <> $1`, payment, order)
+	if err != nil {
+		return err
+	}
+	var name string // If another click has won, release this reservation.
+	err = tx.QueryRowContext(ctx, `SELECT CASE payment WHEN $1 THEN 'capture' ELSE 'cancel' END
+		FROM orders WHERE id = $2`, payment, order).Scan(&name)
+	if err != nil {
+		return err
+	}
+
+	query, args, err := sqlitestore.Enqueue(payment, name, intent.POST("stripe", "/v1/payment_intents/"+payment+"/"+name, nil))
+	if err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, query, args...); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
-// markPaid runs even if the customer has left, or the process has restarted.
-func markPaid(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
-	if o.State != store.OutcomeConfirmed || !strings.HasPrefix(o.Name, "charge-") {
+func markOrder(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+	if o.Name != "capture" {
 		return nil
 	}
-	_, err := tx.ExecContext(ctx, "UPDATE orders SET paid = true WHERE id = ?", o.Job)
+	state := "unpaid" // The customer can try another card.
+	if o.State == store.OutcomeConfirmed {
+		state = "paid"
+	}
+	_, err := tx.ExecContext(ctx, "UPDATE orders SET state = $1 WHERE payment = $2", state, o.Job)
 	return err
 }
 
 func openShop(ctx context.Context, db *sql.DB, base string, transport http.RoundTripper) (*intentlog.Worker, error) {
-	stripe := intentlog.Target{
-		Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey),
-		Equivalent: sameCharge, Timeout: 30 * time.Second,
-	}
-	log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: markPaid})
+	stripe := intentlog.Target{Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey)}
+	log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: markOrder})
 	if err != nil {
 		return nil, err
 	}
