@@ -340,3 +340,21 @@ func TestAtLeastOnceWithFailingLookup(t *testing.T) {
 		}
 	}
 }
+
+// The second resend is due after 40 seconds, and jitter must not push it past the expiry.
+func TestJitterLeavesTimeForLastResend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := downBetween(time.Time{}, time.Now().Add(20*time.Second), 503)
+		w := open(t, memstore.New(nil), "w", withoutBreaker(atLeastOnce(svc.target(receipt.Contract{}))))
+		in := pay(1)
+		in.Expires = time.Now().Add(50 * time.Second)
+		for i := range 20 {
+			require.NoError(t, w.Enqueue(t.Context(), jobID(i), "send", in))
+		}
+		startRun(t, w)
+
+		time.Sleep(time.Minute)
+		delivered, _ := svc.counts()
+		require.Equal(t, 20, delivered)
+	})
+}

@@ -138,8 +138,8 @@ type InDoubt uint8
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
 // retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. To spread
 // out a burst, [Worker.Run] lengthens each wait at random, by up to half and by at most a minute. So a request
-// that expires after five minutes is last sent after 100 to 150 seconds. After each wait the worker calls the
-// contract's Lookup, if there is one. A lookup that fails doesn't prevent the resend.
+// that expires after five minutes is last sent after about two minutes. After each wait the worker calls the
+// contract's Lookup, if there is one. A lookup that fails counts as no lookup.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
 // such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.

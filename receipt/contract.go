@@ -28,7 +28,7 @@ import (
 //   - [ReasonNoLookup], if this kind of request can't be looked up. The library then retries if the
 //     contract allows that, and otherwise holds the action.
 //   - Any other error, if the lookup failed. The library asks again later, and meanwhile holds the
-//     action, unless it is pending.
+//     action, unless it is pending or its target's InDoubt is AtLeastOnce.
 //
 // The receipt must carry the service's Reference for the effect, or the Key under which the service
 // recorded it. A status of 200 isn't enough, since it may come with an empty list of results. If

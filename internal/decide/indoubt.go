@@ -77,7 +77,11 @@ func (f Facts) resend() Step {
 	wait = max(wait, f.PauseToRecord())
 
 	// Without jitter, a burst that the service has shed would return as a burst, and be shed again.
-	wait += time.Duration(f.Jitter * float64(min(wait/2, time.Minute)))
+	spread := min(wait/2, time.Minute)
+	if !f.Expires.IsZero() { // Leave time for the resends that would have fit before the expiry.
+		spread = min(spread, max(f.Expires.Sub(f.Now)-wait, 0)/10)
+	}
+	wait += time.Duration(f.Jitter * float64(spread))
 
 	step := f.hold(receipt.ReasonTransport) // This reason tells operators that there is nothing to decide.
 	step.Wait = f.untilExpiry(wait)
