@@ -83,6 +83,8 @@ func TestRestartBehindPgBouncer(t *testing.T) {
 	h, err := st.Load(t.Context(), "job")
 	require.NoError(t, err)
 	require.Equal(t, after, h.Head)
+	restart()
+	require.NoError(t, st.Scan(t.Context(), true, func(store.History) error { return nil }))
 
 	// The service has no keys, so any doubt would hold the action.
 	sent := 0
