@@ -508,6 +508,31 @@ func TestOldBacklogIsRereadRarely(t *testing.T) {
 	})
 }
 
+// A deploy fixes the fault a minute before the backlog expires. The new worker has no open breaker.
+func TestOldBacklogIsRereadBeforeExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		broken := answering(reply(503, "")).target(receipt.Contract{})
+		broken.Parallel = 1
+		w := open(t, st.Reopen(), "old", broken)
+		in := pay(1)
+		in.Expires = time.Now().Add(3 * time.Hour)
+		for i := range 60 {
+			require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", in))
+		}
+		stop := startRun(t, w)
+		time.Sleep(time.Until(in.Expires) - time.Minute)
+		stop()
+		waiting := mustStats(t, w).Active
+		require.Positive(t, waiting)
+
+		svc := &fakeService{}
+		startRun(t, open(t, st.Reopen(), "new", svc.target(receipt.Contract{})))
+		time.Sleep(time.Minute)
+		require.Equal(t, waiting, svc.sent())
+	})
+}
+
 func TestRunWarnsOfExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged logLines

@@ -413,9 +413,9 @@ func TestStopDuringPollReleasesJobs(t *testing.T) {
 		svc := &fakeService{}
 		w := open(t, slowDue{st.Reopen()}, "old", svc.target(receipt.Contract{}))
 		enqueueAll(t, w, "mail", 10, "/mails")
-		stop := startRun(t, w)
+		startRun(t, w)
 		synctest.Wait()
-		stop()
+		require.NoError(t, w.Close())
 		require.Zero(t, svc.sent())
 
 		startRun(t, open(t, st.Reopen(), "new", svc.target(receipt.Contract{})))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
@@ -89,7 +90,7 @@ func (s *scheduler) round(ctx context.Context) (more bool) {
 	skip = append(skip, resting...)
 
 	// If a stop interrupted Due, it might lease jobs without returning them, and nobody could release those.
-	graceful, cancel := withGrace(ctx)
+	graceful, cancel := s.withGrace(ctx)
 	defer cancel()
 	due, _ := s.Log.Due(graceful, room, s.Engine.Lease, skip) // After an error, the next round tries again.
 	for _, entry := range due {
@@ -215,14 +216,14 @@ func (s *scheduler) begin(ctx context.Context, entry store.Entry) {
 // release makes a job due after wait, so that it doesn't sit out the whole lease of Store.Due. It does
 // nothing if an append has already replaced that lease.
 func (s *scheduler) release(ctx context.Context, entry store.Entry, wait time.Duration) {
-	ctx, cancel := withGrace(ctx)
+	ctx, cancel := s.withGrace(ctx)
 	defer cancel()
 	_ = s.Log.Postpone(ctx, entry.Job, entry.Events, wait) // On an error, the lease expires instead.
 }
 
-// withGrace returns a context that outlasts ctx by stopGrace.
-func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	graceful, cancel := context.WithCancel(context.WithoutCancel(ctx))
+// withGrace returns a context that outlasts ctx by stopGrace, unless the worker's shutdown ends first.
+func (s *scheduler) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	graceful, cancel := engine.EndWith(context.WithoutCancel(ctx), s.Engine.Lifetime.Log)
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })
 	return graceful, func() {
 		stop()

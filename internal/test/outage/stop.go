@@ -15,7 +15,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Stop closes a worker in the middle of a backlog in an empty log. It checks that the next worker sends the
+// Stop ends Worker.Run in the middle of a backlog in an empty log. It checks that the next worker sends the
 // rest, without waiting for the leases of the first.
 func Stop(t *testing.T, log store.Store) {
 	const backlog = 200
@@ -42,10 +42,14 @@ func Stop(t *testing.T, log store.Store) {
 	for i := range backlog {
 		require.NoError(t, first.Enqueue(t.Context(), fmt.Sprint("welcome-", i), "send", intent.POST("email", "/messages", i)))
 	}
-	go first.Run(t.Context())
-	<-sending
-	time.AfterFunc(100*time.Millisecond, func() { close(closing) })
-	require.NoError(t, first.Close())
+	ctx, stop := context.WithCancel(t.Context())
+	go func() {
+		<-sending
+		stop()
+		close(closing)
+	}()
+	_ = first.Run(ctx)
+	defer first.Close() // Not sooner, because on SQLite that releases the jobs too.
 
 	due, err := log.Due(t.Context(), backlog, 0, nil)
 	require.NoError(t, err)
