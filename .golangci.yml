@@ -102,6 +102,7 @@ linters:
             - github.com/intentlog/intentlog/internal/backoff
             - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/faillog
+            - github.com/intentlog/intentlog/internal/headers # to hide URLs in the errors of OnOutcome
             - github.com/intentlog/intentlog/internal/ids
             - github.com/intentlog/intentlog/intent$
             - github.com/intentlog/intentlog/receipt$

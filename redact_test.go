@@ -273,6 +273,19 @@ func TestRedactionKeepsFormat(t *testing.T) {
 	})
 }
 
+func TestRedactionKeepsWordsOfBase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const problem = `{"type":"https://docs.example/billing/insufficient-funds","pointer":"/billing_address/zip"}`
+		target := answering(reply(402, problem)).target(receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}})
+		target.Base += "/billing"
+
+		_, err := open(t, memstore.New(nil), "w", target).Do(t.Context(), "order", "charge", pay(1))
+		var rejected *intentlog.RejectedError
+		require.ErrorAs(t, err, &rejected)
+		require.JSONEq(t, problem, string(rejected.Response.Body))
+	})
+}
+
 // A header that is named like a credential is one, even if it begins like Content-Type or Accept.
 func TestCredentialNamedLikeFormatIsRedacted(t *testing.T) {
 	for _, header := range []string{"Content-Signature", "Acceptance-Token"} {

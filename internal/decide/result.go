@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -69,7 +71,11 @@ func (r *Result) Message() string {
 
 // ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for ownPath.
 func ErrorText(err error, ownPath string) string {
-	return Clip(headers.Redact(headers.HideURLs(err.Error(), ownPath)))
+	text := err.Error()
+	if e, ok := errors.AsType[*url.Error](err); ok && !strings.Contains(e.URL, "://") { // as after a redirect
+		text = strings.ReplaceAll(text, strconv.Quote(e.URL), `"xxxxx"`)
+	}
+	return Clip(headers.Redact(headers.HideURLs(text, ownPath)))
 }
 
 // Is reports whether r has the given proof. r may be nil.

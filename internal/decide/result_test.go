@@ -3,6 +3,7 @@ package decide
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -61,4 +62,9 @@ func TestInterpret(t *testing.T) {
 func TestClip(t *testing.T) {
 	require.Equal(t, "a?[2J?b?", Clip("a\x1b[2J\nb\xff"))
 	require.Equal(t, strings.Repeat("€", 85), Clip(strings.Repeat("€", 100)))
+}
+
+func TestErrorTextHidesRelativeURL(t *testing.T) {
+	err := &url.Error{Op: "Post", URL: "/bot1:secret/send", Err: errors.New("stopped after 10 redirects")}
+	require.Equal(t, `Post "xxxxx": stopped after 10 redirects`, ErrorText(err, ""))
 }

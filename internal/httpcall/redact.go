@@ -88,15 +88,19 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 	defer r.mu.Unlock()
 
 	var found credentials
-	for _, req := range r.sent {
-		found = append(found, r.credentialsIn(req, recorded)...)
+	for _, path := range append(r.paths, recorded.Path) {
+		path, _, _ = strings.Cut(path, "?")
+		found.ownPaths = append(found.ownPaths, path)
 	}
-	if len(found) == 0 {
+	for _, req := range r.sent {
+		r.findCredentials(&found, req, recorded)
+	}
+	if len(found.texts) == 0 {
 		return
 	}
 
 	// Redact the longest first, or its parts would be replaced and the rest would remain.
-	slices.SortFunc(found, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	slices.SortFunc(found.texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 
 	result.Response = found.redactResponse(result.Response)
 	if result.Receipt != nil { // the failed object of a rejection
@@ -117,9 +121,9 @@ const (
 	minOtherSecret = 12
 )
 
-// credentialsIn returns whatever a request has in addition to its record. Target.Auth may put a
+// findCredentials adds whatever a request has in addition to its record. Target.Auth may put a
 // credential anywhere and under any name, so that is more reliable than a list of names.
-func (r *Redactor) credentialsIn(req *http.Request, recorded intent.Intent) (found credentials) {
+func (s *Service) findCredentials(found *credentials, req *http.Request, recorded intent.Intent) {
 	if user, password, ok := req.BasicAuth(); ok {
 		found.add(user, minOtherSecret) // some services take the API key as the user name
 		found.add(password, minNamedSecret)
@@ -129,14 +133,14 @@ func (r *Redactor) credentialsIn(req *http.Request, recorded intent.Intent) (fou
 	for name, values := range req.Header {
 		name = http.CanonicalHeaderKey(name)
 		describesFormat := (strings.HasPrefix(name, "Content-") || strings.HasPrefix(name, "Accept")) && !headers.Secret(name)
-		describesRequest := describesFormat || name == KeyHeader(r.Contract) || name == "User-Agent" || isPerRequest(name)
+		describesRequest := describesFormat || name == KeyHeader(s.Contract) || name == "User-Agent" || isPerRequest(name)
 		if !describesRequest {
 			found.addUnrecorded(name, values, recorded.Header.Values(name))
 		}
 	}
 
-	recordedPath, recordedQuery, _ := strings.Cut(recorded.Path, "?")
-	found.addPath(req.URL, recordedPath+strings.Join(r.paths, ""))
+	_, recordedQuery, _ := strings.Cut(recorded.Path, "?")
+	found.addPath(req.URL)
 	found.addQuery(req.URL, recordedQuery)
 
 	if req.GetBody != nil {
@@ -149,7 +153,6 @@ func (r *Redactor) credentialsIn(req *http.Request, recorded intent.Intent) (fou
 			}
 		}
 	}
-	return found
 }
 
 // fieldsOf returns the fields of a form, or the strings in the outermost object of a JSON text.
@@ -170,20 +173,27 @@ func fieldsOf(contentType string, body []byte) url.Values {
 	return fields
 }
 
-// credentials is a list of texts to redact.
-type credentials []string
+// credentials says what to redact.
+type credentials struct {
+	texts    []string
+	ownPaths []string // those of the intent and its lookup, which stay readable within a longer path
+}
 
-// addPath adds the segments of a URL's path, escaped or not, except those that occur in known.
-func (c *credentials) addPath(u *url.URL, known string) {
-	unescaped, _ := url.PathUnescape(known)
+// addPath adds a URL's path, escaped or not, if the base or Auth has contributed what may be a secret.
+func (c *credentials) addPath(u *url.URL) {
+	own := strings.Join(c.ownPaths, "")
+	unescaped, _ := url.PathUnescape(own)
 	for segment := range strings.SplitSeq(u.EscapedPath()+u.Path, "/") {
-		if len(segment) < minNamedSecret || strings.Contains(known+unescaped, segment) {
+		if len(segment) < minNamedSecret || strings.Contains(own+unescaped, segment) {
 			continue
 		}
+		c.add(u.EscapedPath(), minNamedSecret)
+		c.add(u.Path, minNamedSecret)
 
-		// What may be an ordinary word, such as "notifications", is redacted only as part of a path.
-		c.add("/"+segment, minNamedSecret)
-		if strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
+		// A service may also quote the segment alone. But a word such as "notifications" may occur in
+		// an error code that the caller needs.
+		const longestWord = 15
+		if len(segment) > longestWord || strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
 			c.add(segment, minOtherSecret)
 		}
 	}
@@ -239,34 +249,37 @@ func (c *credentials) add(value string, minLength int) {
 
 	quoted, _ := json.Marshal(value) // strings always encode
 	for _, spelling := range []string{value, url.QueryEscape(value), string(quoted[1 : len(quoted)-1]), strings.ReplaceAll(value, "/", `\/`)} {
-		if !slices.Contains(*c, spelling) {
-			*c = append(*c, spelling)
+		if !slices.Contains(c.texts, spelling) {
+			c.texts = append(c.texts, spelling)
 		}
 	}
 }
 
 // redact overwrites each credential. It keeps the length, so that a format with length prefixes,
 // such as Protocol Buffers, can still be decoded.
-func (c credentials) redact(text string) string {
-	for _, secret := range c {
+func (c *credentials) redact(text string) string {
+	for _, secret := range c.texts {
 		filler := "x"
 		if strings.Trim(secret, "0123456789") == "" {
 			filler = "9" // JSON may repeat it as a number.
 		}
 
-		mask := strings.Repeat(filler, len(secret))
-		if secret[0] == '/' {
-			mask = "/" + mask[1:] // A URL's host stays readable.
+		mask := bytes.Repeat([]byte(filler), len(secret))
+		for _, own := range c.ownPaths {
+			if i := strings.LastIndex(secret, own); i >= 0 && secret[0] == '/' {
+				mask[0] = '/'
+				copy(mask[i:], own)
+			}
 		}
-		text = strings.ReplaceAll(text, secret, mask)
+		text = strings.ReplaceAll(text, secret, string(mask))
 	}
 	return text
 }
 
 // redactMessage is like redact, for a text that may have been cut off within a credential.
-func (c credentials) redactMessage(text string) string {
+func (c *credentials) redactMessage(text string) string {
 	text = c.redact(text)
-	for _, secret := range c {
+	for _, secret := range c.texts {
 		for n := len(secret) - 1; n >= minNamedSecret; n-- {
 			if rest, ok := strings.CutSuffix(text, secret[:n]); ok {
 				return rest + strings.Repeat("x", n)
@@ -277,7 +290,7 @@ func (c credentials) redactMessage(text string) string {
 }
 
 // redactResponse returns a redacted copy. An SDK may be reading the original.
-func (c credentials) redactResponse(resp receipt.Response) receipt.Response {
+func (c *credentials) redactResponse(resp receipt.Response) receipt.Response {
 	if redacted := []byte(c.redact(string(resp.Body))); !bytes.Equal(redacted, resp.Body) {
 		resp.Body = redacted
 	}
