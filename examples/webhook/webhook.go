@@ -12,8 +12,8 @@
 // subscribers that keep failing, count their outcomes in the store's OnOutcome.
 //
 // If a subscriber is down or overloaded, its circuit breaker opens, and its new events wait until a request
-// gets through. After a long outage, that can take an hour. A worker makes up to 128 deliveries at a
-// time. If so many hang at once that they use up all of those, the others have to wait for some to time out.
+// gets through. That can take an hour after a long outage, and many hours if most of its requests time out.
+// A worker makes up to 128 deliveries at a time. If that many hang, the others wait for some to time out.
 package webhook
 
 import (
@@ -50,7 +50,7 @@ type Subscriber struct {
 
 // Publish enqueues an event for each subscriber. Call it in the transaction that makes the change which
 // the event reports, so that a crash can't leave some subscribers out. IDs should consist of letters,
-// digits, "_" and "-". On PostgreSQL, use pgstore.Enqueue instead of sqlitestore.Enqueue.
+// digits, "_" and "-". On PostgreSQL, use pgstore.Enqueue, which also takes a schema.
 func Publish(ctx context.Context, tx *sql.Tx, eventID string, body json.RawMessage, subscriberIDs []string) error {
 	for _, id := range subscriberIDs {
 		query, args, err := sqlitestore.Enqueue(delivery(eventID, body, id))
@@ -68,8 +68,9 @@ func Publish(ctx context.Context, tx *sql.Tx, eventID string, body json.RawMessa
 func delivery(eventID string, body json.RawMessage, subscriberID string) (job, name string, in intent.Intent) {
 	// The header is recorded with the body, so every resend has the same ID.
 	in = intent.POST(subscriberID, "", body).WithHeader(standardwebhooks.HeaderWebhookID, eventID)
-	// AtLeastOnce resends for 24 hours. Without an expiry, whatever is left would wait for an operator.
-	in.Expires = time.Now().Add(26 * time.Hour)
+	// AtLeastOnce resends for 24 hours after the first attempt, which an outage can delay. Without an expiry,
+	// whatever is left would wait for an operator.
+	in.Expires = time.Now().Add(48 * time.Hour)
 	return eventID + "/" + subscriberID, "deliver", in
 }
 
@@ -127,7 +128,9 @@ func (s Subscriber) post(ctx context.Context, client *http.Client, r receipt.Req
 		return nil, err
 	}
 	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // Draining a short body lets the connection be reused.
+	if resp.StatusCode != http.StatusSwitchingProtocols { // The timeout doesn't cover the body of a 101.
+		_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // Draining a short body lets the connection be reused.
+	}
 
 	// What Judge gets is recorded, so give it as little of a stranger's response as possible.
 	retryAfter := fmt.Sprintf("%.40s", resp.Header.Get("Retry-After"))

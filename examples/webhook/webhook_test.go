@@ -199,6 +199,22 @@ func TestHourOf502(t *testing.T) {
 	})
 }
 
+// The breaker delays some first attempts by hours, so their last resend comes on the second day.
+func TestDayOf503(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.subscribe("ada", 503)
+		for range 100 {
+			w.publish("ada")
+			time.Sleep(time.Minute)
+		}
+		time.Sleep(21 * time.Hour)
+
+		w.subscribe("ada", 200)
+		time.Sleep(13 * time.Hour)
+		require.Len(t, w.get("ada").delays, 100)
+	})
+}
+
 func TestRefusalsDuringDeploy(t *testing.T) {
 	for _, status := range []int{400, 401, 403, 404} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
@@ -267,7 +283,7 @@ func TestRetryAfter(t *testing.T) {
 func TestHugeResponse(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
 		junk := strings.Repeat("junk", 1<<18)
-		for i, status := range []int{200, 410, 500} {
+		for i, status := range []int{101, 200, 410, 500} {
 			body := strings.NewReader(junk)
 			id := w.subscribe(fmt.Sprint(status), status)
 			w.change(id, func(e *endpoint) {
@@ -279,7 +295,9 @@ func TestHugeResponse(t *testing.T) {
 
 			h, err := w.Log().Load(t.Context(), fmt.Sprint("evt_", i, "/", id))
 			require.NoError(t, err)
-			require.Equal(t, 4<<10, len(junk)-body.Len())
+			require.Equal(t, 1, w.get(id).requests)
+			require.LessOrEqual(t, len(junk)-body.Len(), 4<<10)
+			require.Equal(t, status == 101, body.Len() == len(junk), "reading after a 101 could block forever")
 			for _, r := range h.Records {
 				require.Less(t, len(r.Detail), 1000)
 			}
@@ -322,7 +340,7 @@ func TestNothingWaitsForAnOperator(t *testing.T) {
 			time.Sleep(promptly)
 		}
 
-		time.Sleep(27 * time.Hour)
+		time.Sleep(49 * time.Hour)
 		holds, err := w.Holds(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, holds)
