@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
@@ -37,6 +38,7 @@ func TestCancelPayment(t *testing.T) {
 	}{
 		"not_recorded": {0, nil, "canceled", 0},
 		"turned_away":  {429, nil, "canceled", 0},
+		"declined":     {402, nil, "canceled", 0},
 		"in_doubt":     {503, intentlog.ErrTooLate, "ready", 1},
 		"paid":         {200, intentlog.ErrTooLate, "ready", 1},
 	} {
@@ -62,10 +64,11 @@ func TestCancelPayment(t *testing.T) {
 				_ = chargeAfter(ctx, w, Order{ID: id})
 			}
 
+			charge := intent.POST("payments", "/charges", Order{ID: id}).WithHeader(keyHeader, "charge-"+id)
 			tx, err := db.BeginTx(ctx, nil)
 			require.NoError(t, err)
 			defer tx.Rollback()
-			require.ErrorIs(t, cancelPayment(ctx, tx, w, id), row.want)
+			require.ErrorIs(t, cancelPayment(ctx, tx, w, id, charge), row.want)
 			if row.want == nil {
 				require.NoError(t, tx.Commit())
 			}

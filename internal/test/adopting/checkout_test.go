@@ -161,7 +161,7 @@ func newShop(t *testing.T) *shop {
 	db, err := openDatabase(file)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec("CREATE TABLE orders (id TEXT, state TEXT DEFAULT 'unpaid', payment TEXT); INSERT INTO orders (id) VALUES ('A'), ('B')")
+	_, err = db.Exec("CREATE TABLE payments (id TEXT PRIMARY KEY); CREATE TABLE orders (id TEXT, state TEXT DEFAULT 'unpaid', payment TEXT); INSERT INTO orders (id) VALUES ('A'), ('B')")
 	require.NoError(t, err)
 	return &shop{T: t, stripe: &fakeStripe{responses: map[string]response{}, payments: map[string]*payment{}}, file: file, db: db}
 }
@@ -251,10 +251,14 @@ func TestCheckoutAfterDecline(t *testing.T) {
 func TestCheckoutRefusedCapture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
-		require.True(t, s.click("A", "capture_refused"))
-		s.requirePaid("")
+		for range 2 {
+			require.True(t, s.click("A", "capture_refused"))
+			s.requirePaid("")
+		}
 
-		require.NoError(t, collect(t.Context(), s.db, "A", "pi_0"), "a late webhook must not block the order")
+		for _, late := range []string{"pi_0", "pi_1"} { // Webhooks for those must not block the order.
+			require.NoError(t, collect(t.Context(), s.db, "A", late))
+		}
 		require.True(t, s.click("A", "pm_2"))
 		s.requirePaid("A")
 	})

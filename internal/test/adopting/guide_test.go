@@ -69,7 +69,7 @@ func openWorker(ctx context.Context, log store.Store, client *http.Client, payme
 		Auth:      intentlog.Bearer(paymentsKey),
 		Transport: client.Transport,
 		Timeout:   client.Timeout,
-		Contract:  receipt.Contract{KeyTTL: 24 * time.Hour},
+		Contract:  receipt.Contract{KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{402}}},
 	}}})
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func Example_keepKeys() {
 	// Output: charge-order-1729 <nil>
 }
 
-func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id string) error {
+func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id string, charge intent.Intent) error {
 	// This locks the row. The caller commits only if cancelPayment returns nil.
 	err := tx.QueryRowContext(ctx, `UPDATE payments SET state = 'canceled'
 		WHERE id = $1 AND state = 'ready' RETURNING id`, id).Scan(&id)
@@ -99,14 +99,11 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id stri
 		return err
 	}
 
-	err = w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
-	if errors.Is(err, intentlog.ErrNotRecorded) {
-		// A worker may be about to call Do. Within a Job, Cancel prevents that too. This ends the job.
-		err = w.Job(ctx, id, func(ctx context.Context, _ *intentlog.Job) error {
-			return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
-		})
-	}
-	return err // After ErrTooLate, roll back: the payment may have been made, or still may be.
+	// A worker may be about to call Do. Recording the charge as expired stops that, and changes
+	// nothing if it is already recorded. If Enqueue fails to record it, Cancel fails too.
+	charge.Expires = time.Unix(1, 0)
+	_ = w.Enqueue(ctx, id, "charge", charge)
+	return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
 }
 
 // collect takes a payment whose status is requires_capture. Calling it again is harmless.
@@ -117,15 +114,19 @@ func collect(ctx context.Context, db *sql.DB, order, payment string) error {
 	}
 	defer tx.Rollback()
 
-	_, err = tx.ExecContext(ctx, `UPDATE orders SET state = 'capturing', payment = $1
-		WHERE id = $2 AND state = 'unpaid' AND coalesce(payment, '') <> $1`, payment, order)
-	if err != nil {
+	err = tx.QueryRowContext(ctx, "INSERT INTO payments (id) VALUES ($1) ON CONFLICT (id) DO NOTHING RETURNING id", payment).Scan(&payment)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	var name string // If another click has won, release this reservation.
-	err = tx.QueryRowContext(ctx, `SELECT CASE payment WHEN $1 THEN 'capture' ELSE 'cancel' END
-		FROM orders WHERE id = $2`, payment, order).Scan(&name)
-	if err != nil {
+
+	name := "capture"
+	err = tx.QueryRowContext(ctx, `UPDATE orders SET state = 'capturing', payment = $1
+		WHERE id = $2 AND state = 'unpaid' RETURNING id`, payment, order).Scan(&order)
+	if errors.Is(err, sql.ErrNoRows) {
+		name = "cancel" // Another click has won, so release this reservation.
+	} else if err != nil {
 		return err
 	}
 
