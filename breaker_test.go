@@ -63,7 +63,10 @@ func TestOutageOfAllTenants(t *testing.T) {
 			w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), perTenant(svc))
 			enqueueForTenants(t, w, "mail/tenant-", 400, 5)
 			startRun(t, w)
-			time.Sleep(length + row.resumesWithin)
+
+			// Once sending has resumed, an action may keep waiting for a tenth of its age.
+			resumed := length + row.resumesWithin
+			time.Sleep(resumed + resumed/10)
 
 			delivered, failed := svc.counts()
 			t.Logf("%d of 2000 need review, and sending resumed after %s", failed, svc.firstDeliveryAfter(end))
