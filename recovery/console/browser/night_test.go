@@ -301,7 +301,7 @@ func (w *world) testKeyboard(t *testing.T) {
 
 func (w *world) testPassword(t *testing.T) {
 	do(t, w.ctx, chromedp.Navigate(w.page+"job?id=new1"))
-	require.Contains(t, w.text(t), "Result of checking with Mail: GET https://mail.example/sent?user=shop&password=xxxxx returned 503")
+	require.Contains(t, w.text(t), "Result of checking with Mail: GET https://mail.example/xxxxx returned 503")
 	require.NotContains(t, eval[string](t, w.ctx, `document.documentElement.outerHTML`), "swordfish")
 }
 
