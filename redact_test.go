@@ -180,6 +180,20 @@ func TestQuotedURLKeepsOnlyOwnPath(t *testing.T) {
 	}
 }
 
+// Behind a gateway, a service sees and quotes only a part of the path.
+func TestPartlyQuotedPathIsRedacted(t *testing.T) {
+	for _, secret := range []string{"qwhzkvmplxrtb", "aB3dE5gH7j"} {
+		t.Run(secret, func(t *testing.T) {
+			target := answering(reply(500, "Cannot POST /"+secret+"/payments")).target(receipt.Contract{})
+			target.Base += "/hooks/" + secret
+
+			text, _ := everythingRecorded(t, target, pay(1))
+			require.Regexp(t, `Cannot POST \S*/payments`, text)
+			require.NotContains(t, text, secret)
+		})
+	}
+}
+
 // The program's own http.Client quotes the whole URL in its errors.
 func TestClientErrorIsRecordedWithoutURL(t *testing.T) {
 	failure := fmt.Errorf("notify: %v", &url.Error{Op: "Post", URL: bankURL + "/bot" + keyPart + "/payments?" + keyPart, Err: errReset})

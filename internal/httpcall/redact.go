@@ -190,10 +190,12 @@ func (c *credentials) addPath(u *url.URL) {
 		c.add(u.EscapedPath(), minNamedSecret)
 		c.add(u.Path, minNamedSecret)
 
-		// A service may also quote the segment alone. But a word such as "notifications" may occur in
-		// an error code that the caller needs.
+		// A service may also quote a part of the path, or the segment alone. But a word such as
+		// "notifications" may occur in an error code that the caller needs.
 		const longestWord = 15
+		c.add("/"+segment, 1+minOtherSecret)
 		if len(segment) > longestWord || strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
+			c.add("/"+segment, minNamedSecret)
 			c.add(segment, minOtherSecret)
 		}
 	}
