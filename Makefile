@@ -85,7 +85,7 @@ versions:
 	@test -n "$(OTHER_POSTGRES)" || echo "# skipped: OTHER_POSTGRES names no other version of PostgreSQL"
 	@set -e; for bin in $(OTHER_POSTGRES); do \
 		echo "# $$bin"; \
-		INTENTLOG_POSTGRES=$$bin go test ./store/pgstore -run '^Test(Conformance$$|Migrat|Enqueue|Outcomes)'; \
+		INTENTLOG_POSTGRES=$$bin go test ./store/pgstore; \
 	done
 
 platforms:
