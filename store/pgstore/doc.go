@@ -37,8 +37,8 @@
 // A restore, or a failover to a lagging standby, can lose the record of requests that were already
 // sent. To detect this, each process remembers the last events that it wrote and read, and looks
 // for them on every new connection. If one is missing, the process returns [store.ErrLogRegressed]
-// and records the loss in the log. From then on, [Open] returns the same error, as do running
-// workers after their next heartbeat, until an operator has run intentctl restored.
+// and records the loss in the log. From then on, [Open] returns the same error, and processes that are
+// already running start no more requests, until an operator has run intentctl restored.
 //
 // The check has two blind spots. A loss goes unnoticed if every process that knew the lost events
 // has exited. And open connections don't notice a restore that empties and refills the same tables,

@@ -26,7 +26,8 @@ SELECT {server}, incarnation, worker, {now} - seen_ms, note FROM {schema}.worker
 // time that the server was down. Heartbeat returns [store.ErrLogRegressed] if another process has
 // found that the log lost events.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
-	if err := s.checkRecordedLoss(ctx); err != nil {
+	// Without other workers, heartbeatSQL returns no row in which {server} could be checked.
+	if err := s.run(ctx, s.readers, ignore, step{sql: `SELECT {server}`}); err != nil {
 		return nil, fmt.Errorf("heartbeat of worker %q: %w", me.Worker, err)
 	}
 

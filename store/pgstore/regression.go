@@ -13,13 +13,14 @@ import (
 // process just stopped working, the natural response would be to restart it, and the new process
 // would send the lost requests again. So the process records what it noticed in the log, in the
 // column lost_event, and every process refuses the log until an operator has accepted the loss.
+// That column is part of {server}, so an open connection is dropped after its next statement, and
+// checkServer refuses the one that would replace it.
 
 const (
 	// The commit doesn't wait for standbys, because a newly promoted server may have none.
 	localCommitSQL = `SELECT set_config('synchronous_commit', 'local', true)`
 	recordLossSQL  = `UPDATE {schema}.log SET lost_event = $1 WHERE lost_event = ''`
 
-	lostEventSQL  = `SELECT {server}, lost_event FROM {schema}.log`
 	acceptLossSQL = `UPDATE {schema}.log SET lost_event = '' RETURNING {server}`
 )
 
@@ -40,23 +41,6 @@ func (s *Store) recordLoss(ctx context.Context, c *pgx.Conn, event string) error
 
 func lossError(event string) error {
 	return fmt.Errorf("%w: event %q is missing", store.ErrLogRegressed, event)
-}
-
-// checkRecordedLoss returns an error if another process has recorded a loss since this one
-// connected. It then drops all connections, so that every later call fails in checkServer.
-func (s *Store) checkRecordedLoss(ctx context.Context) error {
-	if s.opts.AllowRegressed {
-		return nil
-	}
-
-	var event string
-	err := s.run(ctx, s.readers, func(r row) error { return r.scan(&event) }, step{sql: lostEventSQL})
-	if err != nil || event == "" {
-		return err
-	}
-
-	s.resetPools()
-	return lossError(event)
 }
 
 // acceptLoss is the AcceptLoss of [browse.Extras]. The store must have been opened with

@@ -42,9 +42,9 @@ func onNotice(c *pgconn.PgConn, n *pgconn.Notice) {
 var (
 	// errBroken reports that the connection ended before the response was complete.
 	errBroken = errors.New("the connection broke")
-	// errMoved reports that the server behind a pooler has restarted or is another one, or that the
-	// tables were replaced. The next connection checks for lost events.
-	errMoved = errors.New("the server has restarted or changed, or its tables were restored")
+	// errMoved reports that {server} has changed since the connection was checked. The next connection
+	// finds out whether events were lost.
+	errMoved = errors.New("the server has restarted or changed, or the log was restored or has lost events")
 )
 
 // step is a statement with its parameters.
@@ -93,6 +93,9 @@ func (s *Store) acquire(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Conn,
 		return nil, store.ErrClosed
 	}
 	c, err := pool.Acquire(ctx)
+	if errors.Is(err, store.ErrLogRegressed) {
+		s.resetPools() // Other connections may still lead to the old primary, which doesn't show the loss.
+	}
 	if err != nil && s.closed.Load() {
 		err = store.ErrClosed
 	}

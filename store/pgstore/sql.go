@@ -16,10 +16,10 @@ var parts = map[string]string{
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,
 	"entry": `job_id, step, tag, commit_ms, state, worker, target, reason, since_ms, due_ms`,
 
-	// Identifies the server, which a failover changes, and the table, which a restore changes. Results
-	// start with this column, so that either is noticed even behind a pooler. The WAL's timeline would
-	// survive a restart, but some hosted servers refuse the functions that return it.
-	"server": `(SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || {table}::regclass::oid)`,
+	// Changes after a failover, after a restore, and when any process records a loss. Results start with
+	// this column, so that an open connection notices all three, even behind a pooler. The WAL's timeline
+	// would survive a restart, but some hosted servers refuse the functions that return it.
+	"server": `(SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), {table}::regclass::oid, (SELECT lost_event FROM {schema}.log)))`,
 
 	// A read-only transaction commits immediately, even on the old primary of a split brain, so its
 	// result could be stale. This call writes to the WAL, which makes the commit wait for the disk
