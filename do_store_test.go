@@ -197,6 +197,63 @@ func TestDoDiskFull(t *testing.T) {
 	})
 }
 
+// During a switchover, a standby answers in place of the log.
+func TestDoWhileLogIsReadOnly(t *testing.T) {
+	start := func(t *testing.T, during fault) (*intentlog.Worker, *fakeService, *atomic.Bool) {
+		readOnly := new(atomic.Bool)
+		st := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
+			if readOnly.Load() {
+				return store.ErrReadOnly, nil
+			}
+			return nil, nil
+		}})
+		svc := new(fakeService).next(func(ctx context.Context, r receipt.Request, do func()) (*receipt.Receipt, error) {
+			readOnly.Store(true)
+			return during(ctx, r, do)
+		})
+		return open(t, st, "w", svc.target(receipt.Contract{})), svc, readOnly
+	}
+	succeed := respondLate("tx-1", func() {})
+
+	runBubble(t, "receipt_is_kept", func(t *testing.T) {
+		w, svc, readOnly := start(t, succeed)
+		time.AfterFunc(10*time.Minute, func() { readOnly.Store(false) })
+		_, err := w.Do(t.Context(), "order", "charge", pay(1))
+		require.NoError(t, err)
+		require.Equal(t, "confirmed", recorded(t, w))
+		require.Equal(t, 1, svc.sent())
+	})
+
+	runBubble(t, "shutdown_ends_the_wait", func(t *testing.T) {
+		w, _, _ := start(t, succeed)
+		result := make(chan error, 1)
+		go func() {
+			_, err := w.Do(t.Context(), "order", "charge", pay(1))
+			result <- err
+		}()
+		time.Sleep(time.Minute)
+		require.Empty(t, result)
+
+		begun := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		require.Error(t, w.Shutdown(ctx))
+		require.ErrorIs(t, <-result, intentlog.ErrClosed)
+		require.LessOrEqual(t, time.Since(begun), 7*time.Second)
+	})
+
+	runBubble(t, "no_receipt", func(t *testing.T) {
+		w, svc, _ := start(t, loseResponse)
+		begun := time.Now()
+		for _, job := range []string{"response-lost", "never-sent"} {
+			_, err := w.Do(t.Context(), job, "charge", pay(1))
+			require.ErrorIs(t, err, store.ErrReadOnly)
+		}
+		require.Zero(t, time.Since(begun))
+		require.Equal(t, 1, svc.sent())
+	})
+}
+
 func TestDoOversizedReceipt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}

@@ -96,6 +96,36 @@ func TestFinish(t *testing.T) {
 	}
 }
 
+// During a switchover, a standby answers in place of the log.
+func TestFinishWhileLogIsReadOnly(t *testing.T) {
+	for name, row := range map[string]struct {
+		result, want  error
+		lasts, atMost time.Duration
+	}{
+		"receipt_is_kept": {nil, nil, 20 * time.Second, 30 * time.Second},
+		"gives_up":        {nil, store.ErrReadOnly, time.Minute, 30 * time.Second},
+		"no_receipt":      {errReset, store.ErrReadOnly, 20 * time.Second, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var until time.Time
+				log := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
+					if time.Now().Before(until) {
+						return store.ErrReadOnly, nil
+					}
+					return nil, nil
+				}})
+				claim := record(t, log, order, receipt.Contract{})
+
+				begun := time.Now()
+				until = begun.Add(row.lasts)
+				require.ErrorIs(t, claim.Finish(t.Context(), nil, row.result), row.want)
+				require.LessOrEqual(t, time.Since(begun), row.atMost)
+			})
+		})
+	}
+}
+
 func TestRecordRefuses(t *testing.T) {
 	log := memstore.New(nil)
 	record(t, log, order, keys)

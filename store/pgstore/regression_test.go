@@ -152,3 +152,60 @@ func TestAppendWhileLogHasNoRow(t *testing.T) {
 	require.Error(t, add(t.Context(), st, "job", store.Head{}))
 	require.ErrorIs(t, add(t.Context(), st, "another", store.Head{}), store.ErrNotFound)
 }
+
+// While a request is in flight, the primary shuts down and its name moves to a standby, which is
+// promoted a little later. No event is lost.
+func TestSwitchoverKeepsReceipt(t *testing.T) {
+	t.Parallel()
+	primary := run(t)
+	schema := migrate(t, primary)
+	standby, err := primary.Standby(t.Context(), nil)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, standby.Close()) }()
+
+	var named atomic.Pointer[pgtest.Server]
+	named.Store(primary)
+	st, err := pgstore.New(t.Context(), dialing(t, named.Load), &pgstore.Options{Schema: schema})
+	require.NoError(t, err)
+	defer st.Close()
+
+	sent := make(chan struct{})
+	respond := make(chan struct{})
+	w := openWorker(t, st, func() {
+		close(sent)
+		select {
+		case <-respond:
+		case <-t.Context().Done():
+		}
+	})
+	result := make(chan error, 1)
+	go func() {
+		_, err := w.Do(t.Context(), "order", "charge", payment)
+		result <- err
+	}()
+
+	<-sent
+	replica := connect(t, standby.URL("postgres"))
+	require.Eventually(t, func() bool {
+		var n int
+		err := replica.QueryRow(t.Context(), fmt.Sprintf("SELECT count(*) FROM %q.job_events", schema)).Scan(&n)
+		return err == nil && n > 0
+	}, time.Minute, 5*time.Millisecond)
+	require.NoError(t, primary.Stop(pgtest.Fast))
+	named.Store(standby)
+	close(respond)
+
+	_, err = w.Do(t.Context(), "another", "charge", payment)
+	require.ErrorIs(t, err, store.ErrReadOnly, "a call without a receipt doesn't wait")
+	select {
+	case err := <-result:
+		require.Fail(t, "the call has given up its receipt", err)
+	case <-time.After(time.Second):
+	}
+
+	exec(t, standby.URL("postgres"), "SELECT pg_promote()")
+	require.NoError(t, <-result)
+	got, err := w.Receipt(t.Context(), "order", "charge")
+	require.NoError(t, err)
+	require.Equal(t, "ch_1", got.Reference)
+}
