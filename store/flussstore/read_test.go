@@ -7,10 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -160,9 +162,9 @@ func TestLoadRegressedLog(t *testing.T) {
 		} {
 			t.Run(name+"/"+call, func(t *testing.T) {
 				onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
-					for n := range 3 {
-						begin(t, st, jobIn(0, n))
-					}
+					kept := begin(t, st, jobIn(0, 0))
+					begin(t, st, jobIn(0, 1))
+					begin(t, st, jobIn(0, 2))
 					fake.Truncate(logPath, 0, 2)
 					fake.ForgetWriters(logPath, 0)
 					other := another(t, fake)
@@ -172,6 +174,10 @@ func TestLoadRegressedLog(t *testing.T) {
 					notice(fake)
 					require.ErrorIs(t, do(t.Context(), st), store.ErrLogRegressed)
 					require.ErrorIs(t, do(t.Context(), st), store.ErrLogRegressed, "for good")
+					_, err := st.Append(t.Context(), jobIn(0, 0), kept, nil, store.Index{})
+					require.ErrorIs(t, err, store.ErrLogRegressed, "the check before a request is sent")
+					_, err = recovery.Record(t.Context(), st, intent.POST("bank", "/", 1).WithAction(jobIn(0, 60), "pay"), receipt.Contract{}, nil)
+					require.ErrorIs(t, err, store.ErrLogRegressed)
 					begin(t, st, jobIn(1, 0)) // the other bucket is sound
 				})
 			})

@@ -104,6 +104,11 @@ func (s *Store) checkHead(ctx context.Context, job string, after store.Head) (ti
 	if err := s.settle(ctx); err != nil {
 		return time.Time{}, err
 	}
+	if s.writer != nil { // This may be the last check before a request is sent.
+		if err := s.writer.checkIntact(); err != nil {
+			return time.Time{}, err
+		}
+	}
 
 	var end jobEnd
 	if err := s.read(ctx, end.scan, headSQL, job); err != nil {

@@ -219,6 +219,35 @@ func TestAppendWALFileRemoved(t *testing.T) {
 	}
 }
 
+// Before it sends a request that was recorded a while ago, a worker only checks that the job is unchanged.
+func TestNothingIsSentAfterLoss(t *testing.T) {
+	t.Parallel()
+	for name, accident := range map[string]func(path string) error{
+		"file_deleted": os.Remove,
+		"wal_deleted":  func(path string) error { return os.Remove(path + "-wal") },
+		"restored":     func(path string) error { return shell(path, "UPDATE intentlog_log SET commits = commits - 2") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "log.db")
+			st := open(t, path, nil)
+			unaware := open(t, path, nil)
+			add(t, st, "job", 3)
+			h, err := st.Load(t.Context(), "job")
+			require.NoError(t, err)
+
+			require.NoError(t, accident(path))
+			require.ErrorIs(t, next(st, "new", 0, active), store.ErrLogRegressed)
+			for n := range 3 { // After a restore, this brings the number of commits back up.
+				_ = next(unaware, "other", n, active)
+			}
+
+			_, err = st.Append(t.Context(), "job", h.Head, nil, store.Index{})
+			require.ErrorIs(t, err, store.ErrLogRegressed)
+			require.ErrorIs(t, next(st, "newer", 0, active), store.ErrLogRegressed)
+		})
+	}
+}
+
 // SQLite deletes the -wal and -shm files when the last connection closes. That is no accident.
 func TestAppendAfterPoolWasEmpty(t *testing.T) {
 	t.Parallel()

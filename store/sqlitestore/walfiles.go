@@ -31,20 +31,15 @@ type walWatch struct {
 	path   string           // of the database
 	byConn map[any]walFiles // by the driver's connection
 	latest walFiles         // at the last successful check
-	err    error            // the change that was detected
 }
 
 // check returns an error unless the files that conn is using are still in place. conn must have
-// read from the database. Once check has detected a change it always fails, because new
-// connections share the process's mapping of the old -shm file.
+// read from the database.
 func (w *walWatch) check(conn *sql.Conn) error {
 	// Windows doesn't let anyone delete or replace a file that SQLite has open. The check could only
 	// raise false alarms there, because os.SameFile reports false if it can't open the file.
 	if runtime.GOOS == "windows" {
 		return nil
-	}
-	if w.err != nil {
-		return w.err
 	}
 
 	id := connID(conn)
@@ -62,9 +57,8 @@ func (w *walWatch) check(conn *sql.Conn) error {
 		deleted := info == nil && w.latest[i] != nil
 		replaced := known && before[i] != nil && !os.SameFile(before[i], info)
 		if deleted || replaced {
-			w.err = fmt.Errorf("%w: %s was deleted or replaced while in use: stop every process that has the log open before you start one again",
+			return fmt.Errorf("%w: %s was deleted or replaced while in use: stop every process that has the log open before you start one again",
 				store.ErrLogRegressed, w.path+suffix)
-			return w.err
 		}
 	}
 	w.latest = now

@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -46,6 +47,7 @@ type writer struct {
 	ackFailures faillog.Log // of writes to acked
 
 	doubt atomic.Pointer[failedCommit] // nil unless the last commit is in doubt
+	loss  atomic.Pointer[error]        // see [writer.keepLoss]
 
 	// txLock is a mutex that can be awaited with a context. It is held for the duration of a
 	// transaction, and guards the fields below.
@@ -299,10 +301,29 @@ func (w *writer) begin(ctx context.Context) (_ *transaction, err error) {
 	t.locked = time.Now()
 
 	// Check before writing, too: a commit through a stale -shm file can damage the log.
-	if err := w.wal.check(t.conn); err != nil {
-		return nil, err
+	return t, w.keepLoss(cmp.Or(w.wal.check(t.conn), t.position.checkReached(w.position)))
+}
+
+// keepLoss returns the first [store.ErrLogRegressed] that it was ever given, and otherwise err. A later
+// check could pass although the log is still unsound: other processes raise the count of commits again,
+// and new connections share this process's mapping of a deleted -shm file.
+func (w *writer) keepLoss(err error) error {
+	if errors.Is(err, store.ErrLogRegressed) {
+		w.loss.CompareAndSwap(nil, new(err))
 	}
-	return t, t.position.checkReached(w.position)
+	if loss := w.loss.Load(); loss != nil {
+		return *loss
+	}
+	return err
+}
+
+// checkIntact returns an error if a loss has been found, or if the database file is no longer in place.
+// SQLite commits to a deleted file without complaint, but the next process wouldn't see that.
+func (w *writer) checkIntact() error {
+	if now, err := os.Stat(w.path); err != nil || !os.SameFile(w.file, now) {
+		return errors.Join(fmt.Errorf("%w: %s was deleted or replaced", store.ErrLogRegressed, w.path), err)
+	}
+	return w.keepLoss(nil)
 }
 
 // pause keeps the write lock free for a sixth of the time, no matter how many writes are queued.
@@ -416,11 +437,7 @@ func (t *transaction) commit() error {
 	}
 	t.committed = true
 
-	// SQLite commits to a deleted file without complaint, but the next process wouldn't see that.
-	if now, err := os.Stat(w.path); err != nil || !os.SameFile(w.file, now) {
-		return errors.Join(fmt.Errorf("%w: %s was deleted or replaced", store.ErrLogRegressed, w.path), err)
-	}
-	if err := w.wal.check(t.conn); err != nil {
+	if err := cmp.Or(w.checkIntact(), w.keepLoss(w.wal.check(t.conn))); err != nil {
 		return err
 	}
 
