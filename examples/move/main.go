@@ -25,7 +25,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -129,14 +129,14 @@ func checkSource(ctx context.Context, log *sqlitestore.Store) error {
 // been opened with OnOutcome, it delivers every outcome that is appended, so the callback would
 // run a second time for each copied job.
 func checkDestination(ctx context.Context, url string) error {
-	conn, err := pgx.Connect(ctx, url)
+	pool, err := pgxpool.New(ctx, url)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(ctx)
+	defer pool.Close()
 
 	var used bool
-	err = conn.QueryRow(ctx, `SELECT on_outcome OR EXISTS (SELECT FROM intentlog.workers) FROM intentlog.log`).Scan(&used)
+	err = pool.QueryRow(ctx, `SELECT on_outcome OR EXISTS (SELECT FROM intentlog.workers) FROM intentlog.log`).Scan(&used)
 	if err != nil {
 		return err
 	}

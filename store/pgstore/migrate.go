@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 )
 
 // MigrateOptions configures [Migrate]. The zero value selects the defaults.
@@ -80,8 +81,8 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 	return qualify(strings.ReplaceAll(grants, "{role}", pgx.Identifier{role}.Sanitize()), schema)
 }
 
-// Migrate creates or upgrades the log's tables and grants privileges, all in one transaction. opts
-// may be nil.
+// Migrate creates or upgrades the log's tables and grants privileges, all in one transaction. It
+// accepts the same URLs as [Open]. opts may be nil.
 //
 // Call it when you deploy, as a user who may create tables; workers don't need that privilege. It
 // is safe to call repeatedly, and concurrent calls run one at a time.
@@ -100,13 +101,13 @@ func Migrate(ctx context.Context, url string, opts *MigrateOptions) error {
 }
 
 func migrate(ctx context.Context, url string, o *MigrateOptions) (err error) {
-	config, err := pgx.ParseConfig(url)
+	config, err := pgxpool.ParseConfig(url) // It removes parameters such as pool_max_conns, which the server would refuse.
 	if err != nil {
 		return err
 	}
 
-	config.DefaultQueryExecMode = pgx.QueryExecModeExec // for poolers
-	conn, err := pgx.ConnectConfig(ctx, config)
+	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // for poolers
+	conn, err := pgx.ConnectConfig(ctx, config.ConnConfig)
 	if err != nil {
 		return err
 	}

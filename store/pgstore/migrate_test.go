@@ -34,6 +34,13 @@ func TestMigrate(t *testing.T) {
 	open(t, asRole(url), "theirs")
 }
 
+func TestMigrateAcceptsURLOfOpen(t *testing.T) {
+	t.Parallel()
+	url := run(t).URL("postgres") + "&pool_max_conns=1&pool_min_conns=1&pool_max_conn_lifetime=1h&statement_cache_capacity=0"
+	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
+	put(t, open(t, url, pgstore.DefaultSchema), "job", store.Head{}, 1, store.Active)
+}
+
 // TestMigrationsOtherTools applies the files as a migration tool does.
 func TestMigrationsOtherTools(t *testing.T) {
 	t.Parallel()
