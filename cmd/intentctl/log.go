@@ -94,8 +94,11 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err 
 
 // openPostgres also opens a log that has lost events, or whose server runs with fsync=off, because an
 // operator needs intentctl to inspect and repair it. The exception is the proxy, which sends requests.
+//
+// It always sets PgBouncer, because some poolers can't be recognized, and would pass the store's
+// session settings on to other programs.
 func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Store, error) {
-	opts := &pgstore.Options{Schema: l.schema, Logger: l.logger, UnsafeNoFsync: mode != runWorker}
+	opts := &pgstore.Options{Schema: l.schema, Logger: l.logger, PgBouncer: true, UnsafeNoFsync: mode != runWorker}
 	log, err := pgstore.Open(ctx, l.address(), opts)
 	if errors.Is(err, store.ErrNotDurableEnough) { // The store's advice names an option that the proxy lacks.
 		return nil, fmt.Errorf("%w: the proxy needs a server with fsync=on; turn that on, or give the proxy a SQLite log", store.ErrNotDurableEnough)

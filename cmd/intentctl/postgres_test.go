@@ -18,6 +18,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/outage"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -28,6 +29,48 @@ func TestProxyShowsStoreLog(t *testing.T) {
 	url := pgtest.Run(t, nil).URL("postgres")
 	require.NotContains(t, runAt(t, url, exitOK, "migrate")+runAt(t, url, exitOK, "list"), "level=")
 	require.Contains(t, runAt(t, url, exitFailure, "proxy", "missing.json"), `level=WARN msg="log is on one server"`)
+}
+
+// Some poolers accept any startup parameter, and apply none. This one has a single session, which
+// intentctl shares with the program's own queries. The URL has the limit of a small plan.
+func TestThroughPooler(t *testing.T) {
+	ctx := t.Context()
+	pooler := pgtest.Run(t, nil).BouncerWith(t, "default_pool_size = 1\nignore_startup_parameters = "+
+		"synchronous_commit, client_min_messages, lock_timeout, plan_cache_mode, enable_seqscan, enable_bitmapscan, "+
+		"jit, work_mem, max_parallel_workers_per_gather, default_transaction_isolation", "postgres")
+	url := pooler + "&pool_max_conns=1"
+	runAt(t, url, exitOK, "migrate")
+
+	st, err := pgstore.Open(ctx, url, &pgstore.Options{PgBouncer: true})
+	require.NoError(t, err)
+	defer st.Close()
+	require.NoError(t, outage.Emails(ctx, st, 3))
+
+	require.Contains(t, runAt(t, url, exitAttention, "list"), "3 requests need a decision")
+	runAt(t, url, exitOK, "trace", "welcome-000")
+	runAt(t, url, exitOK, "confirm", "welcome-000", "--by", "ada", "--why", "it has arrived")
+	require.Contains(t, runAt(t, url, exitOK, "find", "--decided", "1h"), "welcome-000")
+	runAt(t, url, exitOK, "verify")
+	runAt(t, url, exitOK, "reindex")
+	runAt(t, url, exitOK, "restored", "--yes")
+
+	conn, err := pgx.Connect(ctx, pooler+"&default_query_exec_mode=exec")
+	require.NoError(t, err)
+	defer conn.Close(ctx)
+	var left string
+	require.NoError(t, conn.QueryRow(ctx, `SELECT coalesce(string_agg(name, ' '), '') FROM (SELECT name FROM pg_prepared_statements
+		UNION SELECT name FROM pg_settings WHERE setting <> reset_val AND source = 'session' AND context = 'user'
+			AND name NOT IN ('application_name', 'transaction_isolation')) left_behind`).Scan(&left))
+	require.Empty(t, left)
+}
+
+func TestOtherDefaultIsolation(t *testing.T) {
+	url := pgtest.Run(t, &pgtest.Options{Conf: []string{"default_transaction_isolation = serializable"}}).URL("postgres")
+	runAt(t, url, exitOK, "migrate")
+
+	const parameter = "default_transaction_isolation=read%20committed"
+	require.Contains(t, runAt(t, url, exitFailure, "list"), parameter)
+	runAt(t, url+"&"+parameter, exitOK, "list")
 }
 
 // Workers see what intentctl writes to their log. The server runs with fsync=off, as some hosted ones do.

@@ -113,7 +113,7 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case id.durability.Standbys < want:
 		return fmt.Errorf("%w: synchronous_standby_names waits for %d standbys, but Options.Require asks for %d", store.ErrNotDurableEnough, id.durability.Standbys, want)
 	case isolated != "read committed":
-		return fmt.Errorf("default_transaction_isolation is %q: set it to 'read committed' for this role", isolated)
+		return fmt.Errorf("default_transaction_isolation is %q: add default_transaction_isolation=read%%20committed to the URL or, behind a pooler, set it for the role", isolated)
 	}
 
 	s.identity.CompareAndSwap(nil, &id)

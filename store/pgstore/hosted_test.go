@@ -64,6 +64,21 @@ func openPooled(t *testing.T, url, schema string) *pgstore.Store {
 	return st
 }
 
+func TestSessionPoolerNeedsOption(t *testing.T) {
+	t.Parallel()
+	s := run(t)
+	schema := migrate(t, s)
+	url := asRole(s.BouncerWith(t, "pool_mode = session", role))
+
+	_, err := pgstore.Open(t.Context(), url, &pgstore.Options{Schema: schema})
+	require.ErrorContains(t, err, "set Options.PgBouncer")
+
+	st, err := pgstore.Open(t.Context(), url, &pgstore.Options{Schema: schema, PgBouncer: true})
+	require.NoError(t, err)
+	defer st.Close()
+	sqltest.Confirm(t, st, "order")
+}
+
 func TestRestartBehindPgBouncer(t *testing.T) {
 	t.Parallel()
 	s := run(t)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -138,7 +139,7 @@ func (s *Store) configure(conn *pgx.ConnConfig) {
 		conn.ConnectTimeout = s.opts.Timeout
 	}
 
-	if !s.opts.PgBouncer { // a pooler rejects these, which reveals that the option is missing
+	if !s.opts.PgBouncer { // PgBouncer rejects these, which reveals that the option is missing
 		maps.Copy(conn.RuntimeParams, settings)
 		conn.RuntimeParams["default_transaction_isolation"] = "read committed"
 	}
@@ -195,6 +196,9 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 
 	// The pools connect lazily. Connecting now runs checkServer, so that Open reports its errors.
 	c, err := s.writer.Acquire(ctx)
+	if err != nil && !s.opts.PgBouncer && strings.Contains(err.Error(), "unsupported startup parameter") {
+		return fmt.Errorf("%w: behind a pooler, in any mode, set Options.PgBouncer", err)
+	}
 	if err != nil {
 		return err
 	}

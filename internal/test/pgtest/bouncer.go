@@ -21,6 +21,12 @@ import (
 // package testenv skips or fails the test.
 func (s *Server) Bouncer(tb testing.TB, users ...string) string {
 	tb.Helper()
+	return s.BouncerWith(tb, "", users...)
+}
+
+// BouncerWith is like [Server.Bouncer], but adds lines to PgBouncer's settings. They override the others.
+func (s *Server) BouncerWith(tb testing.TB, settings string, users ...string) string {
+	tb.Helper()
 	program := "pgbouncer"
 	testenv.Feature(tb, testenv.Postgres, func() error {
 		if _, err := exec.LookPath(program); err == nil {
@@ -31,7 +37,7 @@ func (s *Server) Bouncer(tb testing.TB, users ...string) string {
 		return err
 	})
 
-	if err := s.bounce(tb, program, users); err != nil {
+	if err := s.bounce(tb, program, settings, users); err != nil {
 		tb.Fatal(err)
 	}
 	return strings.Replace(s.URL("postgres"), s.Address(), s.bouncer, 1)
@@ -58,7 +64,7 @@ func (s *Server) MoveBouncer(tb testing.TB, to *Server) {
 	}
 }
 
-func (s *Server) bounce(tb testing.TB, program string, users []string) error {
+func (s *Server) bounce(tb testing.TB, program, settings string, users []string) error {
 	ports, release, err := javatest.Ports(1)
 	if err != nil {
 		return err
@@ -88,7 +94,8 @@ server_login_retry = 1
 auth_file = %s
 pool_mode = transaction
 default_pool_size = 3
-`, s.port, ports[0], usersFile), 0o644); err != nil {
+%s
+`, s.port, ports[0], usersFile, settings), 0o644); err != nil {
 		return err
 	}
 
