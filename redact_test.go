@@ -233,6 +233,40 @@ func TestClientErrorIsRecordedWithoutURL(t *testing.T) {
 	}
 }
 
+// A link in a service's message often leads to the remedy, and hiding it would protect nothing.
+func TestServicesLinkIsKept(t *testing.T) {
+	const link = "https://console.example.com/apis/mail?project=42&tab=api"
+	for name, body := range map[string]string{
+		"json":         `{"error":{"message":"Enable it at ` + link + `."}}`,
+		"escaped_json": `{"message":"Enable it at https:\/\/console.example.com\/apis\/mail?project\u003d42\u0026tab=api."}`,
+		"quoted":       `{"message":"Enable it at \"` + link + `\"."}`,
+		"xml":          `<Error><Message>Enable it at ` + strings.ReplaceAll(link, "&", "&amp;") + `.</Message></Error>`,
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			_, err := everythingRecorded(t, answering(reply(403, body)).target(receipt.Contract{}), pay(1))
+			require.ErrorContains(t, err, link)
+		})
+	}
+
+	runBubble(t, "with_credential", func(t *testing.T) {
+		target := answering(reply(403, `{"message":"Enable it at https://console.example.com/keys/`+apiKey+`/edit."}`)).target(receipt.Contract{})
+		target.Auth = intentlog.Bearer(apiKey)
+		text, err := everythingRecorded(t, target, pay(1))
+		require.Regexp(t, `https://console.example.com/keys/x+/edit`, err.Error())
+		require.NotContains(t, text, keyPart)
+	})
+
+	runBubble(t, "not_in_body", func(t *testing.T) {
+		text, _ := everythingRecorded(t, answering(reply(403, `{"message":"See `+bankURL+`/hooks"}`)).target(receipt.Contract{HTTP: receipt.HTTP{
+			ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
+				return nil, errors.New("refused by " + bankURL + "/hooks/" + keyPart)
+			},
+		}}), pay(1))
+		require.Contains(t, text, "refused by "+bankURL+"/xxxxx")
+		require.NotContains(t, text, keyPart)
+	})
+}
+
 // Services quote the requests that they refuse, so their messages count as payload.
 func TestServiceMessageIsNotLogged(t *testing.T) {
 	const iban = "DE89370400440532013000"

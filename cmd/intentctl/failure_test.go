@@ -1,11 +1,16 @@
 package main
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/outage"
 )
 
@@ -34,6 +39,23 @@ func TestListFailures(t *testing.T) {
 	f.run(ctx, exitOK, "list --failure 502 --json")
 	require.Contains(t, f.run(ctx, exitUsage, "list --failure EOF"), "disconnected")
 	f.run(ctx, exitUsage, "list --failure 503 --state pending")
+}
+
+func TestListShowsServicesLink(t *testing.T) {
+	const link = "https://console.example.com/apis/mail?project=42"
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprintf(w, `{"message":"Enable it at %s"}`, link)
+	}))
+	defer service.Close()
+
+	f := filled(t, 0)
+	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"mail": {Base: service.URL}}})
+	require.NoError(t, err)
+	defer w.Close()
+	_, err = w.Do(t.Context(), "welcome", "send", intent.POST("mail", "/messages", 1))
+	require.ErrorContains(t, err, link)
+	require.Contains(t, f.run(t.Context(), exitAttention, "list"), link)
 }
 
 // The delivered emails are too recent to be among the rows that list shows.

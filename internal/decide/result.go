@@ -14,6 +14,7 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -66,16 +67,18 @@ func (r *Result) Message() string {
 	if r == nil || r.Err == nil || r.Err == r.Reason {
 		return ""
 	}
-	return ErrorText(r.Err, r.path)
+	body := r.Response.Body // Its message may spell a URL differently, once JSON or XML is decoded.
+	return ErrorText(r.Err, r.path, string(body), httpbody.Message(body))
 }
 
-// ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for ownPath.
-func ErrorText(err error, ownPath string) string {
+// ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for
+// ownPath and recorded.
+func ErrorText(err error, ownPath string, recorded ...string) string {
 	text := err.Error()
 	if e, ok := errors.AsType[*url.Error](err); ok && !strings.Contains(e.URL, "://") { // as after a redirect
 		text = strings.ReplaceAll(text, strconv.Quote(e.URL), `"xxxxx"`)
 	}
-	return Clip(headers.Redact(headers.HideURLs(text, ownPath)))
+	return Clip(headers.Redact(headers.HideURLs(text, ownPath, recorded...)))
 }
 
 // Is reports whether r has the given proof. r may be nil.

@@ -98,7 +98,10 @@ var absoluteURL = regexp.MustCompile(`"\w+://(?:[^"\\]|\\.)+|\w+://[^\s"]*[^\s"'
 // HideURLs reduces each absolute URL in the text of an error to its scheme, its host and, if it contains
 // that, the intent's own path. Any other part may be a credential, as in /bot<token>/sendMessage. ownPath may
 // be empty.
-func HideURLs(text, ownPath string) string {
+//
+// A URL is kept whole if it also occurs in one of the recorded texts, because hiding it would protect
+// nothing. That is usually a service's link to the remedy.
+func HideURLs(text, ownPath string, recorded ...string) string {
 	hide := func(part string) string {
 		secret := strings.TrimLeft(part, "/?&#")
 		if secret == "" {
@@ -108,6 +111,10 @@ func HideURLs(text, ownPath string) string {
 	}
 
 	return absoluteURL.ReplaceAllStringFunc(text, func(url string) string {
+		if slices.ContainsFunc(recorded, func(other string) bool { return strings.Contains(other, strings.TrimPrefix(url, `"`)) }) {
+			return url
+		}
+
 		scheme, rest, _ := strings.Cut(url, "://")
 		end := strings.IndexAny(rest+"/", "/?#")
 		host := rest[strings.LastIndexByte(rest[:end], '@')+1 : end]
