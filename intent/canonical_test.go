@@ -181,3 +181,16 @@ func literals(t *testing.T, text []byte) (v any) {
 	require.NoError(t, dec.Decode(&v))
 	return v
 }
+
+func TestNewNamesWayToKeepDecimal(t *testing.T) {
+	price := map[string]json.Number{"price": "1.50"}
+	err := intent.New("order", "buy", price).Check()
+	require.ErrorIs(t, err, intent.ErrNotCanonical)
+	require.ErrorContains(t, err, "use intent.POST or an Intent literal")
+
+	const text = `{"price":1.50}`
+	for _, in := range []intent.Intent{intent.POST("broker", "/orders", price), {Payload: []byte(text)}} {
+		require.NoError(t, in.WithAction("order", "buy").Check())
+		require.Equal(t, text, string(in.Payload))
+	}
+}

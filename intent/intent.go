@@ -89,11 +89,17 @@ func (alwaysTrue) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
 // Canonicalizing sorts fields and removes whitespace, which breaks a signature over the original bytes.
 // Sign the intent's Payload instead, or pass the signed bytes to [POST].
 //
+// New refuses a number that canonicalizing would change, such as the 1.50 that many decimal types write.
+// To keep your type, use [POST] or an [Intent] literal, neither of which canonicalizes.
+//
 // The intent has no method or path, and its target is "". For an HTTP request, prefer [POST] with
 // [Intent.WithAction]: the log then shows where the request goes, and a Worker can send it too.
 func New(job, name string, body any) Intent {
 	var in Intent
 	in.Payload, in.err = Canonical(body)
+	if errors.Is(in.err, ErrNotCanonical) {
+		in.err = fmt.Errorf("%w; to skip canonicalizing, use intent.POST or an Intent literal", in.err)
+	}
 	return in.WithAction(job, name)
 }
 
