@@ -203,6 +203,24 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 	return out.Err()
 }
 
+// Receipt returns an action's recorded outcome, with the same results as [intentlog.Worker.Receipt]: a
+// receipt if the request took effect, and otherwise one of the errors listed at [Claim.Finish]. It records
+// no events, and sends nothing.
+//
+// [Recover] lists only open actions, so use Receipt if your program may have died after an action ended,
+// and before it updated its own data. If the action isn't recorded, the error matches
+// [intentlog.ErrNotRecorded]. No request was sent then, unless its job has since been deleted.
+func Receipt(ctx context.Context, log store.Store, job, name string) (*receipt.Receipt, error) {
+	out, err := engine.New(log, engine.Options{}).Action(ctx, job, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := out.Err(); err != nil {
+		return nil, err
+	}
+	return out.Receipt, nil
+}
+
 // Report records a result that a service has sent on its own, typically in a webhook about a pending
 // action. object is the service's object, such as a payout, and the contract's ParseObject decides
 // what it means. See [intentlog.Worker.Report], which does the same with a Worker, for the errors.

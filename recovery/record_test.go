@@ -96,6 +96,38 @@ func TestFinish(t *testing.T) {
 	}
 }
 
+// The program has died after Finish, and can't build the same bytes again.
+func TestReceipt(t *testing.T) {
+	found := &receipt.Receipt{Reference: "ch_1"}
+	for want, finish := range map[string]func(*recovery.Claim) error{
+		"confirmed":           func(c *recovery.Claim) error { return c.Finish(t.Context(), found, nil) },
+		"no effect: rejected": func(c *recovery.Claim) error { return c.Finish(t.Context(), nil, receipt.ErrRejected) },
+		"pending":             func(c *recovery.Claim) error { return c.Finish(t.Context(), found, receipt.ErrPending) },
+		"held: transport":     func(c *recovery.Claim) error { return c.Finish(t.Context(), nil, errReset) },
+		"held: in_flight":     func(*recovery.Claim) error { return nil },
+	} {
+		t.Run(want, func(t *testing.T) {
+			log := memstore.New(nil)
+			_, err := recovery.Receipt(t.Context(), log, "order", "charge")
+			require.ErrorIs(t, err, intentlog.ErrNotRecorded)
+
+			_ = finish(record(t, log, order, keys))
+			head := headOf(t, log)
+			got, err := recovery.Receipt(t.Context(), log, "order", "charge")
+			require.Equal(t, want, outcomeOf(err))
+			require.Equal(t, err == nil, got != nil && got.Reference == "ch_1")
+			require.Equal(t, head, headOf(t, log))
+
+			w, openErr := intentlog.Open(t.Context(), log, nil)
+			require.NoError(t, openErr)
+			defer w.Close()
+			same, sameErr := w.Receipt(t.Context(), "order", "charge")
+			require.Equal(t, same, got)
+			require.Equal(t, fmt.Sprint(sameErr), fmt.Sprint(err))
+		})
+	}
+}
+
 // During a switchover, a standby answers in place of the log.
 func TestFinishWhileLogIsReadOnly(t *testing.T) {
 	for name, row := range map[string]struct {
