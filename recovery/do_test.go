@@ -359,6 +359,7 @@ func TestLookupByKey(t *testing.T) {
 		want      recovery.Kind
 	}{
 		"found":          {status: 200, body: `{"id":"ch_1"}`, want: recovery.Reconcile},
+		"another's":      {status: 200, body: `{"id":"ch_2","key":"other/charge"}`, want: recovery.Reconcile}, // as documented
 		"absent":         {status: 404, body: `{}`, want: recovery.Retry},
 		"in the query":   {path: "/charges?key={key}", uri: "/charges?key=order%2Fcharge", status: 404, body: `{}`, want: recovery.Retry},
 		"gateway's 404":  {status: 404, body: "<html>"},

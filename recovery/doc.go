@@ -68,8 +68,12 @@
 //
 // If you call several services, set the Contract.Lookup of each target, and pass a nil lookup.
 //
-// A failure never causes a Retry. If a lookup fails, or returns a receipt for a different request,
-// the decision is HoldUnknown, unless the request would be safe to send whatever the lookup said.
+// A failure never causes a Retry. If a lookup fails, or returns a receipt whose Key or Digest isn't the
+// action's, the decision is HoldUnknown, unless the request would be safe to send whatever the lookup said.
+//
+// [receipt.LookupByKey] sets neither field, so it trusts the service to return the right object: a 200
+// with the object of another action leads to Reconcile. If the service's objects name their key or
+// payload, write a lookup that passes those on, as the example of [ReceiptLookup] does.
 //
 // # Outcomes
 //
@@ -85,6 +89,10 @@
 //     "intentctl confirm" or "intentctl reject", or in the console.
 //
 // [intentlog.IsPermanent] reports whether trying again is pointless.
+//
+// Your program can die after an outcome is recorded and before it has updated its own data, and Recover
+// doesn't list actions that have ended. So mark your own row as unfinished before you call Record. After a
+// restart, call [Receipt] for each such row.
 //
 // The log's format and the rules are the same as a Worker's, so either can finish what the other
 // started. Finished jobs stay in the log until you remove them, for example with "intentctl expire".

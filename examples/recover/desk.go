@@ -1,7 +1,9 @@
 package main
 
 import (
+	"crypto/sha256"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -10,24 +12,32 @@ import (
 )
 
 // helpDesk is the fake service. It deduplicates requests by idempotency key, and can look up a ticket
-// by that key.
+// by that key. A ticket names its key, and the SHA-256 of the request that created it.
 type helpDesk struct {
 	mu      sync.Mutex
 	tickets []string // the key of each ticket
+	digests []string // in the same order
 }
 
 func (d *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return // The client has gone.
+	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	key := keyOf(r)
 	if r.Method == http.MethodPost && !slices.Contains(d.tickets, key) {
 		d.tickets = append(d.tickets, key)
+		d.digests = append(d.digests, fmt.Sprintf("%x", sha256.Sum256(body)))
 	}
 	if n := slices.Index(d.tickets, key); n >= 0 {
-		fmt.Fprintf(w, `{"id":"T-%d"}`, n+1)
+		fmt.Fprintf(w, `{"id":"T-%d","key":%q,"sha256":%q}`, n+1, key, d.digests[n])
 	} else {
-		http.NotFound(w, r)
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, `{"error":"no_such_ticket"}`)
 	}
 }
 

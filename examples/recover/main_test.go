@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -111,7 +113,8 @@ func TestKilledAtEachStep(t *testing.T) {
 				var repeated atomic.Bool
 				posted := &sync.Map{}
 				server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					_, _ = io.Copy(io.Discard, r.Body)
+					body, _ := io.ReadAll(r.Body)
+					r.Body = io.NopCloser(bytes.NewReader(body))
 					n := int(count.Add(1)) - 1
 					key := keyOf(r)
 					_, again := posted.LoadOrStore(key, true)
@@ -166,6 +169,43 @@ func (d *helpDesk) has(key string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Contains(d.tickets, key)
+}
+
+func TestLookup(t *testing.T) {
+	in := intent.POST("desk", "/tickets", 1).WithAction("case-1", "ticket")
+	ticket := func(key string, payload []byte) string {
+		return fmt.Sprintf(`{"id":"T-1","key":%q,"sha256":%q}`, key, intent.Digest(payload))
+	}
+
+	for name, row := range map[string]struct {
+		status int
+		body   string
+		want   recovery.Kind
+	}{
+		"found":           {200, ticket("case-1/ticket", in.Payload), recovery.Reconcile},
+		"absent":          {404, `{"error":"no_such_ticket"}`, recovery.Retry},
+		"gateway_404":     {404, `{"error":"no route"}`, recovery.HoldUnknown},
+		"bad_request":     {400, `{}`, recovery.HoldUnknown},
+		"another_ticket":  {200, ticket("case-2/ticket", in.Payload), recovery.HoldUnknown},
+		"another_payload": {200, ticket("case-1/ticket", nil), recovery.HoldUnknown},
+		"only_an_id":      {200, `{"id":"T-1"}`, recovery.HoldUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(row.status)
+				fmt.Fprint(w, row.body)
+			}))
+			defer server.Close()
+
+			log := memstore.New(nil)
+			_, err := recovery.Record(t.Context(), log, in, contract, nil)
+			require.NoError(t, err)
+			targets := intentlog.Targets{"desk": {Base: server.URL, Contract: contract}}
+			decisions, err := recovery.Recover(t.Context(), log, lookup, &recovery.Options{Targets: targets, Alone: true})
+			require.NoError(t, err)
+			require.Equal(t, row.want, decisions[0].Kind)
+		})
+	}
 }
 
 // net/http must not resend a request or follow a redirect on its own, because the second response

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -18,8 +20,24 @@ import (
 // is in the field "id", and it refuses an invalid ticket with status 400.
 var contract = receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id", HTTP: receipt.HTTP{FinalStatuses: []int{400}}}
 
-// lookup asks the help desk for the ticket that was created with a key.
-var lookup recovery.ReceiptLookup = receipt.LookupByKey("/tickets/{key}", http.StatusNotFound)
+// lookup is the recovery.ReceiptLookup. It asks the help desk for the ticket that was created with a key.
+func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/tickets/"+url.PathEscape(r.Key))
+	var ticket struct{ ID, Key, SHA256, Error string }
+	_ = json.Unmarshal(resp.Body, &ticket) // Any other body leaves the fields empty.
+
+	switch {
+	case resp.StatusCode == http.StatusNotFound && ticket.Error == "no_such_ticket":
+		return nil, receipt.ErrAbsent // Any other 404 may come from a gateway, and proves nothing.
+	case err != nil:
+		return nil, err
+	case ticket.Key == "" || ticket.SHA256 == "": // An empty field wouldn't be compared.
+		return nil, errors.New("the response is not a ticket")
+	}
+
+	// Recovery accepts the receipt only if its Key and Digest are those of the recorded request.
+	return &receipt.Receipt{Reference: ticket.ID, Key: ticket.Key, Digest: ticket.SHA256, Response: resp}, nil
+}
 
 // deskClient is a client for the help desk's API.
 type deskClient struct {
