@@ -9,9 +9,9 @@
 //	go w.Run(ctx)
 //	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("payments", "/charges", charge))
 //
-// To keep your own loop and your own HTTP client, use the low-level API instead: an [intent.Intent],
-// a [store.Store], and Recover with a ReceiptLookup. It is described in package
-// [github.com/intentlog/intentlog/recovery], and returns the same errors as a Worker.
+// A Worker is built on three parts: an [intent.Intent], a [store.Store], and Recover with a ReceiptLookup.
+// To keep your own loop and your own HTTP client, call them yourself. That low-level API is described in
+// package [github.com/intentlog/intentlog/recovery], and returns the same errors as a Worker.
 //
 // The log is a SQLite file (package sqlitestore), a PostgreSQL schema (pgstore) or an Apache Fluss
 // table (flussstore).
