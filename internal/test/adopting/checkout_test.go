@@ -161,7 +161,7 @@ func newShop(t *testing.T) *shop {
 	db, err := openDatabase(file)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec("CREATE TABLE payments (id TEXT PRIMARY KEY); CREATE TABLE orders (id TEXT, state TEXT DEFAULT 'unpaid', payment TEXT); INSERT INTO orders (id) VALUES ('A'), ('B')")
+	_, err = db.Exec("CREATE TABLE collected (id TEXT PRIMARY KEY); CREATE TABLE orders (id TEXT, state TEXT DEFAULT 'unpaid', payment TEXT); INSERT INTO orders (id) VALUES ('A'), ('B')")
 	require.NoError(t, err)
 	return &shop{T: t, stripe: &fakeStripe{responses: map[string]response{}, payments: map[string]*payment{}}, file: file, db: db}
 }
@@ -278,6 +278,28 @@ func TestCheckoutStored500(t *testing.T) {
 		s.requirePaid("")
 		require.True(t, s.click("A", "pm_2"))
 		s.requirePaid("A")
+	})
+}
+
+// Run keeps retrying a stored 500 for as long as the key is valid, and only then asks for a decision.
+func TestCheckoutStored500IsListedAsAutomaticAtFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t).start()
+		require.True(t, s.click("A", "capture_500"))
+		for _, row := range []struct {
+			sleep        time.Duration
+			autoResolves bool
+		}{{20 * time.Hour, true}, {5 * time.Hour, false}} {
+			time.Sleep(time.Minute)
+			require.NoError(t, errors.Join(s.w.Close(), s.w.Log().Close())) // Polling for a day would slow the test down.
+			time.Sleep(row.sleep)
+			s.start()
+			time.Sleep(time.Minute)
+			require.Eventually(t, func() bool { // A retry may be in flight.
+				holds, _ := s.w.Holds(t.Context())
+				return len(holds) == 1 && holds[0].AutoResolves == row.autoResolves
+			}, time.Minute, time.Second)
+		}
 	})
 }
 

@@ -106,6 +106,24 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id stri
 	return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
 }
 
+// cancelPaymentOnSQLite is for a log that shares your SQLite database, where an open transaction would block it.
+func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *intentlog.Worker, id string, charge intent.Intent) error {
+	// Check the row first. Canceling can't be undone, so it would make a draft unpayable.
+	err := db.QueryRowContext(ctx, "SELECT id FROM payments WHERE id = $1 AND state = 'ready'", id).Scan(&id)
+	if err != nil {
+		return err
+	}
+
+	charge.Expires = time.Unix(1, 0)
+	_ = w.Enqueue(ctx, id, "charge", charge)
+	if err := w.Cancel(ctx, id, "charge", intentlog.Cancellation{}); err != nil {
+		return err
+	}
+
+	_, err = db.ExecContext(ctx, "UPDATE payments SET state = 'canceled' WHERE id = $1 AND state = 'ready'", id)
+	return err
+}
+
 // collect takes a payment whose status is requires_capture. Calling it again is harmless.
 func collect(ctx context.Context, db *sql.DB, order, payment string) error {
 	tx, err := db.BeginTx(ctx, nil)
@@ -114,7 +132,7 @@ func collect(ctx context.Context, db *sql.DB, order, payment string) error {
 	}
 	defer tx.Rollback()
 
-	err = tx.QueryRowContext(ctx, "INSERT INTO payments (id) VALUES ($1) ON CONFLICT (id) DO NOTHING RETURNING id", payment).Scan(&payment)
+	err = tx.QueryRowContext(ctx, "INSERT INTO collected (id) VALUES ($1) ON CONFLICT (id) DO NOTHING RETURNING id", payment).Scan(&payment)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	} else if err != nil {
