@@ -659,3 +659,32 @@ func TestResponseHeaderRepeatsSecret(t *testing.T) {
 		require.NotContains(t, logText(t, st), "hunter2")
 	}
 }
+
+// A broker refuses an order with 403 for lack of funds, and the funds arrive six hours later.
+func TestForbiddenIsRetriedUnlessRejected(t *testing.T) {
+	rejecting := keysForDay
+	rejecting.HTTP.ParseResponse = func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+		if resp.StatusCode == http.StatusForbidden {
+			return nil, receipt.ErrRejected
+		}
+		return nil, nil
+	}
+
+	for want, contract := range map[string]receipt.Contract{"confirmed": keysForDay, "rejected": rejecting, "in doubt: forbidden": {}} {
+		runBubble(t, want, func(t *testing.T) {
+			funded := time.Now().Add(6 * time.Hour)
+			svc := &webService{respond: func(*http.Request, int) (*http.Response, error) {
+				if time.Now().Before(funded) {
+					return status(http.StatusForbidden), nil
+				}
+				return status(http.StatusOK), nil
+			}}
+			w := open(t, memstore.New(nil), "w", svc.target(contract))
+			startRun(t, w)
+
+			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
+			time.Sleep(20 * time.Hour)
+			require.Equal(t, want, recorded(t, w))
+		})
+	}
+}

@@ -358,3 +358,39 @@ func TestJitterLeavesTimeForLastResend(t *testing.T) {
 		require.Equal(t, 20, delivered)
 	})
 }
+
+// ErrInFlight from a request leaves the action in doubt, and isn't a failure of the service. From a lookup,
+// it means that a result is coming.
+func TestInDoubtAppliesToRequestInFlight(t *testing.T) {
+	for name, row := range map[string]struct {
+		inDoubt intentlog.InDoubt
+		lookup  receipt.Lookup
+		sends   int // for each action, in the first 20 seconds
+		want    string
+	}{
+		"AtLeastOnce":        {intentlog.AtLeastOnce, nil, 2, "in doubt: transport"},
+		"AtMostOnce":         {intentlog.AtMostOnce, nil, 1, "abandoned"},
+		"AtLeastOnce_lookup": {intentlog.AtLeastOnce, lookupThatReturns(receipt.ErrInFlight), 1, "in doubt: in_flight"},
+		"AtMostOnce_lookup":  {intentlog.AtMostOnce, lookupThatReturns(receipt.ErrInFlight), 1, "in doubt: in_flight"},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			var sends atomic.Int32
+			w := open(t, memstore.New(nil), "w", intentlog.Target{
+				InDoubt:  row.inDoubt,
+				Contract: receipt.Contract{Lookup: row.lookup},
+				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+					sends.Add(1)
+					return nil, receipt.ErrInFlight
+				},
+			})
+			const actions = 20 // more than the breaker would let through
+			enqueueAll(t, w, "mail", actions-1, "/payments")
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+			startRun(t, w)
+
+			time.Sleep(20 * time.Second)
+			require.EqualValues(t, actions*row.sends, sends.Load())
+			require.Equal(t, row.want, recorded(t, w))
+		})
+	}
+}

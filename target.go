@@ -99,8 +99,8 @@ type Target struct {
 	PerSecond float64
 	// BreakerThreshold is the number of consecutive failures that open the circuit breaker of an
 	// endpoint. While it is open, the worker sends only an occasional probe, and all other actions
-	// wait unsent, so that an outage doesn't turn a whole backlog into manual work. Defaults to 5.
-	// A negative value turns the breaker off.
+	// wait unsent, so that an outage doesn't turn a whole backlog into manual work. A request that ends
+	// with [receipt.ErrInFlight] isn't a failure. Defaults to 5. A negative value turns the breaker off.
 	//
 	// Targets whose Base has the same host share a second breaker, which delays only [Worker.Run]. It
 	// opens when BreakerThreshold of those targets in a row have had a 5xx or no response.
@@ -130,7 +130,9 @@ type Target struct {
 // action that is still in doubt, even if it is held or its Lookup is failing. The worker logs a warning for
 // each action that it abandons.
 //
-// InDoubt never applies to a conflict, a contradiction, or a request that the service is still processing.
+// InDoubt never applies to a conflict, a contradiction or a pending action, or while the Lookup returns
+// [receipt.ErrInFlight]. It does apply if the request itself ends with that error.
+//
 // Only a [Worker] that has the target applies it, so keep a target until its actions have ended.
 // recovery.Recover ignores it.
 type InDoubt uint8

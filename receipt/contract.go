@@ -105,6 +105,10 @@ type Contract struct {
 	// that froze just before sending. If Lookup returns [ErrAbsent] after that time, the request is
 	// known to have had no effect, and the library sends it again.
 	//
+	// The wait counts from the recorded end of the request. After a crash, that is when a Worker takes
+	// the job over, or when a decision about it is first applied, even a HoldUnknown. To find out what
+	// happened but never send late, give the intent an Expires that is shorter than SettlesWithin.
+	//
 	// It requires a Lookup. Few services document such a limit, and a guess risks a duplicate. The
 	// default, zero, means that a request can take effect at any later time.
 	SettlesWithin time.Duration

@@ -92,10 +92,12 @@ type HTTP struct {
 	// (see [Contract.Replays]).
 	//
 	// The list is empty by default, because some services return an error after doing part of the
-	// work. A client error that isn't listed holds the action, usually with [ReasonUnclearRefusal].
+	// work. Most client errors that aren't listed hold the action with [ReasonUnclearRefusal].
 	//
 	// The temporary statuses 401, 403, 407, 408, 425 and 429 aren't allowed. With a KeyTTL, neither
-	// is 409, which may mean that the first request is still in progress.
+	// is 409, which may mean that the first request is still in progress. After any of these, the
+	// request is retried if that is safe, possibly hours later. If a 403 can be final, as when an order
+	// is refused for lack of funds, return [ErrRejected] for it from ParseResponse.
 	FinalStatuses []int
 
 	// Stored reports whether a rejection is one that the service stores under the idempotency key,

@@ -131,6 +131,11 @@ func claimOf(c *engine.Claim) *Claim {
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
 // add charset=utf-8.
 //
+// The query may add parameters that are named like credentials, such as api_key. If it has a sig or a
+// signature, it may also add that signature's timestamp, nonce or expires. Nothing in the body may change, so
+// a fresh nonce there is a mismatch. For such a service, record the request without its nonce, send it
+// yourself, and call [Claim.Finish].
+//
 // If the intent's Path is empty, req may have any URL. An intent from [intent.New] allows any method too,
 // and is sent as application/json unless req has a Content-Type. The URL isn't recorded, so a Worker's
 // retry goes to Target.Base instead. A response that quotes the URL may still be recorded.
@@ -171,7 +176,7 @@ func (c *Claim) Do(client *http.Client, req *http.Request) (*receipt.Receipt, er
 }
 
 // Finish records the result of a request that you sent yourself, for example by SMTP or gRPC. For
-// HTTP use [Claim.Do] instead, because an http.Client may resend a request without telling you.
+// HTTP prefer [Claim.Do], because an http.Client may resend a request without telling you.
 //
 // Send only one request per claim, even if it has an idempotency key, and turn off your client's
 // retries. Otherwise Finish could take the rejection of a second request as proof that the action

@@ -210,3 +210,33 @@ func TestRecoverRefusesAmbiguousLookup(t *testing.T) {
 func TestKindsAreConsecutive(t *testing.T) {
 	require.Equal(t, "[HoldUnknown Retry Reconcile Pending Rejected Kind(5)]", fmt.Sprint([]recovery.Kind{0, 1, 2, 3, 4, 5}))
 }
+
+// With an Expires shorter than SettlesWithin, recovery finds out what happened, but never sends again.
+func TestFindOutWithoutSendingLate(t *testing.T) {
+	for want, found := range map[string]error{"confirmed": nil, "no effect: expired": receipt.ErrAbsent} {
+		t.Run(want, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log := memstore.New(nil)
+				in := order
+				in.Expires = time.Now().Add(10 * time.Second)
+				record(t, log, in, receipt.Contract{SettlesWithin: time.Minute}) // The process then crashes.
+				decide := func() recovery.Decision { return decisionOf(t, log, finds(found, 0), alone) }
+
+				if found != nil {
+					time.Sleep(time.Hour)
+					require.Equal(t, recovery.HoldUnknown, decide().Kind, "the wait hasn't started")
+					_, err := decide().Apply(t.Context())
+					require.ErrorAs(t, err, new(*intentlog.HeldError))
+
+					time.Sleep(59 * time.Second)
+					require.Equal(t, recovery.HoldUnknown, decide().Kind)
+					time.Sleep(2 * time.Second)
+				}
+
+				claim, err := decide().Apply(t.Context())
+				require.Nil(t, claim)
+				require.Equal(t, want, outcomeOf(err))
+			})
+		})
+	}
+}

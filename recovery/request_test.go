@@ -86,6 +86,29 @@ func TestClaimDoComparesRequests(t *testing.T) {
 	}
 }
 
+// Exchanges and banks sign each request together with a value that changes.
+func TestClaimDoWithChangingSignature(t *testing.T) {
+	for name, row := range map[string]struct{ query, body, refusal string }{
+		"credential":            {query: "?api_key=1"},
+		"signature":             {query: "?timestamp=1767000000&nonce=1&signature=9f86"},
+		"sig":                   {query: "?expires=1767000000&sig=9f86"},
+		"timestamp_alone":       {query: "?timestamp=1767000000", refusal: "the query"},
+		"signature_and_another": {query: "?timestamp=1767000000&recvWindow=5000&signature=9f86", refusal: "the query"},
+		"nonce_in_body":         {body: `{"amount":1,"nonce":2}`, refusal: "the body"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			req := newRequest(t, "POST", chargesURL+row.query, strings.NewReader(row.body))
+			_, err := record(t, memstore.New(nil), order, keys).Do(echoClient(), req)
+			if row.refusal == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorIs(t, err, intentlog.ErrMismatch)
+			require.ErrorContains(t, err, row.refusal)
+		})
+	}
+}
+
 func TestClaimDoSendsProgramsSpellingOfJSON(t *testing.T) {
 	const signed = "application/json; charset=utf-8"
 	req := newRequest(t, "POST", chargesURL, nil)

@@ -199,6 +199,24 @@ func TestHourOf502(t *testing.T) {
 	})
 }
 
+func TestStatusesThatOpenBreaker(t *testing.T) {
+	for status, opens := range map[int]bool{400: false, 500: false, 429: true, 502: true, refuseConnection: true} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *world) {
+				w.subscribe("ada", status)
+				for range 20 {
+					w.publish("ada")
+					time.Sleep(2 * time.Second)
+				}
+
+				stats, err := w.Stats(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, opens, len(stats.Breakers) > 0)
+			})
+		})
+	}
+}
+
 // The breaker delays some first attempts by hours, so their last resend comes on the second day.
 func TestDayOf503(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {

@@ -21,6 +21,36 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
+// As docs/deployment.md advises for serverless functions, only a timer sets OnOutcome. Nothing runs between
+// its invocations.
+func TestOnOutcomeOnlyInTimer(t *testing.T) {
+	t.Parallel()
+	s := share(t)
+	url := asRole(s.URL("postgres"))
+	schema := migrate(t, s)
+
+	timer := func() (delivered []string) {
+		st, err := pgstore.Open(t.Context(), url, &pgstore.Options{Schema: schema, OnOutcome: func(_ context.Context, _ pgx.Tx, o store.Outcome) error {
+			delivered = append(delivered, o.Job)
+			return nil
+		}})
+		require.NoError(t, err)
+		require.NoError(t, st.Close())
+		return delivered
+	}
+
+	function := openWorker(t, open(t, url, schema), func() {})
+	for _, job := range []string{"before-first-timer", "order-1", "order-2"} {
+		_, err := function.Do(t.Context(), job, "charge", payment)
+		require.NoError(t, err)
+		if job == "before-first-timer" {
+			require.Empty(t, timer())
+		} else {
+			require.Equal(t, []string{job}, timer())
+		}
+	}
+}
+
 func TestOutcomesAndEnqueue(t *testing.T) {
 	t.Parallel()
 	s := share(t)
