@@ -47,9 +47,11 @@ const (
 	outcomeSQLite   = "intentlog, SQLite, OnOutcome"
 	dbosShipped     = "DBOS, SQLite, as shipped"
 	dbosFull        = "DBOS, SQLite, FULL"
+	tableSQLite     = "a table of your own, SQLite"
 	onPostgres      = "intentlog, PostgreSQL"
 	outcomePostgres = "intentlog, PostgreSQL, OnOutcome"
 	dbosPostgres    = "DBOS, PostgreSQL"
+	tablePostgres   = "a table of your own, PostgreSQL"
 	onFluss         = "intentlog, Fluss"
 )
 
@@ -71,7 +73,7 @@ type comparison struct {
 	measurements measurements
 }
 
-// calls measures durable HTTP calls on each store, and compares them with DBOS.
+// calls measures durable HTTP calls on each store, and compares them with DBOS and with a plain table.
 func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	c := &comparison{measurements: measurements{}}
 	fs.IntVar(&c.runs, "runs", 5, "how often each figure is measured")
@@ -102,7 +104,7 @@ func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) erro
 	// The stores are measured one after the other, so that one's server doesn't slow another down.
 	parts := map[string]func(context.Context) error{"sqlite": c.sqlite, "postgres": c.postgres, "fluss": c.fluss}
 	err = c.compare(system{bareHTTP, []workload{slowService}, func(l load) (measurement, error) {
-		return measureBare(ctx, l, func() error { return nil })
+		return measureBare(ctx, l, func(post func() error) error { return post() })
 	}})
 	for name := range strings.SplitSeq(*stores, ",") {
 		if parts[name] == nil {
@@ -180,6 +182,7 @@ func (c *comparison) sqlite(ctx context.Context) error {
 		system{dbosFull, allWorkloads, dbos("full")},
 		system{dbosShipped, allWorkloads, dbos("shipped")},
 		system{outcomeSQLite, []workload{manyCallers}, ours(true)},
+		system{tableSQLite, []workload{oneCaller, manyCallers}, func(l load) (measurement, error) { return c.library.tableOnSQLite(ctx, newFile(), l) }},
 		system{twoSyncedWrites, []workload{oneCaller}, func(l load) (measurement, error) { return measureSynced(ctx, newFile(), l) }},
 	)
 }
@@ -221,10 +224,13 @@ func (c *comparison) postgres(ctx context.Context) error {
 		return measurement{result: got}, err
 	})
 
+	table := inNewDatabase(func(url string, l load) (measurement, error) { return c.library.tableOnPostgres(ctx, url, l) })
+
 	return c.compare(
 		system{onPostgres, allWorkloads, ours(false)},
 		system{dbosPostgres, allWorkloads, dbos},
 		system{outcomePostgres, []workload{manyCallers}, ours(true)},
+		system{tablePostgres, []workload{oneCaller, manyCallers}, table},
 	)
 }
 

@@ -46,7 +46,7 @@ func drawChart(s measurements) []byte {
 	c.panel("Calls per second", "64 callers, a service that responds at once; longer is better", rates)
 
 	return fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %[1]d %[2]d" width="%[1]d" height="%[2]d" font-family="system-ui, sans-serif" font-size="13" fill="#1f2328">
-<title>Latency and throughput of intentlog and DBOS</title>
+<title>Latency and throughput of intentlog and its alternatives</title>
 <rect width="100%%" height="100%%" fill="#fff"/>
 %[3]s</svg>
 `, chartWidth, c.height+16, c.body.Bytes())

@@ -66,7 +66,10 @@ func writeTable(w io.Writer, figures []figure) {
 }
 
 // shown lists the systems in the order in which they are reported.
-var shown = []string{onSQLite, outcomeSQLite, dbosFull, dbosShipped, onPostgres, outcomePostgres, dbosPostgres, onFluss, twoSyncedWrites}
+var shown = []string{
+	onSQLite, outcomeSQLite, dbosFull, dbosShipped, tableSQLite,
+	onPostgres, outcomePostgres, dbosPostgres, tablePostgres, onFluss, twoSyncedWrites,
+}
 
 // each returns a figure for each system that was measured under a workload.
 func (s measurements) each(name string, w workload, decimals int, value func(system string, got measurement) float64) (all []figure) {
@@ -117,11 +120,15 @@ func (s measurements) ratios() (all []figure) {
 	}{
 		{onSQLite, dbosFull, oneCaller, 1.4},
 		{onSQLite, dbosShipped, oneCaller, 0},
+		{onSQLite, tableSQLite, oneCaller, 0},
 		{onSQLite, twoSyncedWrites, oneCaller, 0.5},
 		{onPostgres, dbosPostgres, oneCaller, 1.7},
+		{onPostgres, tablePostgres, oneCaller, 0},
 		{onSQLite, dbosFull, manyCallers, 5},
 		{onSQLite, dbosShipped, manyCallers, 0},
+		{onSQLite, tableSQLite, manyCallers, 0},
 		{onPostgres, dbosPostgres, manyCallers, 5},
+		{onPostgres, tablePostgres, manyCallers, 0},
 	} {
 		ours := s[series{pair.ours, pair.workload}]
 		peer := s[series{pair.peer, pair.workload}]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver for a table on PostgreSQL
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -28,10 +29,17 @@ type measurement struct {
 	Delivered float64 // with OnOutcome: the share of the calls whose row was committed when the last call returned
 }
 
-// library measures intentlog.
+// library measures intentlog, and the table that could take its place.
 type library struct {
 	randomIDs bool
 	jobs      atomic.Int64
+}
+
+func (b *library) newJob() string {
+	if b.randomIDs {
+		return uuid.NewString()
+	}
+	return fmt.Sprintf("job-%010d", b.jobs.Add(1))
 }
 
 // measure applies a load to a worker on log. Each call is a job of its own. If countRows isn't
@@ -52,11 +60,7 @@ func (b *library) measure(ctx context.Context, log store.Store, l load, countRow
 	defer w.Close()
 
 	got, err := l.measure(func() error {
-		job := fmt.Sprintf("job-%010d", b.jobs.Add(1))
-		if b.randomIDs {
-			job = uuid.NewString()
-		}
-		_, err := w.Do(ctx, job, "post", intent.POST("service", "/", payload))
+		_, err := w.Do(ctx, b.newJob(), "post", intent.POST("service", "/", payload))
 		return err
 	})
 	if err != nil || countRows == nil {
@@ -152,8 +156,8 @@ func (b *library) onPostgres(ctx context.Context, url string, l load, onOutcome 
 	})
 }
 
-// measureBare measures HTTP calls without a log. It calls record before and after each.
-func measureBare(ctx context.Context, l load, record func() error) (measurement, error) {
+// measureBare measures HTTP calls without a log. wrap makes one call, by running post.
+func measureBare(ctx context.Context, l load, wrap func(post func() error) error) (measurement, error) {
 	service := l.serve()
 	defer service.Close()
 
@@ -176,7 +180,7 @@ func measureBare(ctx context.Context, l load, record func() error) (measurement,
 		return err
 	}
 
-	got, err := l.measure(func() error { return errors.Join(record(), post(), record()) })
+	got, err := l.measure(func() error { return wrap(post) })
 	return measurement{result: got}, err
 }
 
@@ -189,8 +193,54 @@ func measureSynced(ctx context.Context, path string, l load) (measurement, error
 	}
 	defer file.Close()
 
-	return measureBare(ctx, l, func() error {
+	record := func() error {
 		_, err := file.Write(make([]byte, 700))
 		return errors.Join(err, file.Sync())
+	}
+	return measureBare(ctx, l, func(post func() error) error { return errors.Join(record(), post(), record()) })
+}
+
+// measureTable measures what a program would do without a library: insert a row, send the request, and
+// update the row. db must sync each commit.
+func (b *library) measureTable(ctx context.Context, db *sql.DB, l load) (measurement, error) {
+	if _, err := db.ExecContext(ctx, `CREATE TABLE calls (id text PRIMARY KEY, state text NOT NULL, request text NOT NULL)`); err != nil {
+		return measurement{}, err
+	}
+
+	return measureBare(ctx, l, func(post func() error) error {
+		id := b.newJob()
+		if _, err := db.ExecContext(ctx, `INSERT INTO calls VALUES ($1, 'sending', $2)`, id, string(payload)); err != nil {
+			return err
+		}
+		if err := post(); err != nil {
+			return err
+		}
+		_, err := db.ExecContext(ctx, `UPDATE calls SET state = 'done' WHERE id = $1`, id)
+		return err
 	})
+}
+
+// tableOnSQLite measures a table in a new file at path.
+func (b *library) tableOnSQLite(ctx context.Context, path string, l load) (measurement, error) {
+	db, err := sql.Open("sqlite", path+"?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)")
+	if err != nil {
+		return measurement{}, err
+	}
+	defer db.Close()
+
+	db.SetMaxOpenConns(1) // SQLite has one writer, and further connections would only poll for its lock.
+	l.WAL = path + "-wal"
+	return b.measureTable(ctx, db, l)
+}
+
+// tableOnPostgres measures a table in the database at url. Each caller has a connection of its own.
+func (b *library) tableOnPostgres(ctx context.Context, url string, l load) (measurement, error) {
+	db, err := sql.Open("pgx", url)
+	if err != nil {
+		return measurement{}, err
+	}
+	defer db.Close()
+
+	db.SetMaxIdleConns(l.Callers)
+	return b.measureTable(ctx, db, l)
 }
