@@ -99,11 +99,16 @@ func TestRecordedLossStopsOtherProcesses(t *testing.T) {
 			for i := range orders {
 				job := fmt.Sprint("order-", i)
 				if i%2 == 0 {
-					_, err = other.Do(ctx, job, "charge", payment)
-				} else if _, err = recovery.Record(ctx, lowLevel, payment.WithAction(job, "charge"), receipt.Contract{}, nil); err == nil {
+					_, err := other.Do(ctx, job, "charge", payment)
+					errs = append(errs, err)
+					continue
+				}
+
+				claim, err := recovery.Record(ctx, lowLevel, payment.WithAction(job, "charge"), receipt.Contract{}, nil)
+				errs = append(errs, err)
+				if claim != nil {
 					count()
 				}
-				errs = append(errs, err)
 			}
 			require.EqualValues(t, orders, charges.Load(), "no charge is repeated")
 			for _, err := range errs {
