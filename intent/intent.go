@@ -98,7 +98,7 @@ func New(job, name string, body any) Intent {
 	var in Intent
 	in.Payload, in.err = Canonical(body)
 	if errors.Is(in.err, ErrNotCanonical) {
-		in.err = fmt.Errorf("%w; to skip canonicalizing, use intent.POST or an Intent literal", in.err)
+		in.err = fmt.Errorf("%w (to keep the body as it is, use intent.POST or an Intent literal)", in.err)
 	}
 	return in.WithAction(job, name)
 }

@@ -106,8 +106,10 @@ type Contract struct {
 	// known to have had no effect, and the library sends it again.
 	//
 	// The wait counts from the recorded end of the request. After a crash, that is when a Worker takes
-	// the job over, or when a decision about it is first applied, even a HoldUnknown. To find out what
-	// happened but never send late, give the intent an Expires that is shorter than SettlesWithin.
+	// the job over, or when a decision about it is first applied, even a HoldUnknown.
+	//
+	// To learn the outcome but never send late, give the intent an Expires that passes before this wait
+	// ends. The action is then held with [ReasonExpired] until its absence is final, and rejected.
 	//
 	// It requires a Lookup. Few services document such a limit, and a guess risks a duplicate. The
 	// default, zero, means that a request can take effect at any later time.

@@ -92,7 +92,8 @@
 //
 // Your program can die after an outcome is recorded and before it has updated its own data, and Recover
 // doesn't list actions that have ended. So mark your own row as unfinished before you call Record. After a
-// restart, call [Receipt] for each such row.
+// restart, poll [Receipt] for each such row until it has a final outcome. If the error is
+// [intentlog.ErrNotRecorded], call Record again.
 //
 // The log's format and the rules are the same as a Worker's, so either can finish what the other
 // started. Finished jobs stay in the log until you remove them, for example with "intentctl expire".

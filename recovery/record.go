@@ -131,9 +131,9 @@ func claimOf(c *engine.Claim) *Claim {
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
 // add charset=utf-8.
 //
-// The query may add parameters that are named like credentials, such as api_key. If it has a sig or a
-// signature, it may also add that signature's timestamp, nonce or expires. Nothing in the body may change, so
-// a fresh nonce there is a mismatch. For such a service, record the request without its nonce, send it
+// The query may add parameters that are named like credentials, such as api_key. If it has a parameter
+// named sig or signature, it may also add timestamp, nonce or expires. But the values in the body must match,
+// so a fresh nonce there is a mismatch. For such a service, record the request without its nonce, send it
 // yourself, and call [Claim.Finish].
 //
 // If the intent's Path is empty, req may have any URL. An intent from [intent.New] allows any method too,

@@ -30,7 +30,7 @@ import (
 // to the model.
 //
 // Models often get an argument wrong, so list the statuses with which each service refuses a request in
-// its contract's HTTP.FinalStatuses. After any other 4xx, the conversation waits for an operator.
+// its contract's HTTP.FinalStatuses. After most other 4xx responses, the conversation waits for an operator.
 func Durable(w *intentlog.Worker, conversationID func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
 	return func(next mcp.MethodHandler) mcp.MethodHandler {
 		return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {

@@ -31,7 +31,8 @@
 //     account for example, the worker retries later.
 //   - If a payment service answers that the work is already done, as for an order that is already
 //     captured, the action is held as a conflict.
-//   - Any other 4xx response holds the action for manual review. To reject on every response
+//   - Otherwise a 403, 408, 409 or 425 is retried if the contract allows that, possibly hours later.
+//   - Most other 4xx responses hold the action for manual review. To reject on every response
 //     with a certain status, add the status to the contract's HTTP.FinalStatuses.
 //
 // # Lookups

@@ -79,8 +79,8 @@ type Options struct {
 	// tenth of the time that is left until its context's deadline.
 	//
 	// Once a log has been opened with OnOutcome, it queues the outcomes recorded by every process,
-	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes that were recorded
-	// before then are never delivered.
+	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded before
+	// the log was first opened with OnOutcome are never delivered.
 	//
 	// Don't set OnOutcome in a process that is frozen between requests, as a serverless function is. Set
 	// it in a timer that opens and closes its own store, because [Store.Close] delivers what is due.

@@ -55,7 +55,8 @@ type Options struct {
 	// interrupted, and block all writes to the database until they finish.
 	//
 	// Once a log has been opened with OnOutcome, it queues the outcomes recorded by every process,
-	// including intentctl. Any process that sets OnOutcome may deliver them.
+	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded before
+	// the log was first opened with OnOutcome are never delivered.
 	OnOutcome func(ctx context.Context, tx *sql.Tx, o store.Outcome) error
 
 	// Logger receives warnings and errors from background work. If nil, they are discarded.
