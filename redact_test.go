@@ -256,6 +256,17 @@ func TestServicesLinkIsKept(t *testing.T) {
 		require.NotContains(t, text, keyPart)
 	})
 
+	runBubble(t, "with_user", func(t *testing.T) {
+		_, err := everythingRecorded(t, answering(reply(403, `{"message":"Can't clone https://`+keyPart+`@git.example/a"}`)).target(receipt.Contract{}), pay(1))
+		require.ErrorContains(t, err, "https://git.example/xxxxx")
+	})
+
+	runBubble(t, "lookup", func(t *testing.T) {
+		svc := answering(nil, reply(403, `{"message":"Enable it at `+link+`"}`))
+		_, err := everythingRecorded(t, svc.target(receipt.Contract{Lookup: receipt.LookupByKey("/payments/{key}", 404)}), pay(1))
+		require.ErrorContains(t, err, link)
+	})
+
 	runBubble(t, "not_in_body", func(t *testing.T) {
 		text, _ := everythingRecorded(t, answering(reply(403, `{"message":"See `+bankURL+`/hooks"}`)).target(receipt.Contract{HTTP: receipt.HTTP{
 			ParseResponse: func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
@@ -263,6 +274,25 @@ func TestServicesLinkIsKept(t *testing.T) {
 			},
 		}}), pay(1))
 		require.Contains(t, text, "refused by "+bankURL+"/xxxxx")
+		require.NotContains(t, text, keyPart)
+	})
+}
+
+// The library can't remove a credential from the response to a request that it didn't send.
+func TestLinkInUnredactedBodyIsHidden(t *testing.T) {
+	judge := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+		body := `{"message":"no route for ` + bankURL + `/bot` + keyPart + `"}`
+		return receipt.Contract{}.Judge(r, receipt.Response{StatusCode: 502, Body: []byte(body)})
+	}
+
+	runBubble(t, "Send", func(t *testing.T) {
+		_, err := everythingRecorded(t, intentlog.Target{Send: judge}, pay(1))
+		require.ErrorContains(t, err, "no route for "+bankURL+"/xxxxx")
+	})
+
+	runBubble(t, "Lookup", func(t *testing.T) {
+		text, _ := everythingRecorded(t, answering(nil).target(receipt.Contract{Lookup: judge}), pay(1))
+		require.Contains(t, text, "no route for "+bankURL+"/xxxxx")
 		require.NotContains(t, text, keyPart)
 	})
 }

@@ -49,6 +49,8 @@ type Result struct {
 	RetryAfter time.Duration    // the pause that the service asked for
 	Stored     bool             // for Rejected: the service stores this response under the key, if it replays any
 
+	// Redacted reports that the request's credentials were removed from Response, so its links are safe to show.
+	Redacted bool
 	// KeyReplaced reports that the request may have been processed without its recorded idempotency key.
 	KeyReplaced bool
 	// IsObject reports, for Rejected, that the service has an object that has failed. Otherwise it
@@ -67,18 +69,22 @@ func (r *Result) Message() string {
 	if r == nil || r.Err == nil || r.Err == r.Reason {
 		return ""
 	}
+	if !r.Redacted {
+		return ErrorText(r.Err, r.path)
+	}
+
 	body := r.Response.Body // Its message may spell a URL differently, once JSON or XML is decoded.
 	return ErrorText(r.Err, r.path, string(body), httpbody.Message(body))
 }
 
 // ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for
-// ownPath and recorded.
-func ErrorText(err error, ownPath string, recorded ...string) string {
+// ownPath and safe.
+func ErrorText(err error, ownPath string, safe ...string) string {
 	text := err.Error()
 	if e, ok := errors.AsType[*url.Error](err); ok && !strings.Contains(e.URL, "://") { // as after a redirect
 		text = strings.ReplaceAll(text, strconv.Quote(e.URL), `"xxxxx"`)
 	}
-	return Clip(headers.Redact(headers.HideURLs(text, ownPath, recorded...)))
+	return Clip(headers.Redact(headers.HideURLs(text, ownPath, safe...)))
 }
 
 // Is reports whether r has the given proof. r may be nil.

@@ -99,9 +99,9 @@ var absoluteURL = regexp.MustCompile(`"\w+://(?:[^"\\]|\\.)+|\w+://[^\s"]*[^\s"'
 // that, the intent's own path. Any other part may be a credential, as in /bot<token>/sendMessage. ownPath may
 // be empty.
 //
-// A URL is kept whole if it also occurs in one of the recorded texts, because hiding it would protect
-// nothing. That is usually a service's link to the remedy.
-func HideURLs(text, ownPath string, recorded ...string) string {
+// A URL without a user name is kept whole if it also occurs in one of the safe texts, from which the
+// credentials were already removed. That is usually a service's link to the remedy.
+func HideURLs(text, ownPath string, safe ...string) string {
 	hide := func(part string) string {
 		secret := strings.TrimLeft(part, "/?&#")
 		if secret == "" {
@@ -111,13 +111,13 @@ func HideURLs(text, ownPath string, recorded ...string) string {
 	}
 
 	return absoluteURL.ReplaceAllStringFunc(text, func(url string) string {
-		if slices.ContainsFunc(recorded, func(other string) bool { return strings.Contains(other, strings.TrimPrefix(url, `"`)) }) {
-			return url
-		}
-
 		scheme, rest, _ := strings.Cut(url, "://")
 		end := strings.IndexAny(rest+"/", "/?#")
 		host := rest[strings.LastIndexByte(rest[:end], '@')+1 : end]
+		hasURL := func(other string) bool { return strings.Contains(other, strings.TrimPrefix(url, `"`)) }
+		if host == rest[:end] && slices.ContainsFunc(safe, hasURL) {
+			return url
+		}
 
 		before, after, found := strings.Cut(rest[end:], ownPath)
 		if !found {

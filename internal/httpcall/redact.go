@@ -86,6 +86,7 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	result.Redacted = len(r.sent) > 0 // A lookup may have used a client of its own.
 
 	var found credentials
 	for _, path := range append(r.paths, recorded.Path) {
