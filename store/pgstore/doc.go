@@ -38,7 +38,8 @@
 // sent. To detect this, each process remembers the last events that it wrote and read, and looks
 // for them on every new connection. If one is missing, the process returns [store.ErrLogRegressed]
 // and records the loss in the log. From then on, [Open] returns the same error, and processes that are
-// already running start no more requests, until an operator has run intentctl restored.
+// already running get it at their next use of the log, until an operator has run intentctl restored.
+// They can't claim another request, or record the results of those that are in flight.
 //
 // The check has two blind spots. A loss goes unnoticed if every process that knew the lost events
 // has exited. And open connections don't notice a restore that empties and refills the same tables,
