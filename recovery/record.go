@@ -214,7 +214,8 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 //
 // [Recover] lists only open actions, so use Receipt if your program may have died after an action ended,
 // and before it updated its own data. If the action isn't recorded, the error matches
-// [intentlog.ErrNotRecorded]. No request was sent then, unless its job has since been deleted.
+// [intentlog.ErrNotRecorded]. No request was sent then, unless its job has since been deleted, or the log
+// has lost events.
 func Receipt(ctx context.Context, log store.Store, job, name string) (*receipt.Receipt, error) {
 	out, err := engine.New(log, engine.Options{}).Action(ctx, job, name)
 	if err != nil {
