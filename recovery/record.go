@@ -165,7 +165,11 @@ func (c *Claim) Do(client *http.Client, req *http.Request) (*receipt.Receipt, er
 		defer req.Body.Close()
 	}
 
-	out, err := c.claim.Do(cmp.Or(client, http.DefaultClient), req)
+	return receiptOf(c.claim.Do(cmp.Or(client, http.DefaultClient), req))
+}
+
+// receiptOf returns the receipt of an action that took effect, and otherwise its outcome as an error.
+func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -217,14 +221,7 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 // [intentlog.ErrNotRecorded]. No request was sent then, unless its job has since been deleted, or the log
 // has lost events.
 func Receipt(ctx context.Context, log store.Store, job, name string) (*receipt.Receipt, error) {
-	out, err := engine.New(log, engine.Options{}).Action(ctx, job, name)
-	if err != nil {
-		return nil, err
-	}
-	if err := out.Err(); err != nil {
-		return nil, err
-	}
-	return out.Receipt, nil
+	return receiptOf(engine.New(log, engine.Options{}).Action(ctx, job, name))
 }
 
 // Report records a result that a service has sent on its own, typically in a webhook about a pending
