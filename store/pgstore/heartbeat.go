@@ -27,7 +27,7 @@ SELECT {server}, incarnation, worker, {now} - seen_ms, note FROM {schema}.worker
 // found that the log lost events.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	// Without other workers, heartbeatSQL returns no row in which {server} could be checked.
-	if err := s.run(ctx, s.readers, ignore, step{sql: `SELECT {server}`}); err != nil {
+	if err := s.ping(ctx); err != nil {
 		return nil, fmt.Errorf("heartbeat of worker %q: %w", me.Worker, err)
 	}
 

@@ -32,8 +32,8 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 
 // scan calls fn with a reader for each job. fn must validate the history.
 func (s *Store) scan(ctx context.Context, all bool, fn func(*reader) error) error {
-	// Unlike runOn, run replaces the connections and retries if the server has restarted.
-	if err := s.run(ctx, s.readers, ignore, step{sql: `SELECT {server}`}); err != nil {
+	// After a restart of the server, runOn would fail instead of reconnecting.
+	if err := s.ping(ctx); err != nil {
 		return err
 	}
 

@@ -88,6 +88,12 @@ func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, fn func(row) error,
 	}
 }
 
+// ping checks {server} on a reading connection. If it has changed, ping replaces all connections, and
+// returns the error of checkServer, if any.
+func (s *Store) ping(ctx context.Context) error {
+	return s.run(ctx, s.readers, ignore, step{sql: `SELECT {server}`})
+}
+
 func (s *Store) acquire(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Conn, error) {
 	if s.closed.Load() {
 		return nil, store.ErrClosed
