@@ -29,6 +29,30 @@ func put(t *testing.T, st *pgstore.Store, job string, after store.Head, n int, s
 	return end(all)
 }
 
+// standbyOf starts a standby that runs until the test ends.
+func standbyOf(t *testing.T, primary *pgtest.Server) *pgtest.Server {
+	t.Helper()
+	standby, err := primary.Standby(t.Context(), nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, standby.Close()) })
+	return standby
+}
+
+// stoppedStandby returns a standby that receives nothing more from the primary.
+func stoppedStandby(t *testing.T, primary *pgtest.Server) *pgtest.Server {
+	t.Helper()
+	standby := standbyOf(t, primary)
+	require.NoError(t, standby.Stop(pgtest.Fast))
+	return standby
+}
+
+// promote starts a stopped standby, and makes it a primary.
+func promote(t *testing.T, stopped *pgtest.Server) {
+	t.Helper()
+	require.NoError(t, stopped.Start(t.Context()))
+	exec(t, stopped.URL("postgres"), "SELECT pg_promote()")
+}
+
 // cancelStandbyWait waits until a commit waits for a standby, and cancels it.
 func cancelStandbyWait(t *testing.T, c *pgx.Conn) {
 	t.Helper()
@@ -77,14 +101,12 @@ func TestLoadSplitBrain(t *testing.T) {
 	s := run(t)
 	schema := migrate(t, s)
 	exec(t, s.URL("postgres"), "ALTER SYSTEM SET synchronous_standby_names = 'standby'")
-	follower, err := s.Standby(t.Context(), nil)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, follower.Close()) }()
+	follower := standbyOf(t, s)
 	exec(t, s.URL("postgres"), "SELECT pg_reload_conf()")
 	old := open(t, asRole(s.URL("postgres")), schema)
 	after := put(t, old, "job", store.Head{}, 1, store.Active)
 
-	_, err = pgstore.Open(t.Context(), asRole(follower.URL("postgres")), &pgstore.Options{Schema: schema})
+	_, err := pgstore.Open(t.Context(), asRole(follower.URL("postgres")), &pgstore.Options{Schema: schema})
 	require.ErrorIs(t, err, store.ErrReadOnly, "a standby is no log")
 
 	exec(t, follower.URL("postgres"), "SELECT pg_promote()")
@@ -130,9 +152,7 @@ func TestFailoverEventsLost(t *testing.T) {
 			}
 			s := run(t)
 			schema := migrate(t, s)
-			follower, err := s.Standby(t.Context(), nil)
-			require.NoError(t, err)
-			defer func() { require.NoError(t, follower.Close()) }()
+			follower := standbyOf(t, s)
 			url := fmt.Sprintf("postgres://%s@%s,%s/postgres?sslmode=disable&target_session_attrs=read-write", role, s.Address(), follower.Address())
 			writer := open(t, url, schema)
 			reader := open(t, url, schema)
@@ -154,8 +174,7 @@ func TestFailoverEventsLost(t *testing.T) {
 			require.Equal(t, after, h.Head)
 
 			require.NoError(t, s.Stop(pgtest.Immediate))
-			require.NoError(t, follower.Start(t.Context()))
-			exec(t, follower.URL("postgres"), "SELECT pg_promote()")
+			promote(t, follower)
 			other := open(t, url, schema)
 			h, err = other.Load(t.Context(), "job")
 			require.NoError(t, err)
@@ -225,9 +244,7 @@ func TestOnOutcomeLeavesStandby(t *testing.T) {
 	t.Parallel()
 	primary := run(t)
 	schema := migrate(t, primary)
-	standby, err := primary.Standby(t.Context(), nil)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, standby.Close()) }()
+	standby := standbyOf(t, primary)
 
 	var named atomic.Pointer[pgtest.Server]
 	named.Store(primary)
@@ -254,9 +271,7 @@ func TestAppendLeavesReadOnlyServer(t *testing.T) {
 	t.Parallel()
 	old := run(t)
 	schema := migrate(t, old)
-	promoted, err := old.Standby(t.Context(), nil)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, promoted.Close()) }()
+	promoted := standbyOf(t, old)
 	exec(t, promoted.URL("postgres"), "SELECT pg_promote()")
 	exec(t, old.URL("postgres"), "ALTER ROLE "+role+" SET default_transaction_read_only = on")
 

@@ -123,10 +123,7 @@ func TestFailoverBehindPgBouncer(t *testing.T) {
 	t.Parallel()
 	s := run(t)
 	schema := migrate(t, s)
-	standby, err := s.Standby(t.Context(), nil)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, standby.Close()) }()
-	require.NoError(t, standby.Stop(pgtest.Fast))
+	standby := stoppedStandby(t, s)
 
 	url := asRole(s.Bouncer(t, "postgres", role))
 	writer := openPooled(t, url, schema)
@@ -137,7 +134,7 @@ func TestFailoverBehindPgBouncer(t *testing.T) {
 	require.NoError(t, s.Stop(pgtest.Immediate))
 	require.NoError(t, standby.Start(t.Context()))
 	s.MoveBouncer(t, standby)
-	_, err = viewer.View(t.Context(), "job")
+	_, err := viewer.View(t.Context(), "job")
 	require.ErrorIs(t, err, store.ErrReadOnly)
 
 	exec(t, standby.URL("postgres"), "SELECT pg_promote()")

@@ -40,14 +40,16 @@ func TestOnOutcomeOnlyInTimer(t *testing.T) {
 	}
 
 	function := openWorker(t, open(t, url, schema), func() {})
-	for _, job := range []string{"before-first-timer", "order-1", "order-2"} {
+	invoke := func(job string) {
 		_, err := function.Do(t.Context(), job, "charge", payment)
 		require.NoError(t, err)
-		if job == "before-first-timer" {
-			require.Empty(t, timer())
-		} else {
-			require.Equal(t, []string{job}, timer())
-		}
+	}
+
+	invoke("before-first-timer")
+	require.Empty(t, timer())
+	for _, job := range []string{"order-1", "order-2"} {
+		invoke(job)
+		require.Equal(t, []string{job}, timer())
 	}
 }
 

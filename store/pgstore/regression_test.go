@@ -18,22 +18,6 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// stoppedStandby returns a standby that receives nothing more from the primary.
-func stoppedStandby(t *testing.T, primary *pgtest.Server) *pgtest.Server {
-	t.Helper()
-	standby, err := primary.Standby(t.Context(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, standby.Close()) })
-	require.NoError(t, standby.Stop(pgtest.Fast))
-	return standby
-}
-
-func promote(t *testing.T, stopped *pgtest.Server) {
-	t.Helper()
-	require.NoError(t, stopped.Start(t.Context()))
-	exec(t, stopped.URL("postgres"), "SELECT pg_promote()")
-}
-
 // openWorker opens a worker whose bank has no idempotency keys. Its only heartbeat is the one of Open.
 func openWorker(t *testing.T, st store.Store, send func()) *intentlog.Worker {
 	t.Helper()
@@ -164,9 +148,7 @@ func TestSwitchoverKeepsReceipt(t *testing.T) {
 	t.Parallel()
 	primary := run(t)
 	schema := migrate(t, primary)
-	standby, err := primary.Standby(t.Context(), nil)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, standby.Close()) }()
+	standby := standbyOf(t, primary)
 
 	var named atomic.Pointer[pgtest.Server]
 	named.Store(primary)
