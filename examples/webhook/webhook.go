@@ -15,6 +15,7 @@
 // new events wait until a request gets through. That can take an hour after a long outage, and many hours if
 // most of its requests time out. A 500, or a 4xx other than 429, may be about just one event, and doesn't
 // open the breaker.
+//
 // A worker makes up to 128 deliveries at a time. If that many hang, the others wait for some to time out.
 package webhook
 
