@@ -26,7 +26,8 @@ import (
 // The lookup doesn't check that the object belongs to the action, or that it was made from the same
 // payload. If the service ignores the key, or a cache returns another object, the action is confirmed
 // although it had no effect. To guard against that, write a [Lookup] that sets the receipt's Key and Digest
-// from the object, or compare the object with the request in [Contract.ParseObject].
+// from the object, or compare the object with the request in [Contract.ParseObject]. For another action's
+// object, return an ordinary error there. [ErrRejected] would say that this action had no effect.
 //
 // LookupByKey panics if path lacks {key}, or if absent is not 204, 400, 404, 410 or 422.
 func LookupByKey(path string, absent int) Lookup {

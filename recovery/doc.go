@@ -93,7 +93,8 @@
 // Your program can die after an outcome is recorded and before it has updated its own data, and Recover
 // doesn't list actions that have ended. So mark your own row as unfinished before you call Record. After a
 // restart, poll [Receipt] for each such row until it has a final outcome. If the error is
-// [intentlog.ErrNotRecorded], call Record again.
+// [intentlog.ErrNotRecorded], call Record again. Keep polling even if that returns [intentlog.ErrMismatch],
+// which means that another call has recorded the action in the meantime.
 //
 // The log's format and the rules are the same as a Worker's, so either can finish what the other
 // started. Finished jobs stay in the log until you remove them, for example with "intentctl expire".
