@@ -297,6 +297,38 @@ func TestLinkInUnredactedBodyIsHidden(t *testing.T) {
 	})
 }
 
+// A service may quote a secret URL in a spelling that redaction doesn't recognize.
+func TestQuotedURLIsNotKeptAsLink(t *testing.T) {
+	const link = "https://console.example.com/apis/mail?project=42"
+	for name, quote := range map[string]string{
+		"respelled": bankURL + "/bot1%3a" + keyPart,
+		"in_query":  "https://login.example/?next=https%3a%2f%2fbank.example%2fbot1%3a" + keyPart,
+	} {
+		refusal := reply(403, `{"message":"No access to `+quote+`, see `+link+`"}`)
+
+		runBubble(t, name+"/request", func(t *testing.T) {
+			target := answering(refusal).target(receipt.Contract{})
+			target.Base += "/bot1:" + keyPart
+			_, err := everythingRecorded(t, target, pay(1))
+			require.ErrorContains(t, err, link)
+			require.NotContains(t, err.Error(), keyPart)
+		})
+
+		runBubble(t, name+"/lookup", func(t *testing.T) { // Its response isn't recorded.
+			target := answering(nil, refusal).target(receipt.Contract{Lookup: receipt.LookupByKey("/payments/{key}", 404)})
+			target.Base += "/bot1:" + keyPart
+			text, _ := everythingRecorded(t, target, pay(1))
+			require.Contains(t, text, link)
+			require.NotContains(t, text, keyPart)
+		})
+	}
+
+	runBubble(t, "no_secret_in_URL", func(t *testing.T) {
+		_, err := everythingRecorded(t, answering(reply(403, `{"message":"See `+bankURL+`/billing"}`)).target(receipt.Contract{}), pay(1))
+		require.ErrorContains(t, err, bankURL+"/billing")
+	})
+}
+
 // Services quote the requests that they refuse, so their messages count as payload.
 func TestServiceMessageIsNotLogged(t *testing.T) {
 	const iban = "DE89370400440532013000"

@@ -14,7 +14,6 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
-	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -49,8 +48,8 @@ type Result struct {
 	RetryAfter time.Duration    // the pause that the service asked for
 	Stored     bool             // for Rejected: the service stores this response under the key, if it replays any
 
-	// Redacted reports that the request's credentials were removed from Response, so its links are safe to show.
-	Redacted bool
+	// SafeText is the part of Response whose links Message doesn't hide. It may be empty.
+	SafeText string
 	// KeyReplaced reports that the request may have been processed without its recorded idempotency key.
 	KeyReplaced bool
 	// IsObject reports, for Rejected, that the service has an object that has failed. Otherwise it
@@ -69,12 +68,7 @@ func (r *Result) Message() string {
 	if r == nil || r.Err == nil || r.Err == r.Reason {
 		return ""
 	}
-	if !r.Redacted {
-		return ErrorText(r.Err, r.path)
-	}
-
-	body := r.Response.Body // Its message may spell a URL differently, once JSON or XML is decoded.
-	return ErrorText(r.Err, r.path, string(body), httpbody.Message(body))
+	return ErrorText(r.Err, r.path, r.SafeText)
 }
 
 // ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for

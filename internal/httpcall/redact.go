@@ -86,7 +86,6 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	result.Redacted = len(r.sent) > 0 // A lookup may have used a client of its own.
 
 	var found credentials
 	for _, path := range append(r.paths, recorded.Path) {
@@ -96,23 +95,26 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 	for _, req := range r.sent {
 		r.findCredentials(&found, req, recorded)
 	}
-	if len(found.texts) == 0 {
-		return
+	found.redactResult(result)
+	result.SafeText = r.safeText(result.Response.Body, recorded)
+}
+
+// safeText returns the text of a redacted body whose links are safe to show in an error.
+//
+// A service may quote a secret URL in a spelling that redaction misses, such as %3a for a colon. So if a
+// request's URL has more than its record, the text omits its host, and no link that names that host is kept.
+func (r *Redactor) safeText(body []byte, recorded intent.Intent) string {
+	if len(r.sent) == 0 { // A lookup has used a client of its own, whose credentials are unknown.
+		return ""
 	}
 
-	// Redact the longest first, or its parts would be replaced and the rest would remain.
-	slices.SortFunc(found.texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
-
-	result.Response = found.redactResponse(result.Response)
-	if result.Receipt != nil { // the failed object of a rejection
-		result.Receipt.Response = found.redactResponse(result.Receipt.Response)
-	}
-	if result.Err != nil {
-		text := result.Err.Error()
-		if redacted := found.redactMessage(text); redacted != text {
-			result.Err = &redactedError{text: redacted, err: result.Err}
+	text := string(body) + "\n" + httpbody.Message(body) // JSON and XML may escape a link.
+	for _, req := range r.sent {
+		if req.URL.RequestURI() != recorded.Path {
+			text = strings.ReplaceAll(text, req.URL.Hostname(), "\n")
 		}
 	}
+	return text
 }
 
 // Replacing a short value would mangle ordinary words. A value that isn't named like a secret may
@@ -254,6 +256,27 @@ func (c *credentials) add(value string, minLength int) {
 	for _, spelling := range []string{value, url.QueryEscape(value), string(quoted[1 : len(quoted)-1]), strings.ReplaceAll(value, "/", `\/`)} {
 		if !slices.Contains(c.texts, spelling) {
 			c.texts = append(c.texts, spelling)
+		}
+	}
+}
+
+// redactResult redacts a result's responses and its error.
+func (c *credentials) redactResult(result *decide.Result) {
+	if len(c.texts) == 0 {
+		return
+	}
+
+	// Redact the longest first, or its parts would be replaced and the rest would remain.
+	slices.SortFunc(c.texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+
+	result.Response = c.redactResponse(result.Response)
+	if result.Receipt != nil { // the failed object of a rejection
+		result.Receipt.Response = c.redactResponse(result.Receipt.Response)
+	}
+	if result.Err != nil {
+		text := result.Err.Error()
+		if redacted := c.redactMessage(text); redacted != text {
+			result.Err = &redactedError{text: redacted, err: result.Err}
 		}
 	}
 }
