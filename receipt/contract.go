@@ -35,8 +35,9 @@ import (
 // the contract has a ParseObject, return the service's object as the receipt's Body, and ParseObject
 // decides what it means.
 //
-// Two mistakes make a Lookup unsafe. One is to accept an object that merely mentions the action's
-// ID, such as the refund of a charge, and that this request didn't create. The other is to return
+// Three mistakes make a Lookup unsafe. One is to return a failed object, such as a declined charge,
+// without a ParseObject that recognizes it. Another is to accept an object that merely mentions the action's
+// ID, such as the refund of a charge, and that this request didn't create. The third is to return
 // ErrAbsent based on data that lags behind the service's writes, such as a search index.
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
@@ -109,7 +110,7 @@ type Contract struct {
 	// the job over, or when a decision about it is first applied, even a HoldUnknown.
 	//
 	// To learn the outcome but never send late, give the intent an Expires that passes before this wait
-	// ends. The action is then held with [ReasonExpired] until its absence is final, and rejected.
+	// ends. The action is then held with [ReasonInFlight] until its absence is final, and rejected.
 	//
 	// It requires a Lookup. Few services document such a limit, and a guess risks a duplicate. The
 	// default, zero, means that a request can take effect at any later time.

@@ -91,6 +91,9 @@ type HTTP struct {
 	// caller gets intentlog.ErrNoEffect, provided that no earlier request of it may have arrived
 	// (see [Contract.Replays]).
 	//
+	// If that response is lost, a lookup may find the declined object with status 200. Set
+	// [Contract.ParseObject] to recognize it, or it counts as a success.
+	//
 	// The list is empty by default, because some services return an error after doing part of the
 	// work. Most client errors that aren't listed hold the action with [ReasonUnclearRefusal].
 	//

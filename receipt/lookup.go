@@ -23,6 +23,10 @@ import (
 // names, so set that too. This keeps an empty list of search results from passing for an effect.
 // Any other response leaves the outcome unknown.
 //
+// If the service also keeps objects that have failed, such as declined charges, you must set
+// [Contract.ParseObject]. Without it, every object that the lookup finds counts as a success, whatever
+// HTTP.FinalStatuses says.
+//
 // The lookup doesn't check that the object belongs to the action, or that it was made from the same
 // payload. If the service ignores the key, or a cache returns another object, the action is confirmed
 // although it had no effect. To guard against that, write a [Lookup] that sets the receipt's Key and Digest

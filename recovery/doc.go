@@ -18,6 +18,8 @@
 //		KeyTTL:    24 * time.Hour,
 //		Reference: "id",                                    // the field that identifies a charge
 //		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
+//		// A lookup finds declined charges too.
+//		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 //	}
 //	in := intent.POST("payments", "/charges", charge).WithAction("order-1729", "charge")
 //
@@ -36,8 +38,9 @@
 //	if err != nil {
 //		return err
 //	}
-//	req.Header.Set("Authorization", "Bearer "+token) // Credentials aren't recorded.
-//	_, err = claim.Do(http.DefaultClient, req)       // Do adds the key and the recorded body.
+//	req.Header.Set("Authorization", "Bearer "+token)  // Credentials aren't recorded.
+//	client := &http.Client{Timeout: 30 * time.Second} // A retry that hung would stall recovery.
+//	_, err = claim.Do(client, req)                    // Do adds the key and the recorded body.
 //	return err
 //
 // For protocols other than HTTP, send the request yourself and pass the result to [Claim.Finish].
@@ -91,8 +94,8 @@
 // [intentlog.IsPermanent] reports whether trying again is pointless.
 //
 // Your program can die after an outcome is recorded and before it has updated its own data, and Recover
-// doesn't list actions that have ended. So mark your own row as unfinished before you call Record. After a
-// restart, poll [Receipt] for each such row until it has a final outcome. If the error is
+// doesn't list actions that have ended. So mark your own row as unfinished before you call Record. After
+// every pass of the recovery loop, poll [Receipt] for each such row. If the error is
 // [intentlog.ErrNotRecorded], call Record again. Keep polling even if that returns [intentlog.ErrMismatch],
 // which means that another call has recorded the action in the meantime.
 //

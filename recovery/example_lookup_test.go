@@ -58,14 +58,16 @@ func ExampleReceiptLookup() {
 		fmt.Println(name, decisions[0].Kind)
 	}
 
-	const object = `{"id":"ch_1","key":"order-1729/charge","sha256":%q}`
+	const object = `{"id":"ch_1","status":%q,"key":"order-1729/charge","sha256":%q}`
 	ask("absent:", 404, `{"error":"no_such_charge"}`)
 	ask("a gateway's 404:", 404, "<h1>Not Found</h1>")
-	ask("another payload:", 200, fmt.Sprintf(object, intent.Digest([]byte("2500"))))
-	ask("the right charge:", 200, fmt.Sprintf(object, intent.Digest(in.Payload)))
+	ask("another payload:", 200, fmt.Sprintf(object, "paid", intent.Digest([]byte("2500"))))
+	ask("the right charge:", 200, fmt.Sprintf(object, "paid", intent.Digest(in.Payload)))
+	ask("a declined charge:", 200, fmt.Sprintf(object, "declined", intent.Digest(in.Payload)))
 	// Output:
 	// absent: Retry
 	// a gateway's 404: HoldUnknown
 	// another payload: HoldUnknown
 	// the right charge: Reconcile
+	// a declined charge: Rejected
 }

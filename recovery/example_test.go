@@ -26,7 +26,7 @@ func startPayments() (stop func()) {
 	mux.HandleFunc("POST /charges", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Println("received", r.Header.Get("Idempotency-Key"), string(body))
-		fmt.Fprint(w, `{"id":"ch_1"}`)
+		fmt.Fprint(w, `{"id":"ch_1","status":"paid"}`)
 	})
 	server := httptest.NewServer(mux)
 	paymentsURL = server.URL
@@ -37,6 +37,8 @@ var contract = receipt.Contract{
 	KeyTTL:    24 * time.Hour,
 	Reference: "id",                                    // the field that identifies a charge
 	HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
+	// A lookup finds declined charges too.
+	ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 }
 
 func chargeOrder(ctx context.Context, log store.Store) error {
@@ -57,7 +59,7 @@ func send(ctx context.Context, claim *recovery.Claim) error {
 		return err
 	}
 	// In place of client.Do(req). It adds the idempotency key and the recorded body.
-	_, err = claim.Do(http.DefaultClient, req)
+	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -42,7 +43,7 @@ func TestREADMELoop(t *testing.T) {
 				return respond(http.StatusNotFound, "{}"), nil
 			}
 			charges = append(charges, r.Header.Get("Idempotency-Key"))
-			return respond(http.StatusOK, `{"id":"ch_1"}`), nil
+			return respond(http.StatusOK, `{"id":"ch_1","status":"paid"}`), nil
 		})
 
 		log := memstore.New(nil)
@@ -60,4 +61,27 @@ func TestREADMELoop(t *testing.T) {
 	})
 	require.Contains(t, logged.String(), "HoldUnknown")
 	require.NotContains(t, logged.String(), "DE89")
+}
+
+// The 402 is lost, and the lookup finds the declined charge.
+func TestREADMELostDecline(t *testing.T) {
+	transport := http.DefaultTransport
+	t.Cleanup(func() { http.DefaultTransport = transport })
+	paymentsURL = "https://payments.example"
+	http.DefaultTransport = roundTrip(func(r *http.Request) (*http.Response, error) {
+		if r.Method == http.MethodGet {
+			return respond(http.StatusOK, `{"id":"x","status":"declined"}`), nil
+		}
+		return nil, errReset
+	})
+
+	synctest.Test(t, func(t *testing.T) {
+		log := memstore.New(nil)
+		require.Equal(t, "held: transport", outcomeOf(chargeOrder(t.Context(), log)))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		keepRecovering(ctx, log)
+		require.ErrorIs(t, chargeOrder(t.Context(), log), intentlog.ErrNoEffect)
+	})
 }

@@ -34,7 +34,7 @@ func (d *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		d.digests = append(d.digests, fmt.Sprintf("%x", sha256.Sum256(body)))
 	}
 	if n := slices.Index(d.tickets, key); n >= 0 {
-		fmt.Fprintf(w, `{"id":"T-%d","key":%q,"sha256":%q}`, n+1, key, d.digests[n])
+		fmt.Fprintf(w, `{"id":"T-%d","result":"created","key":%q,"sha256":%q}`, n+1, key, d.digests[n])
 	} else {
 		w.WriteHeader(http.StatusNotFound)
 		fmt.Fprint(w, `{"error":"no_such_ticket"}`)

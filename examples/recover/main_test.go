@@ -174,7 +174,7 @@ func (d *helpDesk) has(key string) bool {
 func TestLookup(t *testing.T) {
 	in := intent.POST("desk", "/tickets", 1).WithAction("case-1", "ticket")
 	ticket := func(key string, payload []byte) string {
-		return fmt.Sprintf(`{"id":"T-1","key":%q,"sha256":%q}`, key, intent.Digest(payload))
+		return fmt.Sprintf(`{"id":"T-1","result":"created","key":%q,"sha256":%q}`, key, intent.Digest(payload))
 	}
 
 	for name, row := range map[string]struct {
@@ -183,6 +183,7 @@ func TestLookup(t *testing.T) {
 		want   recovery.Kind
 	}{
 		"found":           {200, ticket("case-1/ticket", in.Payload), recovery.Reconcile},
+		"refused":         {200, strings.Replace(ticket("case-1/ticket", in.Payload), "created", "refused", 1), recovery.Rejected},
 		"absent":          {404, `{"error":"no_such_ticket"}`, recovery.Retry},
 		"gateway_404":     {404, `{"error":"no route"}`, recovery.HoldUnknown},
 		"bad_request":     {400, `{}`, recovery.HoldUnknown},
@@ -220,7 +221,9 @@ func TestOneRequestForEachClaim(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Idempotency-Key") == "case-2/ticket" && requests.Add(1) == 1 {
 					first(w, r)
+					return
 				}
+				new(helpDesk).ServeHTTP(w, r)
 			}))
 			defer server.Close()
 			client := deskClient{url: server.URL, log: memstore.New(nil)}
@@ -282,10 +285,11 @@ func TestUnavailableOnce(t *testing.T) {
 func TestLoopSkipsRequestInFlight(t *testing.T) {
 	barrier := proctest.NewBarrier()
 	var requests atomic.Int32
-	client, passes := startRecovering(t, func(http.ResponseWriter, *http.Request) {
+	client, passes := startRecovering(t, func(w http.ResponseWriter, r *http.Request) {
 		if requests.Add(1) == 1 {
 			barrier.Pass()()
 		}
+		new(helpDesk).ServeHTTP(w, r)
 	})
 
 	created := make(chan error)

@@ -18,7 +18,13 @@ import (
 
 // contract declares what the help desk documents: it remembers idempotency keys for a day, a ticket's ID
 // is in the field "id", and it refuses an invalid ticket with status 400.
-var contract = receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id", HTTP: receipt.HTTP{FinalStatuses: []int{400}}}
+var contract = receipt.Contract{
+	KeyTTL:    24 * time.Hour,
+	Reference: "id",
+	HTTP:      receipt.HTTP{FinalStatuses: []int{400}},
+	// The lookup finds refused tickets too. Without this, one whose 400 was lost would count as created.
+	ParseObject: receipt.ByField("result", map[string]error{"created": nil, "refused": receipt.ErrRejected}),
+}
 
 // lookup is the recovery.ReceiptLookup. It asks the help desk for the ticket that was created with a key.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
