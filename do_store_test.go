@@ -197,27 +197,27 @@ func TestDoDiskFull(t *testing.T) {
 	})
 }
 
-// During a switchover, a standby answers in place of the log.
-func TestDoWhileLogIsReadOnly(t *testing.T) {
-	start := func(t *testing.T, during fault) (*intentlog.Worker, *fakeService, *atomic.Bool) {
-		readOnly := new(atomic.Bool)
+// The log fails while a request is in flight.
+func TestDoWhileLogFails(t *testing.T) {
+	start := func(t *testing.T, during fault, failure error) (*intentlog.Worker, *fakeService, *atomic.Bool) {
+		failing := new(atomic.Bool)
 		st := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
-			if readOnly.Load() {
-				return store.ErrReadOnly, nil
+			if failing.Load() {
+				return failure, nil
 			}
 			return nil, nil
 		}})
 		svc := new(fakeService).next(func(ctx context.Context, r receipt.Request, do func()) (*receipt.Receipt, error) {
-			readOnly.Store(true)
+			failing.Store(true)
 			return during(ctx, r, do)
 		})
-		return open(t, st, "w", svc.target(receipt.Contract{})), svc, readOnly
+		return open(t, st, "w", svc.target(receipt.Contract{})), svc, failing
 	}
 	succeed := respondLate("tx-1", func() {})
 
 	runBubble(t, "receipt_is_kept", func(t *testing.T) {
-		w, svc, readOnly := start(t, succeed)
-		time.AfterFunc(10*time.Minute, func() { readOnly.Store(false) })
+		w, svc, failing := start(t, succeed, errReset)
+		time.AfterFunc(10*time.Minute, func() { failing.Store(false) })
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
 		require.Equal(t, "confirmed", recorded(t, w))
@@ -225,7 +225,7 @@ func TestDoWhileLogIsReadOnly(t *testing.T) {
 	})
 
 	runBubble(t, "shutdown_ends_the_wait", func(t *testing.T) {
-		w, _, _ := start(t, succeed)
+		w, _, _ := start(t, succeed, errReset)
 		result := make(chan error, 1)
 		go func() {
 			_, err := w.Do(t.Context(), "order", "charge", pay(1))
@@ -242,8 +242,8 @@ func TestDoWhileLogIsReadOnly(t *testing.T) {
 		require.LessOrEqual(t, time.Since(begun), 7*time.Second)
 	})
 
-	runBubble(t, "no_receipt", func(t *testing.T) {
-		w, svc, _ := start(t, loseResponse)
+	runBubble(t, "read_only", func(t *testing.T) {
+		w, svc, _ := start(t, loseResponse, store.ErrReadOnly)
 		begun := time.Now()
 		for _, job := range []string{"response-lost", "never-sent"} {
 			_, err := w.Do(t.Context(), job, "charge", pay(1))

@@ -193,22 +193,17 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)
 	s := c.s
 	s.noteResponse(c.grant, c.result)
-	for failures := 0; ; failures++ {
-		s.resume()
-		err := s.update(ctx, func() error {
-			a := s.state.Action(s.action)
-			step, ok := c.nextStep(a)
-			if !ok {
-				return nil
-			}
-			return s.record(ctx, a, step)
-		})
-		if err == nil {
-			break
+	s.resume()
+	err := s.update(ctx, func() error {
+		a := s.state.Action(s.action)
+		step, ok := c.nextStep(a)
+		if !ok {
+			return nil
 		}
-		if !s.mustWaitForLog(err) || backoff.Sleep(ctx, backoff.Exponential(minBackoff, maxBackoff, failures)) != nil {
-			return Outcome{}, actionError(s.action, err)
-		}
+		return s.record(ctx, a, step)
+	})
+	if err != nil {
+		return Outcome{}, actionError(s.action, err)
 	}
 
 	c.unclaimed = false

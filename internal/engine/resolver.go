@@ -12,7 +12,6 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/store"
 )
 
 // role says who started a resolver, which determines what its loop waits for. Resolvers that never run
@@ -64,6 +63,7 @@ func (j *journal) newResolver(action string, r role) *resolver {
 func (s *resolver) run(ctx context.Context) (Outcome, error) {
 	for failures := 0; ; s.steps++ {
 		done, err := s.step(ctx)
+		isLogUnavailable := s.state == nil && isTransient(err) // After a failed append, there is no state until a read succeeds.
 
 		// The loop continues unless a case returns. After errStartOver it continues even if done is true.
 		switch {
@@ -77,7 +77,9 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 		case errors.Is(err, ErrJobDeleted) && s.response.Is(decide.Confirmed):
 			return s.recordOrphan(ctx), nil
 
-		case s.mustWaitForLog(err): // for as long as the worker lives
+		case isLogUnavailable && ((s.response != nil && s.response.Receipt != nil) || s.keyReplaced):
+			// The log is unavailable, and only this process knows the service's verdict, or that the key
+			// can't make a retry safe. That is worth waiting for as long as the worker lives.
 			_ = backoff.Sleep(s.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, failures))
 			s.failures.reset()
 			failures++
@@ -86,16 +88,6 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 			return s.outcome(), err
 		}
 	}
-}
-
-// mustWaitForLog reports whether err means that the log is unavailable, while only this process knows the
-// service's verdict, or that the key can't make a retry safe. Giving up could cost a manual review.
-//
-// A read-only log counts as unavailable here, because a standby answers during a switchover.
-func (s *resolver) mustWaitForLog(err error) bool {
-	mayPass := isTransient(err) || errors.Is(err, store.ErrReadOnly)
-	isLogUnavailable := s.state == nil && mayPass // After a failed append, there is no state until a read succeeds.
-	return isLogUnavailable && ((s.response != nil && s.response.Receipt != nil) || s.keyReplaced)
 }
 
 // step asks [decide.Next] what to do, does it, and reports whether the resolver is done. Send and LookUp

@@ -106,6 +106,9 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 		return fmt.Errorf("%w: the log requires migration %d, this program supports %d: upgrade intentlog", store.ErrVersion, needed, lastMigration)
 	case version < lastMigration:
 		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run pgstore.Migrate", store.ErrVersion, version, lastMigration)
+	case standby && s.identity.Load() != nil:
+		// A standby answers during a switchover. Calls wait out an outage, but would give up on ErrReadOnly.
+		return errors.New("the server is a standby now; promote it, or with several hosts add target_session_attrs=read-write")
 	case standby:
 		return fmt.Errorf("%w: the server is a standby; with several hosts add target_session_attrs=read-write", store.ErrReadOnly)
 	case fsync != "on" && !s.opts.UnsafeNoFsync:

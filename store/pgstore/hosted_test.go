@@ -135,7 +135,8 @@ func TestFailoverBehindPgBouncer(t *testing.T) {
 	require.NoError(t, standby.Start(t.Context()))
 	s.MoveBouncer(t, standby)
 	_, err := viewer.View(t.Context(), "job")
-	require.ErrorIs(t, err, store.ErrReadOnly)
+	require.ErrorContains(t, err, "standby")
+	require.NotErrorIs(t, err, store.ErrReadOnly, "after Open, a standby is an outage")
 
 	exec(t, standby.URL("postgres"), "SELECT pg_promote()")
 	_, err = reader.Load(t.Context(), "job")

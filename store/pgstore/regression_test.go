@@ -142,8 +142,8 @@ func TestAppendWhileLogHasNoRow(t *testing.T) {
 	require.ErrorIs(t, add(t.Context(), st, "another", store.Head{}), store.ErrNotFound)
 }
 
-// While a request is in flight, the primary shuts down and its name moves to a standby, which is
-// promoted a little later. No event is lost.
+// While three requests are in flight and six calls wait for a permit, the primary shuts down. Its name moves
+// to a standby, which is promoted three seconds later. No event is lost, so nothing needs a review.
 func TestSwitchoverKeepsReceipt(t *testing.T) {
 	t.Parallel()
 	primary := run(t)
@@ -156,43 +156,55 @@ func TestSwitchoverKeepsReceipt(t *testing.T) {
 	require.NoError(t, err)
 	defer st.Close()
 
-	sent := make(chan struct{})
+	const callers, parallel = 9, 3
+	var sent atomic.Int32
 	respond := make(chan struct{})
-	w := openWorker(t, st, func() {
-		close(sent)
-		select {
-		case <-respond:
-		case <-t.Context().Done():
-		}
-	})
-	result := make(chan error, 1)
-	go func() {
-		_, err := w.Do(t.Context(), "order", "charge", payment)
-		result <- err
-	}()
+	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
+		Parallel: parallel,
+		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			sent.Add(1)
+			select {
+			case <-respond:
+			case <-t.Context().Done():
+			}
+			return &receipt.Receipt{Reference: "ch_1"}, nil
+		},
+	}}})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = w.Close() })
 
-	<-sent
+	results := make(chan error, callers)
+	for i := range callers {
+		go func() {
+			_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "charge", payment)
+			results <- err
+		}()
+	}
+
 	replica := connect(t, standby.URL("postgres"))
 	require.Eventually(t, func() bool {
 		var n int
-		err := replica.QueryRow(t.Context(), fmt.Sprintf("SELECT count(*) FROM %q.job_events", schema)).Scan(&n)
-		return err == nil && n > 0
+		err := replica.QueryRow(t.Context(), fmt.Sprintf("SELECT count(DISTINCT job_id) FROM %q.job_events", schema)).Scan(&n)
+		return err == nil && n == callers && sent.Load() == parallel
 	}, time.Minute, 5*time.Millisecond)
 	require.NoError(t, primary.Stop(pgtest.Fast))
 	named.Store(standby)
 	close(respond)
 
-	_, err = w.Do(t.Context(), "another", "charge", payment)
-	require.ErrorIs(t, err, store.ErrReadOnly, "a call without a receipt doesn't wait")
 	select {
-	case err := <-result:
-		require.Fail(t, "the call has given up its receipt", err)
-	case <-time.After(time.Second):
+	case err := <-results:
+		require.Fail(t, "a call hasn't waited for the new primary", err)
+	case <-time.After(3 * time.Second):
 	}
 
 	exec(t, standby.URL("postgres"), "SELECT pg_promote()")
-	require.NoError(t, <-result)
-	got, err := w.Receipt(t.Context(), "order", "charge")
-	require.NoError(t, err)
-	require.Equal(t, "ch_1", got.Reference)
+	for range callers {
+		require.NoError(t, <-results)
+	}
+	for i := range callers {
+		got, err := w.Receipt(t.Context(), fmt.Sprint("order-", i), "charge")
+		require.NoError(t, err)
+		require.Equal(t, "ch_1", got.Reference)
+	}
+	require.EqualValues(t, callers, sent.Load())
 }
