@@ -128,22 +128,21 @@ func TestReceipt(t *testing.T) {
 	}
 }
 
-// During a switchover, a standby answers in place of the log.
-func TestFinishWhileLogIsReadOnly(t *testing.T) {
+func TestFinishWhileLogFails(t *testing.T) {
 	for name, row := range map[string]struct {
-		result, want  error
+		failure, want error
 		lasts, atMost time.Duration
 	}{
-		"receipt_is_kept": {nil, nil, 20 * time.Second, 30 * time.Second},
-		"gives_up":        {nil, store.ErrReadOnly, time.Minute, 30 * time.Second},
-		"no_receipt":      {errReset, store.ErrReadOnly, 20 * time.Second, 0},
+		"receipt_is_kept": {errReset, nil, 20 * time.Second, 30 * time.Second},
+		"gives_up":        {errReset, errReset, time.Minute, 30 * time.Second},
+		"read_only":       {store.ErrReadOnly, store.ErrReadOnly, 20 * time.Second, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var until time.Time
 				log := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
 					if time.Now().Before(until) {
-						return store.ErrReadOnly, nil
+						return row.failure, nil
 					}
 					return nil, nil
 				}})
@@ -151,7 +150,7 @@ func TestFinishWhileLogIsReadOnly(t *testing.T) {
 
 				begun := time.Now()
 				until = begun.Add(row.lasts)
-				require.ErrorIs(t, claim.Finish(t.Context(), nil, row.result), row.want)
+				require.ErrorIs(t, claim.Finish(t.Context(), nil, nil), row.want)
 				require.LessOrEqual(t, time.Since(begun), row.atMost)
 			})
 		})
@@ -310,7 +309,7 @@ func TestRecoverWithTargets(t *testing.T) {
 		"keys_kept":       {keys, in(keys), "[order/charge: Retry]"},
 		"keys_withdrawn":  {keys, in(receipt.Contract{}), "[order/charge: HoldUnknown (no_lookup)]"},
 		"keys_added":      {receipt.Contract{}, in(keys), "[order/charge: HoldUnknown (no_lookup)]"},
-		"other_target":    {keys, &recovery.Options{Targets: intentlog.Targets{"mail": {}}}, "[]"},
+		"other_target":    {keys, &recovery.Options{Targets: intentlog.Targets{"mail": {}}}, "[order/charge: HoldUnknown (unknown_target)]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

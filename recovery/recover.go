@@ -43,9 +43,12 @@ type Options struct {
 
 	// Targets holds the current contract of each service, under the target name that its intents
 	// use ("" for intent.New). Set it if you use [Claim.Do] for retries, or a lookup that calls
-	// Request.Get, as [receipt.LookupByKey] does. Recover skips the actions of targets that aren't
-	// listed. A guarantee, such as KeyTTL, applies only if both the recorded contract and the current
-	// one declare it.
+	// Request.Get, as [receipt.LookupByKey] does. A guarantee, such as KeyTTL, applies only if both the
+	// recorded contract and the current one declare it.
+	//
+	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget]. Nothing is
+	// looked up or recorded for it, because another program may own that target. Programs or loops that
+	// share a log should ignore that reason for each other's targets.
 	//
 	// Recover uses only a target's Contract and, for lookups, its Base, Auth and Transport. It ignores
 	// InDoubt, and has no backoff, rate limit or circuit breaker, because those belong to a Worker.
@@ -89,6 +92,9 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 //
 // lookup is called for each action whose request may have arrived, for up to 8 actions at a time. If it
 // is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.
+//
+// Recover returns only when all lookups have, so a service whose lookups hang delays the decisions about
+// every other service. To avoid that, run a loop for each service, or use a Worker.
 //
 // A lookup can ask only one service. If opts.Targets has several, set the Contract.Lookup of each
 // and pass nil. Recover returns an error if it is given a lookup together with several targets, or with
@@ -199,12 +205,7 @@ func (r *findings) add(h store.History) {
 	if err != nil {
 		r.addDamaged(h.Job, err)
 	}
-
-	for _, p := range plans {
-		if _, known := r.opts.Targets[p.Request.Intent.Target]; known || r.opts.Targets == nil {
-			r.plans = append(r.plans, p)
-		}
-	}
+	r.plans = append(r.plans, plans...)
 }
 
 func (r *findings) addDamaged(job string, err error) {
@@ -263,6 +264,9 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 	byLog := &engine.Service{Contract: receipt.Contract{Lookup: lookup}, TrustLog: true}
 	byLog.Contract.HTTP.Stored = func(receipt.Response) bool { return false }
 	return func(_ context.Context, target string) (*engine.Service, error) {
+		if opts.Targets != nil && all[target] == nil {
+			return nil, fmt.Errorf("%w %q: add it to Options.Targets, unless another program recovers it", intentlog.ErrUnknownTarget, target)
+		}
 		return cmp.Or(all[target], byLog), nil
 	}, nil
 }
@@ -352,9 +356,9 @@ func decisionOf(p *engine.Plan) Decision {
 // only one of them gets a claim. A receipt is recorded even if the job has changed, and so is a failure
 // that the lookup found, unless another request is being sent.
 //
-// Some decisions have nothing to record: those that are already in the log, and those about damaged
-// events, a duplicate effect, an audit or a missing contract. Apply then just returns the recorded
-// outcome, which is nil for an audited action.
+// Some decisions have nothing to record: those that are already in the log, and holds for damaged
+// events, a duplicate effect, an audit or an unknown target. A confirmed action stays confirmed
+// despite such a hold, so [Receipt] still returns its first receipt.
 //
 // If the action was recorded by Worker.Call, and its request had credentials that were left out of
 // the log, Apply returns an error instead of a claim. Leave that action to a Worker.

@@ -21,7 +21,7 @@ import (
 // for it. Otherwise it returns the action's outcome as an error.
 func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 	if p.s == nil {
-		return nil, p.Err()
+		return nil, p.heldError() // The action itself may be confirmed, as after an audit.
 	}
 
 	wasApplied := p.applied.Swap(true)

@@ -197,6 +197,10 @@ func (out Outcome) Err() error {
 	case history.Abandoned:
 		return &AbandonedError{Action: action, Message: out.Message}
 	}
+	return out.heldError()
+}
+
+func (out Outcome) heldError() error {
 	return &outcome.HeldError{Hold: out.Hold(), Waiting: out.Waiting, Response: out.Response, Cause: out.Cause}
 }
 

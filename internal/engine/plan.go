@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -19,8 +20,8 @@ import (
 type Plan struct {
 	Outcome // the expected outcome; its Decision says what Apply will do
 
-	// s holds the job as it was read and the result of the lookup, for Apply. It is nil if there is
-	// nothing to apply, and Decide sets it to nil when it finds that out.
+	// s holds the job as it was read and the result of the lookup, for Apply. It is nil for a hold
+	// that has nothing to record, and Decide sets it to nil when it finds that out.
 	s       *resolver
 	applied atomic.Bool
 }
@@ -66,17 +67,17 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 	// object would pass for a receipt without it. And an enqueued action has no recorded terms yet,
 	// not even its idempotency key.
 	needsContract := a.NeedsJudging() || a.NeedsTerms
-	if needsContract && s.svc != nil && s.svc.TrustLog {
-		p.s = nil
-		p.Decision = decide.Hold
-		p.Reason = receipt.ReasonUnknownTarget
-		p.Message = "the action is enqueued, or its contract has a ParseObject: pass the contract in Options.Targets"
+	switch {
+	case errors.Is(s.noTarget, ErrUnknownTarget): // Another program may own the target.
+		p.holdUnrecorded(receipt.ReasonUnknownTarget, decide.Clip(s.noTarget.Error()))
 		return true
-	}
-
-	if a.Status == history.Confirmed {
+	case needsContract && s.svc != nil && s.svc.TrustLog:
+		p.holdUnrecorded(receipt.ReasonUnknownTarget, "the action is enqueued, or its contract has a ParseObject: pass the contract in Options.Targets")
+		return true
+	case a.Status == history.Confirmed:
 		return p.audit(ctx, a, timeout)
 	}
+
 	next := decide.Next(s.facts(a))
 	if next.Verb == decide.LookUp {
 		s.lookUp(ctx, a, timeout)
@@ -106,8 +107,15 @@ func (p *Plan) audit(ctx context.Context, a *history.Action, timeout time.Durati
 	if s.svc != nil && s.svc.Contract.Lookup != nil {
 		s.lookUp(ctx, a, timeout)
 	}
+	p.holdUnrecorded(decide.Audit(s.facts(a)))
+	return p.Reason != ""
+}
+
+// holdUnrecorded makes the plan a hold that is only reported to the caller, and leaves the log as it is.
+func (p *Plan) holdUnrecorded(reason receipt.Reason, message string) {
 	p.s = nil
 	p.Decision = decide.Hold
-	p.Reason, p.Message = decide.Audit(s.facts(a))
-	return p.Reason != ""
+	p.Reason = reason
+	p.Message = message
+	p.AutoResolves = false
 }

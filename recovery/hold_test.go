@@ -1,0 +1,98 @@
+package recovery_test
+
+import (
+	"context"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/memstore"
+)
+
+// requireHeld checks that a decision is a hold that needs an operator, and that applying it records nothing.
+func requireHeld(t *testing.T, log store.Store, d recovery.Decision, reason receipt.Reason) intentlog.Hold {
+	t.Helper()
+	require.Equal(t, recovery.HoldUnknown, d.Kind)
+	require.Equal(t, reason, d.Reason)
+
+	before := headOf(t, log)
+	claim, err := d.Apply(t.Context())
+	require.Nil(t, claim)
+	require.Equal(t, before, headOf(t, log))
+
+	var held *intentlog.HeldError
+	require.ErrorAs(t, err, &held)
+	require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+	require.Equal(t, reason, held.Reason)
+	require.False(t, held.AutoResolves)
+	return held.Hold
+}
+
+func requireReceipt(t *testing.T, log store.Store, reference string) {
+	t.Helper()
+	r, err := recovery.Receipt(t.Context(), log, "order", "charge")
+	require.NoError(t, err)
+	require.Equal(t, reference, r.Reference)
+}
+
+// The service ignores the key, and answers both the first request and its retry.
+func TestApplyDuplicateEffect(t *testing.T) {
+	log := memstore.New(nil)
+	first := record(t, log, order, keys)
+	retry, err := decisionOf(t, log, nil, alone).Apply(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, first.Finish(t.Context(), &receipt.Receipt{Reference: "ch_1"}, nil))
+	require.NoError(t, retry.Finish(t.Context(), &receipt.Receipt{Reference: "ch_2"}, nil))
+
+	hold := requireHeld(t, log, decisionOf(t, log, nil, nil), receipt.ReasonDuplicateEffect)
+	require.NotEmpty(t, hold.ID)
+	requireReceipt(t, log, "ch_1")
+}
+
+func TestApplyFailedAudit(t *testing.T) {
+	for reason, found := range map[receipt.Reason]error{
+		receipt.ReasonUnexpectedResponse: receipt.ErrAbsent,
+		receipt.ReasonRejected:           receipt.ErrRejected,
+		receipt.ReasonDuplicateEffect:    nil,
+		receipt.ReasonTransport:          errReset,
+	} {
+		t.Run(string(reason), func(t *testing.T) {
+			log := memstore.New(nil)
+			require.NoError(t, record(t, log, order, keys).Finish(t.Context(), &receipt.Receipt{Reference: "ch_0"}, nil))
+
+			requireHeld(t, log, decisionOf(t, log, finds(found, 0), &recovery.Options{Audit: true}), reason)
+			requireReceipt(t, log, "ch_0")
+		})
+	}
+}
+
+func TestRecoverUnlistedTarget(t *testing.T) {
+	intents := []intent.Intent{intent.POST("paymnets", "/charges", 1).WithAction("order", "charge"), intent.New("order", "charge", 1)}
+	results := map[string]error{"crashed": nil, "unsent": receipt.ErrUnprocessed, "lost": errReset, "pending": receipt.ErrPending, "audited": nil}
+	for _, in := range intents {
+		for state, result := range results {
+			t.Run(in.Target+"_"+state, func(t *testing.T) {
+				log := memstore.New(nil)
+				claim := record(t, log, in, keys)
+				if state != "crashed" {
+					_ = claim.Finish(t.Context(), nil, result)
+				}
+
+				lookup := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+					t.Error("the lookup belongs to another service")
+					return nil, receipt.ErrAbsent
+				}
+				opts := withContract(keys)
+				opts.Audit = state == "audited"
+				hold := requireHeld(t, log, decisionOf(t, log, lookup, opts), receipt.ReasonUnknownTarget)
+				require.Contains(t, hold.Message, strconv.Quote(in.Target))
+			})
+		}
+	}
+}
