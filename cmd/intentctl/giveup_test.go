@@ -14,11 +14,7 @@ import (
 
 // bankWorker returns a worker on intentctl's log, with a bank that accepts every request.
 func bankWorker(t *testing.T, f file) *intentlog.Worker {
-	accept := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return &receipt.Receipt{}, nil }
-	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {Send: accept}}})
-	require.NoError(t, err)
-	t.Cleanup(func() { w.Close() })
-	return w
+	return workerSending(t, f, func(receipt.Request) error { return nil })
 }
 
 func TestGiveUp(t *testing.T) {

@@ -303,8 +303,8 @@ func restoredCommand(t *tool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restored",
 		Args:  cobra.NoArgs,
-		Short: "After a restore or a lossy failover, hold the requests that look unsent",
-		Long: `After a restore or a lossy failover, hold the requests that look unsent.
+		Short: "After a restore or a lossy failover, hold the requests that look unsent or in flight",
+		Long: `After a restore or a lossy failover, hold the requests that look unsent or in flight.
 
 A restored backup is missing the latest events, and so is a standby that was lagging when it was
 promoted. Requests that look unsent may have been sent already, and a worker would repeat them.
@@ -312,9 +312,10 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  1. Stop all workers, and the queues that deliver jobs.
  2. With SQLite, delete the file next to the log whose name ends in -acked.
  3. Run this command with --yes. Workers then accept the log again.
- 4. Check what the services did, and resolve the holds. Jobs that began after the backup was
-    made are missing from the log, so check those too before you let a queue redeliver them.
- 5. Start the workers. If the program saves a bookmark of the log, discard that first.`,
+ 4. Check what the services did, resolve the holds, and report the results of pending requests.
+ 5. Use "intentctl give-up" on each unfinished job that got further than the log shows. Jobs that
+    began after the backup are missing, so check those too before you let a queue redeliver them.
+ 6. Start the workers. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			err := t.withLog(ctx, writeIf(yes), func(log store.Store) error { return holdRestored(ctx, t, log, yes) })
@@ -328,30 +329,36 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
 	return cmd
 }
 
-// holdRestored puts every request that looks unsent on hold. Unless yes is set, it only counts them.
+// holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it only counts them.
 func holdRestored(ctx context.Context, t *tool, log store.Store, yes bool) error {
-	var jobs []string
+	var jobs, unfinished []string
 	var unreadable []error
-	var requests, unfinished int
+	var requests int
 	err := eachJob(ctx, log, false, func(timeline *explain.Timeline) {
 		// A job that can't be read here can't be held, and a newer worker might still send its requests.
 		if timeline.Err != nil {
 			unreadable = append(unreadable, withNextStep(timeline.Err, timeline))
 		}
-		if n := len(timeline.Job.Unsent()); n > 0 {
+		if n := len(timeline.Job.ToHoldAfterRestore()); n > 0 {
 			jobs = append(jobs, timeline.ID)
 			requests += n
 		}
 		if timeline.Job.Program && !timeline.Job.Finished {
-			unfinished++
+			unfinished = append(unfinished, timeline.ID)
 		}
 	})
 	if err := errors.Join(append(unreadable, err)...); err != nil {
 		return err
 	}
 
-	if unfinished > 0 {
-		t.printf("%s may have sent requests that the log has lost. Check with the services before the program resumes.\n", explain.Count(unfinished, "unfinished job", "unfinished jobs"))
+	// The command list would show some of these as running, while the log has recent heartbeats of their workers.
+	if len(unfinished) > 0 {
+		slices.Sort(unfinished)
+		t.printf("%s may have sent requests that the log has lost. Check with the services, and use intentctl give-up on each that has:\n",
+			explain.Count(len(unfinished), "unfinished job", "unfinished jobs"))
+		for _, job := range unfinished {
+			t.printf("  %s\n", job)
+		}
 	}
 	if !yes {
 		t.printf("%s would be put on hold.\n"+dryRun, explain.Requests(requests))

@@ -80,14 +80,14 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 	})
 }
 
-// HoldRestored holds the actions of a job that appear never to have been sent. Call it after
+// HoldRestored holds the actions of a job that appear to be unsent or in flight. Call it after
 // restoring the log from a backup, because they may have been sent after the backup was made. No
 // worker may be running.
 func (e *Engine) HoldRestored(ctx context.Context, job string) error {
 	hold := history.Hold{Reason: receipt.ReasonRestored, Message: "the log was restored from an older copy", Manual: true, MayHaveArrived: true}
 	j := e.newJournal(job)
 	return j.update(ctx, func() error {
-		for actions := range slices.Chunk(j.state.Unsent(), store.MaxEvents-1) {
+		for actions := range slices.Chunk(j.state.ToHoldAfterRestore(), store.MaxEvents-1) {
 			var events []event
 			for _, a := range actions {
 				events = append(events, eventAbout(a, store.HoldUnknown, hold))

@@ -113,11 +113,13 @@ func (j *Job) indexKeys(action string, keys ...string) {
 	}
 }
 
-// Unsent returns the open actions that a worker may send without asking the service: no request
-// was processed, or a decision allows another one.
-func (j *Job) Unsent() (all []*Action) {
+// ToHoldAfterRestore returns the open actions that must be held in a log that has lost events. A worker
+// would send some of them without asking the service: no request was processed, or a decision allows
+// another one. The others appear to be in flight, so that without a hold, an operator couldn't end their
+// jobs before starting a worker.
+func (j *Job) ToHoldAfterRestore() (all []*Action) {
 	for i := range j.Actions {
-		if a := &j.Actions[i]; a.Status.Open() && (!a.MayHaveArrived() || a.Allowed) {
+		if a := &j.Actions[i]; a.Status.Open() && (a.Status == Requested || !a.MayHaveArrived() || a.Allowed) {
 			all = append(all, a)
 		}
 	}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+// A job charges, and then pays out, at a bank without idempotency keys. A copy of the log that has only the
+// charge is restored, and an operator follows the runbook before any worker starts.
+func TestRestoreRunbook(t *testing.T) {
+	for state, command := range map[string]string{
+		"enqueued":  "confirm order/charge",
+		"in_flight": "confirm order/charge",
+		"released":  "confirm order/charge",
+		"held":      "confirm order/charge",
+		"pending":   "report succeeded order/charge",
+		"confirmed": "",
+	} {
+		t.Run(state, func(t *testing.T) {
+			ctx := t.Context()
+			f := backupWithCharge(t, state)
+			require.Contains(t, f.run(ctx, exitOK, "restored --yes"), "\n  order\n", "a job to check")
+
+			// Each refusal names the command that works.
+			const by = " --by ada --why statement"
+			if command != "" {
+				refused := []string{"give-up order" + by, "cancel order" + by, "delete order --yes"}
+				flags := by
+				if state == "pending" {
+					refused = append(refused, "confirm order"+by, "reject order"+by)
+					flags = " --by ada"
+				}
+				for _, other := range refused {
+					require.Contains(t, strings.ReplaceAll(f.run(ctx, exitFailure, other), "|failed", ""), "intentctl "+command)
+				}
+				f.run(ctx, exitOK, command+flags)
+			}
+			require.Contains(t, f.run(ctx, exitFailure, "confirm order"+by), "intentctl give-up order")
+			f.run(ctx, exitOK, "give-up order"+by)
+
+			w := workerSending(t, f, func(r receipt.Request) error {
+				t.Error("sent again:", r.Name)
+				return nil
+			})
+			_, err := w.RunOnce(ctx)
+			require.NoError(t, err)
+			unfinished, err := w.Unfinished(ctx)
+			require.NoError(t, err)
+			require.Empty(t, unfinished)
+			require.ErrorIs(t, w.Job(ctx, "order", chargeAndPayOut), intentlog.ErrGivenUp, "a redelivery")
+		})
+	}
+}
+
+var orderCharge = intent.POST("bank", "/charges", 1799)
+
+func chargeAndPayOut(ctx context.Context, j *intentlog.Job) error {
+	if _, err := j.Do(ctx, "charge", orderCharge); err != nil {
+		return err
+	}
+	_, err := j.Do(ctx, "payout", intent.POST("bank", "/payouts", 1500))
+	return err
+}
+
+// workerSending returns a worker on intentctl's log, whose bank answers with the result of send.
+func workerSending(t *testing.T, f file, send func(receipt.Request) error) *intentlog.Worker {
+	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return nil, send(r) },
+	}}})
+	require.NoError(t, err)
+	t.Cleanup(func() { w.Close() })
+	return w
+}
+
+// backupWithCharge returns a backup that was made while the job was running, with its charge in the given state.
+func backupWithCharge(t *testing.T, state string) file {
+	live := filled(t, 0)
+	path := filepath.Join(t.TempDir(), "backup.db")
+	backUp := sync.OnceValue(func() error { return live.Backup(t.Context(), path) })
+
+	w := workerSending(t, live, func(receipt.Request) error {
+		switch state {
+		case "held":
+			return io.ErrUnexpectedEOF
+		case "pending":
+			return receipt.ErrPending
+		case "in_flight", "released":
+			return backUp()
+		}
+		return nil
+	})
+	_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		if state == "enqueued" {
+			require.NoError(t, w.Enqueue(ctx, "order", "charge", orderCharge))
+		} else {
+			_, _ = j.Do(ctx, "charge", orderCharge)
+		}
+		return backUp()
+	})
+	require.NoError(t, backUp())
+
+	st, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { st.Close() })
+
+	if state == "released" { // The log failed during the request, and the worker later gave its claim back.
+		h, err := st.Load(t.Context(), "order")
+		require.NoError(t, err)
+		release := store.Event{JobID: "order", Attempt: h.Records[h.Events-1].Attempt + 1, Step: h.Events + 1, Type: store.Started, Detail: "{}"}
+		release.EventID = ids.Event("order", release.Attempt, uuid.NewString(), release.Step)
+		_, err = st.Append(t.Context(), "order", h.Head, []store.Event{release}, store.Index{Target: "bank"})
+		require.NoError(t, err)
+	}
+	return file{t, path, st}
+}
