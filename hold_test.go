@@ -697,3 +697,29 @@ func TestOnHoldOnceDespiteRedelivery(t *testing.T) {
 		require.EqualValues(t, 1, alerts.Load())
 	})
 }
+
+// The intent expires before its absence is final. Nobody has to decide that.
+func TestExpiryBeforeAbsenceIsFinal(t *testing.T) {
+	for _, inDoubt := range []intentlog.InDoubt{0, intentlog.AtLeastOnce, intentlog.AtMostOnce} {
+		runBubble(t, fmt.Sprint(inDoubt), func(t *testing.T) {
+			svc := new(fakeService).next(loseRequest)
+			target := svc.target(receipt.Contract{SettlesWithin: 30 * time.Second, Lookup: svc.lookup})
+			target.InDoubt = inDoubt
+			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) {
+				o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
+					if !holds[0].AutoResolves {
+						t.Error("an operator was asked to decide:", holds)
+					}
+				}
+			})
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", expiring(5*time.Second)))
+			startRun(t, w)
+
+			time.Sleep(25 * time.Second)
+			require.Equal(t, "in doubt: in_flight", recorded(t, w))
+			time.Sleep(time.Minute)
+			require.Equal(t, "expired", recorded(t, w))
+			require.Equal(t, 1, svc.sent())
+		})
+	}
+}

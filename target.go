@@ -131,7 +131,8 @@ type Target struct {
 // each action that it abandons.
 //
 // InDoubt never applies to a conflict, a contradiction or a pending action, or while the Lookup returns
-// [receipt.ErrInFlight]. It does apply if the request itself ends with that error.
+// [receipt.ErrInFlight] or an absence that SettlesWithin will make final. It does apply if the request
+// itself ends with ErrInFlight.
 //
 // Only a [Worker] that has the target applies it, so keep a target until its actions have ended.
 // recovery.Recover ignores it.

@@ -188,6 +188,8 @@ func (f Facts) whileInDoubt() Step {
 		return f.hold(receipt.ReasonInFlight)
 	case f.Expired() && f.provenAbsent():
 		return f.expiry()
+	case f.Expired() && f.Lookup.Is(Absent) && f.Terms.Settles > 0:
+		return f.hold(receipt.ReasonInFlight) // Time will make the absence final.
 	case f.Expired():
 		return f.stuck(receipt.ReasonExpired)
 
