@@ -93,6 +93,25 @@ func TestRunBackoff(t *testing.T) {
 	}
 }
 
+// After a 401, a target with Auth gets an extra try. The breaker refuses that, which must not make the
+// action due any sooner.
+func TestRunBackoffWithRevokedKey(t *testing.T) {
+	t.Parallel()
+	requests := func(auth func(*http.Request) error) int {
+		svc := answering(reply(401, ""))
+		synctest.Test(t, func(t *testing.T) {
+			target := svc.target(receipt.Contract{})
+			target.Auth = auth
+			w := open(t, memstore.New(nil), "w", target)
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+			startRun(t, w)
+			time.Sleep(12 * time.Hour)
+		})
+		return len(svc.received())
+	}
+	require.InEpsilon(t, requests(nil), requests(intentlog.Bearer("revoked")), 0.2)
+}
+
 // Services that don't respond do not delay the jobs of other services.
 func TestRunUnresponsiveServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -189,14 +189,16 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 		return s.record(ctx, a, decide.Later(s.facts(a), cause))
 	}
 
-	// If this call has had a response, that says more than the limiter's refusal does.
+	// If this call has had a response, that says more than the limiter's refusal does, and sets the wait.
 	later := decide.Later(s.facts(a), cmp.Or(s.response, cause))
-	later.Wait = delay.Wait
-	if delay.Closed != nil { // The breaker may close at any time.
-		later.Wait = min(later.Wait, s.rereadInterval(a))
-	}
-	if left := s.req.Expires.Sub(s.clock.latest()); left > 0 {
-		later.Wait = min(later.Wait, left)
+	if s.response == nil {
+		later.Wait = delay.Wait
+		if delay.Closed != nil { // The breaker may close at any time.
+			later.Wait = min(later.Wait, s.rereadInterval(a))
+		}
+		if left := s.req.Expires.Sub(s.clock.latest()); left > 0 {
+			later.Wait = min(later.Wait, left)
+		}
 	}
 
 	// The failures of other requests say nothing about this action. A backlog must not turn into
