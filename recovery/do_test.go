@@ -450,3 +450,27 @@ func TestClaimDoSetsContentType(t *testing.T) {
 		require.Equal(t, row.want, got)
 	}
 }
+
+// A response such as a shipping label may be impossible to fetch again.
+func TestClaimDoLongResponse(t *testing.T) {
+	for _, row := range []struct {
+		size               int
+		returned, recorded bool
+	}{{400_000, true, true}, {1_000_000, true, true}, {16 << 20, true, false}, {16<<20 + 1, false, false}} {
+		t.Run(fmt.Sprint(row.size), func(t *testing.T) {
+			label := strings.Repeat("x", row.size)
+			client := &http.Client{Transport: roundTrip(func(*http.Request) (*http.Response, error) { return respond(200, label), nil })}
+			log := memstore.New(nil)
+
+			r, err := record(t, log, order, keys).Do(client, newRequest(t, "POST", chargesURL, nil))
+			require.NoError(t, err)
+			require.Equal(t, row.returned, string(r.Body) == label)
+			require.Equal(t, !row.returned, r.BodyOmitted)
+
+			r, err = recovery.Receipt(t.Context(), log, "order", "charge")
+			require.NoError(t, err)
+			require.Equal(t, row.recorded, string(r.Body) == label)
+			require.Equal(t, !row.recorded, r.BodyOmitted)
+		})
+	}
+}

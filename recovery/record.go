@@ -121,6 +121,9 @@ func claimOf(c *engine.Claim) *Claim {
 // response; there is no body to close. Otherwise it returns one of the errors listed at
 // [Claim.Finish]. If client is nil, Do uses [http.DefaultClient].
 //
+// The receipt includes a body of up to 16 MiB. The log records it only if the encoded receipt fits in
+// 1 MiB, which is about 750 KiB of binary data, so save a larger body yourself.
+//
 // req supplies the URL, the credentials and the context. Do adds the idempotency key, the recorded
 // headers and the recorded payload, so req.Body may be nil or [http.NoBody].
 //

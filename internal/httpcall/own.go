@@ -165,6 +165,8 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	if err := s.Check(); err != nil {
 		return nil, Outgoing{}, err
 	}
+	// The receipt is the program's only copy of the response. history.EncodeReceipt limits what is recorded.
+	s.MaxResponse = maxKept
 
 	// Where both have a header, [Differs] has found them equal.
 	header := http.Header{}
