@@ -69,7 +69,8 @@ var slackErrors = errorCodes{
 		// These come from the methods for messages, reactions and channels.
 		"already_reacted", "cannot_reply_to_message", "cant_delete_message", "cant_update_message", "channel_not_found",
 		"edit_window_closed", "invalid_attachments", "invalid_blocks", "invalid_blocks_format", "invalid_metadata_format",
-		"invalid_metadata_schema", "invalid_name", "is_archived", "message_not_found", "messages_tab_disabled", "metadata_too_large",
+		"invalid_metadata_schema", "invalid_name", "invalid_name_maxlength", "invalid_name_punctuation", "invalid_name_required",
+		"invalid_name_specials", "is_archived", "message_not_found", "messages_tab_disabled", "metadata_too_large",
 		"msg_too_long", "name_taken", "no_text", "not_in_channel", "restricted_action", "too_many_attachments",
 	},
 	// The last two are returned while a workspace is being migrated.
