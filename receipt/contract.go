@@ -35,6 +35,9 @@ import (
 // the contract has a ParseObject, return the service's object as the receipt's Body, and ParseObject
 // decides what it means.
 //
+// For a long-running operation, return r.Pending.Reference again. The created resource's ID would
+// look like a second effect, and be held as a duplicate.
+//
 // Three mistakes make a Lookup unsafe. One is to return a failed object, such as a declined charge,
 // without a ParseObject that recognizes it. Another is to accept an object that merely mentions the action's
 // ID, such as the refund of a charge, and that this request didn't create. The third is to return
