@@ -206,8 +206,8 @@ const closeTimeout = 10 * time.Second
 
 // Close implements [store.Store]. The outcome of appends in flight is unknown.
 //
-// If the log has a retention and the store has written to it, Close first writes a checkpoint, so
-// that the log can be reopened however long it stays unused. Close returns an error if that fails.
+// If the log has a retention and the store has written to it, Close first writes a checkpoint, and
+// returns an error if that fails. A worker must still run again within twice the retention.
 func (s *Store) Close() (err error) {
 	if s.closed.Swap(true) {
 		return store.ErrClosed
