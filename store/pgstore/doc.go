@@ -58,9 +58,9 @@
 //
 // # PgBouncer
 //
-// Behind any pooler, set [Options.PgBouncer]. Without it, a pooler either refuses the store's session
-// settings, or passes them on to your own queries. With it, the role's default_transaction_isolation
-// must be read committed, which is PostgreSQL's default.
+// Behind any pooler, use session or transaction mode, and set [Options.PgBouncer]. Without it, a
+// pooler either refuses the store's session settings, or passes them on to your own queries. With it,
+// the role's default_transaction_isolation must be read committed, which is PostgreSQL's default.
 //
 // [other languages]: https://github.com/intentlog/intentlog/blob/main/docs/other-languages.md#by-sql
 package pgstore

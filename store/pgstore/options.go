@@ -27,8 +27,9 @@ type Options struct {
 	// single server without standbys is accepted.
 	Require Durability
 
-	// PgBouncer must be set when connecting through any pooler, in any mode. The store then
-	// avoids prepared statements and session settings, which makes appends slower.
+	// PgBouncer must be set when connecting through any pooler. The store then avoids prepared
+	// statements and session settings, which makes appends slower. Use session or transaction mode,
+	// because [Migrate] and OnOutcome fail in statement mode.
 	PgBouncer bool
 
 	// Timeout limits each statement, and each append as a whole. Defaults to 20

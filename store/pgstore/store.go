@@ -197,7 +197,7 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 	// The pools connect lazily. Connecting now runs checkServer, so that Open reports its errors.
 	c, err := s.writer.Acquire(ctx)
 	if err != nil && !s.opts.PgBouncer && strings.Contains(err.Error(), "unsupported startup parameter") {
-		return fmt.Errorf("%w: behind a pooler, in any mode, set Options.PgBouncer", err)
+		return fmt.Errorf("%w: behind a pooler, use session or transaction mode and set Options.PgBouncer", err)
 	}
 	if err != nil {
 		return err
