@@ -394,3 +394,19 @@ func TestInDoubtAppliesToRequestInFlight(t *testing.T) {
 		})
 	}
 }
+
+// The name of the setting is part of the log's format.
+func TestInDoubtIsRecordedByName(t *testing.T) {
+	for inDoubt, want := range map[intentlog.InDoubt]string{intentlog.AtLeastOnce: "AtLeastOnce", intentlog.AtMostOnce: "AtMostOnce"} {
+		runBubble(t, want, func(t *testing.T) {
+			st := memstore.New(nil)
+			target := new(fakeService).next(loseRequest).target(receipt.Contract{})
+			target.InDoubt = inDoubt
+			w := open(t, st, "w", target)
+			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+			startRun(t, w)
+			time.Sleep(time.Minute)
+			require.Contains(t, logText(t, st), `"reason":"InDoubt: `+want+`"`)
+		})
+	}
+}
