@@ -48,7 +48,7 @@ linters:
         # Small helpers know nothing of intents.
         helpers:
           list-mode: strict
-          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/duration/*.go", "${base-path}/internal/faillog/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/safelog/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
+          files: ["${base-path}/internal/backoff/*.go", "${base-path}/internal/duration/*.go", "${base-path}/internal/faillog/*.go", "${base-path}/internal/headers/*.go", "${base-path}/internal/httpbody/*.go", "${base-path}/internal/ids/*.go", "${base-path}/internal/pattern/*.go", "${base-path}/internal/protect/*.go", "${base-path}/internal/safelog/*.go", "${base-path}/internal/httpcall/wire/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/headers
@@ -68,7 +68,7 @@ linters:
         # What to send, what came back, and where both are kept.
         vocabulary:
           list-mode: strict
-          files: ["${base-path}/intent/*.go", "${base-path}/intent/outcome/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "!$test"]
+          files: ["${base-path}/intent/*.go", "${base-path}/intent/outcome/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "${base-path}/internal/httpreq/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/duration
@@ -139,6 +139,8 @@ linters:
             - github.com/intentlog/intentlog/internal/decide
             - github.com/intentlog/intentlog/intent/outcome
             - github.com/intentlog/intentlog/internal/httpcall
+            - github.com/intentlog/intentlog/internal/httpreq
+            - github.com/intentlog/intentlog/internal/protect
             - github.com/intentlog/intentlog/internal/limit
             - github.com/intentlog/intentlog/internal/engine
             - github.com/google/uuid

@@ -17,8 +17,10 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/httpreq"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
+	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -169,7 +171,7 @@ func Bearer(token string) func(*http.Request) error {
 // HeaderAuth returns an Auth function that sets a header, such as X-API-Key.
 func HeaderAuth(name, value string) func(*http.Request) error {
 	return func(r *http.Request) error {
-		httpcall.SetHeader(r, name, value)
+		httpreq.SetHeader(r, name, value)
 		return nil
 	}
 }
@@ -189,7 +191,7 @@ func TokenSource[T interface{ SetAuthHeader(*http.Request) }](source interface{ 
 
 		// Token takes no context, so the only way to stop waiting for it is to leave it running.
 		go func() {
-			fetched <- engine.Protect("the token source", func() (err error) {
+			fetched <- protect.Call("the token source", func() (err error) {
 				token, err = source.Token()
 				return err
 			})
@@ -211,7 +213,7 @@ func TokenSource[T interface{ SetAuthHeader(*http.Request) }](source interface{ 
 // JSON object or a form. List the field in the contract's HTTP.SecretFields too, to keep it out of
 // the log.
 func BodyField(name, value string) func(*http.Request) error {
-	return func(r *http.Request) error { return httpcall.SetField(r, name, value) }
+	return func(r *http.Request) error { return httpreq.SetField(r, name, value) }
 }
 
 // targets finds services in Options.Targets, then with Options.FindTarget.

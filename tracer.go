@@ -5,6 +5,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/protect"
 )
 
 // Tracer observes a worker's operations, for tracing and metrics. The module
@@ -120,7 +121,7 @@ func (w *Worker) callTracer(ctx context.Context, method string, call func()) {
 		return
 	}
 
-	err := engine.Protect(method, func() error {
+	err := protect.Call(method, func() error {
 		call()
 		return nil
 	})

@@ -177,23 +177,3 @@ func (e *Engine) Release(ctx context.Context) {
 		}
 	}
 }
-
-// Protect calls user code and converts a panic to an error. User code runs in the library's
-// goroutines, where a panic would crash the process and lose the outcome of a request. The error
-// names only the type of the panic value, because the value may contain a payload.
-func Protect(who string, fn func() error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = &panicError{fmt.Sprintf("%s panicked (%T)", who, p)}
-		}
-	}()
-	err = fn()
-	if err != nil {
-		_ = err.Error() // Error is user code too, and often panics on a nil pointer.
-	}
-	return err
-}
-
-type panicError struct{ text string }
-
-func (e *panicError) Error() string { return e.text }

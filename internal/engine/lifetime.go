@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/intentlog/intentlog/internal/protect"
 )
 
 // ErrClosed reports that a call was refused or interrupted because its worker is shutting down.
@@ -91,7 +93,7 @@ func (e *Engine) callStore(ctx context.Context, call func(context.Context) error
 	defer cancel()
 	defer context.AfterFunc(e.Lifetime.Log, cancel)()
 
-	err := Protect("the store", func() error { return call(ctx) })
+	err := protect.Call("the store", func() error { return call(ctx) })
 	if err != nil && e.Lifetime.Log.Err() != nil {
 		return ErrClosed
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/limit"
+	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -43,11 +44,11 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 		return nil, fmt.Errorf("%w: %q", ErrUnknownTarget, target)
 	}
 
-	err = Protect("FindTarget", func() (err error) {
+	err = protect.Call("FindTarget", func() (err error) {
 		svc, err = e.Services(context.WithoutCancel(ctx), target)
 		return err
 	})
-	if _, panicked := errors.AsType[*panicError](err); panicked {
+	if _, panicked := errors.AsType[*protect.PanicError](err); panicked {
 		err = fmt.Errorf("%w: %q: %w", ErrUnknownTarget, target, err)
 	}
 	return svc, err
@@ -57,7 +58,7 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 // idempotency key is invalid or unsafe to send, or if the contract's HTTP.Check refuses the request.
 func (s *Service) setTerms(req *history.Request) error {
 	req.Terms = history.TermsOf(s.Contract, *req)
-	return Protect("HTTP.Key or HTTP.Check", func() error {
+	return protect.Call("HTTP.Key or HTTP.Check", func() error {
 		key, err := httpcall.KeyOf(s.Contract, req.Intent)
 		if err == nil && s.Send == nil {
 			err = httpcall.CheckEmptyBody(s.Contract, req.AsSent())
@@ -152,7 +153,7 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 
 	difference := history.Diff(saved.Intent, want.Intent)
 	if difference != "" && s != nil && s.Equivalent != nil {
-		_ = Protect("Equivalent", func() error { // A panic counts as "different".
+		_ = protect.Call("Equivalent", func() error { // A panic counts as "different".
 			if s.Equivalent(saved.Intent, want.Intent) {
 				difference = ""
 			}
@@ -186,7 +187,7 @@ func adviceFor(a *history.Action) string {
 // prepare builds an HTTP request and adds its credentials. If that fails, it returns a result that
 // says why nothing was sent.
 func (s *Service) prepare(ctx context.Context, out httpcall.Outgoing) (p *httpcall.Prepared, failure *decide.Result) {
-	err := Protect("Target.Auth", func() (err error) {
+	err := protect.Call("Target.Auth", func() (err error) {
 		p, err = s.HTTP.Prepare(ctx, out)
 		return err
 	})
@@ -259,7 +260,7 @@ func (s *Service) lookUp(ctx context.Context, r receipt.Request, missing []strin
 func (s *Service) where(r receipt.Request) (text string) {
 	const maxLength = 1000
 	if s.Contract.Where != nil {
-		_ = Protect("Where", func() error { text = s.Contract.Where(r); return nil }) // The hint is optional.
+		_ = protect.Call("Where", func() error { text = s.Contract.Where(r); return nil }) // The hint is optional.
 	}
 	if len(text) > maxLength {
 		return ""
@@ -296,10 +297,10 @@ func callWithTimeout(ctx context.Context, timeout time.Duration, who string, fn 
 	}
 }
 
-// protectResult is like [Protect], for a function that returns a result. After a panic, the result
+// protectResult is like [protect.Call], for a function that returns a result. After a panic, the result
 // is unknown.
 func protectResult(who string, fn func() *decide.Result) (result *decide.Result) {
-	err := Protect(who, func() error {
+	err := protect.Call(who, func() error {
 		result = fn()
 		_ = result.Message() // This calls the user's Error method, which may panic too.
 		return nil

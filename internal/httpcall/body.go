@@ -1,14 +1,13 @@
 package httpcall
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 
-	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/httpreq"
 )
 
 // BufferBody reads and closes the body of a request, and replaces it with one that can be read
@@ -18,40 +17,11 @@ import (
 // about the request. Any other error wraps [intent.ErrInvalid].
 func BufferBody(req *http.Request) ([]byte, error) {
 	MakeInterruptible(req)
-	body, err := readBody(req)
+	body, err := httpreq.ReadBody(req)
 	if err != nil && req.Context().Err() != nil {
 		return nil, fmt.Errorf("read the request body: %w", ContextError(req.Context()))
 	}
 	return body, err
-}
-
-// readBody is like [BufferBody], for a body that is known to be in memory or interruptible.
-func readBody(req *http.Request) ([]byte, error) {
-	if req.Body == nil || req.Body == http.NoBody {
-		return nil, nil
-	}
-	defer req.Body.Close()
-
-	body, err := io.ReadAll(io.LimitReader(req.Body, intent.MaxPayload+1))
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("%w: read the request body: %w", intent.ErrInvalid, err)
-	case len(body) > intent.MaxPayload:
-		return nil, fmt.Errorf("%w: the body exceeds %d bytes; record a reference to the data and upload it in Target.Send",
-			intent.ErrInvalid, intent.MaxPayload)
-	case req.ContentLength > 0 && int64(len(body)) != req.ContentLength:
-		return nil, fmt.Errorf("%w: the body has %d bytes, but ContentLength is %d", intent.ErrInvalid, len(body), req.ContentLength)
-	}
-
-	setBody(req, body)
-	return body, nil
-}
-
-// setBody gives a request a body that can be read again.
-func setBody(req *http.Request, body []byte) {
-	req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
-	req.Body, _ = req.GetBody()
-	req.ContentLength = int64(len(body))
 }
 
 // MakeInterruptible replaces the body of a request with one whose Read and Close return when the

@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/httpreq"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -143,7 +144,7 @@ func hasSecret(req *http.Request, name string) bool {
 	}
 	if name, ok := strings.CutPrefix(name, bodyPrefix); ok {
 		name, _ = parsePair(name)
-		body, _ := readBody(req) // If the body can't be read, the field counts as absent.
+		body, _ := httpreq.ReadBody(req) // If the body can't be read, the field counts as absent.
 		_, fields := httpbody.Cut(req.Header.Get("Content-Type"), body, []string{name})
 		return len(fields) > 0
 	}

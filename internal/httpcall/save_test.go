@@ -178,23 +178,3 @@ func TestSaveSecretInBody(t *testing.T) {
 	require.Equal(t, "a=b", string(saved.Payload))
 	require.Equal(t, []string{"body:token"}, saved.Missing)
 }
-
-func TestSetField(t *testing.T) {
-	for _, row := range []struct{ media, body, want string }{
-		{"application/json", `{"a":1}`, `{"routing_key":"R 1","a":1}`},
-		{"application/json", ` { } `, ` {"routing_key":"R 1" } `},
-		{"application/json", `{"a":1,"routing_key":"old"}`, `{"routing_key":"R 1","a":1}`},
-		{"application/x-www-form-urlencoded", `a=1`, `a=1&routing_key=R+1`},
-	} {
-		req := request(t, row.body, "Content-Type", row.media)
-		require.NoError(t, httpcall.SetField(req, "routing_key", "R 1"))
-		body, err := io.ReadAll(req.Body)
-		require.NoError(t, err)
-		require.Equal(t, row.want, string(body))
-		require.EqualValues(t, len(body), req.ContentLength)
-	}
-	require.Error(t, httpcall.SetField(request(t, "a", "Content-Type", "text/plain"), "routing_key", "R1"))
-	get, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://api.example", nil)
-	require.NoError(t, err)
-	require.NoError(t, httpcall.SetField(get, "routing_key", "R1"))
-}

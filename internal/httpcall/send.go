@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall/wire"
+	"github.com/intentlog/intentlog/internal/httpreq"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -111,9 +112,9 @@ func (s *Service) fillBearerField(req *http.Request, missing []string) error {
 		return nil
 	}
 
-	// SetField needs the signing context to report that the SDK had another token.
-	signed := req.WithContext(context.WithValue(req.Context(), signingKey{}, s))
-	err := SetField(signed, name, token)
+	// SetField needs this context to report that the SDK had another token.
+	signed := req.WithContext(httpreq.OnReplaced(req.Context(), s.OnReplacedCredential))
+	err := httpreq.SetField(signed, name, token)
 	*req = *signed.WithContext(req.Context())
 	return err
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/httpreq"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 )
@@ -148,7 +149,7 @@ func (t targetJSON) auth(r *http.Request) error {
 	for _, name := range slices.Sorted(maps.Keys(t.BodyFields)) { // Sorted, so that a retry has the same bytes.
 		value, err := expand(t.BodyFields[name])
 		if err == nil {
-			err = httpcall.SetField(r, name, value)
+			err = httpreq.SetField(r, name, value)
 		}
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -400,7 +401,7 @@ func (r *Runner) callOnHold(ctx context.Context, holds []engine.Outcome) bool {
 	returned := make(chan bool, 1)
 	go func() {
 		defer close(returned)
-		err := engine.Protect("OnHold", func() error { r.OnHold(ctx, holds); return nil })
+		err := protect.Call("OnHold", func() error { r.OnHold(ctx, holds); return nil })
 		if err != nil {
 			r.failures.onHold.FailedBadly(ctx, "", "error", err)
 		} else {

@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/pattern"
+	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -58,7 +59,7 @@ func (c *Call) replay(req *http.Request, out engine.Outcome) (resp *http.Respons
 // objectIsResponse calls the contract's HTTP.ObjectIsResponse. A panic counts as false.
 func (c *Call) objectIsResponse(r receipt.Request, object []byte) (ok bool) {
 	if is := c.Service.Contract.HTTP.ObjectIsResponse; is != nil {
-		_ = engine.Protect("HTTP.ObjectIsResponse", func() error {
+		_ = protect.Call("HTTP.ObjectIsResponse", func() error {
 			ok = is(r, object)
 			return nil
 		})
