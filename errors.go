@@ -1,17 +1,13 @@
 package intentlog
 
 import (
-	"cmp"
 	"errors"
-	"log/slog"
 	"slices"
-	"strings"
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -128,14 +124,6 @@ func IsPermanent(err error) bool {
 	}, func(final error) bool { return errors.Is(err, final) })
 }
 
-// errorOf returns err if the engine failed, and otherwise the error that stands for the outcome.
-func errorOf(out engine.Outcome, err error) error {
-	if err != nil {
-		return err
-	}
-	return out.Err()
-}
-
 // HeldError reports that the action has no outcome yet, and is paused. [Worker.Run] keeps checking
 // it, so don't retry under another name. See [outcome.HeldError] for the details.
 type HeldError = outcome.HeldError
@@ -148,51 +136,36 @@ type PendingError = outcome.PendingError
 // [outcome.RejectedError] for the details.
 type RejectedError = outcome.RejectedError
 
-// withoutNoEffect returns an error like err that doesn't match [ErrNoEffect]. User code may return
-// the error of another action, which must not pass for the outcome of this one.
-func withoutNoEffect(err error) error {
-	if errors.Is(err, ErrNoEffect) {
-		return &maskedError{err}
-	}
-	return err
+// Hold describes an action that is paused, because it isn't safe or possible to continue, or because
+// the evidence about it is contradictory. See [outcome.Hold] for the details.
+type Hold = outcome.Hold
+
+// Verdict is an operator's conclusion about a held action.
+type Verdict string
+
+// These are the verdicts that [Worker.Resolve] accepts. Their values appear in the log and in error
+// messages.
+const (
+	Confirm Verdict = "confirm" // the request took effect; the job continues
+	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again
+	Resend  Verdict = "retry"   // send the same request once more, unless a lookup finds its effect
+)
+
+// Resolution is an operator's decision about a hold. Decisions are final. Each is recorded with the
+// operator's name and reason.
+type Resolution struct {
+	Verdict Verdict
+	By      string // the operator's name; required, printable, at most 256 bytes
+	Why     string // the reason for the decision, in free text; required
+	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
+	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
+	// 256 bytes.
+	Reference string
 }
 
-type maskedError struct{ err error }
-
-func (e *maskedError) Error() string        { return e.err.Error() }
-func (e *maskedError) LogValue() slog.Value { return safelog.Error(e.err) }
-func (e *maskedError) Is(target error) bool { return target != ErrNoEffect && errors.Is(e.err, target) }
-func (e *maskedError) As(target any) bool   { return errors.As(e.err, target) }
-
-// joinErrors is like errors.Join, but its text is a single line without repeated messages.
-func joinErrors(errs ...error) error {
-	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
-	if len(errs) < 2 {
-		return cmp.Or(errs...)
-	}
-	return &joinedError{errs}
-}
-
-type joinedError struct{ errs []error }
-
-func (e *joinedError) Unwrap() []error { return e.errs }
-
-func (e *joinedError) LogValue() slog.Value {
-	short := &joinedError{}
-	for _, err := range e.errs {
-		short.errs = append(short.errs, errors.New(safelog.Error(err).String()))
-	}
-	return slog.StringValue(short.Error())
-}
-
-func (e *joinedError) Error() string {
-	var texts []string
-	for _, err := range e.errs {
-		text := err.Error()
-		texts = slices.DeleteFunc(texts, func(earlier string) bool { return strings.Contains(text, earlier) })
-		if !slices.ContainsFunc(texts, func(earlier string) bool { return strings.Contains(earlier, text) }) {
-			texts = append(texts, text)
-		}
-	}
-	return strings.Join(texts, "; ")
+// Cancellation says who cancels an action or gives up a job, and why. Both fields are optional, and
+// are recorded in the log.
+type Cancellation struct {
+	By  string // a person's or a program's name; printable, at most 256 bytes
+	Why string // becomes the Message of the action's [RejectedError]
 }

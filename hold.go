@@ -3,14 +3,9 @@ package intentlog
 import (
 	"context"
 
-	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 )
-
-// Hold describes an action that is paused, because it isn't safe or possible to continue, or because
-// the evidence about it is contradictory. See [outcome.Hold] for the details.
-type Hold = outcome.Hold
 
 func holdsOf(outcomes []engine.Outcome) (holds []Hold) {
 	for _, out := range outcomes {
@@ -40,29 +35,6 @@ func (w *Worker) Holds(ctx context.Context) ([]Hold, error) {
 	defer leave()
 	outcomes, err := w.runner.Holds(ctx)
 	return holdsOf(outcomes), err
-}
-
-// Verdict is an operator's conclusion about a held action.
-type Verdict string
-
-// These are the verdicts that [Worker.Resolve] accepts. Their values appear in the log and in error
-// messages.
-const (
-	Confirm Verdict = "confirm" // the request took effect; the job continues
-	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again
-	Resend  Verdict = "retry"   // send the same request once more, unless a lookup finds its effect
-)
-
-// Resolution is an operator's decision about a hold. Decisions are final. Each is recorded with the
-// operator's name and reason.
-type Resolution struct {
-	Verdict Verdict
-	By      string // the operator's name; required, printable, at most 256 bytes
-	Why     string // the reason for the decision, in free text; required
-	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
-	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
-	// 256 bytes.
-	Reference string
 }
 
 // Resolve records an operator's decision about the hold with the given ID. If the hold has already

@@ -1,25 +1,14 @@
 package intentlog
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/duration"
-	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/faillog"
-	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/httpreq"
-	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/internal/protect"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -214,156 +203,4 @@ func TokenSource[T interface{ SetAuthHeader(*http.Request) }](source interface{ 
 // the log.
 func BodyField(name, value string) func(*http.Request) error {
 	return func(r *http.Request) error { return httpreq.SetField(r, name, value) }
-}
-
-// targets finds services in Options.Targets, then with Options.FindTarget.
-type targets struct {
-	named  map[string]*engine.Service
-	http   []*httpcall.Service // the named services that use HTTP
-	find   func(ctx context.Context, target string) (Target, error)
-	limits *limit.Set
-
-	retention time.Duration // how long the log keeps a job that has ended; zero if forever
-
-	logger       *slog.Logger
-	warned       sync.Map    // the warnings that warnOnce has logged, each as a target's name and a message
-	warnedTTLs   sync.Map    // the values of KeyTTL that warnShortRetention has reported
-	findFailures faillog.Log // by target
-}
-
-func newTargets(opts *Options, retention time.Duration, limits *limit.Set, logger *slog.Logger) (*targets, error) {
-	all := &targets{named: map[string]*engine.Service{}, find: opts.FindTarget, limits: limits, retention: retention, logger: logger}
-	all.findFailures = faillog.Log{Logger: logger, Message: "FindTarget failed", Subject: "target"}
-	for name, t := range opts.Targets {
-		svc, err := all.newService(name, t)
-		if err != nil {
-			return nil, err
-		}
-		all.named[name] = svc
-		if svc.HTTP != nil {
-			all.http = append(all.http, svc.HTTP)
-		}
-	}
-	return all, nil
-}
-
-// service implements Services of [engine.Options].
-func (all *targets) service(ctx context.Context, name string) (*engine.Service, error) {
-	if svc := all.named[name]; svc != nil {
-		return svc, nil
-	}
-	if all.find == nil {
-		return nil, fmt.Errorf("%w: %q; add it to Options.Targets", ErrUnknownTarget, name)
-	}
-
-	// A slow FindTarget would hold up the jobs of other targets.
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-
-	t, err := all.find(ctx, name)
-	if errors.Is(err, ErrUnknownTarget) {
-		return nil, err
-	}
-	if err != nil {
-		// A pending action isn't held for this. Its polls would just stop, without anyone noticing.
-		all.findFailures.Failed(ctx, name, "error", err)
-		return nil, fmt.Errorf("%w: %q: %w", ErrUnknownTarget, name, err)
-	}
-
-	svc, err := all.newService(name, t)
-	if err != nil {
-		all.findFailures.Failed(ctx, name, "error", err)
-		return nil, err
-	}
-	all.findFailures.Succeeded(ctx, name)
-	return svc, nil
-}
-
-// newService validates a target, and converts it for the engine.
-func (all *targets) newService(name string, t Target) (*engine.Service, error) {
-	if name != "" {
-		if err := ids.Check("target", name, ids.Max); err != nil {
-			return nil, err
-		}
-	}
-
-	svc := &engine.Service{
-		Contract:    t.Contract,
-		Send:        t.Send,
-		SendTimeout: t.Timeout,
-		InDoubt:     decide.InDoubt(t.InDoubt),
-		MaxSends:    t.MaxSends,
-		Equivalent:  t.Equivalent,
-	}
-
-	err := cmp.Or(
-		t.Contract.Check(),
-		duration.Check("Timeout", t.Timeout, time.Millisecond),
-		duration.Check("MaxDuration", t.MaxDuration, time.Millisecond),
-	)
-	if t.InDoubt > AtMostOnce {
-		err = fmt.Errorf("InDoubt has the unknown value %d; use AtLeastOnce, AtMostOnce or zero", t.InDoubt)
-	}
-	if err == nil && t.Send == nil {
-		svc.HTTP = &httpcall.Service{
-			Contract: t.Contract, Base: t.Base, Auth: t.Auth, Transport: t.Transport,
-			Timeout: t.Timeout, MaxDuration: t.MaxDuration, MaxResponse: t.MaxResponse,
-			OnReplacedCredential: func(ctx context.Context, credential string) { all.warnReplacedCredential(ctx, name, credential) },
-			OnReplacedKey:        func(ctx context.Context) { all.warnReplacedKey(ctx, name) },
-		}
-		err = svc.HTTP.Check()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("target %q: %w", name, err)
-	}
-
-	all.warnShortRetention(name, t.Contract)
-
-	config := limit.Config{Parallel: t.Parallel, PerSecond: t.PerSecond, BreakerThreshold: t.BreakerThreshold}
-	if svc.HTTP != nil {
-		config.Host = svc.HTTP.Host()
-	}
-	svc.Limiter = all.limits.Limiter(name, config)
-	return svc, nil
-}
-
-// warnReplacedCredential warns that an SDK and its target have different credentials. That can mean,
-// for example, that the SDK reads from a test account while its actions go to the live one.
-func (all *targets) warnReplacedCredential(ctx context.Context, target, credential string) {
-	all.warnOnce(ctx, target, "the SDK's credential differs from that of Target.Auth, which signs the action; "+
-		"give both the same one, or use Options.FindTarget to give each account its own target", "credential", credential)
-}
-
-// warnReplacedKey warns of a Transport that changes idempotency keys. Otherwise nobody would notice
-// until a response is lost.
-func (all *targets) warnReplacedKey(ctx context.Context, target string) {
-	all.warnOnce(ctx, target, "Target.Transport sent a request without the action's idempotency key, so retries aren't safe; "+
-		`if it fetches tokens, do that in Target.Auth; if it changes the key, set yours in the intent or with HTTP.Key, or set HTTP.KeyHeader to "-" if the service has no keys`)
-}
-
-func (all *targets) warnOnce(ctx context.Context, target, message string, args ...any) {
-	_, warned := all.warned.LoadOrStore([2]string{target, message}, true)
-	if !warned {
-		all.logger.With("target", target).WarnContext(ctx, message, args...)
-	}
-}
-
-// warnShortRetention warns if jobs are deleted while the service still knows their keys. A job that is
-// delivered again after that looks new, so the worker takes its old key for a fresh one, and may retry
-// after the service has forgotten it. FindTarget may return thousands of targets with the same contract,
-// so there is one warning for each value of KeyTTL.
-func (all *targets) warnShortRetention(target string, c receipt.Contract) {
-	keyTTL := c.KeyTTL
-	for _, e := range c.Endpoints {
-		keyTTL = max(keyTTL, e.KeyTTL)
-	}
-	if all.retention == 0 || all.retention >= keyTTL {
-		return
-	}
-
-	_, warned := all.warnedTTLs.LoadOrStore(keyTTL, true)
-	if !warned {
-		all.logger.Warn("jobs are deleted before the service forgets their idempotency keys; raise Retention, or make sure that no job is delivered again after it",
-			"target", target, "retention", all.retention, "key_ttl", keyTTL)
-	}
 }

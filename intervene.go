@@ -1,0 +1,91 @@
+package intentlog
+
+import (
+	"context"
+
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/ids"
+)
+
+// Report records what a service has said about an action without being asked, typically in a webhook.
+// object is the service's object for the action, such as the payout, and the contract's ParseObject
+// judges it. Verify the webhook's signature before you call Report.
+//
+// Reports may be late, repeated or out of order, and may arrive before the response. What they do
+// depends on the object's state:
+//
+//   - A success confirms an open action. If the action was rejected, or was confirmed with another
+//     object, it opens a hold for an operator instead.
+//   - A failure rejects an open action, provided that its requests can have created only one object.
+//     Otherwise it holds the action.
+//   - "Pending" makes an open action pending.
+//   - A state for which ParseObject returns [receipt.ReasonUnclearRefusal] holds a pending action.
+//
+// A nil error means that the report is recorded or adds nothing new. It doesn't mean that the action
+// succeeded: use [Worker.Receipt], or the store's OnOutcome, to get the outcome.
+//
+// Report returns [ErrContradicted] and changes nothing if no request was ever sent, if the object
+// isn't the one that the action is waiting for, or if a confirmed action is reported as failed. A
+// returned payout is an example of the last case, and is for your program to handle. If the action
+// isn't recorded, the error matches [ErrNotRecorded]. If ParseObject can't judge the object, Report
+// returns its error.
+//
+// Report never calls the service, but it may block while another action of the same job is being
+// sent.
+func (w *Worker) Report(ctx context.Context, job, name string, object []byte) error {
+	return w.intervene(ctx, Span{Kind: SpanReport, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
+		return w.engine.Report(ctx, job, name, object)
+	})
+}
+
+// Cancel withdraws an action that the service hasn't processed, and rejects it with
+// [receipt.ReasonCanceled]. That is possible while the action is enqueued, and while it is held
+// because the service is unreachable or is turning requests away, as with status 429.
+//
+// A nil error means that the action had no effect and never will, which includes an action that was
+// already rejected. If a request may have arrived, Cancel returns [ErrTooLate] and changes nothing.
+// Outside a Job, if the action isn't recorded, the error matches [ErrNotRecorded], and a later call
+// can still perform it.
+//
+// Cancel blocks while another call is processing the job, for up to a minute if that call is in
+// another worker.
+//
+// In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded, for
+// example because an SDK's login failed. It records the name as canceled and returns nil, so that no later
+// run can perform the action. Later runs get a [RejectedError] with ReasonCanceled for it, and must take
+// the same fallback as this one, so don't treat that error as a decline. An error from Cancel that isn't
+// permanent keeps the job unfinished, so pass a context that hasn't ended.
+func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
+	span := Span{Kind: SpanCancel, Action: ids.Action(job, name)}
+	run := runOf(ctx, w, job) // nil outside of Worker.Job
+	if run == nil || run.returned.Load() {
+		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
+			return w.engine.Cancel(ctx, job, name, c.By, c.Why)
+		})
+	}
+
+	ctx = run.contextFor(ctx, step{name: name})
+	return run.withdraw(name, func() error {
+		return w.intervene(ctx, span, func(ctx context.Context) (engine.Outcome, error) {
+			return run.run.Cancel(ctx, name, c.By, c.Why)
+		})
+	})
+}
+
+// intervene runs a report or a cancellation, and traces it.
+func (w *Worker) intervene(ctx context.Context, s Span, record func(context.Context) (engine.Outcome, error)) error {
+	leave, err := w.enter()
+	if err != nil {
+		return err
+	}
+	defer leave()
+
+	ctx, end := w.traceAction(ctx, s)
+	out, err := record(ctx)
+	end(out, err)
+	w.runner.Note(ctx, out)
+	if err == nil {
+		w.Wake() // The job's next action may be due now.
+	}
+	return err
+}
