@@ -9,7 +9,7 @@ NEWEST_GO ?= go1.27.3
 OTHER_POSTGRES ?=
 
 # These are separate modules, so that users of the library don't inherit their dependencies.
-modules := examples/mcp examples/queue examples/webhook recovery/console/browser recovery/otelintentlog
+modules := examples/mcp examples/queue examples/webhook worker/console/browser worker/otelintentlog
 slow_modules := $(addprefix internal/test/,arrowgo bench/peers drivertest ormtest sdktest)
 
 # $(call each,MODULES,COMMAND) runs a command in each module.
@@ -17,7 +17,7 @@ each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)
 
 # api checks the exported API against its baselines, or updates them with -write.
 api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
-	go run ./internal/test/api $(1) -module recovery/otelintentlog internal/test/api/otelintentlog.txt
+	go run ./internal/test/api $(1) -module worker/otelintentlog internal/test/api/otelintentlog.txt
 
 .PHONY: test lint generate bench nightly sweeps soak mutations fuzz slow-modules versions platforms
 .NOTPARALLEL:
@@ -52,8 +52,8 @@ nightly: sweeps soak mutations fuzz slow-modules versions platforms
 # The exhaustive versions of tests that normally run a sample: all random seeds, a fault at every
 # system call, more kills, and every supported version of Flink.
 sweeps:
-	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m . ./examples/payouts
-	go test -timeout 30m . -run '^TestOutageCost$$' -long
+	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m ./worker ./examples/payouts
+	go test -timeout 30m ./worker -run '^TestOutageCost$$' -long
 	INTENTLOG_REQUIRE=time go test -timeout 30m ./internal/test/simulation -runs 1500
 	go test -timeout 30m ./internal/test/explorer -long
 	go test -timeout 60m -p 1 ./internal/test/diskfault ./store/sqlitestore ./examples/orders ./examples/flink ./internal/test/flinktest -long
@@ -81,7 +81,7 @@ slow-modules:
 # Tests other versions of Go and PostgreSQL. The newest Go runs only the packages that depend most
 # on net/http and the runtime.
 versions:
-	GOTOOLCHAIN=$(NEWEST_GO) go test . ./intent/... ./receipt/... ./recovery ./internal/httpcall/... ./internal/test/httpfault
+	GOTOOLCHAIN=$(NEWEST_GO) go test . ./intent/... ./receipt/... ./recovery ./worker ./worker/intenttest ./internal/httpcall/... ./internal/test/httpfault
 	@test -n "$(OTHER_POSTGRES)" || echo "# skipped: OTHER_POSTGRES names no other version of PostgreSQL"
 	@set -e; for bin in $(OTHER_POSTGRES); do \
 		echo "# $$bin"; \

@@ -5,7 +5,7 @@
 //
 // Most programs use a [Worker], which sends the requests and recovers them in the background:
 //
-//	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: targets})
+//	w, err := worker.Open(ctx, log, &worker.Options{Targets: targets})
 //	go w.Run(ctx)
 //	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("payments", "/charges", charge))
 //

@@ -5,10 +5,6 @@ import (
 	"slices"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/outcome"
-	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -25,59 +21,59 @@ var (
 	// ErrNoEffect reports that the action had no effect and never will, so it is safe to try again
 	// under a new name. Every [RejectedError] matches it, and so does the error for an invalid
 	// request, if the call has established that the action isn't recorded.
-	ErrNoEffect = outcome.ErrNoEffect
+	ErrNoEffect = errors.New("the action had no effect")
 	// ErrAbandoned reports that the outcome can't be determined, and that the worker has stopped
 	// trying. It occurs only if the target sets [InDoubt].
-	ErrAbandoned = outcome.ErrAbandoned
+	ErrAbandoned = errors.New("abandoned; the request may have taken effect")
 	// ErrMismatch reports that a different request is already recorded under this name. The new
 	// request wasn't sent, but the recorded one may have been, even earlier in the same [Worker.Call].
 	// [Worker.Receipt] returns its outcome. Try again under a new name only if every attempt so far has
 	// ended in ErrNoEffect. See [Worker.Actions].
-	ErrMismatch = engine.ErrMismatch
+	ErrMismatch = errors.New("already recorded with a different request")
 	// ErrActionReused reports that the name was already used for an effect in the
 	// same run of a job, or in the same [Worker.Call]. Use a new name only for a separate
 	// effect.
-	ErrActionReused = sdkcall.ErrActionReused
+	ErrActionReused = errors.New("action name already used in this run")
 	// ErrActionRenamed reports that an action's name seems to have changed between two runs of a job,
 	// because an earlier run recorded an equal request under another name. The new request was neither
 	// recorded nor sent, but the earlier one may have taken effect. See [Job.Do].
-	ErrActionRenamed = engine.ErrActionRenamed
+	ErrActionRenamed = errors.New("an equal request is already recorded under another name")
 	// ErrUnexpectedRequest reports that [Worker.Client] refused to send a request, because it may have
 	// an effect and isn't the action of a [Worker.Call]. The Call's own action may still have been
 	// sent.
-	ErrUnexpectedRequest = sdkcall.ErrUnexpectedRequest
+	ErrUnexpectedRequest = errors.New("unexpected request")
 	// ErrNoRequest reports that the function of a [Worker.Call] returned nil without making
 	// its request. The SDK may have sent it with another HTTP client.
 	ErrNoRequest = errors.New("the function made no matching request with the worker's client")
 	// ErrJobDone reports that the job has already finished, as it does when the function of
 	// [Worker.Job] returns nil. The call sent nothing. Use a new job ID for the new action
 	// only, because rerunning the whole job under it would repeat its effects.
-	ErrJobDone = engine.ErrJobDone
+	ErrJobDone = errors.New("job has finished")
 	// ErrGivenUp reports that the job was ended by [GiveUp] or [Worker.GiveUp]. Some of its actions
 	// may have taken effect: [Worker.Actions] lists them. Such an error also matches [ErrJobDone].
-	ErrGivenUp = engine.ErrGivenUp
+	ErrGivenUp = errors.New("the job was given up")
 	// ErrJobDeleted reports that the job was deleted during the call, or lost events
 	// because an older copy of the log was restored.
 	//
 	// It is also returned if a deletion can't be ruled out: the call was delayed for more than a minute
 	// before it could record anything, and some job that was active in that time has been deleted already.
-	ErrJobDeleted = engine.ErrJobDeleted
+	ErrJobDeleted = errors.New("job was deleted")
 	// ErrJobCycle reports a deadlock: the functions of two jobs call each other's
 	// jobs.
-	ErrJobCycle = engine.ErrJobCycle
+	ErrJobCycle = errors.New("jobs wait for each other")
 	// ErrMisplaced reports a call that isn't allowed where it was made: in the function of [Compute], or
 	// in a goroutine that has outlived its job's function. [Worker.Job] also returns it if a job's
 	// function runs its own job. It indicates a bug in the program. The call sent nothing, but an earlier
 	// one may have performed the action.
-	ErrMisplaced = engine.ErrMisplaced
+	ErrMisplaced = errors.New("call not allowed here")
 	// ErrUnknownTarget reports that the worker has no target with this name, or that
 	// Options.FindTarget failed. Nothing was recorded. [IsPermanent] is false for it, because
 	// FindTarget or another worker may find the target later.
-	ErrUnknownTarget = engine.ErrUnknownTarget
+	ErrUnknownTarget = errors.New("unknown target")
 	// ErrClosed reports that the worker is shutting down or already closed. The request may have taken
 	// effect, so call again with the same names on another worker. If the action is known to be
 	// recorded and may still have to be sent, the error is a [HeldError] that also matches ErrClosed.
-	ErrClosed = engine.ErrClosed
+	ErrClosed = errors.New("worker is closed")
 )
 
 // If [Worker.Resolve], [Worker.Cancel] or [Worker.Report] returns one of these errors, it hasn't changed
@@ -85,17 +81,17 @@ var (
 var (
 	// ErrNotRecorded reports that the action is not in the log. [Worker.Receipt] returns it too.
 	// It doesn't match [ErrNoEffect], because another call may record the action at any time.
-	ErrNotRecorded = engine.ErrNotRecorded
+	ErrNotRecorded = errors.New("the action is not recorded")
 	// ErrNotHeld reports that the hold has already been resolved, or never existed.
-	ErrNotHeld = engine.ErrNotHeld
+	ErrNotHeld = errors.New("no such hold")
 	// ErrTooLate reports that an action can't be canceled, because a request may have arrived.
-	ErrTooLate = decide.ErrTooLate
+	ErrTooLate = errors.New("a request may have arrived")
 	// ErrJobBusy reports that another worker has been processing the job for a minute. Try again.
-	ErrJobBusy = engine.ErrJobBusy
+	ErrJobBusy = errors.New("job is busy")
 	// ErrContradicted reports that the object passed to [Worker.Report] contradicts the log. Either the
 	// action's request was never sent, or the action is waiting for a different object (such as another
 	// payout), or the object has failed although the action is confirmed.
-	ErrContradicted = decide.ErrContradicted
+	ErrContradicted = errors.New("report contradicts the log")
 )
 
 // IsPermanent reports whether calling again with the same arguments can't succeed.
@@ -122,50 +118,4 @@ func IsPermanent(err error) bool {
 		ErrNoEffect, ErrAbandoned, ErrMismatch, ErrActionReused, ErrUnexpectedRequest, ErrNoRequest, ErrJobDone, ErrJobDeleted, ErrJobCycle,
 		ErrActionRenamed, ErrGivenUp, ErrTooLate, ErrContradicted, intent.ErrInvalid, receipt.ErrNoBody, ErrMisplaced,
 	}, func(final error) bool { return errors.Is(err, final) })
-}
-
-// HeldError reports that the action has no outcome yet, and is paused. [Worker.Run] keeps checking
-// it, so don't retry under another name. See [outcome.HeldError] for the details.
-type HeldError = outcome.HeldError
-
-// PendingError reports that the service has accepted the request and will report the result later.
-// See [outcome.PendingError] for the details.
-type PendingError = outcome.PendingError
-
-// RejectedError reports that the action had no effect and never will. It matches [ErrNoEffect]. See
-// [outcome.RejectedError] for the details.
-type RejectedError = outcome.RejectedError
-
-// Hold describes an action that is paused, because it isn't safe or possible to continue, or because
-// the evidence about it is contradictory. See [outcome.Hold] for the details.
-type Hold = outcome.Hold
-
-// Verdict is an operator's conclusion about a held action.
-type Verdict string
-
-// These are the verdicts that [Worker.Resolve] accepts. Their values appear in the log and in error
-// messages.
-const (
-	Confirm Verdict = "confirm" // the request took effect; the job continues
-	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again
-	Resend  Verdict = "retry"   // send the same request once more, unless a lookup finds its effect
-)
-
-// Resolution is an operator's decision about a hold. Decisions are final. Each is recorded with the
-// operator's name and reason.
-type Resolution struct {
-	Verdict Verdict
-	By      string // the operator's name; required, printable, at most 256 bytes
-	Why     string // the reason for the decision, in free text; required
-	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
-	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
-	// 256 bytes.
-	Reference string
-}
-
-// Cancellation says who cancels an action or gives up a job, and why. Both fields are optional, and
-// are recorded in the log.
-type Cancellation struct {
-	By  string // a person's or a program's name; printable, at most 256 bytes
-	Why string // becomes the Message of the action's [RejectedError]
 }

@@ -1,22 +1,22 @@
-package outcome_test
+package intentlog_test
 
 import (
 	"errors"
 	"fmt"
 
-	"github.com/intentlog/intentlog/intent/outcome"
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This example tells the outcomes of a charge apart. A program gets these errors from Worker.Do, and
-// a test can create them to stand in for a worker.
-func Example() {
+// This example tells the outcomes of a charge apart. A program gets these errors from Claim.Do or
+// Worker.Do, and a test can create them to stand in for those.
+func Example_outcomes() {
 	describe := func(err error) string {
-		held, isHeld := errors.AsType[*outcome.HeldError](err)
+		held, isHeld := errors.AsType[*intentlog.HeldError](err)
 		switch {
 		case err == nil:
 			return "paid"
-		case errors.Is(err, outcome.ErrNoEffect):
+		case errors.Is(err, intentlog.ErrNoEffect):
 			return "not paid; try another card"
 		case errors.Is(err, receipt.ErrPending):
 			return "waiting for the bank"
@@ -27,9 +27,9 @@ func Example() {
 		}
 	}
 
-	fmt.Println(describe(&outcome.RejectedError{Action: "order-1729/charge", Reason: receipt.ReasonRejected}))
-	fmt.Println(describe(&outcome.PendingError{Action: "order-1730/charge"}))
-	fmt.Println(describe(&outcome.HeldError{Hold: outcome.Hold{Reason: receipt.ReasonKeyExpired}}))
+	fmt.Println(describe(&intentlog.RejectedError{Action: "order-1729/charge", Reason: receipt.ReasonRejected}))
+	fmt.Println(describe(&intentlog.PendingError{Action: "order-1730/charge"}))
+	fmt.Println(describe(&intentlog.HeldError{Hold: intentlog.Hold{Reason: receipt.ReasonKeyExpired}}))
 	// Output:
 	// not paid; try another card
 	// waiting for the bank

@@ -1,39 +1,13 @@
-// Package outcome defines how the outcome of an action is reported: the errors that a Worker and
-// package recovery return, and the [Hold] that describes a paused action. Package intentlog has the
-// same names, such as intentlog.HeldError, so programs don't need to import this package.
-//
-// A nil error means that the action took effect. The other outcomes are:
-//
-//   - [RejectedError], which matches [ErrNoEffect]: it had no effect, and never will.
-//   - [PendingError]: the service has accepted it, and will report the result later.
-//   - [HeldError]: it has no outcome yet, and is paused.
-//   - [ErrAbandoned]: it may have taken effect, and nothing more is sent.
-//
-// An outcome describes an action as a whole, however many requests it took. What one request or
-// lookup proves is only evidence, for which package [receipt] has its own errors. A rejected retry,
-// for example, doesn't mean that the action had no effect. So a Lookup or a Target's Send returns
-// the errors of package receipt, never these.
-package outcome
+package intentlog
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/receipt"
-)
-
-// These errors are for use with errors.Is.
-var (
-	// ErrNoEffect reports that the action had no effect and never will. It is the same error as
-	// intentlog.ErrNoEffect.
-	ErrNoEffect = errors.New("the action had no effect")
-	// ErrAbandoned reports that the outcome can't be determined, and that the worker has stopped
-	// trying. It is the same error as intentlog.ErrAbandoned.
-	ErrAbandoned = errors.New("abandoned; the request may have taken effect")
 )
 
 // Hold describes an action that is paused, because it isn't safe or possible to continue, or because
@@ -192,3 +166,33 @@ func (e *RejectedError) LogValue() slog.Value {
 
 // Is reports whether target is [ErrNoEffect].
 func (e *RejectedError) Is(target error) bool { return target == ErrNoEffect }
+
+// Verdict is an operator's conclusion about a held action.
+type Verdict string
+
+// These are the verdicts that [Worker.Resolve] accepts. Their values appear in the log and in error
+// messages.
+const (
+	Confirm Verdict = "confirm" // the request took effect; the job continues
+	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again
+	Resend  Verdict = "retry"   // send the same request once more, unless a lookup finds its effect
+)
+
+// Resolution is an operator's decision about a hold. Decisions are final. Each is recorded with the
+// operator's name and reason.
+type Resolution struct {
+	Verdict Verdict
+	By      string // the operator's name; required, printable, at most 256 bytes
+	Why     string // the reason for the decision, in free text; required
+	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
+	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
+	// 256 bytes.
+	Reference string
+}
+
+// Cancellation says who cancels an action or gives up a job, and why. Both fields are optional, and
+// are recorded in the log.
+type Cancellation struct {
+	By  string // a person's or a program's name; printable, at most 256 bytes
+	Why string // becomes the Message of the action's [RejectedError]
+}

@@ -2,7 +2,7 @@ version: 2
 updates:
   # The nested modules build against the root module, so all of them are updated together.
   - package-ecosystem: gomod
-    directories: ["/", "/examples/*", "/recovery/**/*", "/internal/test/**/*"]
+    directories: ["/", "/examples/*", "/worker/**/*", "/internal/test/**/*"]
     schedule:
       interval: monthly
     groups:

@@ -248,12 +248,12 @@ func (c Contract) Key(action string) string {
 }
 
 // Check returns an error if the contract's fields are invalid or contradict each other.
-// intentlog.Open, recovery.Record and recovery.Recover call it for you. A duration is invalid if it is
+// worker.Open, recovery.Record and recovery.Recover call it for you. A duration is invalid if it is
 // so short that its unit was probably forgotten: less than a second, or for PollInterval less than a
 // millisecond. Zero is always valid.
 //
 // Check doesn't know whether a target uses HTTP, so it accepts Replays without HTTP.FromService,
-// for example. intentlog.Open refuses that for an HTTP target.
+// for example. worker.Open refuses that for an HTTP target.
 func (c Contract) Check() error {
 	err := cmp.Or(duration.Check("PendingLimit", c.PendingLimit, time.Second), duration.Check("PollInterval", c.PollInterval, time.Millisecond))
 	if err != nil {

@@ -1,6 +1,6 @@
 // Package recovery is the low-level API. It makes the requests that your program already sends
 // survive a crash, and leaves your program in charge of when to send and when to recover. If you
-// would rather have that done for you, use an [intentlog.Worker].
+// would rather have that done for you, use an [worker.Worker].
 //
 // You need three things:
 //
@@ -81,7 +81,7 @@
 // # Outcomes
 //
 // Claim.Do, Claim.Finish and Decision.Apply report an action's outcome with the same errors as
-// [intentlog.Worker.Do]:
+// [worker.Worker.Do]:
 //
 //   - nil: the request took effect.
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will.

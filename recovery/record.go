@@ -73,7 +73,7 @@ type RecordedError struct {
 	// Receipt is set if the request took effect or is pending.
 	Receipt *receipt.Receipt `json:"receipt,omitempty"`
 
-	// Err is the action's outcome, as [intentlog.Worker.Do] would return it. It is nil if the request
+	// Err is the action's outcome, as [worker.Worker.Do] would return it. It is nil if the request
 	// took effect.
 	Err error `json:"error,omitempty"`
 }
@@ -130,7 +130,7 @@ func claimOf(c *engine.Claim) *Claim {
 // req must match the intent. If its method, body or query differs, if it has another value for a
 // recorded or significant header, or if its path doesn't end with the intent's Path, Do sends nothing
 // and the error matches [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it
-// again. Bodies are compared as in [intentlog.Worker.Call], so the whitespace and the order of fields
+// again. Bodies are compared as in [worker.Worker.Call], so the whitespace and the order of fields
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
 // add charset=utf-8.
 //
@@ -196,7 +196,7 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //     request that was never sent.
 //   - Any other error: the result is unknown.
 //
-// Finish returns the outcome of the action, with the same errors as [intentlog.Worker.Do]:
+// Finish returns the outcome of the action, with the same errors as [worker.Worker.Do]:
 //
 //   - nil: the request took effect.
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will. A rejected retry usually
@@ -215,7 +215,7 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 	return out.Err()
 }
 
-// Receipt returns an action's recorded outcome, with the same results as [intentlog.Worker.Receipt]: a
+// Receipt returns an action's recorded outcome, with the same results as [worker.Worker.Receipt]: a
 // receipt if the request took effect, and otherwise one of the errors listed at [Claim.Finish]. It records
 // no events, and sends nothing.
 //
@@ -229,7 +229,7 @@ func Receipt(ctx context.Context, log store.Store, job, name string) (*receipt.R
 
 // Report records a result that a service has sent on its own, typically in a webhook about a pending
 // action. object is the service's object, such as a payout, and the contract's ParseObject decides
-// what it means. See [intentlog.Worker.Report], which does the same with a Worker, for the errors.
+// what it means. See [worker.Worker.Report], which does the same with a Worker, for the errors.
 func Report(ctx context.Context, log store.Store, job, name string, contract receipt.Contract, object []byte) error {
 	svc := &engine.Service{Contract: contract}
 	services := func(context.Context, string) (*engine.Service, error) { return svc, nil }
@@ -238,7 +238,7 @@ func Report(ctx context.Context, log store.Store, job, name string, contract rec
 }
 
 // Cancel withdraws an action, so that it is never sent. It returns [intentlog.ErrTooLate] if one of
-// the action's requests may have arrived. See [intentlog.Worker.Cancel], which does the same with a
+// the action's requests may have arrived. See [worker.Worker.Cancel], which does the same with a
 // Worker.
 func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.Cancellation) error {
 	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c.By, c.Why)

@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 var (
@@ -118,7 +119,7 @@ func TestReceipt(t *testing.T) {
 			require.Equal(t, err == nil, got != nil && got.Reference == "ch_1")
 			require.Equal(t, head, headOf(t, log))
 
-			w, openErr := intentlog.Open(t.Context(), log, nil)
+			w, openErr := worker.Open(t.Context(), log, nil)
 			require.NoError(t, openErr)
 			defer w.Close()
 			same, sameErr := w.Receipt(t.Context(), "order", "charge")
@@ -227,7 +228,7 @@ func TestLease(t *testing.T) {
 		log := memstore.New(nil)
 		_, err := recovery.Record(t.Context(), log, order, receipt.Contract{}, &recovery.Options{Lease: 5 * time.Minute})
 		require.NoError(t, err)
-		w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"payments": {Base: "https://pay.example"}}})
+		w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"payments": {Base: "https://pay.example"}}})
 		require.NoError(t, err)
 		defer w.Close()
 		go w.Run(t.Context())
@@ -356,7 +357,7 @@ func TestRecoverEnqueued(t *testing.T) {
 		KeyTTL: time.Hour, ParseObject: receipt.ByField("state", map[string]error{"failed": receipt.ErrRejected}), HTTP: receipt.HTTP{Key: receipt.UUIDKey(nil)},
 	}
 	log := memstore.New(nil)
-	w, err := intentlog.Open(t.Context(), log, nil)
+	w, err := worker.Open(t.Context(), log, nil)
 	require.NoError(t, err)
 	require.NoError(t, w.Enqueue(t.Context(), "order", "charge", order))
 	require.NoError(t, w.Close())

@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 var (
@@ -27,9 +28,9 @@ var (
 )
 
 // performed returns a worker that has sent the action order/charge, with the given result.
-func performed(t *testing.T, log store.Store, contract receipt.Contract, result error) *intentlog.Worker {
+func performed(t *testing.T, log store.Store, contract receipt.Contract, result error) *worker.Worker {
 	t.Helper()
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"payments": {
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"payments": {
 		Contract: contract,
 		Send:     func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, result },
 	}}})

@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const keyHeader = "Idempotency-Key"
@@ -133,7 +134,7 @@ func TestUnrecordedKeyIsHeld(t *testing.T) {
 	require.Contains(t, held.Message, "check with the service")
 	require.Equal(t, recovery.HoldUnknown, decisionOf(t, log, nil, withContract(keys)).Kind)
 
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{
 		"payments": {Base: chargesURL, Contract: keys, Transport: client.Transport},
 	}})
 	require.NoError(t, err)
@@ -187,7 +188,7 @@ func TestRequestWithoutBody(t *testing.T) {
 
 	t.Run("enqueued", func(t *testing.T) {
 		log := memstore.New(nil)
-		w, err := intentlog.Open(t.Context(), log.Reopen(), nil)
+		w, err := worker.Open(t.Context(), log.Reopen(), nil)
 		require.NoError(t, err)
 		defer w.Close()
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", capture))

@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // This example reads the events that a worker has recorded for one request.
@@ -18,7 +19,7 @@ func Example() {
 	defer log.Close()
 
 	send := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, nil }
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"mail": {Send: send}}})
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"mail": {Send: send}}})
 	if err != nil {
 		panic(err)
 	}

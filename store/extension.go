@@ -52,7 +52,7 @@ type Purger interface {
 }
 
 // RetentionChecker is an extension for a store that deletes old jobs by itself, as the Fluss
-// store does. intentlog.Open uses it to refuse an Options.Retention that the store wouldn't honor,
+// store does. worker.Open uses it to refuse an Options.Retention that the store wouldn't honor,
 // and recovery.Record calls it with zero.
 type RetentionChecker interface {
 	// CheckRetention returns an error if the store can't keep ended jobs for the duration d.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // metered is a wrapper as a user would write it.
@@ -72,6 +72,6 @@ func (fixedRetention) CheckRetention(time.Duration) error { return errRetention 
 
 func TestOpenChecksRetentionThroughWrapper(t *testing.T) {
 	log := metered{fixedRetention{memstore.New(nil)}}
-	_, err := intentlog.Open(t.Context(), log, &intentlog.Options{Retention: time.Hour})
+	_, err := worker.Open(t.Context(), log, &worker.Options{Retention: time.Hour})
 	require.ErrorIs(t, err, errRetention)
 }

@@ -1,5 +1,5 @@
 // Package store defines [Store], the interface to the log in which intentlog records requests and
-// their outcomes. Most programs only open a store and pass it to intentlog.Open. Read on if you
+// their outcomes. Most programs only open a store and pass it to worker.Open. Read on if you
 // want to wrap a store, implement your own, or read its events directly.
 //
 // The log is organized by job, which is the caller's unit of work, such as one order. Each job has

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // Receipt returns an action's recorded outcome, with the same results as [Worker.Do]. It records no
-// events, and sends nothing. If the action isn't recorded, the error matches [ErrNotRecorded].
+// events, and sends nothing. If the action isn't recorded, the error matches [intentlog.ErrNotRecorded].
 func (w *Worker) Receipt(ctx context.Context, job, name string) (*receipt.Receipt, error) {
 	leave, err := w.enter()
 	if err != nil {
@@ -84,7 +84,7 @@ func (a Action) MarshalJSON() ([]byte, error) {
 }
 
 // GoString omits the payload from %#v.
-func (a Action) GoString() string { return "intentlog.Action{" + a.String() + "}" }
+func (a Action) GoString() string { return "worker.Action{" + a.String() + "}" }
 
 // Actions returns all actions of a job with their recorded outcomes, in the order in which they were
 // recorded. If the job isn't in the log, the result is empty.

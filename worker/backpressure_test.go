@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -8,12 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // throttledStore makes its callers wait for a dispatcher, as pgstore does.
@@ -32,23 +32,23 @@ func (s throttledStore) Append(ctx context.Context, job string, after store.Head
 
 // While OnOutcome is stalled, a call still returns its recorded success before its deadline.
 func TestBackpressureRespectsDeadline(t *testing.T) {
-	for name, perform := range map[string]func(context.Context, *intentlog.Worker) error{
-		"Do": func(ctx context.Context, w *intentlog.Worker) error {
+	for name, perform := range map[string]func(context.Context, *worker.Worker) error{
+		"Do": func(ctx context.Context, w *worker.Worker) error {
 			_, err := w.Do(ctx, "order", "charge", pay(1))
 			return err
 		},
-		"Job": func(ctx context.Context, w *intentlog.Worker) error {
-			return w.Job(ctx, "order", func(ctx context.Context, j *intentlog.Job) error {
+		"Job": func(ctx context.Context, w *worker.Worker) error {
+			return w.Job(ctx, "order", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "charge", pay(1))
 				return err
 			})
 		},
-		"Call": func(ctx context.Context, w *intentlog.Worker) error {
+		"Call": func(ctx context.Context, w *worker.Worker) error {
 			return w.Call(ctx, "order", "charge", anyPOST, func(ctx context.Context) error {
 				return send(context.WithoutCancel(ctx), w, "POST /payments", "") // Some SDKs drop the deadline.
 			})
 		},
-		"Claim": func(ctx context.Context, w *intentlog.Worker) error {
+		"Claim": func(ctx context.Context, w *worker.Worker) error {
 			claim, err := recovery.Record(ctx, w.Log(), pay(1).WithAction("order", "charge"), keysForDay, nil)
 			if err != nil {
 				return err

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // BenchmarkCall compares a POST of 400 bytes through a plain http.Client with one
@@ -30,7 +31,7 @@ import (
 // store=sqlite adds two synced appends. With -cpu 1, no time goes to waking idle
 // processors.
 //
-//	go test -run '^$' -bench Call -cpu 1,2 -count 6 .
+//	go test -run '^$' -bench Call -cpu 1,2 -count 6 ./worker
 func BenchmarkCall(b *testing.B) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -64,7 +65,7 @@ func (n *discardStore) Append(context.Context, string, store.Head, []store.Event
 }
 
 func benchWorker(b *testing.B, url string, st store.Store, many int) {
-	w, err := intentlog.Open(b.Context(), st, &intentlog.Options{
+	w, err := worker.Open(b.Context(), st, &worker.Options{
 		WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Base: url, Transport: pooledTransport()}},
 	})
 	if err != nil {
@@ -74,7 +75,7 @@ func benchWorker(b *testing.B, url string, st store.Store, many int) {
 	benchClient(b, url, w.Client(), w, many)
 }
 
-func benchClient(b *testing.B, url string, client *http.Client, w *intentlog.Worker, many int) {
+func benchClient(b *testing.B, url string, client *http.Client, w *worker.Worker, many int) {
 	body := `{"amount":1799,"note":"` + strings.Repeat("x", 400) + `"}`
 	var n atomic.Int64
 	sdk := func(ctx context.Context) error {

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -20,11 +20,12 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // perTenant gives each tenant its own target for one service.
-func perTenant(svc *mailService) func(*intentlog.Options) {
-	return func(o *intentlog.Options) {
+func perTenant(svc *mailService) func(*worker.Options) {
+	return func(o *worker.Options) {
 		o.FindTarget = func(_ context.Context, name string) (intentlog.Target, error) {
 			target := svc.target(receipt.Contract{})
 			target.Auth = intentlog.HeaderAuth("Tenant", name)
@@ -34,7 +35,7 @@ func perTenant(svc *mailService) func(*intentlog.Options) {
 }
 
 // enqueueForTenants enqueues emails for the targets PREFIX0, PREFIX1 and so on, in turn.
-func enqueueForTenants(t *testing.T, w *intentlog.Worker, prefix string, tenants, each int) {
+func enqueueForTenants(t *testing.T, w *worker.Worker, prefix string, tenants, each int) {
 	t.Helper()
 	for i := range tenants * each {
 		job := fmt.Sprint(strings.ReplaceAll(prefix, "/", "-"), i)
@@ -119,7 +120,7 @@ func TestWhileSharedBreakerIsOpen(t *testing.T) {
 		elsewhere.Transport = answering(reply(200, "{}"))
 
 		st := memstore.New(nil)
-		w := open(t, st.Reopen(), "w", elsewhere, perTenant(svc), func(o *intentlog.Options) {
+		w := open(t, st.Reopen(), "w", elsewhere, perTenant(svc), func(o *worker.Options) {
 			o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 		})
 		enqueueForTenants(t, w, "mail/tenant-", 400, 1)
@@ -127,12 +128,12 @@ func TestWhileSharedBreakerIsOpen(t *testing.T) {
 		time.Sleep(30 * time.Second)
 
 		// An operator sees the breaker from any worker, and the log still doesn't name the host.
-		for _, observer := range []*intentlog.Worker{w, open(t, st.Reopen(), "other", elsewhere)} {
+		for _, observer := range []*worker.Worker{w, open(t, st.Reopen(), "other", elsewhere)} {
 			stats := mustStats(t, observer)
 			require.Len(t, stats.Breakers, 1)
 			require.Greater(t, stats.Active, 200)
 			stats.Breakers[0].Since = time.Time{}
-			require.Equal(t, intentlog.BreakerStats{Worker: "w", Target: "mail/tenant-*", Endpoint: "POST /mails", Waiting: stats.Active}, stats.Breakers[0])
+			require.Equal(t, worker.BreakerStats{Worker: "w", Target: "mail/tenant-*", Endpoint: "POST /mails", Waiting: stats.Active}, stats.Breakers[0])
 		}
 
 		// It delays neither another host nor a caller, whose success closes it.
@@ -162,7 +163,7 @@ func TestSharedBreakerCountsOnlyOutages(t *testing.T) {
 			if code == 0 {
 				svc = answering(nil)
 			}
-			w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *worker.Options) {
 				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return svc.target(receipt.Contract{}), nil }
 			})
 			enqueueForTenants(t, w, "tenant-", 10, 1)
@@ -188,7 +189,7 @@ func refusing(response func() *http.Response) *webService {
 }
 
 // callRepeatedly starts n calls, each after a pause, and returns how many of them didn't succeed.
-func callRepeatedly(t *testing.T, w *intentlog.Worker, prefix string, n int, pause func() time.Duration) int {
+func callRepeatedly(t *testing.T, w *worker.Worker, prefix string, n int, pause func() time.Duration) int {
 	var calls sync.WaitGroup
 	var failed atomic.Int32
 	for i := range n {

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
@@ -45,14 +46,14 @@ const OutcomeHeader = "Intentlog-Outcome"
 //  2. If it matches the pattern, it is the action, even if it is a GET.
 //  3. If it has a safe method such as GET, or asks for an OAuth 2.0 token, it is sent without being
 //     recorded.
-//  4. Otherwise it is refused with [ErrUnexpectedRequest].
+//  4. Otherwise it is refused with [intentlog.ErrUnexpectedRequest].
 //
 // The action is always signed by Target.Auth, if that is set, while unrecorded requests keep the
 // SDK's own Authorization header. Give both the same credential.
 //
 // If fn repeats the request, Call treats that as the SDK's retry. Once fn has received a success,
-// another match is refused with [ErrActionReused]. A match that differs from the recorded request is
-// refused with [ErrMismatch], and one whose body exceeds 1 MiB with [intent.ErrInvalid]. After any
+// another match is refused with [intentlog.ErrActionReused]. A match that differs from the recorded request is
+// refused with [intentlog.ErrMismatch], and one whose body exceeds 1 MiB with [intent.ErrInvalid]. After any
 // refusal, the call doesn't send the action again.
 //
 // Use one Call for each effect, and a [Job] if they belong together. If a single SDK method makes
@@ -61,9 +62,9 @@ const OutcomeHeader = "Intentlog-Outcome"
 // # Errors
 //
 // Call returns the error that [Worker.Do] would return for the request, joined with the error from
-// fn and with any refusal, even one that fn ignored. The result matches [ErrNoEffect] only because
+// fn and with any refusal, even one that fn ignored. The result matches [intentlog.ErrNoEffect] only because
 // of the action's outcome, never because of the other two. If fn doesn't make the request, Call
-// reports the recorded outcome, or [ErrNoRequest] if there is none and fn returned nil.
+// reports the recorded outcome, or [intentlog.ErrNoRequest] if there is none and fn returned nil.
 //
 // An SDK's error doesn't mean that the request is over. After a 429, for example, the SDK returns its
 // usual error, but [Worker.Run] will still send the request. Before you fall back to another
@@ -78,7 +79,7 @@ const OutcomeHeader = "Intentlog-Outcome"
 // first. A request that starts after fn has returned is refused.
 func (w *Worker) Call(ctx context.Context, job, name string, request intent.Pattern, fn func(context.Context) error) error {
 	if err := ids.CheckAction(job, name); err != nil {
-		return decide.Mark(fmt.Errorf("%w: %w", intent.ErrInvalid, err), ErrNoEffect)
+		return decide.Mark(fmt.Errorf("%w: %w", intent.ErrInvalid, err), intentlog.ErrNoEffect)
 	}
 	run := runOf(ctx, w, job)
 	if err := checkUse(ctx, run); err != nil {
@@ -122,7 +123,7 @@ func (w *Worker) call(ctx context.Context, run *Job, job, name string, request i
 		outcome = w.recordedOutcome(run.contextFor(ctx, step{name: name}), job, name, call) // fn may have used up its time.
 	}
 
-	noRequest := errors.Is(outcome, ErrNoRequest)
+	noRequest := errors.Is(outcome, intentlog.ErrNoRequest)
 	switch {
 	case noRequest && ctx.Err() != nil:
 		// The context ended before the request was complete. ErrNoRequest would be permanent.
@@ -158,9 +159,9 @@ func (w *Worker) newCall(ctx context.Context, action string, request intent.Patt
 // recordedOutcome returns the recorded outcome of an action whose request fn didn't make.
 func (w *Worker) recordedOutcome(ctx context.Context, job, name string, call *sdkcall.Call) error {
 	out, err := w.engine.Action(ctx, job, name)
-	if errors.Is(err, ErrNotRecorded) {
+	if errors.Is(err, intentlog.ErrNotRecorded) {
 		return fmt.Errorf("action %q: %w: want %q for target %q; check that the SDK uses Worker.Client and the function's context",
-			call.Action, ErrNoRequest, call.Pattern, call.Target)
+			call.Action, intentlog.ErrNoRequest, call.Pattern, call.Target)
 	}
 	if err != nil || out.IsPlaceholder {
 		return errorOf(out, err)

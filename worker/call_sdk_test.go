@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"bytes"
@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const formType = "application/x-www-form-urlencoded"
@@ -27,7 +28,7 @@ const formType = "application/x-www-form-urlencoded"
 func TestCallMatchesFormField(t *testing.T) {
 	const check, publish = "Action=CheckIfPhoneNumberIsOptedOut&phoneNumber=555-0100", "Action=Publish&Message=hello"
 	request := intent.Match("bank", "POST /?Action=Publish")
-	sendAll := func(w *intentlog.Worker, bodies ...string) error {
+	sendAll := func(w *worker.Worker, bodies ...string) error {
 		return w.Call(t.Context(), "order", "charge", request, func(ctx context.Context) error {
 			for _, body := range bodies {
 				if err := send(ctx, w, "POST /", body, "Content-Type", formType); err != nil {
@@ -124,7 +125,7 @@ func TestCallWarnsOfDifferentCredentials(t *testing.T) {
 			target := svc.target(receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"token"}}})
 			target.Auth = row.auth
 			var logged bytes.Buffer
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) {
 				// FindTarget builds the target anew for each call, and it must still warn only once.
 				o.Targets = nil
 				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return target, nil }
@@ -155,7 +156,7 @@ func TestCallWarnsOfDifferentBearerField(t *testing.T) {
 			target := svc.target(receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"token"}, BearerField: "token"}})
 			target.Auth = intentlog.Bearer("xoxb-live")
 			var logged bytes.Buffer
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
 
 			require.NoError(t, callSDK(t.Context(), w, "post", bankURL+"/chat.postMessage", "text=hi&token="+token, "Content-Type", formType).err)
 			require.NoError(t, w.Close())

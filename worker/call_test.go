@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -21,10 +21,11 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // Each request of the function is the action, passes, or is refused.
@@ -201,7 +202,7 @@ func TestCallInJob(t *testing.T) {
 	w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}}))
 	runs := 0
 	for range 2 {
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			runs++
 			call := func(name string) error {
 				return j.Call(ctx, name, intent.Match("bank", "POST /"+name), func(ctx context.Context) error { return send(ctx, w, "POST /"+name, "{}") })
@@ -219,7 +220,7 @@ func TestCallInJob(t *testing.T) {
 }
 
 func TestCallInvalid(t *testing.T) {
-	w := open(t, memstore.New(nil), "w", answering(nil).target(receipt.Contract{}), func(o *intentlog.Options) {
+	w := open(t, memstore.New(nil), "w", answering(nil).target(receipt.Contract{}), func(o *worker.Options) {
 		o.Targets["mail"] = (&fakeService{}).target(receipt.Contract{})
 	})
 	require.ErrorIs(t, w.Call(t.Context(), "order 1", "mail", anyPOST, nil), intentlog.ErrNoEffect)
@@ -237,7 +238,7 @@ func TestCallSharedBase(t *testing.T) {
 	var auth []string
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { auth = append(auth, r.Header.Get("Authorization")) }))
 	defer srv.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"eu": {Base: srv.URL, Auth: intentlog.Bearer("eu")}, "us": {Base: srv.URL, Auth: intentlog.Bearer("us")}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"eu": {Base: srv.URL, Auth: intentlog.Bearer("eu")}, "us": {Base: srv.URL, Auth: intentlog.Bearer("us")}}})
 	for _, target := range []string{"us", "eu"} {
 		require.NoError(t, w.Call(t.Context(), "order", target, intent.Match(target, "POST /charges"), func(ctx context.Context) error {
 			return errors.Join(send(ctx, w, "GET "+srv.URL, ""), send(ctx, w, "POST "+srv.URL+"/charges", "{}"))
@@ -251,7 +252,7 @@ func TestCallSharedBase(t *testing.T) {
 func TestCallSecrets(t *testing.T) {
 	const secret = "s3cr3t"
 	asJSON := []string{"Content-Type", "application/json"}
-	call := func(t *testing.T, w *intentlog.Worker, line, body string, header ...string) error {
+	call := func(t *testing.T, w *worker.Worker, line, body string, header ...string) error {
 		return w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error { return send(ctx, w, line, body, header...) })
 	}
 	runBubble(t, "field_not_listed", func(t *testing.T) {
@@ -404,7 +405,7 @@ func TestCallEndlessStream(t *testing.T) {
 func TestCallSDKHidesRefusal(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{400}}})
 	pay.Next(intenttest.Respond(400, "bad"))
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
 	a := callSDK(t.Context(), w, "mail", pay.URL(), "{}")
 	require.NoError(t, a.sdk)
 	require.ErrorIs(t, a.err, intentlog.ErrNoEffect)
@@ -414,17 +415,17 @@ func TestCallSDKHidesRefusal(t *testing.T) {
 func TestCallErrorIgnored(t *testing.T) {
 	for name, c := range map[string]struct {
 		body   string
-		before func(*intentlog.Worker, string)
+		before func(*worker.Worker, string)
 	}{
-		"worker_closed": {"x", func(w *intentlog.Worker, _ string) { _ = w.Close() }},
-		"too_long":      {strings.Repeat("x", intent.MaxPayload+1), func(*intentlog.Worker, string) {}},
-		"mismatch": {"x", func(w *intentlog.Worker, url string) {
+		"worker_closed": {"x", func(w *worker.Worker, _ string) { _ = w.Close() }},
+		"too_long":      {strings.Repeat("x", intent.MaxPayload+1), func(*worker.Worker, string) {}},
+		"mismatch": {"x", func(w *worker.Worker, url string) {
 			_ = w.Call(context.Background(), "order", "mail", anyPOST, postUnchecked(w, url, "/other"))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pay := intenttest.NewService(t, receipt.Contract{})
-			w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
 			require.Error(t, w.Call(t.Context(), "order", "mail", anyPOST, func(ctx context.Context) error {
 				c.before(w, pay.URL())
 				before := pay.Requests()
@@ -457,7 +458,7 @@ func TestCallTransportGoexit(t *testing.T) {
 
 // postUnchecked returns an SDK call that sends one request to each path and ignores the
 // status, as a plain http.Client does.
-func postUnchecked(w *intentlog.Worker, base string, paths ...string) func(context.Context) error {
+func postUnchecked(w *worker.Worker, base string, paths ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for _, p := range paths {
 			if _, _, _, err := post(ctx, w.Client(), base+p, "to "+p); err != nil {
@@ -474,7 +475,7 @@ func TestCallRetryWithDifferentBody(t *testing.T) {
 		var sends atomic.Int32
 		left := make(chan struct{})
 		const url = "https://pay.example"
-		w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: url, Transport: roundTrip(func(*http.Request) (*http.Response, error) {
+		w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: url, Transport: roundTrip(func(*http.Request) (*http.Response, error) {
 			if sends.Add(1) == 1 {
 				<-left
 			}
@@ -507,7 +508,7 @@ func TestCallLowercaseKeyHeader(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: receipt.Contract{KeyTTL: time.Hour}}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: receipt.Contract{KeyTTL: time.Hour}}}})
 	require.NoError(t, w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, srv.URL, strings.NewReader("x"))
 		require.NoError(t, err)
@@ -537,7 +538,7 @@ func TestCallAfterUnrecordedAttempt(t *testing.T) {
 		charges.Add(1)
 	}))
 	defer srv.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL}}})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = w.Call(t.Context(), "order", "other", anyPOST, postUnchecked(w, srv.URL, "/slow")) })
 	<-arrived
@@ -563,7 +564,7 @@ func TestCallEndlessSDKRetries(t *testing.T) {
 	for range 100 {
 		pay.Next(intenttest.Respond(429, "later"))
 	}
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
 	asked := 0
 	err := w.Call(t.Context(), "order-1", "charge", anyPOST, func(ctx context.Context) (err error) {
 		for status := 429; status == 429 && asked < 100; asked++ {
@@ -580,7 +581,7 @@ func TestCallEndlessSDKRetries(t *testing.T) {
 func TestCallBodyTooLarge(t *testing.T) {
 	pay := intenttest.NewService(t, keysForHour)
 	target := pay.Target()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": target}})
 	again := func(ctx context.Context, name, body string) error {
 		return w.Call(ctx, "order-1", name, anyPOST, func(ctx context.Context) error {
 			req, err := http.NewRequestWithContext(ctx, http.MethodPost, pay.URL()+"/charges",
@@ -612,7 +613,7 @@ func TestCallBodyTooLarge(t *testing.T) {
 // learns why.
 func TestCallAfterOperatorConfirmed(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
 	parse := func(ctx context.Context) error {
 		_, _, text, err := post(ctx, w.Client(), pay.URL(), "1")
 		if err == nil && text == "" {
@@ -641,7 +642,7 @@ func TestCallOversizedResponse(t *testing.T) {
 		fmt.Fprint(w, long)
 	}))
 	defer srv.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: keysForHour}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: keysForHour}}})
 	a := callSDK(t.Context(), w, "answer", srv.URL, "{}")
 	require.NoError(t, a.err)
 	require.Equal(t, long, a.text)
@@ -658,7 +659,7 @@ func TestCallLongResponseWithinMaxResponse(t *testing.T) {
 	pay.Body = func(int) string { return long }
 	target := pay.Target()
 	target.MaxResponse = int64(len(long))
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": target}})
 	for range 2 {
 		a := callSDK(t.Context(), w, "charge", pay.URL(), "{}")
 		require.NoError(t, a.err)
@@ -673,7 +674,7 @@ func TestCallOversizedRefusal(t *testing.T) {
 		fmt.Fprint(w, strings.Repeat("x", 300<<10))
 	}))
 	defer srv.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}}}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL, Contract: receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{402}}}}}})
 	require.NoError(t, callSDK(t.Context(), w, "charge", srv.URL, "{}").sdk)
 	a := callSDK(t.Context(), w, "charge", srv.URL, "{}")
 	require.Equal(t, 402, a.status)
@@ -692,7 +693,7 @@ func TestCallReturnsOpenStream(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: srv.URL}}})
 	var resp *http.Response
 	require.NoError(t, w.Call(t.Context(), "order", "ask", anyPOST, func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, srv.URL, strings.NewReader("x"))
@@ -718,7 +719,7 @@ func (streamTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestCallStreamNeverRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, memstore.New(nil), "w", (&fakeService{}).target(keysForDay), func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", (&fakeService{}).target(keysForDay), func(o *worker.Options) {
 			o.Targets["bot"] = intentlog.Target{Base: "http://bot.test", Contract: keysForDay, Transport: streamTransport{}}
 		})
 		go func() {
@@ -792,7 +793,7 @@ func TestCallBrokenStream(t *testing.T) {
 
 // slowStream returns a worker whose service starts a stream after one second and ends it
 // after two, and the number of requests that the service has received.
-func slowStream(t *testing.T) (*intentlog.Worker, *atomic.Int32) {
+func slowStream(t *testing.T) (*worker.Worker, *atomic.Int32) {
 	var sent atomic.Int32
 	return open(t, memstore.New(nil), "w", intentlog.Target{Base: "https://bot.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
 		sent.Add(1)
@@ -811,7 +812,7 @@ func slowStream(t *testing.T) (*intentlog.Worker, *atomic.Int32) {
 }
 
 // postUnread sends a request, and neither reads nor closes the response.
-func postUnread(ctx context.Context, w *intentlog.Worker, url string) error {
+func postUnread(ctx context.Context, w *worker.Worker, url string) error {
 	_, err := w.ClientFor(ctx).Post(url, "text/plain", strings.NewReader(url))
 	return err
 }
@@ -907,7 +908,7 @@ func TestClient(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			pay := intenttest.NewService(t, row.contract)
 			pay.Next(row.faults...)
-			w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
 			var a sdkResult
 			for range row.calls {
 				a = callSDK(t.Context(), w, "charge", pay.URL()+"/charges", "a=1")
@@ -925,7 +926,7 @@ func TestClientOutsideCall(t *testing.T) {
 	pay := intenttest.NewService(t, keysForHour)
 	target := pay.Target()
 	target.Contract.HTTP.NoEffect = []string{"/search"}
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": target}})
 	_, _, _, err := post(t.Context(), w.Client(), pay.URL()+"/charges", "")
 	require.ErrorIs(t, err, intentlog.ErrUnexpectedRequest)
 	require.ErrorContains(t, err, "Worker.Call")
@@ -942,7 +943,7 @@ func TestClientOutsideCall(t *testing.T) {
 
 func TestClientFor(t *testing.T) {
 	pay := intenttest.NewService(t, keysForHour)
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": pay.Target()}})
 	ctx, cancel := context.WithCancel(t.Context())
 	err := w.Call(ctx, "order-1", "sms", anyPOST, func(ctx context.Context) error {
 		c := w.ClientFor(ctx)
@@ -1007,7 +1008,7 @@ func (b statusTransport) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func TestClientStatusOnlyResponse(t *testing.T) {
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: "http://pay.test", Transport: statusTransport(204)}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": {Base: "http://pay.test", Transport: statusTransport(204)}}})
 	a := callSDK(t.Context(), w, "charge", "http://pay.test", "{}")
 	require.NoError(t, a.err)
 	require.Equal(t, 204, a.status)

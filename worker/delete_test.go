@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestDeleteJobsWaitsForDelayedWrites(t *testing.T) {
@@ -42,7 +43,7 @@ func TestDeleteJobsWaitsForDelayedWrites(t *testing.T) {
 // A job that ends between the read and the deletion is as recent as a job can be.
 func TestDeleteJobsEndingMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w *intentlog.Worker
+		var w *worker.Worker
 		log := memstore.New(&memstore.Options{Fault: func(op, _ string, _ []store.Event) (before, after error) {
 			if op == "Delete" {
 				_, _ = w.RunOnce(t.Context())
@@ -83,9 +84,9 @@ func newDelayingLog() *delayingLog {
 func TestDelayedWriteDoesNotRestartDeletedJob(t *testing.T) {
 	type fixture struct {
 		log *delayingLog
-		w   *intentlog.Worker
+		w   *worker.Worker
 	}
-	do := func(t *testing.T, w *intentlog.Worker) {
+	do := func(t *testing.T, w *worker.Worker) {
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
 	}
@@ -144,7 +145,7 @@ func TestDelayedWriteDoesNotRestartDeletedJob(t *testing.T) {
 				require.False(t, log.delayNext.Load(), "no write was delayed")
 
 				if deleter == "Retention" {
-					startRun(t, open(t, log.Reopen(), "janitor", svc.target(receipt.Contract{}), func(o *intentlog.Options) { o.Retention = 61 * time.Second }))
+					startRun(t, open(t, log.Reopen(), "janitor", svc.target(receipt.Contract{}), func(o *worker.Options) { o.Retention = 61 * time.Second }))
 				}
 				for deleter == "DeleteJobs" && w.DeleteJobs(t.Context(), "order") != nil {
 					time.Sleep(time.Second)
@@ -165,7 +166,7 @@ func TestDelayedWriteDoesNotRestartDeletedJob(t *testing.T) {
 }
 
 // deleteSoon deletes jobs as soon as they are old enough. The test must run in a synctest bubble.
-func deleteSoon(t *testing.T, w *intentlog.Worker, jobs ...string) error {
+func deleteSoon(t *testing.T, w *worker.Worker, jobs ...string) error {
 	time.Sleep(history.MinRetention)
 	return w.DeleteJobs(t.Context(), jobs...)
 }

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
@@ -18,9 +19,9 @@ import (
 // action already has an outcome, Do returns it and sends nothing, so it is always safe to call Do
 // again with the same arguments.
 //
-// A nil error means that the request took effect. [ErrNoEffect] means that it didn't and never will.
-// A [PendingError] means that the service has accepted the request and will report the result later.
-// After any other error the outcome may be unknown, so call Do again, unless [IsPermanent] is true.
+// A nil error means that the request took effect. [intentlog.ErrNoEffect] means that it didn't and never will.
+// A [intentlog.PendingError] means that the service has accepted the request and will report the result later.
+// After any other error the outcome may be unknown, so call Do again, unless [intentlog.IsPermanent] is true.
 // [Worker.Run] also continues the action, but only if it was recorded before the error.
 //
 // The service receives JOB/NAME as the idempotency key, unless the intent has its own in a header or
@@ -28,13 +29,13 @@ import (
 // empty; if it is set, it must be JOB/NAME.
 //
 // While the service is unreachable or busy, Do keeps trying for up to 20 seconds, or until it has sent
-// Target.MaxSends requests, and then returns a [HeldError]. If ctx has a deadline, Do also waits out a
+// Target.MaxSends requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also waits out a
 // longer Retry-After that ends before it. If another worker is processing the job, Do waits for up to
 // a minute.
 //
 // Calls for the same job run one at a time. If an earlier action of the job has no outcome, Do first
 // tries to resolve that one. If it can't, it records and sends nothing, and returns the earlier
-// action's [HeldError] or [PendingError] with Waiting set.
+// action's [intentlog.HeldError] or [intentlog.PendingError] with Waiting set.
 //
 // When ctx ends, Do returns its error. A request in flight still completes and its outcome is
 // recorded, but any retry is left to Run or to the next call.
@@ -122,8 +123,8 @@ func (w *Worker) perform(ctx context.Context, run *Job, job string, want engine.
 	// The engine's errors may wrap those of user code, which prove nothing about this action. But it
 	// reports an invalid request only after it has checked that the action isn't recorded.
 	err = withoutNoEffect(err)
-	if errors.Is(err, intent.ErrInvalid) && !errors.Is(err, ErrUnknownTarget) {
-		err = decide.Mark(err, ErrNoEffect)
+	if errors.Is(err, intent.ErrInvalid) && !errors.Is(err, intentlog.ErrUnknownTarget) {
+		err = decide.Mark(err, intentlog.ErrNoEffect)
 	}
 
 	end(out, err)
@@ -147,9 +148,9 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 // new action for a job that [Worker.Job] has finished, and Run sends it.
 //
 // Enqueueing the same request again does nothing and returns nil, while a different request under the
-// same name returns [ErrMismatch]. If a job canceled the action before it was recorded, Enqueue returns
-// a [RejectedError]. After any other error the action may or may not be recorded, so call Enqueue again,
-// unless [IsPermanent] is true. The target doesn't have to be known to this worker, because another one
+// same name returns [intentlog.ErrMismatch]. If a job canceled the action before it was recorded, Enqueue returns
+// a [intentlog.RejectedError]. After any other error the action may or may not be recorded, so call Enqueue again,
+// unless [intentlog.IsPermanent] is true. The target doesn't have to be known to this worker, because another one
 // may send the request.
 //
 // On Fluss, Enqueue blocks while a request of the same job is in flight.

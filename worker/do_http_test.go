@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"compress/flate"
@@ -28,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // A real server drops connections before and after its effects, and returns random
@@ -68,7 +69,7 @@ func TestDoUnreliableServer(t *testing.T) {
 			require.NoError(t, err)
 			defer lite.Close()
 			target := intentlog.Target{Base: srv.URL, Contract: receipt.Contract{KeyTTL: ttl}}
-			w := open(t, lite, "w", intentlog.Target{}, func(o *intentlog.Options) { o.Targets = intentlog.Targets{"bank": target} })
+			w := open(t, lite, "w", intentlog.Target{}, func(o *worker.Options) { o.Targets = intentlog.Targets{"bank": target} })
 			var wg sync.WaitGroup
 			var confirmed sync.Map
 			for i := range 40 {
@@ -196,7 +197,7 @@ func TestDoTokenIsEffect(t *testing.T) {
 		_, _ = w.Write([]byte(`{"token":"GIFT-1234","expires_at":"2027-01-01T00:00:00Z"}`))
 	}))
 	defer srv.Close()
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"gifts": {Base: srv.URL}}})
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"gifts": {Base: srv.URL}}})
 	require.NoError(t, err)
 	defer w.Close()
 	_, err = w.Do(t.Context(), "order", "gift", intent.POST("gifts", "/gift-cards", map[string]int{"amount": 50}))
@@ -464,7 +465,7 @@ func TestDoUnauthorized(t *testing.T) {
 			defer time.Sleep(200 * time.Millisecond) // the other mails find the target paused meanwhile
 			return intentlog.Bearer(key.Load().(string))(r)
 		}
-		var w *intentlog.Worker
+		var w *worker.Worker
 		for n := range 4 {
 			w = open(t, st.Reopen(), fmt.Sprint("w", n), target)
 			startRun(t, w)
@@ -488,7 +489,7 @@ func TestDoUnauthorized(t *testing.T) {
 			svc := accepting("new", &accepted)
 			target := svc.target(receipt.Contract{})
 			target.Auth = func(r *http.Request) error { return intentlog.Bearer(key.Load().(string))(r) }
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) {
 				o.OnHold = func(_ context.Context, holds []intentlog.Hold) { alerts.Add(int32(len(holds))) }
 			})
 			startRun(t, w)

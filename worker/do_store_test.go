@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // The store fails once, for each combination of event type and failure.
@@ -199,7 +200,7 @@ func TestDoDiskFull(t *testing.T) {
 
 // The log fails while a request is in flight.
 func TestDoWhileLogFails(t *testing.T) {
-	start := func(t *testing.T, during fault, failure error) (*intentlog.Worker, *fakeService, *atomic.Bool) {
+	start := func(t *testing.T, during fault, failure error) (*worker.Worker, *fakeService, *atomic.Bool) {
 		failing := new(atomic.Bool)
 		st := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
 			if failing.Load() {
@@ -280,7 +281,7 @@ func TestDoJobEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
-		var w *intentlog.Worker
+		var w *worker.Worker
 		busy := false
 		big := intent.POST("bank", "/", make([]byte, 900<<10))
 		w = open(t, st.Reopen(), "w", svc.target(receipt.Contract{HTTP: receipt.HTTP{Check: func(r receipt.Request) error {
@@ -520,7 +521,7 @@ func (s *restorable) dump(t *testing.T, then fault) fault {
 // An older copy of the log is restored while a request is in flight.
 func TestDoLogRestored(t *testing.T) {
 	respond := respondLate("tx", func() {})
-	run := func(name string, test func(*testing.T, *fakeService, *restorable, *intentlog.Worker)) {
+	run := func(name string, test func(*testing.T, *fakeService, *restorable, *worker.Worker)) {
 		runBubble(t, name, func(t *testing.T) {
 			svc := &fakeService{}
 			log := newRestorable()
@@ -531,18 +532,18 @@ func TestDoLogRestored(t *testing.T) {
 			require.Equal(t, map[string]int{"order/reserve": 1, "order/charge": 1}, svc.effectCounts())
 		})
 	}
-	run("response_lost", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
+	run("response_lost", func(t *testing.T, svc *fakeService, log *restorable, w *worker.Worker) {
 		svc.next(log.dump(t, loseResponse))
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
 	})
-	run("copy_has_request/response_lost", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
+	run("copy_has_request/response_lost", func(t *testing.T, svc *fakeService, log *restorable, w *worker.Worker) {
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 		svc.next(log.dump(t, loseResponse))
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
 	})
-	run("copy_has_request/confirmed", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
+	run("copy_has_request/confirmed", func(t *testing.T, svc *fakeService, log *restorable, w *worker.Worker) {
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 		svc.next(log.dump(t, respond))
 		for range 2 {
@@ -580,16 +581,16 @@ func TestDoLogRestored(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 2, svc.sent(), "the payment's receipt doesn't confirm the refund")
 	})
-	run("in_job", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
+	run("in_job", func(t *testing.T, svc *fakeService, log *restorable, w *worker.Worker) {
 		svc.next(log.dump(t, respond))
-		require.ErrorIs(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.ErrorIs(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "charge", pay(2))
 			require.NoError(t, err)
 			_, err = j.Do(ctx, "ship", pay(3))
 			return err
 		}), intentlog.ErrJobDeleted)
 	})
-	run("in_recovery", func(t *testing.T, svc *fakeService, log *restorable, w *intentlog.Worker) {
+	run("in_recovery", func(t *testing.T, svc *fakeService, log *restorable, w *worker.Worker) {
 		svc.next(log.dump(t, loseResponse))
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 		all, err := w.RunOnce(t.Context(), "order")
@@ -606,7 +607,7 @@ func TestDoNamesFailingLog(t *testing.T) {
 			svc := &fakeService{}
 			log := newHookStore(memstore.New(nil))
 			log.onAppend(func([]store.Event, func() error) error { return errDisk })
-			w := open(t, log, "w", svc.target(keysForDay), func(o *intentlog.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+			w := open(t, log, "w", svc.target(keysForDay), func(o *worker.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
 			begun := time.Now()
 			for n := range 3 {
 				ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -638,7 +639,7 @@ func TestStorePanics(t *testing.T) {
 		svc := (&fakeService{}).next(loseResponse)
 		st := memstore.New(nil)
 		leaveOpen(t, open(t, st.Reopen(), "first", svc.target(keysForDay)), svc, "order")
-		w := open(t, panickingLoad{st.Reopen()}, "w", svc.target(keysForDay), func(o *intentlog.Options) { o.OnHold = func(context.Context, []intentlog.Hold) {} })
+		w := open(t, panickingLoad{st.Reopen()}, "w", svc.target(keysForDay), func(o *worker.Options) { o.OnHold = func(context.Context, []intentlog.Hold) {} })
 		startRun(t, w)
 		time.Sleep(10 * time.Minute)
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
@@ -652,7 +653,7 @@ func TestStorePanics(t *testing.T) {
 // FindTarget may use a store of its own, whose conflicts are no reason to read the job again.
 func TestConflictFromUserCodeIsReturned(t *testing.T) {
 	calls := 0
-	w := open(t, memstore.New(nil), "w", (&fakeService{}).target(keysForDay), func(o *intentlog.Options) {
+	w := open(t, memstore.New(nil), "w", (&fakeService{}).target(keysForDay), func(o *worker.Options) {
 		o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
 			calls++
 			return intentlog.Target{}, store.ErrConflict
@@ -703,7 +704,7 @@ func TestCanceledDoDoesNotWaitForLog(t *testing.T) {
 func TestCallJobDeletedBeforeRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := answering(reply(429, `{}`), reply(200, `{}`))
-		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) { o.Retention = 2 * time.Minute })
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *worker.Options) { o.Retention = 2 * time.Minute })
 		startRun(t, w)
 		err := w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
 			require.Error(t, send(ctx, w, "POST /payments", `{}`))

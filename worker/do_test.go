@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -25,6 +25,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Each kind of failure with each kind of contract. The second and third call use the log.
@@ -156,7 +157,7 @@ func TestDoMismatch(t *testing.T) {
 		st := memstore.New(nil)
 		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{Lookup: svc.lookup}))
 		svc.throttleAll()
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "charge", pay(1))
 			require.ErrorAs(t, err, new(*intentlog.HeldError))
 			_, err = j.Do(ctx, "charge", pay(2))
@@ -190,7 +191,7 @@ func TestDoAlreadyConfirmed(t *testing.T) {
 		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
-		next := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) { o.Targets = nil })
+		next := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), func(o *worker.Options) { o.Targets = nil })
 		r, err := next.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
 		require.Equal(t, "tx-order/charge", r.Reference)
@@ -200,7 +201,7 @@ func TestDoAlreadyConfirmed(t *testing.T) {
 }
 
 // cancelAfterAppend calls Do and cancels it as soon as the intent is recorded.
-func cancelAfterAppend(t *testing.T, log *hookStore, w *intentlog.Worker, job, name string) {
+func cancelAfterAppend(t *testing.T, log *hookStore, w *worker.Worker, job, name string) {
 	t.Helper()
 	ctx, leave := context.WithCancel(t.Context())
 	log.onAppend(func(events []store.Event, do func() error) error {
@@ -350,7 +351,7 @@ func TestDoUnusualIntents(t *testing.T) {
 		t.Run(fmt.Sprintf("%.80q", what), func(t *testing.T) {
 			svc := &fakeService{}
 			st := memstore.New(nil)
-			any := func(o *intentlog.Options) {
+			any := func(o *worker.Options) {
 				o.Targets = nil
 				o.FindTarget = nil
 				o.Targets = intentlog.Targets{"bank": svc.target(receipt.Contract{}), "": svc.target(receipt.Contract{})}
@@ -365,7 +366,7 @@ func TestDoUnusualIntents(t *testing.T) {
 				require.NoError(t, err, "the name is still free")
 				return
 			}
-			for _, w := range []*intentlog.Worker{w, open(t, st.Reopen(), "w", intentlog.Target{}, any)} {
+			for _, w := range []*worker.Worker{w, open(t, st.Reopen(), "w", intentlog.Target{}, any)} {
 				_, err := w.Do(t.Context(), "order", "charge", in)
 				require.NoError(t, err)
 			}
@@ -474,8 +475,8 @@ func TestDoRefusalOutlastsUnknownTarget(t *testing.T) {
 			st := memstore.New(nil)
 			svc.next(func(context.Context, receipt.Request, func()) (*receipt.Receipt, error) { return nil, refusal })
 			w := open(t, st.Reopen(), "new", svc.target(keysForDay))
-			old := open(t, st.Reopen(), "old", intentlog.Target{}, func(o *intentlog.Options) { o.Targets = nil })
-			for _, w := range []*intentlog.Worker{w, old, w} {
+			old := open(t, st.Reopen(), "old", intentlog.Target{}, func(o *worker.Options) { o.Targets = nil })
+			for _, w := range []*worker.Worker{w, old, w} {
 				_, err := w.Do(t.Context(), "order", "charge", pay(1))
 				require.True(t, isHeld(err), err)
 			}
@@ -502,7 +503,7 @@ func TestDoOutageBeforeSend(t *testing.T) {
 
 func TestDoEnqueuedAfterJobFinished(t *testing.T) {
 	w := open(t, memstore.New(nil), "w", slowTarget(&fakeService{}))
-	require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil }))
+	require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return nil }))
 	require.NoError(t, w.Enqueue(t.Context(), "order", "refund", pay(1)))
 	_, err := w.Do(t.Context(), "order", "refund", pay(1))
 	require.NoError(t, err)
@@ -577,7 +578,7 @@ func TestRecoverCanceledDuringFindTarget(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
 		enqueue(t, st, "order", map[string]intent.Intent{"charge": pay(1)}, "charge")
-		w, err := intentlog.Open(t.Context(), st.Reopen(), &intentlog.Options{FindTarget: func(ctx context.Context, _ string) (intentlog.Target, error) {
+		w, err := worker.Open(t.Context(), st.Reopen(), &worker.Options{FindTarget: func(ctx context.Context, _ string) (intentlog.Target, error) {
 			require.NoError(t, recovery.Cancel(ctx, st, "order", "charge", intentlog.Cancellation{By: "ada", Why: "a mistake"}))
 			return slowTarget(svc), nil
 		}})
@@ -593,7 +594,7 @@ func TestRecoverCanceledDuringFindTarget(t *testing.T) {
 // A refusal says nothing about a request that an operator has allowed since.
 func TestDoRetriedDuringRefusal(t *testing.T) {
 	// retry sends the request once more. It takes effect, and its response is lost.
-	retry := func(t *testing.T, svc *fakeService, w *intentlog.Worker) {
+	retry := func(t *testing.T, svc *fakeService, w *worker.Worker) {
 		_, err := w.RunOnce(t.Context(), "order")
 		require.NoError(t, err)
 		svc.next(loseResponse)
@@ -601,7 +602,7 @@ func TestDoRetriedDuringRefusal(t *testing.T) {
 		_, err = w.RunOnce(t.Context(), "order")
 		require.NoError(t, err)
 	}
-	check := func(t *testing.T, svc *fakeService, w *intentlog.Worker) {
+	check := func(t *testing.T, svc *fakeService, w *worker.Worker) {
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.Equal(t, 1, svc.effectCount("order/charge"))
 		require.NotErrorIs(t, err, intentlog.ErrNoEffect)
@@ -628,7 +629,7 @@ func TestDoRetriedDuringRefusal(t *testing.T) {
 				time.Sleep(3 * time.Second) // for a heartbeat
 				retry(t, svc, owner)
 				return nil, receipt.ErrRejected
-			}}), func(o *intentlog.Options) { o.TakeoverAfter = 8 * time.Second }))
+			}}), func(o *worker.Options) { o.TakeoverAfter = 8 * time.Second }))
 		})
 	}
 	runBubble(t, "by_response", func(t *testing.T) {
@@ -680,7 +681,7 @@ func TestJobEnqueuedActionHeld(t *testing.T) {
 		found := false
 		target := slowTarget(svc)
 		target.InDoubt = intentlog.AtMostOnce
-		w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) {
 			o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
 				if !found {
 					return intentlog.Target{}, errReset
@@ -689,7 +690,7 @@ func TestJobEnqueuedActionHeld(t *testing.T) {
 			}
 		})
 		svc.next(respondLate("tx", func() { _ = w.Enqueue(t.Context(), "order", "mail", intent.POST("mailer", "/", nil)) }))
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "charge", pay(1))
 			require.NoError(t, err)
 			_, err = j.Do(ctx, "ship", pay(1))
@@ -1001,7 +1002,7 @@ func TestDoThrottledDeadline(t *testing.T) {
 func TestDoRetryAfter(t *testing.T) {
 	runBubble(t, "short_wait", func(t *testing.T) {
 		var sent []time.Time
-		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *worker.Options) {
 			o.Targets = intentlog.Targets{"bank": {Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
 				sent = append(sent, time.Now())
 				if len(sent) == 1 {
@@ -1016,7 +1017,7 @@ func TestDoRetryAfter(t *testing.T) {
 	})
 	runBubble(t, "long_wait", func(t *testing.T) {
 		sent := 0
-		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *worker.Options) {
 			o.Targets = intentlog.Targets{"bank": {Base: "https://bank.example", Transport: roundTrip(func(*http.Request) (*http.Response, error) {
 				sent++
 				if sent == 1 {
@@ -1046,7 +1047,7 @@ func TestDoCallbackPanics(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		target func(svc *fakeService) intentlog.Target
-		more   func(*intentlog.Options)
+		more   func(*worker.Options)
 		sent   int
 	}{
 		{name: "Send", target: func(svc *fakeService) intentlog.Target {
@@ -1075,7 +1076,7 @@ func TestDoCallbackPanics(t *testing.T) {
 				return action
 			}}})
 		}},
-		{name: "FindTarget", target: func(svc *fakeService) intentlog.Target { return svc.target(receipt.Contract{}) }, more: func(o *intentlog.Options) {
+		{name: "FindTarget", target: func(svc *fakeService) intentlog.Target { return svc.target(receipt.Contract{}) }, more: func(o *worker.Options) {
 			o.Targets = nil
 			o.FindTarget = func(context.Context, string) (intentlog.Target, error) { boom(); return intentlog.Target{}, nil }
 		}},
@@ -1085,7 +1086,7 @@ func TestDoCallbackPanics(t *testing.T) {
 			st := memstore.New(nil)
 			more := c.more
 			if more == nil {
-				more = func(*intentlog.Options) {}
+				more = func(*worker.Options) {}
 			}
 			w := open(t, st.Reopen(), "w", c.target(svc), more)
 			for range 2 {
@@ -1150,7 +1151,7 @@ func TestDoAuthPanics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sent := 0
 		broken := true
-		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *worker.Options) {
 			o.Targets = intentlog.Targets{"bank": {Base: "https://bank.example", Auth: func(*http.Request) error {
 				if broken {
 					panic("no token")

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // A number of seconds without a unit compiles, and means nanoseconds.
@@ -20,13 +21,13 @@ var badDurations = []time.Duration{30, 86_400, -time.Hour}
 
 func TestOpenRefusesShortDurations(t *testing.T) {
 	for _, d := range badDurations {
-		for field, opts := range map[string]intentlog.Options{"Retention": {Retention: d}, "TakeoverAfter": {TakeoverAfter: d}} {
-			_, err := intentlog.Open(t.Context(), memstore.New(nil), &opts)
+		for field, opts := range map[string]worker.Options{"Retention": {Retention: d}, "TakeoverAfter": {TakeoverAfter: d}} {
+			_, err := worker.Open(t.Context(), memstore.New(nil), &opts)
 			require.ErrorContains(t, err, field+" is "+d.String())
 		}
 	}
 	for _, d := range []time.Duration{30 * 24 * 3600, 30 * 24 * 3600 * 1000, time.Minute} {
-		_, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Retention: d})
+		_, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Retention: d})
 		require.ErrorContains(t, err, "at least 1m1s")
 	}
 }
@@ -39,10 +40,10 @@ func TestTargetRefusesShortDurations(t *testing.T) {
 			"MaxDuration":   {MaxDuration: d, Base: bankURL},
 			"SettlesWithin": svc.target(receipt.Contract{SettlesWithin: d, Lookup: svc.lookup}),
 		} {
-			_, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
+			_, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"bank": target}})
 			require.ErrorContains(t, err, field+" is "+d.String())
 
-			w := open(t, memstore.New(nil), "w", svc.target(keysForDay), func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", svc.target(keysForDay), func(o *worker.Options) {
 				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return target, nil }
 			})
 			_, err = w.Do(t.Context(), "order", "charge", intent.POST("tenant", "/payments", 1))
@@ -69,7 +70,7 @@ func TestRetentionShorterThanKeyTTL(t *testing.T) {
 		runBubble(t, name, func(t *testing.T) {
 			var logged strings.Builder
 			target := (&fakeService{}).target(row.contract)
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) {
 				o.Retention = row.retention
 				o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return target, nil }

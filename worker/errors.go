@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/safelog"
 )
@@ -19,10 +20,10 @@ func errorOf(out engine.Outcome, err error) error {
 	return out.Err()
 }
 
-// withoutNoEffect returns an error like err that doesn't match [ErrNoEffect]. User code may return
+// withoutNoEffect returns an error like err that doesn't match [intentlog.ErrNoEffect]. User code may return
 // the error of another action, which must not pass for the outcome of this one.
 func withoutNoEffect(err error) error {
-	if errors.Is(err, ErrNoEffect) {
+	if errors.Is(err, intentlog.ErrNoEffect) {
 		return &maskedError{err}
 	}
 	return err
@@ -32,8 +33,10 @@ type maskedError struct{ err error }
 
 func (e *maskedError) Error() string        { return e.err.Error() }
 func (e *maskedError) LogValue() slog.Value { return safelog.Error(e.err) }
-func (e *maskedError) Is(target error) bool { return target != ErrNoEffect && errors.Is(e.err, target) }
-func (e *maskedError) As(target any) bool   { return errors.As(e.err, target) }
+func (e *maskedError) Is(target error) bool {
+	return target != intentlog.ErrNoEffect && errors.Is(e.err, target)
+}
+func (e *maskedError) As(target any) bool { return errors.As(e.err, target) }
 
 // joinErrors is like errors.Join, but its text is a single line without repeated messages.
 func joinErrors(errs ...error) error {

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -17,24 +17,25 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // These tests tell one story each about late or contradictory evidence, through the public API.
 // Package internal/test/explorer checks the same rules in every order of events, for one action.
 
 // report passes a webhook about the action order/charge to the worker.
-func report(t *testing.T, w *intentlog.Worker, id, state string) error {
+func report(t *testing.T, w *worker.Worker, id, state string) error {
 	return w.Report(t.Context(), "order", "charge", []byte(payout(id, state)))
 }
 
 // doCharge performs the action order/charge, and names its outcome.
-func doCharge(t *testing.T, w *intentlog.Worker) string {
+func doCharge(t *testing.T, w *worker.Worker) string {
 	_, err := w.Do(t.Context(), "order", "charge", pay(1))
 	return outcomeOf(err)
 }
 
 // runOnce runs one round of recovery.
-func runOnce(t *testing.T, w *intentlog.Worker) {
+func runOnce(t *testing.T, w *worker.Worker) {
 	t.Helper()
 	_, err := w.RunOnce(t.Context())
 	require.NoError(t, err)
@@ -50,13 +51,13 @@ func finding(id, state string) receipt.Lookup {
 func TestEvidenceAfterProofOfAbsence(t *testing.T) {
 	// retried loses the response to the first request. The lookup omits failed payouts and finds
 	// nothing, so a second request follows, to which the bank responds with second.
-	retried := func(t *testing.T, second func(w *intentlog.Worker) *http.Response) *intentlog.Worker {
+	retried := func(t *testing.T, second func(w *worker.Worker) *http.Response) *worker.Worker {
 		contract := payouts()
 		contract.SettlesWithin = time.Minute
 		contract.HTTP.FinalStatuses = []int{422}
 		contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
 
-		var w *intentlog.Worker
+		var w *worker.Worker
 		svc := answering(nil, func() *http.Response { return second(w) })
 		w = open(t, memstore.New(nil), "w", svc.target(contract))
 		require.Equal(t, "in doubt: in_flight", doCharge(t, w))
@@ -68,7 +69,7 @@ func TestEvidenceAfterProofOfAbsence(t *testing.T) {
 	}
 
 	runBubble(t, "first_fails_while_second_is_in_flight", func(t *testing.T) {
-		w := retried(t, func(w *intentlog.Worker) *http.Response {
+		w := retried(t, func(w *worker.Worker) *http.Response {
 			require.NoError(t, report(t, w, "po_1", "failed"))
 			require.Equal(t, "in doubt: retry_rejected", recorded(t, w))
 			return reply(201, payout("po_2", "paid"))()
@@ -77,7 +78,7 @@ func TestEvidenceAfterProofOfAbsence(t *testing.T) {
 		require.Empty(t, mustHolds(t, w))
 	})
 	runBubble(t, "stale_pending_of_first", func(t *testing.T) {
-		w := retried(t, func(w *intentlog.Worker) *http.Response {
+		w := retried(t, func(w *worker.Worker) *http.Response {
 			require.NoError(t, report(t, w, "po_1", "processing"))
 			require.NoError(t, report(t, w, "po_2", "paid"))
 			require.NoError(t, report(t, w, "po_1", "failed"))
@@ -89,11 +90,11 @@ func TestEvidenceAfterProofOfAbsence(t *testing.T) {
 		require.Empty(t, mustHolds(t, w))
 	})
 	runBubble(t, "second_is_refused", func(t *testing.T) {
-		w := retried(t, func(*intentlog.Worker) *http.Response { return reply(422, "{}")() })
+		w := retried(t, func(*worker.Worker) *http.Response { return reply(422, "{}")() })
 		require.Equal(t, "rejected", recorded(t, w))
 	})
 	runBubble(t, "second_fails_later", func(t *testing.T) {
-		w := retried(t, func(*intentlog.Worker) *http.Response { return reply(202, payout("po_2", "processing"))() })
+		w := retried(t, func(*worker.Worker) *http.Response { return reply(202, payout("po_2", "processing"))() })
 		require.NoError(t, report(t, w, "po_1", "failed"))
 		require.Equal(t, "pending", recorded(t, w))
 		require.NoError(t, report(t, w, "po_2", "failed"))
@@ -176,7 +177,7 @@ func TestReportDoesNotCallService(t *testing.T) {
 // The webhook changes the log while the lookup is running, so the first append of the receipt fails.
 func TestLookupReceiptSurvivesWebhook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w *intentlog.Worker
+		var w *worker.Worker
 		contract := payouts()
 		contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			require.NoError(t, report(t, w, "po_1", "processing"))
@@ -285,7 +286,7 @@ func TestWorkerChecksHoldOfLowLevelProgram(t *testing.T) {
 var failedPayout = reply(201, payout("po_1", "failed"))
 
 // onlyHold returns the worker's one hold, which must have the given reason.
-func onlyHold(t *testing.T, w *intentlog.Worker, reason receipt.Reason) intentlog.Hold {
+func onlyHold(t *testing.T, w *worker.Worker, reason receipt.Reason) intentlog.Hold {
 	t.Helper()
 	holds := mustHolds(t, w)
 	require.Len(t, holds, 1)
@@ -431,7 +432,7 @@ func TestDisputeInFinishedJob(t *testing.T) {
 			w := open(t, memstore.New(nil), "w", answering(failedPayout).target(payouts()))
 			runs := 0
 			run := func() error {
-				return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 					runs++
 					_, err := j.Do(ctx, "charge", pay(1))
 					if row.ignoresRejection {
@@ -457,10 +458,10 @@ func TestDisputeInFinishedJob(t *testing.T) {
 
 func TestContradictionIsAnnounced(t *testing.T) {
 	// watch returns a running worker, and a function that lists what OnHold has received.
-	watch := func(t *testing.T, st *memstore.Store, svc *webService) (*intentlog.Worker, func() []string) {
+	watch := func(t *testing.T, st *memstore.Store, svc *webService) (*worker.Worker, func() []string) {
 		var mu sync.Mutex
 		var seen []string
-		w := open(t, st.Reopen(), "w", svc.target(payouts()), func(o *intentlog.Options) {
+		w := open(t, st.Reopen(), "w", svc.target(payouts()), func(o *worker.Options) {
 			o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -497,7 +498,7 @@ func TestContradictionIsAnnounced(t *testing.T) {
 	})
 	runBubble(t, "in_unfinished_Job", func(t *testing.T) {
 		w, announced := watch(t, memstore.New(nil), answering(failedPayout))
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "charge", pay(1))
 			return errReset
 		})

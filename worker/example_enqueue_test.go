@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // enqueueCharge enqueues an order's charge in the transaction that creates the order. On PostgreSQL,
@@ -46,7 +47,7 @@ func Example_enqueue() {
 	check(err)
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"payments": {
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"payments": {
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			fmt.Println("sent", r.Key)
 			return nil, nil

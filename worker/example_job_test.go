@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Ticket is the body of a request to the help desk.
@@ -20,8 +21,8 @@ type Ticket struct {
 
 // followUp is a job with a computation and two requests. After a crash it runs again from the
 // start. Steps that are done return their recorded results.
-func followUp(ctx context.Context, j *intentlog.Job) error {
-	label, err := intentlog.Compute(ctx, j, "classify", func(context.Context) (string, error) {
+func followUp(ctx context.Context, j *worker.Job) error {
+	label, err := worker.Compute(ctx, j, "classify", func(context.Context) (string, error) {
 		fmt.Println("classify")
 		return "urgent", nil
 	})
@@ -46,9 +47,9 @@ func ExampleWorker_Job() {
 		stop()
 	}))
 	defer desk.Close()
-	opts := &intentlog.Options{WorkerID: "desk", Targets: intentlog.Targets{"desk": {Base: desk.URL}}}
+	opts := &worker.Options{WorkerID: "desk", Targets: intentlog.Targets{"desk": {Base: desk.URL}}}
 
-	w, err := intentlog.Open(ctx, log, opts)
+	w, err := worker.Open(ctx, log, opts)
 	if err != nil {
 		panic(err)
 	}
@@ -56,7 +57,7 @@ func ExampleWorker_Job() {
 	fmt.Println("stopped:", errors.Is(err, context.Canceled))
 	w.Close()
 
-	w, err = intentlog.Open(ctx, log, opts)
+	w, err = worker.Open(ctx, log, opts)
 	if err != nil {
 		panic(err)
 	}

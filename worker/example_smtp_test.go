@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,11 +15,12 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // This example sends email over SMTP. A server accepts a message with its reply to the final dot, so a
 // failure before that dot proves that nothing was sent. After it, only the reply can tell.
-func ExampleTarget_smtp() {
+func Example_smtp() {
 	ctx := context.Background()
 	intents, err := sqlitestore.Open(ctx, "intents.db", nil)
 	if err != nil {
@@ -27,7 +28,7 @@ func ExampleTarget_smtp() {
 	}
 	defer intents.Close()
 	target := smtpTarget(new(tls.Dialer).DialContext, "mail.example:465", smtp.PlainAuth("", "shop", "secret", "mail.example"))
-	w, err := intentlog.Open(ctx, intents, &intentlog.Options{
+	w, err := worker.Open(ctx, intents, &worker.Options{
 		Targets: intentlog.Targets{"mail": target},
 		Logger:  slog.Default(),
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // In production, alert an operator.

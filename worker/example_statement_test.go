@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Comparing the log with a bank's statement. Each payout is a job with the action "pay", and the
@@ -25,7 +26,7 @@ func ExampleWorker_Actions_statement() {
 		"payout-5": receipt.ErrPending, "payout-6": errors.New("timeout"), "payout-7": errors.New("timeout"),
 		"payout-9": receipt.ErrPending,
 	}
-	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(ctx, memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"bank": {
 		Contract: receipt.Contract{Reference: "id", ParseObject: receipt.ByField("state", map[string]error{"booked": nil})},
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			if errors.Is(responses[r.Job], receipt.ErrPending) {
@@ -79,7 +80,7 @@ payout-8,po_8,500
 
 // compareStatement confirms the open payouts that a statement proves, and prints what needs manual
 // review.
-func compareStatement(ctx context.Context, w *intentlog.Worker, statement io.Reader, payouts []string) error {
+func compareStatement(ctx context.Context, w *worker.Worker, statement io.Reader, payouts []string) error {
 	reader := csv.NewReader(statement)
 	reader.FieldsPerRecord = 3
 	if _, err := reader.Read(); err != nil { // the names of the columns
@@ -118,7 +119,7 @@ func compareStatement(ctx context.Context, w *intentlog.Worker, statement io.Rea
 }
 
 // compareBooking compares one row with the log. It returns an empty finding if they agree in the end.
-func compareBooking(ctx context.Context, w *intentlog.Worker, job, bankID, cents string) (finding string, err error) {
+func compareBooking(ctx context.Context, w *worker.Worker, job, bankID, cents string) (finding string, err error) {
 	actions, err := w.Actions(ctx, job)
 	if err != nil && !errors.Is(err, intent.ErrInvalid) { // others' bookings need not have a valid ID
 		return "", err

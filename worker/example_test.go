@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Charge is the body of a request to the payment service.
@@ -32,7 +33,7 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+	w, err := worker.Open(ctx, log, &worker.Options{
 		Targets: intentlog.Targets{"payments": {
 			Base: paymentsURL,
 			Auth: intentlog.Bearer(paymentsKey),

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,10 +15,11 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // openBank returns a worker with the target "bank", which gives the same response to every request.
-func openBank(status int, body string) (w *intentlog.Worker, stop func()) {
+func openBank(status int, body string) (w *worker.Worker, stop func()) {
 	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Println("the bank gets", r.Header.Get("Idempotency-Key"))
 		w.WriteHeader(status)
@@ -28,7 +29,7 @@ func openBank(status int, body string) (w *intentlog.Worker, stop func()) {
 		Reference:   "id",
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "processing": receipt.ErrPending, "failed": receipt.ErrRejected}),
 	}
-	w, err := intentlog.Open(context.Background(), memstore.New(nil), &intentlog.Options{
+	w, err := worker.Open(context.Background(), memstore.New(nil), &worker.Options{
 		Targets: intentlog.Targets{"bank": {Base: bank.URL, Contract: contract}},
 	})
 	if err != nil {
@@ -39,7 +40,7 @@ func openBank(status int, body string) (w *intentlog.Worker, stop func()) {
 
 func ExampleOpen() {
 	ctx := context.Background()
-	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{ // or sqlitestore, pgstore, flussstore
+	w, err := worker.Open(ctx, memstore.New(nil), &worker.Options{ // or sqlitestore, pgstore, flussstore
 		Targets: intentlog.Targets{"bank": {
 			Base:     "https://bank.example/v1",
 			Auth:     intentlog.Bearer("token"),
@@ -83,7 +84,7 @@ func ExampleWorker_Call() {
 	}))
 	defer bank.Close()
 	ctx := context.Background()
-	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: bank.URL}}})
+	w, err := worker.Open(ctx, memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"bank": {Base: bank.URL}}})
 	if err != nil {
 		panic(err)
 	}

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -16,43 +16,44 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // stuckJob describes how the job "order" gets into one state, and how it gets out again.
 type stuckJob struct {
 	reason    receipt.Reason // of its hold, if it has one
 	contract  receipt.Contract
-	responses []func() *http.Response                              // see answering
-	enter     func(*testing.T, *intentlog.Worker, *memstore.Store) // defaults to one call of Do
-	exits     []exit                                               // each of them is enough
+	responses []func() *http.Response                           // see answering
+	enter     func(*testing.T, *worker.Worker, *memstore.Store) // defaults to one call of Do
+	exits     []exit                                            // each of them is enough
 }
 
 // exit ends the job "order", using only the public API.
 type exit struct {
 	name string
-	take func(context.Context, *intentlog.Worker) error
+	take func(context.Context, *worker.Worker) error
 }
 
 var (
 	byConfirm = byVerdict(intentlog.Confirm)
 	byReject  = byVerdict(intentlog.Reject)
-	byCancel  = exit{"Cancel", func(ctx context.Context, w *intentlog.Worker) error {
+	byCancel  = exit{"Cancel", func(ctx context.Context, w *worker.Worker) error {
 		return w.Cancel(ctx, "order", "charge", intentlog.Cancellation{})
 	}}
-	byGiveUp = exit{"GiveUp", func(ctx context.Context, w *intentlog.Worker) error {
+	byGiveUp = exit{"GiveUp", func(ctx context.Context, w *worker.Worker) error {
 		return w.GiveUp(ctx, "order", intentlog.Cancellation{})
 	}}
-	byReport = exit{"Report", func(ctx context.Context, w *intentlog.Worker) error {
+	byReport = exit{"Report", func(ctx context.Context, w *worker.Worker) error {
 		return w.Report(ctx, "order", "charge", []byte(`{"id":"po_1","state":"paid"}`))
 	}}
-	byPurge = exit{"Purge", func(ctx context.Context, w *intentlog.Worker) error {
+	byPurge = exit{"Purge", func(ctx context.Context, w *worker.Worker) error {
 		purger, _ := store.As[store.Purger](w.Log())
 		return purger.Purge(ctx, "order")
 	}}
 )
 
 func byVerdict(v intentlog.Verdict) exit {
-	return exit{string(v), func(ctx context.Context, w *intentlog.Worker) error {
+	return exit{string(v), func(ctx context.Context, w *worker.Worker) error {
 		holds, err := w.Holds(ctx)
 		if err != nil {
 			return err
@@ -63,14 +64,14 @@ func byVerdict(v intentlog.Verdict) exit {
 
 // then returns an exit that takes two steps.
 func (first exit) then(second exit) exit {
-	return exit{first.name + "+" + second.name, func(ctx context.Context, w *intentlog.Worker) error {
+	return exit{first.name + "+" + second.name, func(ctx context.Context, w *worker.Worker) error {
 		return errors.Join(first.take(ctx, w), second.take(ctx, w))
 	}}
 }
 
 func stuckJobs() map[string]stuckJob {
 	type responses = []func() *http.Response
-	type enter = func(*testing.T, *intentlog.Worker, *memstore.Store)
+	type enter = func(*testing.T, *worker.Worker, *memstore.Store)
 
 	var (
 		inDoubt = []exit{byConfirm, byReject}
@@ -87,26 +88,26 @@ func stuckJobs() map[string]stuckJob {
 		}
 	)
 
-	charge := func(t *testing.T, w *intentlog.Worker) { _, _ = w.Do(t.Context(), "order", "charge", pay(1)) }
+	charge := func(t *testing.T, w *worker.Worker) { _, _ = w.Do(t.Context(), "order", "charge", pay(1)) }
 	checkAfter := func(d time.Duration, in intent.Intent) enter {
-		return func(t *testing.T, w *intentlog.Worker, _ *memstore.Store) {
+		return func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
 			_, _ = w.Do(t.Context(), "order", "charge", in)
 			time.Sleep(d)
 			_, err := w.RunOnce(t.Context())
 			require.NoError(t, err)
 		}
 	}
-	enqueued := func(t *testing.T, w *intentlog.Worker, _ *memstore.Store) {
+	enqueued := func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 	}
 	reported := func(object string) enter {
-		return func(t *testing.T, w *intentlog.Worker, _ *memstore.Store) {
+		return func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
 			charge(t, w)
 			require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(object)))
 		}
 	}
-	failingJob := func(t *testing.T, w *intentlog.Worker, _ *memstore.Store) {
-		require.Error(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+	failingJob := func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
+		require.Error(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "charge", pay(1))
 			return errors.New("too many steps")
 		}))
@@ -125,20 +126,20 @@ func stuckJobs() map[string]stuckJob {
 		"transport": {reason: receipt.ReasonTransport, contract: keysForDay, responses: lost, exits: inDoubt},
 		"throttled": {reason: receipt.ReasonThrottled, responses: responses{reply(429, "")}, exits: unsent},
 		"auth":      {reason: receipt.ReasonAuth, responses: responses{reply(401, "")}, exits: unsent},
-		"unreachable": {reason: receipt.ReasonUnreachable, exits: unsent, enter: func(t *testing.T, _ *intentlog.Worker, st *memstore.Store) {
+		"unreachable": {reason: receipt.ReasonUnreachable, exits: unsent, enter: func(t *testing.T, _ *worker.Worker, st *memstore.Store) {
 			charge(t, open(t, st.Reopen(), "offline", intentlog.Target{Send: unreachable}))
 		}},
 		"in_flight": {
 			reason: receipt.ReasonInFlight, contract: receipt.Contract{Lookup: lookup(receipt.ErrInFlight)}, responses: lost, exits: inDoubt,
 		},
-		"unknown_target": {reason: receipt.ReasonUnknownTarget, exits: unsent, enter: func(t *testing.T, w *intentlog.Worker, _ *memstore.Store) {
+		"unknown_target": {reason: receipt.ReasonUnknownTarget, exits: unsent, enter: func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
 			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", intent.POST("gone", "/charges", nil)))
 			startRun(t, w)
 			time.Sleep(10 * time.Minute)
 		}},
 		"missing_credentials": {
 			reason: receipt.ReasonMissingCredentials, responses: responses{reply(429, "")}, exits: unsent,
-			enter: func(t *testing.T, w *intentlog.Worker, _ *memstore.Store) {
+			enter: func(t *testing.T, w *worker.Worker, _ *memstore.Store) {
 				_ = w.Call(t.Context(), "order", "charge", anyPOST, func(ctx context.Context) error {
 					return send(ctx, w, "POST /charges", "{}", "X-Api-Key", "secret")
 				})
@@ -165,13 +166,13 @@ func stuckJobs() map[string]stuckJob {
 		},
 		"expired": {
 			reason: receipt.ReasonExpired, contract: keysForDay, responses: lost, exits: inDoubt,
-			enter: func(t *testing.T, w *intentlog.Worker, st *memstore.Store) {
+			enter: func(t *testing.T, w *worker.Worker, st *memstore.Store) {
 				in := pay(1)
 				in.Expires = time.Now().Add(time.Minute)
 				checkAfter(time.Hour, in)(t, w, st)
 			},
 		},
-		"restored": {reason: receipt.ReasonRestored, exits: inDoubt, enter: func(t *testing.T, w *intentlog.Worker, st *memstore.Store) {
+		"restored": {reason: receipt.ReasonRestored, exits: inDoubt, enter: func(t *testing.T, w *worker.Worker, st *memstore.Store) {
 			enqueued(t, w, st)
 			holdRestored(t, st)
 		}},
@@ -186,7 +187,7 @@ func stuckJobs() map[string]stuckJob {
 			reason: receipt.ReasonContradicted, contract: payouts, responses: payout("failed"),
 			enter: reported(`{"id":"po_1","state":"paid"}`), exits: inDoubt,
 		},
-		"corrupt_history": {reason: receipt.ReasonCorruptHistory, exits: []exit{byPurge}, enter: func(t *testing.T, w *intentlog.Worker, st *memstore.Store) {
+		"corrupt_history": {reason: receipt.ReasonCorruptHistory, exits: []exit{byPurge}, enter: func(t *testing.T, w *worker.Worker, st *memstore.Store) {
 			enqueued(t, w, st)
 			h, err := st.Load(t.Context(), "order")
 			require.NoError(t, err)

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // logLines collects what a worker logs.
@@ -34,7 +35,7 @@ func (l *logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (l *logLines) option(o *intentlog.Options) { o.Logger = slog.New(slog.NewTextHandler(l, nil)) }
+func (l *logLines) option(o *worker.Options) { o.Logger = slog.New(slog.NewTextHandler(l, nil)) }
 
 // with returns the lines that contain text.
 func (l *logLines) with(text string) (lines []string) {
@@ -105,8 +106,8 @@ func (s *brokenStore) Heartbeat(ctx context.Context, me store.Incarnation) ([]st
 }
 
 // openBusy returns a running worker whose program starts a job every ten seconds.
-func openBusy(t *testing.T, log store.Store, logged *logLines) *intentlog.Worker {
-	w := open(t, log, "w", (&fakeService{}).target(keysForDay), logged.option, func(o *intentlog.Options) {
+func openBusy(t *testing.T, log store.Store, logged *logLines) *worker.Worker {
+	w := open(t, log, "w", (&fakeService{}).target(keysForDay), logged.option, func(o *worker.Options) {
 		o.Retention = time.Hour
 		o.OnHold = func(context.Context, []intentlog.Hold) {}
 	})
@@ -217,7 +218,7 @@ func TestImpatientCallerIsNoLogFailure(t *testing.T) {
 
 // startPayouts returns a running worker with n pending payouts, po_0 and so on. poll responds to
 // their lookups. A hold fails the test.
-func startPayouts(t *testing.T, n int, logged *logLines, poll func(id string) *http.Response) *intentlog.Worker {
+func startPayouts(t *testing.T, n int, logged *logLines, poll func(id string) *http.Response) *worker.Worker {
 	svc := &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
 		if id, isPoll := strings.CutPrefix(r.URL.Path, "/payouts/"); isPoll {
 			return poll(id), nil
@@ -225,7 +226,7 @@ func startPayouts(t *testing.T, n int, logged *logLines, poll func(id string) *h
 		id, _, _ := strings.Cut(r.Header.Get("Idempotency-Key"), "/")
 		return reply(202, payout(id, "processing"))(), nil
 	}}
-	w := open(t, memstore.New(nil), "w", svc.target(polled(payouts())), logged.option, func(o *intentlog.Options) {
+	w := open(t, memstore.New(nil), "w", svc.target(polled(payouts())), logged.option, func(o *worker.Options) {
 		o.OnHold = func(context.Context, []intentlog.Hold) { t.Error("a failed poll is no hold") }
 	})
 
@@ -286,7 +287,7 @@ func TestPendingActionWithoutTargetGetsLouder(t *testing.T) {
 			}
 
 			var logged logLines
-			startRun(t, open(t, log.Reopen(), "new", intentlog.Target{}, logged.option, func(o *intentlog.Options) { o.Targets = nil }))
+			startRun(t, open(t, log.Reopen(), "new", intentlog.Target{}, logged.option, func(o *worker.Options) { o.Targets = nil }))
 			time.Sleep(3 * time.Hour)
 			require.NotEmpty(t, logged.with(`level=WARN msg="pending action not polled" target=bank`))
 			require.Equal(t, keepsRunning, len(logged.with("level=ERROR")) == 0)
@@ -307,7 +308,7 @@ func TestTargetFoundAgainEndsTheFailure(t *testing.T) {
 
 		var logged logLines
 		var isBroken atomic.Bool
-		w := open(t, memstore.New(nil), "w", intentlog.Target{}, logged.option, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", intentlog.Target{}, logged.option, func(o *worker.Options) {
 			o.Targets = nil
 			o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
 				if isBroken.Load() {
@@ -354,7 +355,7 @@ func TestFailingFindTargetGetsLouder(t *testing.T) {
 		var logged logLines
 		var isBroken atomic.Bool
 		target := answering(accepted).target(polled(payouts()))
-		w := open(t, memstore.New(nil), "w", target, logged.option, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", target, logged.option, func(o *worker.Options) {
 			o.Targets = nil
 			o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
 				if isBroken.Load() {

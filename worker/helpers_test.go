@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -30,6 +30,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestMain(m *testing.M) {
@@ -38,13 +39,13 @@ func TestMain(m *testing.M) {
 }
 
 // open opens a worker with the target "bank" and closes it when the test ends.
-func open(t *testing.T, log store.Store, name string, target intentlog.Target, more ...func(*intentlog.Options)) *intentlog.Worker {
+func open(t *testing.T, log store.Store, name string, target intentlog.Target, more ...func(*worker.Options)) *worker.Worker {
 	t.Helper()
-	opts := &intentlog.Options{WorkerID: name, Targets: intentlog.Targets{"bank": target}}
+	opts := &worker.Options{WorkerID: name, Targets: intentlog.Targets{"bank": target}}
 	for _, set := range more {
 		set(opts)
 	}
-	w, err := intentlog.Open(t.Context(), log, opts)
+	w, err := worker.Open(t.Context(), log, opts)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		// Some services in these tests take an hour, and a bubble must not end before they do.
@@ -65,7 +66,7 @@ func openFile(t *testing.T, path string) *sqlitestore.Store {
 }
 
 // startRun runs a worker until the test ends, or until stop is called.
-func startRun(t *testing.T, w *intentlog.Worker) (stop func()) {
+func startRun(t *testing.T, w *worker.Worker) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
@@ -103,7 +104,7 @@ func heldFor(err error) receipt.Reason {
 	return ""
 }
 
-func mustHolds(t *testing.T, w *intentlog.Worker) []intentlog.Hold {
+func mustHolds(t *testing.T, w *worker.Worker) []intentlog.Hold {
 	all, err := w.Holds(t.Context())
 	require.NoError(t, err)
 	return all
@@ -124,7 +125,7 @@ func post(ctx context.Context, c *http.Client, url, body string, header ...strin
 	}
 	defer resp.Body.Close()
 	all, err := io.ReadAll(resp.Body)
-	return resp.StatusCode, resp.Header.Get(intentlog.OutcomeHeader), string(all), err
+	return resp.StatusCode, resp.Header.Get(worker.OutcomeHeader), string(all), err
 }
 
 // anyPOST is the pattern of a call whose function makes one request.
@@ -140,7 +141,7 @@ type sdkResult struct {
 }
 
 // callSDK runs an SDK call with one request as an action of job order-1.
-func callSDK(ctx context.Context, w *intentlog.Worker, name, url, body string, header ...string) (a sdkResult) {
+func callSDK(ctx context.Context, w *worker.Worker, name, url, body string, header ...string) (a sdkResult) {
 	a.err = w.Call(ctx, "order-1", name, anyPOST, func(ctx context.Context) error {
 		a.status, a.outcome, a.text, a.sdk = post(ctx, w.Client(), url, body, header...)
 		return a.sdk
@@ -328,7 +329,7 @@ func respondLate(reference string, meanwhile func()) fault {
 }
 
 // leaveOpen leaves each job open: its response is lost, and its caller times out.
-func leaveOpen(t *testing.T, w *intentlog.Worker, svc *fakeService, jobs ...string) {
+func leaveOpen(t *testing.T, w *worker.Worker, svc *fakeService, jobs ...string) {
 	t.Helper()
 	for _, id := range jobs {
 		svc.next(loseResponse)
@@ -423,7 +424,7 @@ func countEvents(t *testing.T, st *memstore.Store, typ string) (n int) {
 }
 
 // eventsOf returns the events of a job.
-func eventsOf(t *testing.T, w *intentlog.Worker, job string) (events []store.Event) {
+func eventsOf(t *testing.T, w *worker.Worker, job string) (events []store.Event) {
 	t.Helper()
 	h, err := w.Log().Load(t.Context(), job)
 	require.NoError(t, err)
@@ -624,14 +625,14 @@ func outcomeOf(err error) string {
 }
 
 // recorded names the outcome that the log has for the action order/charge.
-func recorded(t *testing.T, w *intentlog.Worker) string {
+func recorded(t *testing.T, w *worker.Worker) string {
 	_, err := w.Receipt(t.Context(), "order", "charge")
 	return outcomeOf(err)
 }
 
 // send makes a request as an SDK would, and returns an error for a status from 300. line has the
 // method and the path, or a URL.
-func send(ctx context.Context, w *intentlog.Worker, line, body string, header ...string) error {
+func send(ctx context.Context, w *worker.Worker, line, body string, header ...string) error {
 	method, url, _ := strings.Cut(line, " ")
 	if url[0] == '/' {
 		url = bankURL + url

@@ -1,13 +1,14 @@
-package intentlog
+package worker
 
 import (
 	"context"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 )
 
-func holdsOf(outcomes []engine.Outcome) (holds []Hold) {
+func holdsOf(outcomes []engine.Outcome) (holds []intentlog.Hold) {
 	for _, out := range outcomes {
 		holds = append(holds, out.Hold())
 	}
@@ -15,7 +16,7 @@ func holdsOf(outcomes []engine.Outcome) (holds []Hold) {
 }
 
 // forOutcomes adapts Options.OnHold for the runner. It returns nil for nil.
-func forOutcomes(onHold func(context.Context, []Hold)) func(context.Context, []engine.Outcome) {
+func forOutcomes(onHold func(context.Context, []intentlog.Hold)) func(context.Context, []engine.Outcome) {
 	if onHold == nil {
 		return nil
 	}
@@ -27,7 +28,7 @@ func forOutcomes(onHold func(context.Context, []Hold)) func(context.Context, []e
 //
 // The hold of a job whose events are damaged has no ID, and can't be passed to [Worker.Resolve].
 // Remove such a job with intentctl delete --damaged.
-func (w *Worker) Holds(ctx context.Context) ([]Hold, error) {
+func (w *Worker) Holds(ctx context.Context) ([]intentlog.Hold, error) {
 	leave, err := w.enter()
 	if err != nil {
 		return nil, err
@@ -38,19 +39,19 @@ func (w *Worker) Holds(ctx context.Context) ([]Hold, error) {
 }
 
 // Resolve records an operator's decision about the hold with the given ID. If the hold has already
-// been resolved, it does nothing and returns [ErrNotHeld]. If a field of r is invalid, the error matches
+// been resolved, it does nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the error matches
 // intent.ErrInvalid.
 //
-// [Resend] is refused for an action that the service has accepted, that has expired, or whose
+// [intentlog.Resend] is refused for an action that the service has accepted, that has expired, or whose
 // evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with
-// [Confirm], because a confirmation is never taken back.
+// [intentlog.Confirm], because a confirmation is never taken back.
 //
 // Resolving a contradiction lets the job's unsent actions continue. If one of Hold.LaterActions is no
 // longer wanted, such as the charge to a second card, call [Worker.Cancel] for it first.
 //
 // Resolve itself sends nothing. [Worker.Run] carries out a Resend within about a second, and so do
 // [Worker.RunOnce] and the next call for the action.
-func (w *Worker) Resolve(ctx context.Context, hold string, r Resolution) error {
+func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolution) error {
 	leave, err := w.enter()
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // holdRecorder records the calls of OnHold.
@@ -30,7 +31,7 @@ type holdRecorder struct {
 	seen [][]intentlog.Hold
 }
 
-func (p *holdRecorder) option(o *intentlog.Options) {
+func (p *holdRecorder) option(o *worker.Options) {
 	o.OnHold = func(_ context.Context, all []intentlog.Hold) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -62,7 +63,7 @@ func (p *holdRecorder) counts() map[string]int {
 
 func TestOnHold(t *testing.T) {
 	t.Parallel()
-	held := func(t *testing.T, w *intentlog.Worker, job string) *intentlog.HeldError {
+	held := func(t *testing.T, w *worker.Worker, job string) *intentlog.HeldError {
 		t.Helper()
 		_, err := w.Do(t.Context(), job, "charge", pay(1))
 		var held *intentlog.HeldError
@@ -231,7 +232,7 @@ func TestOnHold(t *testing.T) {
 	runBubble(t, "callback_panics", func(t *testing.T) {
 		svc := &fakeService{}
 		calls := 0
-		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *worker.Options) {
 			o.OnHold = func(context.Context, []intentlog.Hold) {
 				calls++
 				if calls < 3 {
@@ -293,7 +294,7 @@ func TestOnHoldSecondAction(t *testing.T) {
 			st := memstore.New(nil)
 			var mu sync.Mutex
 			var reported []string
-			w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+			w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), func(o *worker.Options) {
 				o.OnHold = func(_ context.Context, all []intentlog.Hold) {
 					mu.Lock()
 					defer mu.Unlock()
@@ -323,7 +324,7 @@ func TestOnHoldSecondAction(t *testing.T) {
 // Run never revisits a hold that needs a decision, so OnHold must get it despite any fault.
 func TestOnHoldAfterFault(t *testing.T) {
 	type world struct {
-		*intentlog.Worker
+		*worker.Worker
 		svc  *fakeService
 		log  *hookStore
 		down atomic.Bool
@@ -333,7 +334,7 @@ func TestOnHoldAfterFault(t *testing.T) {
 			w := &world{svc: &fakeService{}}
 			notified := new(atomic.Int32)
 			w.log = newHookStore(failingLog(&w.down))
-			w.Worker = open(t, w.log, "w", w.svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+			w.Worker = open(t, w.log, "w", w.svc.target(receipt.Contract{}), func(o *worker.Options) {
 				o.OnHold = func(_ context.Context, all []intentlog.Hold) { notified.Add(int32(len(all))) }
 			})
 			startRun(t, w.Worker)
@@ -358,7 +359,7 @@ func TestOnHoldAfterFault(t *testing.T) {
 	run("held_at_end_of_job", 5*time.Second, func(t *testing.T, w *world) {
 		w.svc.next(loseResponse)
 		require.NoError(t, open(t, w.log, "other", slowTarget(w.svc)).Enqueue(t.Context(), "order", "charge", pay(1)))
-		require.True(t, isHeld(w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })))
+		require.True(t, isHeld(w.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return nil })))
 	})
 	run("log_unreadable", 5*time.Second, func(t *testing.T, w *world) {
 		leaveOpen(t, w.Worker, w.svc, "order")
@@ -391,7 +392,7 @@ func TestOnHoldAfterJobDeleted(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
 		notified := make(chan intentlog.Hold, 10)
-		w := open(t, st, "w", slowTarget(svc), func(o *intentlog.Options) {
+		w := open(t, st, "w", slowTarget(svc), func(o *worker.Options) {
 			o.OnHold = func(_ context.Context, all []intentlog.Hold) { notified <- all[0] }
 		})
 		startRun(t, w)
@@ -441,14 +442,14 @@ func TestHolds(t *testing.T) {
 func TestResolveRetrySendsOnce(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		after func(t *testing.T, st *memstore.Store, w *intentlog.Worker) *intentlog.Worker
+		after func(t *testing.T, st *memstore.Store, w *worker.Worker) *worker.Worker
 	}{
-		{"same_process", func(_ *testing.T, _ *memstore.Store, w *intentlog.Worker) *intentlog.Worker { return w }},
-		{"after_restart", func(t *testing.T, st *memstore.Store, w *intentlog.Worker) *intentlog.Worker {
+		{"same_process", func(_ *testing.T, _ *memstore.Store, w *worker.Worker) *worker.Worker { return w }},
+		{"after_restart", func(t *testing.T, st *memstore.Store, w *worker.Worker) *worker.Worker {
 			require.NoError(t, w.Close())
 			return nil
 		}},
-		{"other_job_deleted", func(t *testing.T, st *memstore.Store, w *intentlog.Worker) *intentlog.Worker {
+		{"other_job_deleted", func(t *testing.T, st *memstore.Store, w *worker.Worker) *worker.Worker {
 			deleteJobs(t, st, "over")
 			return w
 		}},
@@ -507,7 +508,7 @@ func TestResolveSlowAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
-		w := open(t, st.Reopen(), "here", svc.target(receipt.Contract{}), func(o *intentlog.Options) { o.TakeoverAfter = 4 * time.Second })
+		w := open(t, st.Reopen(), "here", svc.target(receipt.Contract{}), func(o *worker.Options) { o.TakeoverAfter = 4 * time.Second })
 		svc.next(loseRequest)
 		_, err := w.Do(t.Context(), "order", "pay", pay(1))
 		held := new(intentlog.HeldError)
@@ -578,7 +579,7 @@ func (o *restartRun) send(_ context.Context, r receipt.Request) (*receipt.Receip
 // work keeps restarting a worker. Half of its incarnations are not closed.
 func (o *restartRun) work(ctx context.Context, name string) {
 	for ctx.Err() == nil {
-		w := open(o.T, o.log(), name, intentlog.Target{Send: o.send}, func(o *intentlog.Options) { o.TakeoverAfter = 4 * time.Second })
+		w := open(o.T, o.log(), name, intentlog.Target{Send: o.send}, func(o *worker.Options) { o.TakeoverAfter = 4 * time.Second })
 		run, end := context.WithTimeout(ctx, time.Duration(1+o.intN(600))*time.Second)
 		_ = w.Run(run)
 		end()
@@ -647,7 +648,7 @@ func (laggingLog) View(_ context.Context, job string) (store.History, error) {
 func TestConfirm(t *testing.T) {
 	for name, log := range map[string]store.Store{"current_view": memstore.New(nil), "lagging_view": laggingLog{memstore.New(nil)}} {
 		t.Run(name, func(t *testing.T) {
-			w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+			w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
 			}}})
 			require.NoError(t, err)
@@ -683,7 +684,7 @@ func TestResolveOperatorName(t *testing.T) {
 func TestOnHoldOnceDespiteRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var alerts atomic.Int32
-		w := open(t, memstore.New(nil), "w", answering(reply(201, ""), nil).target(receipt.Contract{}), func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", answering(reply(201, ""), nil).target(receipt.Contract{}), func(o *worker.Options) {
 			o.OnHold = func(_ context.Context, holds []intentlog.Hold) { alerts.Add(int32(len(holds))) }
 		})
 		startRun(t, w)
@@ -705,7 +706,7 @@ func TestExpiryBeforeAbsenceIsFinal(t *testing.T) {
 			svc := new(fakeService).next(loseRequest)
 			target := svc.target(receipt.Contract{SettlesWithin: 30 * time.Second, Lookup: svc.lookup})
 			target.InDoubt = inDoubt
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) {
 				o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
 					if !holds[0].AutoResolves {
 						t.Error("an operator was asked to decide:", holds)

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func atLeastOnce(target intentlog.Target) intentlog.Target {
@@ -31,7 +32,7 @@ func TestAtLeastOnceOutlastsOutage(t *testing.T) {
 		for _, outage := range []time.Duration{3 * time.Second, time.Hour} {
 			runBubble(t, fmt.Sprint(name, "/", outage), func(t *testing.T) {
 				svc := downBetween(time.Now(), time.Now().Add(outage), 503)
-				w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *intentlog.Options) {
+				w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *worker.Options) {
 					o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
 						for _, h := range holds {
 							if !h.AutoResolves {
@@ -246,7 +247,7 @@ func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
 		st := memstore.New(nil)
 		svc := answering(reply(302, ""))
 		w := open(t, st, "w", atLeastOnce(svc.target(receipt.Contract{Lookup: lookupThatReturns(receipt.ErrAbsent)})))
-		other := open(t, st.Reopen(), "other", intentlog.Target{}, func(o *intentlog.Options) {
+		other := open(t, st.Reopen(), "other", intentlog.Target{}, func(o *worker.Options) {
 			o.Targets = intentlog.Targets{"mail": svc.target(receipt.Contract{})}
 		})
 
@@ -268,7 +269,7 @@ func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
 			svc := answering(reply(404, "", "Content-Type", "text/html"))
 			contract := receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}, Lookup: lookupThatReturns(receipt.ErrAbsent), Repeatable: isRepeatable}
 			var needsDecision atomic.Bool
-			w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", atLeastOnce(svc.target(contract)), func(o *worker.Options) {
 				o.OnHold = func(_ context.Context, holds []intentlog.Hold) {
 					if !holds[0].AutoResolves {
 						needsDecision.Store(true)

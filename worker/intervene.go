@@ -1,8 +1,9 @@
-package intentlog
+package worker
 
 import (
 	"context"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/ids"
 )
@@ -24,10 +25,10 @@ import (
 // A nil error means that the report is recorded or adds nothing new. It doesn't mean that the action
 // succeeded: use [Worker.Receipt], or the store's OnOutcome, to get the outcome.
 //
-// Report returns [ErrContradicted] and changes nothing if no request was ever sent, if the object
+// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent, if the object
 // isn't the one that the action is waiting for, or if a confirmed action is reported as failed. A
 // returned payout is an example of the last case, and is for your program to handle. If the action
-// isn't recorded, the error matches [ErrNotRecorded]. If ParseObject can't judge the object, Report
+// isn't recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge the object, Report
 // returns its error.
 //
 // Report never calls the service, but it may block while another action of the same job is being
@@ -43,8 +44,8 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // because the service is unreachable or is turning requests away, as with status 429.
 //
 // A nil error means that the action had no effect and never will, which includes an action that was
-// already rejected. If a request may have arrived, Cancel returns [ErrTooLate] and changes nothing.
-// Outside a Job, if the action isn't recorded, the error matches [ErrNotRecorded], and a later call
+// already rejected. If a request may have arrived, Cancel returns [intentlog.ErrTooLate] and changes nothing.
+// Outside a Job, if the action isn't recorded, the error matches [intentlog.ErrNotRecorded], and a later call
 // can still perform it.
 //
 // Cancel blocks while another call is processing the job, for up to a minute if that call is in
@@ -52,10 +53,10 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 //
 // In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded, for
 // example because an SDK's login failed. It records the name as canceled and returns nil, so that no later
-// run can perform the action. Later runs get a [RejectedError] with ReasonCanceled for it, and must take
+// run can perform the action. Later runs get a [intentlog.RejectedError] with ReasonCanceled for it, and must take
 // the same fallback as this one, so don't treat that error as a decline. An error from Cancel that isn't
 // permanent keeps the job unfinished, so pass a context that hasn't ended.
-func (w *Worker) Cancel(ctx context.Context, job, name string, c Cancellation) error {
+func (w *Worker) Cancel(ctx context.Context, job, name string, c intentlog.Cancellation) error {
 	span := Span{Kind: SpanCancel, Action: ids.Action(job, name)}
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	if run == nil || run.returned.Load() {

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
@@ -50,18 +51,18 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // For that to work, fn must request the same actions under the same names in every run. Get anything
 // that could differ, such as the time or a model's answer, from [Compute].
 //
-// The job finishes when no action is open and fn returns nil, a [RejectedError], [ErrAbandoned] or an
+// The job finishes when no action is open and fn returns nil, a [intentlog.RejectedError], [intentlog.ErrAbandoned] or an
 // error from [GiveUp]. Later calls return the same result without running fn. After any other error
 // the job is unfinished, and you must call Job again.
 //
 // An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
 // would finish the job, Job first tries to complete that action. But if fn has given up, or the action is
 // held and no worker is retrying it at that moment, Job leaves it to [Worker.Run]. If the action stays open,
-// Job returns its [HeldError] or [PendingError]. An open action may still take effect, so fn must withdraw
+// Job returns its [intentlog.HeldError] or [intentlog.PendingError]. An open action may still take effect, so fn must withdraw
 // it with [Worker.Cancel] before it reports it as failed.
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
-// Do, Call or Enqueue for that name returned an error that isn't permanent, such as [ErrClosed] or a
+// Do, Call or Enqueue for that name returned an error that isn't permanent, such as [intentlog.ErrClosed] or a
 // HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
 // Job then returns that step's error in place of fn's result. So a shutdown can't lose an email, even if fn
 // ignores the email's error. To finish without such an action, call Worker.Cancel for it in fn. The step
@@ -74,9 +75,9 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // don't acknowledge its message before Job has returned. Return [GiveUp] for input that can never
 // succeed.
 //
-// The error of a job never matches [ErrNoEffect], because its other actions may have taken effect. If
+// The error of a job never matches [intentlog.ErrNoEffect], because its other actions may have taken effect. If
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
-// return [ErrJobDone].
+// return [intentlog.ErrJobDone].
 //
 // Starting and finishing a job each cost one commit, in addition to those of its actions
 // and computations. Replaying an action or a computation costs one round trip to the log.
@@ -97,7 +98,7 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 // the value stays in the log until the job is deleted.
 //
 // If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
-// error matches [ErrJobDone].
+// error matches [intentlog.ErrJobDone].
 func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(context.Context, *Job) (T, error)) (T, error) {
 	var zero T
 	what := fmt.Sprintf("result of job %q", job)
@@ -113,7 +114,7 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 		return zero, err
 	}
 	if text == nil {
-		return zero, fmt.Errorf("%w: %q has no result, because Worker.Job finished it", ErrJobDone, job)
+		return zero, fmt.Errorf("%w: %q has no result, because Worker.Job finished it", intentlog.ErrJobDone, job)
 	}
 	return decodeResult[T](what, text)
 }
@@ -122,15 +123,15 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 // wrapped, the job ends for good instead of waiting for another run:
 //
 //	if steps > maxSteps {
-//		return intentlog.GiveUp(errors.New("too many steps"))
+//		return worker.GiveUp(errors.New("too many steps"))
 //	}
 //
-// That call of [Worker.Job] and all later ones then return [ErrGivenUp], with the first 256 bytes of
+// That call of [Worker.Job] and all later ones then return [intentlog.ErrGivenUp], with the first 256 bytes of
 // the error's text. Only the text is recorded, so their error doesn't wrap err. Actions that took
 // effect are not undone.
 //
 // A job can't end while it has an open action, or a step without a final answer, as described at
-// Worker.Job. Worker.Job then returns that step's error, such as a [HeldError], and the next call runs the
+// Worker.Job. Worker.Job then returns that step's error, such as a [intentlog.HeldError], and the next call runs the
 // function again. To give up at once, first call [Worker.Cancel] for such an action. If you want its effect,
 // as with an enqueued refund, let [Worker.Run] complete it and then call Worker.Job again.
 //
@@ -145,15 +146,15 @@ type finalError struct{ error }
 func (e *finalError) Unwrap() error { return e.error }
 
 // GiveUp ends a job of [Worker.Job] whose function will never succeed, so that [Worker.Unfinished]
-// stops listing it and it can be deleted. Later calls of Worker.Job return [ErrGivenUp]. Actions
+// stops listing it and it can be deleted. Later calls of Worker.Job return [intentlog.ErrGivenUp]. Actions
 // that took effect are not undone. If the function is still running, its next new action or
 // computation fails with ErrGivenUp.
 //
 // A nil error means that the job is given up, by this call or an earlier one. If the job has an
 // open action, the error matches [store.ErrJobOpen]: end that action first, with [Worker.Cancel] or
-// [Worker.Resolve]. If the job has ended in another way the error matches [ErrJobDone], and if it
-// isn't in the log, [ErrNotRecorded].
-func (w *Worker) GiveUp(ctx context.Context, job string, c Cancellation) error {
+// [Worker.Resolve]. If the job has ended in another way the error matches [intentlog.ErrJobDone], and if it
+// isn't in the log, [intentlog.ErrNotRecorded].
+func (w *Worker) GiveUp(ctx context.Context, job string, c intentlog.Cancellation) error {
 	leave, err := w.enter()
 	if err != nil {
 		return err
@@ -173,7 +174,7 @@ type jobFunc func(context.Context, *Job) (result []byte, err error)
 // runJob runs fn unless the job has finished, and returns the job's recorded result.
 func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, error) {
 	if runOf(ctx, w, job) != nil {
-		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", ErrMisplaced, job)
+		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", intentlog.ErrMisplaced, job)
 	}
 	leave, err := w.enter()
 	if err != nil {
@@ -224,7 +225,7 @@ func errorOfEnding(ending engine.Ending) error {
 	case refusal == nil:
 		return ending.GivenUp
 	case refusal.Status == history.Confirmed: // The rest of the function has never run.
-		return fmt.Errorf("%w: it stopped at action %q, which took effect after all", ErrJobDone, refusal.Request.Intent.Action)
+		return fmt.Errorf("%w: it stopped at action %q, which took effect after all", intentlog.ErrJobDone, refusal.Request.Intent.Action)
 	}
 	return withoutNoEffect(errorOf(*refusal, nil))
 }
@@ -244,7 +245,7 @@ func (j *Job) within(ctx context.Context) context.Context {
 func (j *Job) finish(ctx context.Context, result []byte, fnErr error) ([]byte, error) {
 	end, isFinal := j.endFor(result, fnErr)
 	if s, err := j.unanswered(); err != nil {
-		if isFinal && !IsPermanent(err) {
+		if isFinal && !intentlog.IsPermanent(err) {
 			j.w.logger.WarnContext(ctx, "job left unfinished, because a step has no final answer", "job", j.id, "step", s.name, "hint", s.advice())
 			err = joinErrors(err, fmt.Errorf("the job can't end while step %q has no final answer: %s", s.name, s.advice()))
 		}
@@ -259,7 +260,7 @@ func (j *Job) finish(ctx context.Context, result []byte, fnErr error) ([]byte, e
 	}
 
 	ending, err := j.run.Finish(ctx, end)
-	if errors.Is(err, ErrNotRecorded) { // The function's error is about an action in another log.
+	if errors.Is(err, intentlog.ErrNotRecorded) { // The function's error is about an action in another log.
 		return nil, withoutNoEffect(fnErr)
 	}
 	if err != nil {
@@ -286,7 +287,7 @@ func (j *Job) endFor(result []byte, fnErr error) (end history.End, isFinal bool)
 		return engine.GivenUp("", decide.ErrorText(fnErr, "")), true
 	}
 
-	if rejected, ok := errors.AsType[*RejectedError](fnErr); ok {
+	if rejected, ok := errors.AsType[*intentlog.RejectedError](fnErr); ok {
 		end.Action = rejected.Action
 	} else if abandoned, ok := errors.AsType[*engine.AbandonedError](fnErr); ok {
 		end.Action = abandoned.Action
@@ -312,7 +313,7 @@ func (j *Job) ID() string { return j.id }
 func checkUse(ctx context.Context, j *Job) error {
 	switch {
 	case ctx.Value(computeKey{}) != nil:
-		return fmt.Errorf("%w: inside the function of Compute, which must have no effects; make the call after Compute returns", ErrMisplaced)
+		return fmt.Errorf("%w: inside the function of Compute, which must have no effects; make the call after Compute returns", intentlog.ErrMisplaced)
 	case j != nil && j.returned.Load():
 		return engine.ReturnedError(j.id)
 	}
@@ -326,7 +327,7 @@ func (j *Job) useName(name string, perform func() error) error {
 		return perform()
 	}
 
-	reused := fmt.Errorf("action %q of job %q: %w; it already took effect; if this is a separate effect, give it its own name, for example with a step number", name, j.id, ErrActionReused)
+	reused := fmt.Errorf("action %q of job %q: %w; it already took effect; if this is a separate effect, give it its own name, for example with a step number", name, j.id, intentlog.ErrActionReused)
 	if _, done := j.done.Load(name); done {
 		return reused
 	}
@@ -342,12 +343,12 @@ func (j *Job) useName(name string, perform func() error) error {
 }
 
 // Do performs one action of the job, like [Worker.Do]. If the name has already been used
-// for an effect in this run, Do returns [ErrActionReused]. That catches loops that would
+// for an effect in this run, Do returns [intentlog.ErrActionReused]. That catches loops that would
 // otherwise skip effects silently.
 //
 // Do also catches names that change between runs, which would otherwise repeat the effect. If the
 // name is new, but an earlier run recorded an equal request under a name that this run hasn't used,
-// Do returns [ErrActionRenamed]. Rejected requests don't count. The check can't recognize a request
+// Do returns [intentlog.ErrActionRenamed]. Rejected requests don't count. The check can't recognize a request
 // whose body has changed too, so it is no substitute for [Compute].
 //
 // A function may make equal requests in parallel, so Do waits up to 3 seconds for the run to use the
@@ -357,8 +358,8 @@ func (j *Job) Do(ctx context.Context, name string, in intent.Intent) (*receipt.R
 }
 
 // Call performs one action of the job with an SDK, like [Worker.Call]. If the name has
-// already been used for an effect in this run, Call returns [ErrActionReused]. It returns
-// [ErrActionRenamed] as [Job.Do] does.
+// already been used for an effect in this run, Call returns [intentlog.ErrActionReused]. It returns
+// [intentlog.ErrActionRenamed] as [Job.Do] does.
 func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn func(context.Context) error) error {
 	return j.w.Call(j.within(ctx), j.id, name, request, fn)
 }
@@ -367,13 +368,13 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // runs again, Compute returns the recorded result without calling fn. Use it for values
 // that must not change between runs, such as a price.
 //
-// fn must have no effects on other services, so Do and Call return [ErrMisplaced] if they are called
+// fn must have no effects on other services, so Do and Call return [intentlog.ErrMisplaced] if they are called
 // with its context. The result must survive a round trip through encoding/json and take at most 1 MiB,
 // or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns it and records
 // no result. Each such attempt adds events to the job, so don't use Compute to wait for something.
 //
 // Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already returned a
-// result in this run, Compute returns [ErrActionReused], because a loop would otherwise get its first
+// result in this run, Compute returns [intentlog.ErrActionReused], because a loop would otherwise get its first
 // result forever.
 func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Context) (T, error)) (T, error) {
 	var zero T
@@ -418,7 +419,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 	}
 	_, reused := j.computed.LoadOrStore(name, true)
 	if reused {
-		return zero, fmt.Errorf("computation %q of job %q: %w; give each computation its own name, for example with a step number", name, j.id, ErrActionReused)
+		return zero, fmt.Errorf("computation %q of job %q: %w; give each computation its own name, for example with a step number", name, j.id, intentlog.ErrActionReused)
 	}
 	return result, nil
 }

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // errInterrupted stands for anything that ends a run early, such as a crash.
@@ -26,15 +27,15 @@ var errInterrupted = errors.New("interrupted")
 var adaGivesUp = intentlog.Cancellation{By: "ada", Why: "it loops"}
 
 // jobWorld returns a service, a log, and a worker for both.
-func jobWorld(t *testing.T) (*fakeService, *memstore.Store, *intentlog.Worker) {
+func jobWorld(t *testing.T) (*fakeService, *memstore.Store, *worker.Worker) {
 	svc := &fakeService{}
 	st := memstore.New(nil)
 	return svc, st, open(t, st, "w", svc.target(receipt.Contract{}))
 }
 
 // doThen returns a job's function that performs an action, and then returns last.
-func doThen(name string, in intent.Intent, last error) func(context.Context, *intentlog.Job) error {
-	return func(ctx context.Context, j *intentlog.Job) error {
+func doThen(name string, in intent.Intent, last error) func(context.Context, *worker.Job) error {
+	return func(ctx context.Context, j *worker.Job) error {
 		if _, err := j.Do(ctx, name, in); err != nil {
 			return err
 		}
@@ -42,15 +43,15 @@ func doThen(name string, in intent.Intent, last error) func(context.Context, *in
 	}
 }
 
-func mustNotRun(t *testing.T) func(context.Context, *intentlog.Job) error {
-	return func(context.Context, *intentlog.Job) error {
+func mustNotRun(t *testing.T) func(context.Context, *worker.Job) error {
+	return func(context.Context, *worker.Job) error {
 		t.Error("the function of a finished job ran")
 		return nil
 	}
 }
 
-func returning[T any](result T) func(context.Context, *intentlog.Job) (T, error) {
-	return func(context.Context, *intentlog.Job) (T, error) { return result, nil }
+func returning[T any](result T) func(context.Context, *worker.Job) (T, error) {
+	return func(context.Context, *worker.Job) (T, error) { return result, nil }
 }
 
 func failWith(err error) fault {
@@ -65,7 +66,7 @@ func requireGivenUp(t *testing.T, err error, text string) {
 	require.True(t, intentlog.IsPermanent(err))
 }
 
-func requireUnfinished(t *testing.T, w *intentlog.Worker, want ...string) {
+func requireUnfinished(t *testing.T, w *worker.Worker, want ...string) {
 	t.Helper()
 	jobs, err := w.Unfinished(t.Context())
 	require.NoError(t, err)
@@ -86,14 +87,14 @@ func TestJobResult(t *testing.T) {
 	runBubble(t, "redelivered", func(t *testing.T) {
 		svc, st, w := jobWorld(t)
 		runs := 0
-		agent := func(ctx context.Context, j *intentlog.Job) (answer, error) {
+		agent := func(ctx context.Context, j *worker.Job) (answer, error) {
 			runs++
 			_, err := j.Do(ctx, "refund", pay(1))
 			return answer{fmt.Sprint("refunded in run ", runs)}, err
 		}
 
-		for _, w := range []*intentlog.Worker{w, open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))} {
-			got, err := intentlog.JobResult(t.Context(), w, "run", agent)
+		for _, w := range []*worker.Worker{w, open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))} {
+			got, err := worker.JobResult(t.Context(), w, "run", agent)
 			require.NoError(t, err)
 			require.Equal(t, answer{"refunded in run 1"}, got)
 		}
@@ -106,7 +107,7 @@ func TestJobResult(t *testing.T) {
 		quotes := strings.Repeat(`"`, intent.MaxPayload/2-1) // too long for an event once it is escaped again
 		for i, want := range []*string{nil, new(""), new("\x00<é>"), &quotes} {
 			for _, returned := range []*string{want, new("second run")} {
-				got, err := intentlog.JobResult(t.Context(), w, jobID(i), returning(returned))
+				got, err := worker.JobResult(t.Context(), w, jobID(i), returning(returned))
 				require.NoError(t, err)
 				require.Equal(t, want, got)
 			}
@@ -115,12 +116,12 @@ func TestJobResult(t *testing.T) {
 
 	runBubble(t, "unrecordable", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		_, err := intentlog.JobResult(t.Context(), w, "run", returning(strings.Repeat("x", intent.MaxPayload)))
+		_, err := worker.JobResult(t.Context(), w, "run", returning(strings.Repeat("x", intent.MaxPayload)))
 		require.ErrorIs(t, err, intent.ErrInvalid)
-		_, err = intentlog.JobResult(t.Context(), w, "run", returning(errInterrupted)) // encodes, but can't be decoded
+		_, err = worker.JobResult(t.Context(), w, "run", returning(errInterrupted)) // encodes, but can't be decoded
 		require.ErrorIs(t, err, intent.ErrInvalid)
 
-		got, err := intentlog.JobResult(t.Context(), w, "run", returning("fixed"))
+		got, err := worker.JobResult(t.Context(), w, "run", returning("fixed"))
 		require.NoError(t, err)
 		require.Equal(t, "fixed", got)
 	})
@@ -128,8 +129,8 @@ func TestJobResult(t *testing.T) {
 	runBubble(t, "long_numbers", func(t *testing.T) {
 		const id = int64(1790123456789012000) // The nearest float64 is printed with the same digits.
 		_, _, w := jobWorld(t)
-		_, err := intentlog.JobResult(t.Context(), w, "run", func(ctx context.Context, j *intentlog.Job) (map[string]any, error) {
-			_, err := intentlog.Compute(ctx, j, "id", func(context.Context) (any, error) { return id, nil })
+		_, err := worker.JobResult(t.Context(), w, "run", func(ctx context.Context, j *worker.Job) (map[string]any, error) {
+			_, err := worker.Compute(ctx, j, "id", func(context.Context) (any, error) { return id, nil })
 			require.ErrorIs(t, err, intent.ErrInvalid)
 			return map[string]any{"id": id}, nil
 		})
@@ -139,10 +140,10 @@ func TestJobResult(t *testing.T) {
 			ID     int64
 			Fields map[string]any
 		}
-		_, err = intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"id": id}}))
+		_, err = worker.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"id": id}}))
 		require.ErrorIs(t, err, intent.ErrInvalid)
 
-		got, err := intentlog.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"score": 1.0 / 3, "micros": int64(1798761600000001), "tax": json.Number("1.2500000000000000")}}))
+		got, err := worker.JobResult(t.Context(), w, "run", returning(ticket{id, map[string]any{"score": 1.0 / 3, "micros": int64(1798761600000001), "tax": json.Number("1.2500000000000000")}}))
 		require.NoError(t, err)
 		require.Equal(t, ticket{id, map[string]any{"score": 1.0 / 3, "micros": 1798761600000001.0, "tax": 1.25}}, got)
 	})
@@ -150,26 +151,26 @@ func TestJobResult(t *testing.T) {
 	runBubble(t, "nothing_is_rounded", func(t *testing.T) {
 		_, _, w := jobWorld(t)
 		nanos := map[string]any{"at": 1798761600123456789.0}
-		got, err := intentlog.JobResult(t.Context(), w, "float", returning(nanos))
+		got, err := worker.JobResult(t.Context(), w, "float", returning(nanos))
 		require.NoError(t, err)
 		require.Equal(t, nanos, got)
 
-		_, err = intentlog.JobResult(t.Context(), w, "cycle", returning(&ring{}))
+		_, err = worker.JobResult(t.Context(), w, "cycle", returning(&ring{}))
 		require.NoError(t, err)
 	})
 
 	runBubble(t, "finished_without_result", func(t *testing.T) {
 		_, _, w := jobWorld(t)
 		require.NoError(t, w.Job(t.Context(), "run", doThen("refund", pay(1), nil)))
-		_, err := intentlog.JobResult(t.Context(), w, "run", returning("late"))
+		_, err := worker.JobResult(t.Context(), w, "run", returning("late"))
 		require.ErrorIs(t, err, intentlog.ErrJobDone)
 	})
 
 	runBubble(t, "finished_elsewhere_meanwhile", func(t *testing.T) {
 		svc, st, w := jobWorld(t)
-		got, err := intentlog.JobResult(t.Context(), w, "run", func(context.Context, *intentlog.Job) (string, error) {
+		got, err := worker.JobResult(t.Context(), w, "run", func(context.Context, *worker.Job) (string, error) {
 			successor := open(t, st.Reopen(), "w", svc.target(receipt.Contract{})) // It takes the job over.
-			_, err := intentlog.JobResult(t.Context(), successor, "run", returning("first"))
+			_, err := worker.JobResult(t.Context(), successor, "run", returning("first"))
 			return "second", err
 		})
 		require.NoError(t, err)
@@ -179,7 +180,7 @@ func TestJobResult(t *testing.T) {
 	runBubble(t, "action_open", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
 		svc.next(failWith(errInterrupted))
-		got, err := intentlog.JobResult(t.Context(), w, "run", func(ctx context.Context, j *intentlog.Job) (string, error) {
+		got, err := worker.JobResult(t.Context(), w, "run", func(ctx context.Context, j *worker.Job) (string, error) {
 			_, _ = j.Do(ctx, "refund", pay(1))
 			return "refunded", nil
 		})
@@ -190,10 +191,10 @@ func TestJobResult(t *testing.T) {
 
 func TestJobActionRenamed(t *testing.T) {
 	// interrupted leaves a job whose first run has refunded under a tool call's ID.
-	interrupted := func(t *testing.T, faults ...fault) (*fakeService, *intentlog.Worker) {
+	interrupted := func(t *testing.T, faults ...fault) (*fakeService, *worker.Worker) {
 		svc, _, w := jobWorld(t)
 		svc.next(faults...)
-		require.ErrorContains(t, w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+		require.ErrorContains(t, w.Job(t.Context(), "run", func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "call_a1", pay(1))
 			return errInterrupted
 		}), "interrupted")
@@ -202,7 +203,7 @@ func TestJobActionRenamed(t *testing.T) {
 
 	runBubble(t, "refused", func(t *testing.T) {
 		svc, w := interrupted(t)
-		err := w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "run", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "unrelated", pay(2))
 			require.NoError(t, err)
 			_, err = j.Do(ctx, "call_b2", pay(1))
@@ -222,7 +223,7 @@ func TestJobActionRenamed(t *testing.T) {
 
 	runBubble(t, "asked_for_first", func(t *testing.T) {
 		svc, w := interrupted(t)
-		require.NoError(t, w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "run", func(ctx context.Context, j *worker.Job) error {
 			for _, name := range []string{"call_a1", "again", "and-again"} {
 				if _, err := j.Do(ctx, name, pay(1)); err != nil {
 					return err
@@ -234,8 +235,8 @@ func TestJobActionRenamed(t *testing.T) {
 	})
 
 	// inParallel makes the recorded request and an equal one, and asks for the recorded one after a delay.
-	inParallel := func(delay time.Duration) func(context.Context, *intentlog.Job) error {
-		return func(ctx context.Context, j *intentlog.Job) error {
+	inParallel := func(delay time.Duration) func(context.Context, *worker.Job) error {
+		return func(ctx context.Context, j *worker.Job) error {
 			second := make(chan error, 1)
 			go func() { second <- doThen("second", pay(1), nil)(ctx, j) }()
 			time.Sleep(delay)
@@ -269,7 +270,7 @@ func TestJobActionRenamed(t *testing.T) {
 
 	runBubble(t, "earlier_one_enqueued", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
-		require.NoError(t, w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "run", func(ctx context.Context, j *worker.Job) error {
 			require.NoError(t, w.Enqueue(ctx, "run", "first", pay(1)))
 			return doThen("second", pay(1), nil)(ctx, j)
 		}))
@@ -304,7 +305,7 @@ func TestJobActionRenamed(t *testing.T) {
 		target := web.target(receipt.Contract{})
 		w := open(t, memstore.New(nil), "w", target)
 		run := func(name string) error {
-			return w.Job(t.Context(), "order-1", func(ctx context.Context, _ *intentlog.Job) error {
+			return w.Job(t.Context(), "order-1", func(ctx context.Context, _ *worker.Job) error {
 				return errors.Join(callSDK(ctx, w, name, target.Base+"/refunds", `{"amount":1}`).err, errInterrupted)
 			})
 		}
@@ -319,19 +320,19 @@ func TestComputeNameReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, w := jobWorld(t)
 		for range 2 { // the second run gets the recorded result
-			err := w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
-				_, err := intentlog.Compute(ctx, j, "other", func(context.Context) (int, error) { return 0, errInterrupted })
+			err := w.Job(t.Context(), "run", func(ctx context.Context, j *worker.Job) error {
+				_, err := worker.Compute(ctx, j, "other", func(context.Context) (int, error) { return 0, errInterrupted })
 				require.ErrorIs(t, err, errInterrupted)
-				_, err = intentlog.Compute(ctx, j, "other", func(context.Context) (int, error) { return 0, errInterrupted })
+				_, err = worker.Compute(ctx, j, "other", func(context.Context) (int, error) { return 0, errInterrupted })
 				require.ErrorIs(t, err, errInterrupted, "a computation that has failed can be tried again")
 
 				_, err = j.Do(ctx, "model", pay(1))
 				require.NoError(t, err)
 				model := func(context.Context) (string, error) { return "call a tool", nil }
-				_, err = intentlog.Compute(ctx, j, "model", model)
+				_, err = worker.Compute(ctx, j, "model", model)
 				require.NoError(t, err, "actions have their own names")
 
-				_, err = intentlog.Compute(ctx, j, "model", model)
+				_, err = worker.Compute(ctx, j, "model", model)
 				return err
 			})
 			require.ErrorIs(t, err, intentlog.ErrActionReused)
@@ -340,7 +341,7 @@ func TestComputeNameReused(t *testing.T) {
 }
 
 func TestGiveUpByFunction(t *testing.T) {
-	tooManySteps := intentlog.GiveUp(errors.New("too many steps"))
+	tooManySteps := worker.GiveUp(errors.New("too many steps"))
 
 	runBubble(t, "final", func(t *testing.T) {
 		svc, st, w := jobWorld(t)
@@ -350,7 +351,7 @@ func TestGiveUpByFunction(t *testing.T) {
 		other := open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))
 		later := other.Job(t.Context(), "run", mustNotRun(t))
 		requireGivenUp(t, later, first.Error())
-		_, err := intentlog.JobResult(t.Context(), other, "run", returning("answer"))
+		_, err := worker.JobResult(t.Context(), other, "run", returning("answer"))
 		requireGivenUp(t, err, "too many steps")
 		_, err = other.Do(t.Context(), "run", "mail", pay(2))
 		requireGivenUp(t, err, "too many steps")
@@ -365,7 +366,7 @@ func TestGiveUpByFunction(t *testing.T) {
 	runBubble(t, "any_cause", func(t *testing.T) {
 		_, _, w := jobWorld(t)
 		for i, cause := range []error{nil, intentlog.ErrNoEffect, errors.New("\xff\n" + strings.Repeat("x", 2<<20))} {
-			err := w.Job(t.Context(), jobID(i), func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(cause) })
+			err := w.Job(t.Context(), jobID(i), func(context.Context, *worker.Job) error { return worker.GiveUp(cause) })
 			requireGivenUp(t, err, "given up")
 		}
 	})
@@ -373,7 +374,7 @@ func TestGiveUpByFunction(t *testing.T) {
 	runBubble(t, "action_open", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
 		svc.next(failWith(errInterrupted))
-		agent := func(ctx context.Context, j *intentlog.Job) error {
+		agent := func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "refund", pay(1))
 			return tooManySteps
 		}
@@ -388,7 +389,7 @@ func TestGiveUpByFunction(t *testing.T) {
 
 	runBubble(t, "inner_job_only", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		err := w.Job(t.Context(), "outer", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "outer", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "refund", pay(1))
 			require.NoError(t, err)
 			return w.Job(ctx, "inner", doThen("mail", pay(2), tooManySteps))
@@ -438,11 +439,11 @@ func TestGiveUpByOperator(t *testing.T) {
 	})
 
 	// Whatever a function that is still running does next, it has no effect and isn't a success.
-	for name, next := range map[string]func(context.Context, *intentlog.Job) error{
+	for name, next := range map[string]func(context.Context, *worker.Job) error{
 		"action": doThen("mail", pay(2), nil),
-		"return": func(context.Context, *intentlog.Job) error { return nil },
-		"computation": func(ctx context.Context, j *intentlog.Job) error {
-			_, err := intentlog.Compute(ctx, j, "model", func(context.Context) (int, error) { return 1, nil })
+		"return": func(context.Context, *worker.Job) error { return nil },
+		"computation": func(ctx context.Context, j *worker.Job) error {
+			_, err := worker.Compute(ctx, j, "model", func(context.Context) (int, error) { return 1, nil })
 			return err
 		},
 	} {
@@ -450,7 +451,7 @@ func TestGiveUpByOperator(t *testing.T) {
 			svc, st, w := jobWorld(t)
 			operator := open(t, st.Reopen(), "operator", svc.target(receipt.Contract{}))
 
-			err := w.Job(t.Context(), "run", func(ctx context.Context, j *intentlog.Job) error {
+			err := w.Job(t.Context(), "run", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "refund", pay(1))
 				require.NoError(t, err)
 				require.NoError(t, operator.GiveUp(t.Context(), "run", adaGivesUp))
@@ -475,13 +476,13 @@ func TestJobEndsOnlyWithRecordedRejection(t *testing.T) {
 				charger = open(t, memstore.New(nil), "b", target)
 			}
 
-			err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+			err := w.Job(t.Context(), "order", func(context.Context, *worker.Job) error {
 				_, err := charger.Do(t.Context(), "order", "charge", pay(1))
 				return err
 			})
 			require.ErrorAs(t, err, new(*intentlog.RejectedError))
 
-			err = w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+			err = w.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return nil })
 			require.Equal(t, isSameLog, err != nil, "only a finished job keeps its rejection: %v", err)
 		})
 	}
@@ -492,8 +493,8 @@ func TestComputeRefusesNameThatIsNotUTF8(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), "a", (&fakeService{}).target(receipt.Contract{}))
 		for range 2 {
-			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-				_, err := intentlog.Compute(ctx, j, "price of "+"é"[:1], func(context.Context) (int, error) { return 1, nil })
+			err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+				_, err := worker.Compute(ctx, j, "price of "+"é"[:1], func(context.Context) (int, error) { return 1, nil })
 				return errors.Join(err, errors.New("crash"))
 			})
 			require.ErrorIs(t, err, intent.ErrInvalid)
@@ -506,12 +507,12 @@ func TestComputeNameLimit(t *testing.T) {
 	largest := func(context.Context) (string, error) { return strings.Repeat(`"`, intent.MaxPayload/2-1), nil }
 	longest := strings.Repeat("\x01", 1024) // JSON needs six bytes for each of these.
 
-	require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-		_, err := intentlog.Compute(ctx, j, longest+"x", largest)
+	require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+		_, err := worker.Compute(ctx, j, longest+"x", largest)
 		require.ErrorIs(t, err, intent.ErrInvalid)
 		require.True(t, intentlog.IsPermanent(err))
 
-		_, err = intentlog.Compute(ctx, j, longest, largest)
+		_, err = worker.Compute(ctx, j, longest, largest)
 		return err
 	}))
 }

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // In these tests, the log fails or loses a job while Worker.Job is using it.
@@ -23,7 +24,7 @@ type appendFault struct {
 }
 
 // faultyPair returns two workers on one log, and a function that makes the next append of events fail.
-func faultyPair(t *testing.T) (w, other *intentlog.Worker, failNext func(appendFault)) {
+func faultyPair(t *testing.T) (w, other *worker.Worker, failNext func(appendFault)) {
 	var next atomic.Pointer[appendFault]
 	st := memstore.New(&memstore.Options{Fault: func(_, _ string, events []store.Event) (before, after error) {
 		if len(events) == 0 {
@@ -41,20 +42,20 @@ func faultyPair(t *testing.T) (w, other *intentlog.Worker, failNext func(appendF
 	return open(t, st.Reopen(), "w", target), open(t, st.Reopen(), "other", target), func(f appendFault) { next.Store(&f) }
 }
 
-func computePrice(ctx context.Context, j *intentlog.Job) error {
-	_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
+func computePrice(ctx context.Context, j *worker.Job) error {
+	_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
 	return err
 }
 
 // A step times out while its append is delayed, and the claim in that append is stored later.
 func TestJobAfterDelayedAppend(t *testing.T) {
 	// rerun runs an unfinished job whose first step times out, and which then continues with rest.
-	rerun := func(t *testing.T, w *intentlog.Worker, failNext func(appendFault), rest func(context.Context, *intentlog.Job) error) error {
+	rerun := func(t *testing.T, w *worker.Worker, failNext func(appendFault), rest func(context.Context, *worker.Job) error) error {
 		require.Error(t, w.Job(t.Context(), "order", doThen("reserve", pay(2), errReset)))
 
 		// A run that finds an open action doesn't claim the job, so the delayed claim is its only one.
 		require.NoError(t, w.Enqueue(t.Context(), "order", "email", pay(3)))
-		return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			require.NoError(t, w.Cancel(ctx, "order", "email", intentlog.Cancellation{}))
 			_, err := j.Do(ctx, "email", pay(3)) // The run sees the cancellation.
 			require.ErrorIs(t, err, intentlog.ErrNoEffect)
@@ -79,7 +80,7 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 
 	runBubble(t, "next_step_has_its_own_timeout", func(t *testing.T) {
 		w, _, failNext := faultyPair(t)
-		require.NoError(t, rerun(t, w, failNext, func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, rerun(t, w, failNext, func(ctx context.Context, j *worker.Job) error {
 			failNext(appendFault{after: errDisk})
 			return computePrice(ctx, j)
 		}))
@@ -88,7 +89,7 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 }
 
 func TestJobInterruptedBeforeItsFunction(t *testing.T) {
-	mustNotRun := func(context.Context, *intentlog.Job) error { return errReset }
+	mustNotRun := func(context.Context, *worker.Job) error { return errReset }
 
 	runBubble(t, "deadline", func(t *testing.T) {
 		w, other, failNext := faultyPair(t)
@@ -123,7 +124,7 @@ func TestJobDeletedWhileDuplicateWaits(t *testing.T) {
 			svc, st, w := jobWorld(t)
 			errs := make(chan error, 2)
 			run := func() {
-				errs <- w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+				errs <- w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 					defer time.Sleep(2 * time.Hour)
 					return chargeInJob(ctx, j)
 				})

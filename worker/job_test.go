@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -18,26 +18,27 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestJob(t *testing.T) {
-	setup := func(t *testing.T) (*fakeService, *intentlog.Worker) {
+	setup := func(t *testing.T) (*fakeService, *worker.Worker) {
 		svc := &fakeService{}
 		return svc, open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))
 	}
 	runBubble(t, "Do_inside_Compute", func(t *testing.T) {
 		svc, w := setup(t)
-		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "mail", pay(1))
 			require.NoError(t, err)
-			_, err = intentlog.Compute(ctx, j, "x", func(ctx context.Context) (int, error) {
+			_, err = worker.Compute(ctx, j, "x", func(ctx context.Context) (int, error) {
 				_, err := j.Do(ctx, "mail", pay(1))
 				require.ErrorIs(t, err, intentlog.ErrMisplaced)
 				require.NotErrorIs(t, err, intentlog.ErrNoEffect, "it is done")
 				require.True(t, intentlog.IsPermanent(err))
 				_, err = w.Do(ctx, "other", "mail", pay(1))
 				require.ErrorIs(t, err, intentlog.ErrMisplaced)
-				_, err = intentlog.Compute(ctx, j, "y", func(context.Context) (int, error) { return 1, nil })
+				_, err = worker.Compute(ctx, j, "y", func(context.Context) (int, error) { return 1, nil })
 				require.ErrorIs(t, err, intentlog.ErrMisplaced)
 				return 1, nil
 			})
@@ -47,17 +48,17 @@ func TestJob(t *testing.T) {
 	})
 	runBubble(t, "reentrant_calls", func(t *testing.T) {
 		svc, w := setup(t)
-		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
-			_, err := intentlog.Compute(ctx, j, "x", func(context.Context) (int, error) {
+		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
+			_, err := worker.Compute(ctx, j, "x", func(context.Context) (int, error) {
 				_, err := j.Do(ctx, "mail", pay(1)) // the outer context hides the computation
 				require.NoError(t, err)
-				return intentlog.Compute(ctx, j, "y", func(context.Context) (int, error) { return 1, nil })
+				return worker.Compute(ctx, j, "y", func(context.Context) (int, error) { return 1, nil })
 			})
 			require.NoError(t, err)
 			_, err = w.Do(t.Context(), "case", "ticket", pay(1))
 			require.NoError(t, err)
-			again := func(ctx context.Context, _ *intentlog.Job) error {
-				return w.Job(ctx, "case", func(context.Context, *intentlog.Job) error { return nil })
+			again := func(ctx context.Context, _ *worker.Job) error {
+				return w.Job(ctx, "case", func(context.Context, *worker.Job) error { return nil })
 			}
 			require.ErrorIs(t, again(ctx, j), intentlog.ErrMisplaced)
 			require.ErrorIs(t, w.Job(ctx, "other", again), intentlog.ErrMisplaced, "from inside another job")
@@ -67,7 +68,7 @@ func TestJob(t *testing.T) {
 	})
 	runBubble(t, "concurrent_steps", func(t *testing.T) {
 		svc, w := setup(t)
-		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 			var wg sync.WaitGroup
 			var computed atomic.Int32
 			for i := range 30 {
@@ -78,7 +79,7 @@ func TestJob(t *testing.T) {
 					}
 				})
 				wg.Go(func() {
-					n, err := intentlog.Compute(ctx, j, fmt.Sprint("c-", i%10), func(context.Context) (int, error) {
+					n, err := worker.Compute(ctx, j, fmt.Sprint("c-", i%10), func(context.Context) (int, error) {
 						time.Sleep(time.Second)
 						return i, nil
 					})
@@ -101,7 +102,7 @@ func TestJob(t *testing.T) {
 	})
 	runBubble(t, "action_reused", func(t *testing.T) {
 		svc, w := setup(t)
-		err := w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 			for range 3 {
 				if _, err := j.Do(ctx, "mail", pay(1)); err != nil {
 					return err
@@ -116,7 +117,7 @@ func TestJob(t *testing.T) {
 		svc, w := setup(t)
 		svc.next(loseResponse)
 		for range 3 {
-			require.ErrorAs(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+			require.ErrorAs(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				_, _ = j.Do(ctx, "mail", pay(1)) // the error is ignored
 				_, err := j.Do(ctx, "ticket", pay(1))
 				held := (*intentlog.HeldError)(nil)
@@ -130,7 +131,7 @@ func TestJob(t *testing.T) {
 	runBubble(t, "Do_after_return", func(t *testing.T) {
 		svc, w := setup(t)
 		late := make(chan error, 2)
-		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "mail", pay(1))
 			go func() {
 				time.Sleep(time.Second)
@@ -150,7 +151,7 @@ func TestJob(t *testing.T) {
 	runBubble(t, "second_action_refused", func(t *testing.T) {
 		svc, w := setup(t)
 		svc.next(nil, refuse)
-		err := w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "mail", pay(1))
 			require.NoError(t, err)
 			_, err = j.Do(ctx, "ticket", pay(1))
@@ -165,7 +166,7 @@ func TestJob(t *testing.T) {
 		svc, w := setup(t)
 		svc.next(nil, refuse)
 		run := func() error {
-			return w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+			return w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "mail", pay(1))
 				if err == nil {
 					_, err = w.Do(ctx, "other", "charge", pay(1))
@@ -193,7 +194,7 @@ func TestJobRepeatsResolvedAction(t *testing.T) {
 		resolved := false
 		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
 		defer cancel()
-		err := w.Job(ctx, "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(ctx, "order", func(ctx context.Context, j *worker.Job) error {
 			for {
 				_, err := j.Do(ctx, "charge", pay(1))
 				var held *intentlog.HeldError
@@ -226,7 +227,7 @@ func TestJobRepeatsHeldAction(t *testing.T) {
 		svc.next(loseResponse)
 		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
 		defer cancel()
-		err := w.Job(ctx, "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(ctx, "order", func(ctx context.Context, j *worker.Job) error {
 			for {
 				_, err := j.Do(ctx, "charge", pay(1))
 				if !errors.As(err, new(*intentlog.HeldError)) {
@@ -247,7 +248,7 @@ func TestJobInvalidRequestForConfirmedAction(t *testing.T) {
 		st := memstore.New(nil)
 		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
 		other := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			if _, err := j.Do(ctx, "first", pay(1)); err != nil {
 				return err
 			}
@@ -263,8 +264,8 @@ func TestJobInvalidRequestForConfirmedAction(t *testing.T) {
 }
 
 // classify is a computation that counts its runs.
-func classify(ctx context.Context, j *intentlog.Job, runs *atomic.Int32) (string, error) {
-	return intentlog.Compute(ctx, j, "classify", func(context.Context) (string, error) {
+func classify(ctx context.Context, j *worker.Job, runs *atomic.Int32) (string, error) {
+	return worker.Compute(ctx, j, "classify", func(context.Context) (string, error) {
 		runs.Add(1)
 		return "urgent", nil
 	})
@@ -275,8 +276,8 @@ func TestJobResumesAfterRestart(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
 		var computed atomic.Int32
-		run := func(w *intentlog.Worker, fail error) error {
-			return w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		run := func(w *worker.Worker, fail error) error {
+			return w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				label, err := classify(ctx, j, &computed)
 				if err != nil {
 					return err
@@ -316,26 +317,26 @@ func TestJobResumesOnOtherWorker(t *testing.T) {
 	stop := errors.New("database unavailable")
 	for _, c := range []struct {
 		name string
-		fail func(t *testing.T, svc *fakeService, w *intentlog.Worker)
+		fail func(t *testing.T, svc *fakeService, w *worker.Worker)
 	}{
-		{"error", func(t *testing.T, _ *fakeService, w *intentlog.Worker) {
-			require.ErrorIs(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		{"error", func(t *testing.T, _ *fakeService, w *worker.Worker) {
+			require.ErrorIs(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "ticket", pay(1))
 				return errors.Join(err, stop)
 			}), stop)
 		}},
-		{"panic", func(t *testing.T, _ *fakeService, w *intentlog.Worker) {
+		{"panic", func(t *testing.T, _ *fakeService, w *worker.Worker) {
 			require.Panics(t, func() {
-				_ = w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+				_ = w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 					_, err := j.Do(ctx, "ticket", pay(1))
 					require.NoError(t, err)
 					panic("a mistake")
 				})
 			})
 		}},
-		{"hold_resolved", func(t *testing.T, svc *fakeService, w *intentlog.Worker) {
+		{"hold_resolved", func(t *testing.T, svc *fakeService, w *worker.Worker) {
 			restore := svc.throttleAll()
-			require.ErrorAs(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+			require.ErrorAs(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "ticket", pay(1))
 				return err
 			}), new(*intentlog.HeldError))
@@ -343,8 +344,8 @@ func TestJobResumesOnOtherWorker(t *testing.T) {
 			_, err := w.RunOnce(t.Context())
 			require.NoError(t, err)
 		}},
-		{"error_then_Do", func(t *testing.T, _ *fakeService, w *intentlog.Worker) {
-			require.Error(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		{"error_then_Do", func(t *testing.T, _ *fakeService, w *worker.Worker) {
+			require.Error(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "ticket", pay(1))
 				return errors.Join(err, stop)
 			}))
@@ -359,7 +360,7 @@ func TestJobResumesOnOtherWorker(t *testing.T) {
 			other := open(t, st.Reopen(), "there", svc.target(receipt.Contract{}))
 			c.fail(t, svc, w)
 			begun := time.Now()
-			require.NoError(t, other.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+			require.NoError(t, other.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				if _, err := j.Do(ctx, "ticket", pay(1)); err != nil {
 					return err
 				}
@@ -382,7 +383,7 @@ func TestJobResumesAfterStoreOutage(t *testing.T) {
 		there := open(t, st.Reopen(), "there", svc.target(receipt.Contract{}))
 		startRun(t, here)
 		startRun(t, there)
-		require.Error(t, here.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		require.Error(t, here.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "ticket", pay(1))
 			require.NoError(t, err)
 			back := time.Now().Add(2 * time.Minute)
@@ -408,13 +409,13 @@ func TestJobEndedOnOtherWorker(t *testing.T) {
 		w := open(t, st.Reopen(), "here", svc.target(receipt.Contract{}))
 		other := open(t, st.Reopen(), "there", svc.target(receipt.Contract{}))
 		svc.next(refuse)
-		run := func(w *intentlog.Worker) error {
-			return w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+		run := func(w *worker.Worker) error {
+			return w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "ticket", pay(1))
 				return err
 			})
 		}
-		for _, w := range []*intentlog.Worker{other, w, other, w} {
+		for _, w := range []*worker.Worker{other, w, other, w} {
 			require.ErrorAs(t, run(w), new(*intentlog.RejectedError))
 		}
 		require.Equal(t, 1, svc.sent())
@@ -430,7 +431,7 @@ func TestJobConcurrentWorkers(t *testing.T) {
 			w := open(t, st.Reopen(), jobID(i), svc.target(receipt.Contract{}))
 			for range 2 {
 				wg.Go(func() {
-					require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *intentlog.Job) error {
+					require.NoError(t, w.Job(t.Context(), "case", func(ctx context.Context, j *worker.Job) error {
 						for n := range 3 {
 							if _, err := j.Do(ctx, fmt.Sprint("step-", n), pay(n)); err != nil {
 								return err
@@ -460,7 +461,7 @@ func testJobWaits(t *testing.T, doubt intentlog.InDoubt) {
 	target.InDoubt = doubt
 	a := open(t, st.Reopen(), "a", target)
 	other := open(t, st.Reopen(), "b", target)
-	err := a.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+	err := a.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 		if _, err := j.Do(ctx, "first", pay(1)); err != nil {
 			return err
 		}
@@ -482,9 +483,9 @@ func testJobWaits(t *testing.T, doubt intentlog.InDoubt) {
 }
 
 func TestJobCycle(t *testing.T) {
-	call := func(w *intentlog.Worker, job string, next func(context.Context) error) func(context.Context) error {
+	call := func(w *worker.Worker, job string, next func(context.Context) error) func(context.Context) error {
 		return func(ctx context.Context) error {
-			return w.Job(ctx, job, func(ctx context.Context, j *intentlog.Job) error {
+			return w.Job(ctx, job, func(ctx context.Context, j *worker.Job) error {
 				time.Sleep(time.Second)
 				if _, err := j.Do(ctx, "step", pay(1)); err != nil {
 					return err
@@ -564,10 +565,10 @@ func TestWorkerSilentLog(t *testing.T) {
 			case "Resolve":
 				err = w.Resolve(ctx, "order/1.0b9bb3d4-7d1b-4a6e-9df1-9a46b9c64e01/3", byAda(intentlog.Confirm))
 			default:
-				err = w.Job(ctx, "order", func(ctx context.Context, j *intentlog.Job) (err error) {
+				err = w.Job(ctx, "order", func(ctx context.Context, j *worker.Job) (err error) {
 					log.silent.Store(true)
 					if call == "Job/Compute" {
-						_, err = intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
+						_, err = worker.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
 					}
 					return err
 				})
@@ -590,7 +591,7 @@ func TestJobCanceledBeforeSend(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		defer leave()
 		log.onAppend(func(_ []store.Event, do func() error) error { defer leave(); return do() })
-		require.Error(t, w.Job(ctx, "order", func(context.Context, *intentlog.Job) error { return nil }))
+		require.Error(t, w.Job(ctx, "order", func(context.Context, *worker.Job) error { return nil }))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		for _, job := range []string{"other", "order"} {
@@ -629,7 +630,7 @@ func TestJobDeletedDuringRun(t *testing.T) {
 		st := memstore.New(nil)
 		run := func() error {
 			w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{Lookup: svc.lookup}))
-			return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) (err error) {
+			return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) (err error) {
 				_, err = j.Do(ctx, "charge", pay(1))
 				if err == nil {
 					_, err = j.Do(ctx, "ship", pay(1))
@@ -654,7 +655,7 @@ func TestJobSlowToStart(t *testing.T) {
 	runBubble(t, "other_job_deleted", func(t *testing.T) {
 		st := memstore.New(nil)
 		w := open(t, st.Reopen(), "w", (&fakeService{}).target(receipt.Contract{}))
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			time.Sleep(time.Hour)
 			require.NoError(t, w.Job(t.Context(), "other", chargeInJob))
 			deleteJobs(t, st, "other")
@@ -671,7 +672,7 @@ func TestJobSlowToStart(t *testing.T) {
 			svc := &fakeService{}
 			st := memstore.New(nil)
 			w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
-			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				time.Sleep(delay)
 				successor := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
 				require.NoError(t, successor.Job(t.Context(), "order", chargeInJob))
@@ -690,7 +691,7 @@ func TestJobFailsBeforeFirstAction(t *testing.T) {
 		st := memstore.New(nil)
 		first := open(t, st.Reopen(), "first", svc.target(receipt.Contract{}))
 		for _, job := range []string{"hopeless", "order"} {
-			require.ErrorIs(t, first.Job(t.Context(), job, func(context.Context, *intentlog.Job) error { return errReset }), errReset)
+			require.ErrorIs(t, first.Job(t.Context(), job, func(context.Context, *worker.Job) error { return errReset }), errReset)
 		}
 
 		second := open(t, st.Reopen(), "second", svc.target(receipt.Contract{}))
@@ -794,7 +795,7 @@ func TestJobDoAgainAfterTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(respondLate("p1", func() { time.Sleep(5 * time.Second) }))
 		w := open(t, memstore.New(nil), "a", svc.target(receipt.Contract{}))
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			_, err := j.Do(short, "charge", pay(1))
@@ -823,7 +824,7 @@ func TestJobRefusesLeftoverGoroutines(t *testing.T) {
 		b := open(t, log.Reopen(), "b", svc.target(receipt.Contract{}))
 
 		leftovers := make(chan error, 2)
-		_ = a.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		_ = a.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			ctx = context.WithoutCancel(ctx)
 			go func() { _, _ = j.Do(ctx, "charge", pay(1)) }()
 			go func() {
@@ -833,7 +834,7 @@ func TestJobRefusesLeftoverGoroutines(t *testing.T) {
 			}()
 			go func() {
 				time.Sleep(time.Millisecond)
-				_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
+				_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
 				leftovers <- err
 			}()
 			time.Sleep(2 * time.Millisecond)
@@ -847,6 +848,6 @@ func TestJobRefusesLeftoverGoroutines(t *testing.T) {
 		}
 		require.Equal(t, "confirmed", recorded(t, b), "the request that was in flight")
 		require.Equal(t, 1, svc.sent())
-		require.NoError(t, b.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil }))
+		require.NoError(t, b.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return nil }))
 	})
 }

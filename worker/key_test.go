@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"bytes"
@@ -29,6 +29,7 @@ import (
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const keyHeader = "Idempotency-Key"
@@ -260,10 +261,10 @@ func TestRecordedKeyNeverChanges(t *testing.T) {
 
 func TestOneKeyForTwoActions(t *testing.T) {
 	refund := intent.POST("bank", "/refunds", map[string]int{"amount": 1}).WithHeader(keyHeader, "mine")
-	setUp := func(t *testing.T) (*intentlog.Worker, *webService, *memstore.Store) {
+	setUp := func(t *testing.T) (*worker.Worker, *webService, *memstore.Store) {
 		svc := answering(reply(200, "{}"))
 		log := memstore.New(nil)
-		return open(t, log, "w", svc.target(keysForDay), func(o *intentlog.Options) { o.Targets["mail"] = svc.target(keysForDay) }), svc, log
+		return open(t, log, "w", svc.target(keysForDay), func(o *worker.Options) { o.Targets["mail"] = svc.target(keysForDay) }), svc, log
 	}
 
 	for name, first := range map[string]intent.Intent{"mine": payWithKey("mine"), "order/charge": pay(1)} {
@@ -400,8 +401,8 @@ func TestTransportChangesTheKey(t *testing.T) {
 				var logged bytes.Buffer
 				log := memstore.New(nil)
 				in := intent.POST("bank", "/payments", body)
-				for _, worker := range []string{"first", "next"} {
-					w := open(t, log.Reopen(), worker, target, func(o *intentlog.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+				for _, id := range []string{"first", "next"} {
+					w := open(t, log.Reopen(), id, target, func(o *worker.Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
 					_, err := w.Do(t.Context(), "order", "charge", in)
 					require.Contains(t, outcomeOf(err), row.want)
 					if err != nil {

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // unreachable is the Send of a service that refuses connections.
@@ -86,7 +87,7 @@ func downBetween(start, end time.Time, code int) *mailService {
 }
 
 // enqueueAll enqueues one request for each of n jobs, whose IDs begin with prefix.
-func enqueueAll(t *testing.T, w *intentlog.Worker, prefix string, n int, path string) {
+func enqueueAll(t *testing.T, w *worker.Worker, prefix string, n int, path string) {
 	t.Helper()
 	for i := range n {
 		require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint(prefix, "-", i), "send", intent.POST("bank", path, 1)))
@@ -94,7 +95,7 @@ func enqueueAll(t *testing.T, w *intentlog.Worker, prefix string, n int, path st
 	time.Sleep(time.Millisecond) // Whatever is enqueued next is due later.
 }
 
-func mustStats(t *testing.T, w *intentlog.Worker) intentlog.Stats {
+func mustStats(t *testing.T, w *worker.Worker) worker.Stats {
 	t.Helper()
 	stats, err := w.Stats(t.Context())
 	require.NoError(t, err)
@@ -297,7 +298,7 @@ func TestWhileBreakerIsOpen(t *testing.T) {
 		end := time.Now().Add(10 * time.Minute)
 		svc := downBetween(time.Time{}, end, 429)
 		st := memstore.New(nil)
-		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), func(o *worker.Options) {
 			o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 		})
 		enqueueAll(t, w, "mail", 300, "/mails")
@@ -306,12 +307,12 @@ func TestWhileBreakerIsOpen(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		// An operator sees the breaker, from any worker.
-		for _, observer := range []*intentlog.Worker{w, open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))} {
+		for _, observer := range []*worker.Worker{w, open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))} {
 			breakers := mustStats(t, observer).Breakers
 			require.Len(t, breakers, 1)
 			require.WithinDuration(t, opened, breakers[0].Since, time.Second)
 			breakers[0].Since = time.Time{}
-			require.Equal(t, intentlog.BreakerStats{Worker: "w", Target: "bank", Endpoint: "POST /mails", Waiting: 300}, breakers[0])
+			require.Equal(t, worker.BreakerStats{Worker: "w", Target: "bank", Endpoint: "POST /mails", Waiting: 300}, breakers[0])
 		}
 
 		// Waiting actions can be canceled, and they expire.
@@ -388,7 +389,7 @@ func TestRetryAfterBindsEveryEntryPoint(t *testing.T) {
 		end := time.Now().Add(300 * time.Second)
 
 		// The SDK retries whatever it gets, and the queue redelivers to a process that knows only the log.
-		redeliver := func(w *intentlog.Worker) error {
+		redeliver := func(w *worker.Worker) error {
 			return w.Call(t.Context(), "order-1", "charge", anyPOST, func(ctx context.Context) error {
 				if send(ctx, w, "POST /charges", "{}") == nil {
 					return nil

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,12 +15,13 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // entry is a log, a worker, and a service that gives the same response to every request.
 type entry struct {
 	*testing.T
-	w        *intentlog.Worker
+	w        *worker.Worker
 	in       intent.Intent
 	contract receipt.Contract
 	service  *webService
@@ -248,8 +249,8 @@ func TestErrorMessages(t *testing.T) {
 	runBubble(t, "job_runs_elsewhere", func(t *testing.T) {
 		svc, st, w := jobWorld(t)
 		other := open(t, st.Reopen(), "other", svc.target(receipt.Contract{}))
-		require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
-			err := other.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+		require.NoError(t, w.Job(t.Context(), "order", func(context.Context, *worker.Job) error {
+			err := other.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return nil })
 			require.EqualError(t, err, "job order is held (in_flight): worker w is processing the job")
 			return nil
 		}))

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // In these tests, an outcome changes while a call or a job's function is running.
@@ -25,7 +26,7 @@ var judgesPayments = receipt.Contract{
 }
 
 // overturn reports a success for the rejected order/charge, and has an operator confirm it.
-func overturn(t *testing.T, w *intentlog.Worker) {
+func overturn(t *testing.T, w *worker.Worker) {
 	require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(`{"id":"p1","state":"paid"}`)))
 	for _, h := range mustHolds(t, w) {
 		if h.Reason == receipt.ReasonContradicted {
@@ -39,12 +40,12 @@ func TestJobDoSeesOverturnedRejection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(refuse)
 		w := open(t, memstore.New(nil), "a", svc.target(judgesPayments))
-		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "charge", pay(1))
 			return errors.New("crash")
 		})
 
-		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			overturn(t, w) // while the function does something slow
 			_, err := j.Do(ctx, "charge", pay(1))
 			assert.NoError(t, err, "the log had the confirmation before Do was called")
@@ -61,7 +62,7 @@ func TestJobDoesNotReturnOverturnedRejection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(refuse)
 		w := open(t, memstore.New(nil), "a", svc.target(judgesPayments))
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "charge", pay(1))
 			overturn(t, w)
 			return err
@@ -150,7 +151,7 @@ func freezeView(t *testing.T, log *memstore.Store) store.Store {
 }
 
 // chargeInJob is a job's function with the single action "charge".
-func chargeInJob(ctx context.Context, j *intentlog.Job) error {
+func chargeInJob(ctx context.Context, j *worker.Job) error {
 	_, err := j.Do(ctx, "charge", pay(1))
 	return err
 }
@@ -166,7 +167,7 @@ func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 		lagging := open(t, freezeView(t, log), "b", svc.target(judgesPayments))
 		overturn(t, w)
 
-		_ = lagging.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		_ = lagging.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			assert.NoError(t, chargeInJob(ctx, j))
 			return errors.New("crash")
 		})
@@ -186,7 +187,7 @@ func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 
 // openBehindOverturn returns a worker whose view shows the charge in flight, and a second later the job
 // finished with its rejection. In the log itself, that rejection is already overturned.
-func openBehindOverturn(t *testing.T) *intentlog.Worker {
+func openBehindOverturn(t *testing.T) *worker.Worker {
 	log := memstore.New(nil)
 	view := &slowView{Store: log.Reopen(), changesAt: time.Now().Add(time.Second)}
 	snapshot := func() {
@@ -210,7 +211,7 @@ func openBehindOverturn(t *testing.T) *intentlog.Worker {
 func TestChangingViewHidesNoOverturnedRejection(t *testing.T) {
 	runBubble(t, "action", func(t *testing.T) {
 		w := openBehindOverturn(t)
-		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		_ = w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			assert.NoError(t, chargeInJob(ctx, j))
 			return errors.New("crash")
 		})
@@ -218,13 +219,13 @@ func TestChangingViewHidesNoOverturnedRejection(t *testing.T) {
 
 	runBubble(t, "end_of_job", func(t *testing.T) {
 		w := openBehindOverturn(t)
-		err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return nil })
+		err := w.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return nil })
 		require.ErrorIs(t, err, intentlog.ErrJobDone)
 	})
 
 	runBubble(t, "end_of_job_without_waiting", func(t *testing.T) {
 		w := openBehindOverturn(t)
-		err := w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(context.Context, *worker.Job) error {
 			time.Sleep(2 * time.Second)
 			return nil
 		})
@@ -235,7 +236,7 @@ func TestChangingViewHidesNoOverturnedRejection(t *testing.T) {
 // If the log can't confirm a rejection that the worker remembers, the call must not report it.
 func TestUnconfirmedRejectionIsNotReported(t *testing.T) {
 	// askTwice has the charge rejected and then overturned, and asks for it again while the log is silent.
-	askTwice := func(ctx context.Context, t *testing.T, w *intentlog.Worker, log *silentStore, shutsDown bool) {
+	askTwice := func(ctx context.Context, t *testing.T, w *worker.Worker, log *silentStore, shutsDown bool) {
 		_, err := w.Do(ctx, "order", "charge", pay(1))
 		require.ErrorIs(t, err, intentlog.ErrNoEffect)
 		overturn(t, w)
@@ -266,7 +267,7 @@ func TestUnconfirmedRejectionIsNotReported(t *testing.T) {
 				return
 			}
 
-			err := w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+			err := w.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
 				askTwice(ctx, t, w, log, tt.shutsDown)
 				return errReset
 			})

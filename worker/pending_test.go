@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // payouts is the contract of a bank whose payouts are pending at first.
@@ -58,7 +59,7 @@ func TestPendingIsPolled(t *testing.T) {
 			contract := polled(payouts())
 			contract.KeyTTL = time.Hour
 			contract.PollInterval = time.Minute
-			w := open(t, memstore.New(nil), "w", svc.target(contract), func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", svc.target(contract), func(o *worker.Options) {
 				o.OnHold = func(context.Context, []intentlog.Hold) { t.Error("a pending action is no hold") }
 			})
 			startRun(t, w)
@@ -95,7 +96,7 @@ func TestPendingOverdue(t *testing.T) {
 			target := svc.target(contract)
 			target.InDoubt = intentlog.AtLeastOnce
 			var alerts atomic.Int32
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) { o.OnHold = func(context.Context, []intentlog.Hold) { alerts.Add(1) } })
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) { o.OnHold = func(context.Context, []intentlog.Hold) { alerts.Add(1) } })
 			startRun(t, w)
 			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
 			time.Sleep(3*time.Hour - time.Second)
@@ -132,7 +133,7 @@ func TestPendingUnclearStatus(t *testing.T) {
 			target := svc.target(contract)
 			target.InDoubt = intentlog.AtLeastOnce
 			var alerts atomic.Int32
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) { o.OnHold = func(context.Context, []intentlog.Hold) { alerts.Add(1) } })
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) { o.OnHold = func(context.Context, []intentlog.Hold) { alerts.Add(1) } })
 			startRun(t, w)
 			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
 			if by == "report" {
@@ -180,7 +181,7 @@ func TestPendingInJob(t *testing.T) {
 		contract.HTTP.ObjectIsResponse = func(receipt.Request, []byte) bool { return true }
 		w := open(t, memstore.New(nil), "w", svc.target(contract))
 		run := func() error {
-			return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				_ = j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
 					require.NoError(t, send(ctx, w, "POST /payouts", "{}"), "the SDK gets the service's response")
 					return nil
@@ -219,7 +220,7 @@ func TestPendingCostsNoGoroutine(t *testing.T) {
 			lookups.Add(1)
 			return pending(ctx, r)
 		}
-		w := open(t, memstore.New(nil), "w", intentlog.Target{Contract: contract, Send: pending}, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", intentlog.Target{Contract: contract, Send: pending}, func(o *worker.Options) {
 			o.OnHold = func(context.Context, []intentlog.Hold) { t.Error("a pending action is no hold") }
 		})
 		startRun(t, w)
@@ -297,7 +298,7 @@ func TestReport(t *testing.T) {
 	// The bank calls its webhook, and responds only when that has.
 	for state, want := range map[string]string{"paid": "confirmed", "failed": "rejected", "processing": "pending"} {
 		runBubble(t, "before_response/"+state, func(t *testing.T) {
-			var w *intentlog.Worker
+			var w *worker.Worker
 			w = open(t, memstore.New(nil), "w", answering(func() *http.Response {
 				require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(payout("po_1", state))))
 				return accepted()
@@ -430,7 +431,7 @@ func TestExpires(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
-	cancel := func(t *testing.T, w *intentlog.Worker) error {
+	cancel := func(t *testing.T, w *worker.Worker) error {
 		return w.Cancel(t.Context(), "order", "charge", intentlog.Cancellation{By: "ada", Why: "the customer has called"})
 	}
 	for name, row := range map[string]struct {
@@ -506,7 +507,7 @@ func TestCancel(t *testing.T) {
 // The webhook says "processing" before the response says more.
 func TestFailureAfterPendingReport(t *testing.T) {
 	for id, want := range map[string]string{"po_1": "rejected", "po_2": "pending"} {
-		var w *intentlog.Worker
+		var w *worker.Worker
 		w = open(t, memstore.New(nil), "w", answering(func() *http.Response {
 			require.NoError(t, w.Report(t.Context(), "order", "charge", []byte(payout("po_1", "processing"))))
 			return reply(201, payout(id, "failed"))()
@@ -534,7 +535,7 @@ func TestReportDuringNextAction(t *testing.T) {
 			startRun(t, other)
 			go w.Do(t.Context(), "order", "charge", pay(2))
 			time.Sleep(time.Second)
-			require.NoError(t, map[string]*intentlog.Worker{"w": w, "other": other}[reporter].Report(t.Context(), "order", "first", []byte(payout("po_1", "paid"))))
+			require.NoError(t, map[string]*worker.Worker{"w": w, "other": other}[reporter].Report(t.Context(), "order", "first", []byte(payout("po_1", "paid"))))
 			time.Sleep(time.Minute)
 			require.Len(t, svc.received(), 2)
 			require.Equal(t, "confirmed", recorded(t, w))

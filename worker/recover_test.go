@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestRecoverSlowLookups(t *testing.T) {
@@ -28,7 +29,7 @@ func TestRecoverSlowLookups(t *testing.T) {
 		slow := &fakeService{}
 		quick := &fakeService{}
 		st := memstore.New(nil)
-		targets := func(o *intentlog.Options) {
+		targets := func(o *worker.Options) {
 			lookupAfter := func(svc *fakeService, wait time.Duration) receipt.Lookup {
 				return func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 					select {
@@ -130,7 +131,7 @@ func TestRecoverRepeatedAppendsNothing(t *testing.T) {
 		leaveOpen(t, here, svc, "a", "b", "c")
 		there := open(t, st.Reopen(), "there", svc.target(receipt.Contract{}))
 		recover := func() {
-			for _, w := range []*intentlog.Worker{here, there} {
+			for _, w := range []*worker.Worker{here, there} {
 				_, err := w.RunOnce(t.Context(), "a", "b", "c")
 				require.NoError(t, err)
 				_, err = w.Do(t.Context(), "a", "charge", pay(1))
@@ -159,7 +160,7 @@ func TestRecoverCorruptHistory(t *testing.T) {
 		require.NoError(t, err)
 		corruptJob(t, st, "broken")
 		corruptJob(t, st, "strange")
-		for _, w := range []*intentlog.Worker{w, open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))} {
+		for _, w := range []*worker.Worker{w, open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))} {
 			all, err := w.RunOnce(t.Context())
 			require.NoError(t, err)
 			require.Len(t, all, 2)
@@ -237,7 +238,7 @@ func TestRecoverSlowRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &stallingLog{Store: memstore.New(nil)}
 		sends := 0
-		w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+		w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 			MaxSends: 1,
 			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 				sends++

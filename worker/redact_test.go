@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"bytes"
@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // apiKey has characters that URLs and JSON escape. The tests look for keyPart, which survives that.
@@ -51,7 +52,7 @@ func everythingRecorded(t *testing.T, target intentlog.Target, in intent.Intent)
 	var text bytes.Buffer
 	log := memstore.New(nil)
 	target.MaxSends = 1
-	w := open(t, log, "w", target, func(o *intentlog.Options) { o.Logger = slog.New(slog.NewTextHandler(&text, nil)) })
+	w := open(t, log, "w", target, func(o *worker.Options) { o.Logger = slog.New(slog.NewTextHandler(&text, nil)) })
 
 	_, doErr := w.Do(t.Context(), "order", "charge", in)
 	require.NoError(t, w.Close())
@@ -214,11 +215,11 @@ func TestClientErrorIsRecordedWithoutURL(t *testing.T) {
 		},
 		"GiveUp": func(t *testing.T, log store.Store) {
 			w := open(t, log, "w", intentlog.Target{Base: bankURL})
-			_ = w.Job(t.Context(), "order", func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(failure) })
+			_ = w.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return worker.GiveUp(failure) })
 		},
 		"FindTarget": func(t *testing.T, log store.Store) {
 			require.NoError(t, open(t, log, "web", intentlog.Target{Base: bankURL}).Enqueue(t.Context(), "order", "charge", pay(1)))
-			_, _ = open(t, log, "w", intentlog.Target{}, func(o *intentlog.Options) {
+			_, _ = open(t, log, "w", intentlog.Target{}, func(o *worker.Options) {
 				o.Targets = nil
 				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return intentlog.Target{}, failure }
 			}).RunOnce(t.Context())
@@ -346,7 +347,7 @@ func TestServiceMessageIsNotLogged(t *testing.T) {
 			logger := slog.New(slog.NewJSONHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			target := intentlog.Target{Base: startEcho(t, func(*http.Request) int { return tc.status }), InDoubt: tc.inDoubt}
 			target.Contract.HTTP.FinalStatuses = []int{http.StatusUnprocessableEntity}
-			w := open(t, memstore.New(nil), "w", target, func(o *intentlog.Options) { o.Logger = logger })
+			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) { o.Logger = logger })
 
 			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", intent.POST("bank", "/charges", map[string]string{"iban": iban})))
 			actions, err := w.RunOnce(t.Context(), "order")

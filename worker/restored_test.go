@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // copyOf returns a copy of a log with the job "order", as a backup would.
@@ -37,16 +38,16 @@ func holdRestored(t *testing.T, st *memstore.Store) {
 // A copy of the log has an action that a worker would send without asking. The request takes effect,
 // and then the copy is restored.
 func TestHoldRestored(t *testing.T) {
-	before := map[string]func(*testing.T, *intentlog.Worker, *fakeService){
-		"enqueued": func(t *testing.T, w *intentlog.Worker, _ *fakeService) {
+	before := map[string]func(*testing.T, *worker.Worker, *fakeService){
+		"enqueued": func(t *testing.T, w *worker.Worker, _ *fakeService) {
 			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 		},
-		"throttled": func(t *testing.T, w *intentlog.Worker, svc *fakeService) {
+		"throttled": func(t *testing.T, w *worker.Worker, svc *fakeService) {
 			defer svc.throttleAll()()
 			_, err := w.Do(t.Context(), "order", "charge", pay(1))
 			require.Equal(t, "unsent: throttled", outcomeOf(err))
 		},
-		"retry_allowed": func(t *testing.T, w *intentlog.Worker, svc *fakeService) {
+		"retry_allowed": func(t *testing.T, w *worker.Worker, svc *fakeService) {
 			defer svc.next(loseRequest).throttleAll()()
 			_, _ = w.Do(t.Context(), "order", "charge", pay(1))
 			require.NoError(t, w.Resolve(t.Context(), mustHolds(t, w)[0].ID, byAda(intentlog.Resend)))

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"cmp"
@@ -7,11 +7,12 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/runner"
 )
 
 // Run does the worker's background work until ctx ends or the worker shuts down, and then returns the
-// error of ctx or [ErrClosed]. Start it once, in its own goroutine. Other failures, such as an
+// error of ctx or [intentlog.ErrClosed]. Start it once, in its own goroutine. Other failures, such as an
 // unreachable log, don't stop it; they are logged to Options.Logger.
 //
 // Run sends enqueued actions, recovers the actions that a crash or a lost response left open, polls
@@ -32,7 +33,7 @@ func (w *Worker) Run(ctx context.Context) error {
 
 	w.runner.Run(ctx)
 	if w.lifetime.Open.Err() != nil {
-		return ErrClosed
+		return intentlog.ErrClosed
 	}
 	return ctx.Err()
 }

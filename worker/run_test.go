@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -29,6 +29,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Run retries for as long as the service keeps the key (guarantee 9).
@@ -75,7 +76,7 @@ func TestRunBackoff(t *testing.T) {
 	} {
 		runBubble(t, name, func(t *testing.T) {
 			var sent atomic.Int32
-			w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *intentlog.Options) {
+			w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *worker.Options) {
 				o.Targets = intentlog.Targets{"bank": {Base: "https://bank.example", Contract: c.contract, Transport: roundTrip(func(*http.Request) (*http.Response, error) {
 					sent.Add(1)
 					resp := *c.response
@@ -129,7 +130,7 @@ func TestRunUnresponsiveServices(t *testing.T) {
 				enqueue(t, st, fmt.Sprint(name, "-", k), map[string]intent.Intent{"call": intent.POST(name, "/", nil)}, "call")
 			}
 		}
-		w := open(t, st, "w", intentlog.Target{}, func(o *intentlog.Options) { o.Targets = targets })
+		w := open(t, st, "w", intentlog.Target{}, func(o *worker.Options) { o.Targets = targets })
 		startRun(t, w)
 		time.Sleep(10 * time.Second)
 		for n := range 50 {
@@ -223,7 +224,7 @@ func TestRunTargetOnOtherReplica(t *testing.T) {
 		_, err := newer.Do(t.Context(), "order", "charge", pay(1))
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 		require.NoError(t, newer.Close())
-		startRun(t, open(t, st.Reopen(), "old", intentlog.Target{}, func(o *intentlog.Options) { o.Targets = nil }))
+		startRun(t, open(t, st.Reopen(), "old", intentlog.Target{}, func(o *worker.Options) { o.Targets = nil }))
 		time.Sleep(10 * time.Minute)
 		restore()
 		startRun(t, open(t, st.Reopen(), "new-2", svc.target(receipt.Contract{})))
@@ -280,7 +281,7 @@ func TestRunBesideOlderVersions(t *testing.T) {
 		st := memstore.New(nil)
 		newer := open(t, st.Reopen(), "new", svc.target(receipt.Contract{}))
 		require.NoError(t, newer.Enqueue(t.Context(), "order", "charge", pay(1)))
-		var older []*intentlog.Worker
+		var older []*worker.Worker
 		for _, name := range []string{"old-1", "old-2"} {
 			older = append(older, open(t, olderVersion{st.Reopen()}, name, svc.target(receipt.Contract{})))
 			startRun(t, older[len(older)-1])
@@ -308,7 +309,7 @@ func TestRunCheckRequested(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log := memstore.New(nil)
 				asked := make(chan time.Time, 1000)
-				w, err := intentlog.Open(t.Context(), log, &intentlog.Options{WorkerID: "here", TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{"bank": {
+				w, err := worker.Open(t.Context(), log, &worker.Options{WorkerID: "here", TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{"bank": {
 					MaxSends: 1,
 					Send:     func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, errReset },
 					Contract: receipt.Contract{Lookup: func(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
@@ -382,7 +383,7 @@ func TestRunEnqueued(t *testing.T) {
 		for n := range 200 {
 			enqueue(t, st, fmt.Sprint("order-", n), map[string]intent.Intent{"charge": pay(n), "mail": intent.POST("mail", "/", nil)}, "charge", "mail")
 		}
-		startRun(t, open(t, st, "w", b.target(keysForDay), func(o *intentlog.Options) { o.Targets["mail"] = intentlog.Target{Send: slow} }))
+		startRun(t, open(t, st, "w", b.target(keysForDay), func(o *worker.Options) { o.Targets["mail"] = intentlog.Target{Send: slow} }))
 		time.Sleep(15 * time.Second)
 		require.Equal(t, 200, b.sent())
 		time.Sleep(10 * time.Minute)
@@ -535,7 +536,7 @@ func (x *faultRun) run(most int) {
 	for n := range 3 {
 		wg.Go(func() {
 			for range 3 { // incarnations
-				w, err := intentlog.Open(ctx, x.log(), &intentlog.Options{
+				w, err := worker.Open(ctx, x.log(), &worker.Options{
 					WorkerID: fmt.Sprint("w", n%2), Targets: intentlog.Targets{"bank": x.target}, Logger: slog.New(failOnError{t: x.T}),
 				})
 				if err != nil {
@@ -566,7 +567,7 @@ func (x *faultRun) run(most int) {
 }
 
 // call makes one random call with a random timeout.
-func (x *faultRun) call(w *intentlog.Worker) {
+func (x *faultRun) call(w *worker.Worker) {
 	ctx, leave := context.WithTimeout(x.Context(), time.Duration(x.intN(3000))*time.Millisecond)
 	defer leave()
 	id := fmt.Sprint("job-", x.intN(3))
@@ -594,9 +595,9 @@ func (x *faultRun) call(w *intentlog.Worker) {
 			_ = x.st.Reopen().Delete(x.Context(), id)
 		}
 	case 4:
-		_ = w.Job(ctx, id+"-long", func(ctx context.Context, j *intentlog.Job) error {
+		_ = w.Job(ctx, id+"-long", func(ctx context.Context, j *worker.Job) error {
 			for i := range 3 {
-				if _, err := intentlog.Compute(ctx, j, fmt.Sprint(i), func(context.Context) (int, error) { x.pause(); return i, nil }); err != nil {
+				if _, err := worker.Compute(ctx, j, fmt.Sprint(i), func(context.Context) (int, error) { x.pause(); return i, nil }); err != nil {
 					return err
 				}
 				if _, err := j.Do(ctx, fmt.Sprint("step-", i), pay(i)); err != nil {
@@ -617,7 +618,7 @@ func (x *faultRun) call(w *intentlog.Worker) {
 // verify recovers the open jobs without faults and checks the effects.
 func (x *faultRun) verify(most int) {
 	time.Sleep(10 * time.Minute)
-	w := open(x.T, x.st.Reopen(), "last", x.target, func(o *intentlog.Options) { o.Logger = slog.New(failOnError{t: x.T}) })
+	w := open(x.T, x.st.Reopen(), "last", x.target, func(o *worker.Options) { o.Logger = slog.New(failOnError{t: x.T}) })
 	time.Sleep(2 * time.Minute)
 	run, stop := context.WithTimeout(x.Context(), time.Hour)
 	defer stop()
@@ -661,7 +662,7 @@ func TestRunRandomOutages(t *testing.T) {
 		runBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 			o := &outages{rng: newRNG(seed, 5)}
 			st := memstore.New(nil)
-			workers := []*intentlog.Worker{o.worker(t, st, "a"), o.worker(t, st, "b")}
+			workers := []*worker.Worker{o.worker(t, st, "a"), o.worker(t, st, "b")}
 			for _, w := range workers {
 				startRun(t, w)
 			}
@@ -721,7 +722,7 @@ func (o *outages) err(which int) error {
 	return nil
 }
 
-func (o *outages) worker(t *testing.T, st *memstore.Store, name string) *intentlog.Worker {
+func (o *outages) worker(t *testing.T, st *memstore.Store, name string) *worker.Worker {
 	log := newHookStore(st)
 	log.onAppend(func(_ []store.Event, do func() error) error {
 		if err := o.err(0); err != nil {
@@ -732,13 +733,13 @@ func (o *outages) worker(t *testing.T, st *memstore.Store, name string) *intentl
 	target := intentlog.Target{Contract: receipt.Contract{KeyTTL: 1000 * time.Hour}, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 		return nil, o.err(1)
 	}}
-	return open(t, log, name, target, func(opts *intentlog.Options) {
+	return open(t, log, name, target, func(opts *worker.Options) {
 		opts.FindTarget = func(context.Context, string) (intentlog.Target, error) { return target, o.err(2) }
 	})
 }
 
-func (o *outages) order(ctx context.Context, w *intentlog.Worker, job string) error {
-	return w.Job(ctx, job, func(ctx context.Context, j *intentlog.Job) error {
+func (o *outages) order(ctx context.Context, w *worker.Worker, job string) error {
+	return w.Job(ctx, job, func(ctx context.Context, j *worker.Job) error {
 		for i, target := range []string{"bank", "customer", "bank"} {
 			if _, err := j.Do(ctx, fmt.Sprint("step-", i), intent.POST(target, "/", nil)); err != nil {
 				return err
@@ -801,7 +802,7 @@ func TestTakeover(t *testing.T) {
 		st := memstore.New(nil)
 		log := newHookStore(st)
 		owner := open(t, log, "owner", svc.target(keysForDay))
-		require.Error(t, owner.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.Error(t, owner.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "charge", pay(1))
 			require.NoError(t, err)
 			log.onAppend(func([]store.Event, func() error) error { return store.ErrClosed }) // the claim stays
@@ -816,7 +817,7 @@ func TestTakeover(t *testing.T) {
 		t.Setenv("POD_NAME", "")
 		svc := &fakeService{}
 		st := memstore.New(nil)
-		unnamed := func(o *intentlog.Options) { o.WorkerID = "" }
+		unnamed := func(o *worker.Options) { o.WorkerID = "" }
 		owner := open(t, st.Reopen(), "", slowTarget(svc), unnamed)
 		svc.next(slowly(10 * time.Minute))
 		done := make(chan error)
@@ -830,7 +831,7 @@ func TestTakeover(t *testing.T) {
 		t.Setenv("POD_NAME", "")
 		svc := (&fakeService{dedupes: true}).next(slowly(time.Second))
 		dir := t.TempDir()
-		start := func(file string) *intentlog.Worker {
+		start := func(file string) *worker.Worker {
 			return open(t, openFile(t, filepath.Join(dir, file)), "", svc.target(keysForDay))
 		}
 		log := openFile(t, filepath.Join(dir, "log.db"))
@@ -968,8 +969,8 @@ func TestTakeoverOnOneHost(t *testing.T) {
 		log := newHookStore(st)
 		ended := open(t, log, "", slowTarget(svc))
 		sibling := open(t, st.Reopen(), "", slowTarget(svc))
-		job := func(w *intentlog.Worker, id string, then func()) {
-			_ = w.Job(t.Context(), id, func(ctx context.Context, j *intentlog.Job) error {
+		job := func(w *worker.Worker, id string, then func()) {
+			_ = w.Job(t.Context(), id, func(ctx context.Context, j *worker.Job) error {
 				_, _ = j.Do(ctx, "charge", pay(1))
 				then()
 				return errReset
@@ -982,7 +983,7 @@ func TestTakeoverOnOneHost(t *testing.T) {
 		})
 		require.NoError(t, ended.Close())
 		go job(sibling, "running", func() { <-t.Context().Done() })
-		w := open(t, st.Reopen(), "", slowTarget(svc), func(o *intentlog.Options) {
+		w := open(t, st.Reopen(), "", slowTarget(svc), func(o *worker.Options) {
 			o.OnHold = func(_ context.Context, all []intentlog.Hold) {
 				for _, h := range all {
 					notified <- h.Job
@@ -1015,7 +1016,7 @@ func TestUnfinishedClaimUnreadable(t *testing.T) {
 		log := newHookStore(st)
 		ended := open(t, log, "", slowTarget(svc))
 		open(t, st.Reopen(), "", slowTarget(svc))
-		_ = ended.Job(t.Context(), "left", func(ctx context.Context, j *intentlog.Job) error {
+		_ = ended.Job(t.Context(), "left", func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "charge", pay(1))
 			log.onAppend(func([]store.Event, func() error) error { return store.ErrClosed })
 			return errReset
@@ -1055,7 +1056,7 @@ func TestRetentionUnderLoad(t *testing.T) {
 	require.NoError(t, err)
 	defer st.Close()
 	var sent atomic.Int64
-	w, err := intentlog.Open(t.Context(), expiringAfter{st, keep}, &intentlog.Options{Retention: history.MinRetention, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), expiringAfter{st, keep}, &worker.Options{Retention: history.MinRetention, Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			return &receipt.Receipt{Reference: fmt.Sprint(sent.Add(1))}, nil
 		},

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
 )
 
@@ -21,7 +22,7 @@ const (
 
 // Shutdown stops the worker gracefully. From the moment it is called, no request is started, by
 // callers or by [Worker.Run]. Calls that are waiting return promptly with an error that matches
-// [ErrClosed], and so do all later calls. Shutdown then waits until the requests in flight have
+// [intentlog.ErrClosed], and so do all later calls. Shutdown then waits until the requests in flight have
 // finished and their outcomes are recorded, and until the functions of [Worker.Job] have returned.
 //
 // If ctx ends first, Shutdown cancels the remaining requests and functions, and returns an error
@@ -56,7 +57,7 @@ func (w *Worker) Shutdown(ctx context.Context) error {
 }
 
 // Close is like [Worker.Shutdown] with a deadline, and returns within 25 seconds. That is less than
-// the default Timeout of a [Target], so a program with slow requests should call Shutdown instead.
+// the default Timeout of a [intentlog.Target], so a program with slow requests should call Shutdown instead.
 func (w *Worker) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -121,7 +122,7 @@ func (w *Worker) enter() (leave func(), err error) {
 	life.mu.Lock()
 	defer life.mu.Unlock()
 	if life.Open.Err() != nil {
-		return nil, ErrClosed
+		return nil, intentlog.ErrClosed
 	}
 
 	life.calls++

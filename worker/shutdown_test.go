@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // inBackground starts a call, and returns a channel that receives its error.
@@ -27,7 +28,7 @@ func inBackground(call func() error) <-chan error {
 }
 
 // charging starts to charge an order in the background.
-func charging(ctx context.Context, w *intentlog.Worker, job string) <-chan error {
+func charging(ctx context.Context, w *worker.Worker, job string) <-chan error {
 	return inBackground(func() error {
 		_, err := w.Do(ctx, job, "charge", pay(1))
 		return err
@@ -87,7 +88,7 @@ func TestCloseStartsNoRequest(t *testing.T) {
 
 func TestCloseEndsWaits(t *testing.T) {
 	// closeDuring closes the worker once a call has settled into its wait, and returns its error.
-	closeDuring := func(t *testing.T, w *intentlog.Worker, call <-chan error) error {
+	closeDuring := func(t *testing.T, w *worker.Worker, call <-chan error) error {
 		time.Sleep(3 * time.Second)
 		require.Empty(t, call)
 		go w.Close()
@@ -163,7 +164,7 @@ func TestCloseLetsJobFinish(t *testing.T) {
 		st := memstore.New(nil)
 		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{}))
 		job := inBackground(func() error {
-			return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "charge", pay(1))
 				return err
 			})
@@ -199,7 +200,7 @@ func (s *silentLog) Heartbeat(ctx context.Context, me store.Incarnation) ([]stor
 }
 
 func TestCloseHasDeadline(t *testing.T) {
-	closesInTime := func(t *testing.T, w *intentlog.Worker) error {
+	closesInTime := func(t *testing.T, w *worker.Worker) error {
 		t.Helper()
 		time.Sleep(time.Second)
 		begun := time.Now()
@@ -243,7 +244,7 @@ func TestCloseHasDeadline(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", (&fakeService{}).target(receipt.Contract{}))
 		var canceled error
 		job := inBackground(func() error {
-			return w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+			return w.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
 				time.Sleep(time.Hour)
 				canceled = ctx.Err()
 				return errors.New("too late")
@@ -287,7 +288,7 @@ func TestShutdownCancelsRequests(t *testing.T) {
 func TestCloseDuringCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
-		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *worker.Options) {
 			o.OnHold = func(context.Context, []intentlog.Hold) {}
 			o.Retention = time.Hour
 		})
@@ -339,8 +340,8 @@ func TestCloseFromOnHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}
 		closed := make(chan error, 1)
-		var w *intentlog.Worker
-		w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{
+		var w *worker.Worker
+		w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{
 			Targets: intentlog.Targets{"bank": svc.target(receipt.Contract{})},
 			OnHold:  func(context.Context, []intentlog.Hold) { closed <- w.Close() },
 		})

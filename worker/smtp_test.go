@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"errors"
@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent/intenttest"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // serveSMTP holds one session. At the command failAt it gives the reply failure, or hangs up if
@@ -76,7 +77,7 @@ func TestSMTPRecipe(t *testing.T) {
 				}
 			}()
 			target := smtpTarget(new(net.Dialer).DialContext, listener.Addr().String(), smtp.PlainAuth("", "shop", "secret", "127.0.0.1"))
-			w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"mail": target}})
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"mail": target}})
 
 			_, err = w.Do(t.Context(), "order-1729", "thanks", mail("shop@example.org", "ada@example.org", "Subject: Thank you\r\n\r\n"))
 			got := "sent"

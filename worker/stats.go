@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/safelog"
@@ -64,7 +65,7 @@ func (all *answers) set(a answer, keep bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 
-	if all.deleted == nil && errors.Is(a.err, ErrJobDeleted) {
+	if all.deleted == nil && errors.Is(a.err, intentlog.ErrJobDeleted) {
 		all.deleted = a.err
 	}
 
@@ -118,7 +119,7 @@ func (j *Job) ask(name string) {
 func (j *Job) answer(s step, err error) error {
 	if j != nil {
 		_, isRenamed := errors.AsType[*engine.RenamedError](err) // The rest of the run may disprove that.
-		j.answers.set(answer{s, err}, (err != nil && !IsPermanent(err)) || isRenamed)
+		j.answers.set(answer{s, err}, (err != nil && !intentlog.IsPermanent(err)) || isRenamed)
 	}
 	return err
 }
@@ -132,7 +133,7 @@ func (j *Job) withdraw(name string, cancel func() error) error {
 	j.answers.set(answer{step: cancellation}, true)
 
 	err := cancel()
-	if err != nil && !errors.Is(err, ErrNotRecorded) {
+	if err != nil && !errors.Is(err, intentlog.ErrNotRecorded) {
 		return j.answer(cancellation, err)
 	}
 
@@ -162,9 +163,9 @@ func (j *Job) useLog(ctx context.Context, computation string, use func() error) 
 func withoutRequest(action string, err, refusal error) error {
 	_, isGivenUp := errors.AsType[*finalError](err)
 	switch {
-	case isGivenUp || IsPermanent(refusal):
+	case isGivenUp || intentlog.IsPermanent(refusal):
 		return nil
-	case IsPermanent(err):
+	case intentlog.IsPermanent(err):
 		return fmt.Errorf("action %q wasn't requested, because the function of its Call failed: %v", action, safelog.Error(err))
 	}
 	return err

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -18,12 +18,13 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // In these tests, a job's function tries to end its job although a step has no final answer.
 
 // beginClose begins to close a worker from within a job's function.
-func beginClose(w *intentlog.Worker) {
+func beginClose(w *worker.Worker) {
 	go w.Close()
 	synctest.Wait()
 }
@@ -37,13 +38,13 @@ func requireStillOpen(t *testing.T, err, cause error) {
 
 // The shipment is rejected, and the worker is closed before the refund.
 func TestJobStaysOpenForCompensation(t *testing.T) {
-	for name, refund := range map[string]func(context.Context, *intentlog.Worker) error{
-		"Do": func(ctx context.Context, w *intentlog.Worker) error {
+	for name, refund := range map[string]func(context.Context, *worker.Worker) error{
+		"Do": func(ctx context.Context, w *worker.Worker) error {
 			_, err := w.Do(ctx, "order", "refund", pay(1))
 			return err
 		},
-		"Enqueue": func(ctx context.Context, w *intentlog.Worker) error { return w.Enqueue(ctx, "order", "refund", pay(1)) },
-		"Call": func(ctx context.Context, w *intentlog.Worker) error {
+		"Enqueue": func(ctx context.Context, w *worker.Worker) error { return w.Enqueue(ctx, "order", "refund", pay(1)) },
+		"Call": func(ctx context.Context, w *worker.Worker) error {
 			return w.Call(ctx, "order", "refund", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "a=1") })
 		},
 	} {
@@ -51,8 +52,8 @@ func TestJobStaysOpenForCompensation(t *testing.T) {
 			st := memstore.New(nil)
 			web := answering(reply(http.StatusBadRequest, "{}"), reply(http.StatusOK, "{}"))
 			target := web.target(receipt.Contract{HTTP: receipt.HTTP{FinalStatuses: []int{http.StatusBadRequest}}})
-			run := func(w *intentlog.Worker, meanwhile func(*intentlog.Worker)) error {
-				return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			run := func(w *worker.Worker, meanwhile func(*worker.Worker)) error {
+				return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 					_, err := j.Do(ctx, "ship", intent.POST("bank", "/shipments", map[string]int{"parcels": 1}))
 					meanwhile(w)
 					return errors.Join(err, refund(ctx, w))
@@ -63,7 +64,7 @@ func TestJobStaysOpenForCompensation(t *testing.T) {
 
 			next := open(t, st.Reopen(), "new", target)
 			requireUnfinished(t, next, "order")
-			require.ErrorAs(t, run(next, func(*intentlog.Worker) {}), new(*intentlog.RejectedError))
+			require.ErrorAs(t, run(next, func(*worker.Worker) {}), new(*intentlog.RejectedError))
 			require.Equal(t, []string{"POST /shipments", "POST /payments"}, web.lines())
 			requireUnfinished(t, next)
 		})
@@ -73,7 +74,7 @@ func TestJobStaysOpenForCompensation(t *testing.T) {
 func TestJobStaysOpenForIgnoredErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc, st, w := jobWorld(t)
-		emails := func(ctx context.Context, j *intentlog.Job) error {
+		emails := func(ctx context.Context, j *worker.Job) error {
 			for i := range 10 {
 				if i == 2 {
 					beginClose(w)
@@ -94,13 +95,13 @@ func TestJobStaysOpenForIgnoredErrors(t *testing.T) {
 // The function takes a throttled charge for a failed one.
 func TestJobDoesNotEndOnHeldAction(t *testing.T) {
 	for name, end := range map[string]func(error) (string, error){
-		"GiveUp": func(err error) (string, error) { return "", intentlog.GiveUp(err) },
+		"GiveUp": func(err error) (string, error) { return "", worker.GiveUp(err) },
 		"result": func(error) (string, error) { return "not paid", nil },
 	} {
-		run := func(t *testing.T, cancels bool) (*fakeService, *intentlog.Worker, error) {
+		run := func(t *testing.T, cancels bool) (*fakeService, *worker.Worker, error) {
 			svc, _, w := jobWorld(t)
 			svc.next(throttle, throttle, throttle)
-			_, err := intentlog.JobResult(t.Context(), w, "order", func(ctx context.Context, j *intentlog.Job) (string, error) {
+			_, err := worker.JobResult(t.Context(), w, "order", func(ctx context.Context, j *worker.Job) (string, error) {
 				_, err := j.Do(ctx, "charge", pay(1))
 				if cancels {
 					require.NoError(t, w.Cancel(ctx, j.ID(), "charge", intentlog.Cancellation{}))
@@ -116,7 +117,7 @@ func TestJobDoesNotEndOnHeldAction(t *testing.T) {
 			require.Equal(t, receipt.ReasonThrottled, heldFor(err))
 			require.False(t, intentlog.IsPermanent(err))
 
-			got, err := intentlog.JobResult(t.Context(), w, "order", func(ctx context.Context, j *intentlog.Job) (string, error) {
+			got, err := worker.JobResult(t.Context(), w, "order", func(ctx context.Context, j *worker.Job) (string, error) {
 				return "paid", chargeInJob(ctx, j)
 			})
 			require.NoError(t, err)
@@ -134,11 +135,11 @@ func TestJobDoesNotEndOnHeldAction(t *testing.T) {
 
 // A later run tries to end the job, while the charge of the first one is still held.
 func TestEndOfJobSendsNoHeldAction(t *testing.T) {
-	for name, end := range map[string]func(context.Context, *intentlog.Job) error{
-		"result": func(context.Context, *intentlog.Job) error { return nil },
-		"GiveUp": func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(errInterrupted) },
-		"GiveUp_after_mismatch": func(ctx context.Context, j *intentlog.Job) error {
-			return intentlog.GiveUp(doThen("charge", pay(2), nil)(ctx, j))
+	for name, end := range map[string]func(context.Context, *worker.Job) error{
+		"result": func(context.Context, *worker.Job) error { return nil },
+		"GiveUp": func(context.Context, *worker.Job) error { return worker.GiveUp(errInterrupted) },
+		"GiveUp_after_mismatch": func(ctx context.Context, j *worker.Job) error {
+			return worker.GiveUp(doThen("charge", pay(2), nil)(ctx, j))
 		},
 	} {
 		runBubble(t, name, func(t *testing.T) {
@@ -159,9 +160,9 @@ func TestEndOfJobSendsNoHeldAction(t *testing.T) {
 func TestEndOfJobLeavesEnqueuedActionToRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc, _, w := jobWorld(t)
-		refundAndGiveUp := func(ctx context.Context, _ *intentlog.Job) error {
+		refundAndGiveUp := func(ctx context.Context, _ *worker.Job) error {
 			require.NoError(t, w.Enqueue(ctx, "order", "refund", pay(1)))
-			return intentlog.GiveUp(errInterrupted)
+			return worker.GiveUp(errInterrupted)
 		}
 		require.True(t, isHeld(w.Job(t.Context(), "order", refundAndGiveUp)))
 
@@ -175,25 +176,25 @@ func TestEndOfJobLeavesEnqueuedActionToRun(t *testing.T) {
 
 // The function has enqueued a charge, but then has a reason to think that it won't be paid.
 func TestEndOfJobSendsNoEnqueuedActionThatLooksFailed(t *testing.T) {
-	for name, look := range map[string]func(*testing.T, context.Context, *intentlog.Worker){
-		"blocked_action": func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
+	for name, look := range map[string]func(*testing.T, context.Context, *worker.Worker){
+		"blocked_action": func(t *testing.T, ctx context.Context, w *worker.Worker) {
 			_, err := w.Do(ctx, "order", "ship", pay(2))
 			require.True(t, isHeld(err))
 			require.NoError(t, w.Cancel(ctx, "order", "ship", intentlog.Cancellation{}))
 		},
-		"failed_cancellation": func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
+		"failed_cancellation": func(t *testing.T, ctx context.Context, w *worker.Worker) {
 			ctx, cancel := context.WithCancel(ctx)
 			cancel()
 			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), context.Canceled)
 		},
 	} {
-		for ending, end := range map[string]error{"result": nil, "GiveUp": intentlog.GiveUp(errInterrupted)} {
+		for ending, end := range map[string]error{"result": nil, "GiveUp": worker.GiveUp(errInterrupted)} {
 			runBubble(t, name+"/"+ending, func(t *testing.T) {
 				svc, _, w := jobWorld(t)
 				svc.next(throttle, throttle, throttle)
 
 				var sent int
-				err := w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+				err := w.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
 					require.NoError(t, w.Enqueue(ctx, "order", "charge", pay(1)))
 					look(t, ctx, w)
 					sent = svc.sent()
@@ -214,7 +215,7 @@ func TestEndOfJobSendsNoActionThatWasHeldMeanwhile(t *testing.T) {
 		svc.next(throttle, throttle, throttle)
 		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 
-		err := w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
 			defer startRun(t, w)()
 			for svc.sent() < 3 {
 				time.Sleep(10 * time.Millisecond)
@@ -230,10 +231,10 @@ func TestEndOfJobSendsNoActionThatWasHeldMeanwhile(t *testing.T) {
 }
 
 func TestCancellationIsAStep(t *testing.T) {
-	cancel := func(ctx context.Context, w *intentlog.Worker) error {
+	cancel := func(ctx context.Context, w *worker.Worker) error {
 		return w.Cancel(ctx, "order", "charge", intentlog.Cancellation{})
 	}
-	failToCancel := func(t *testing.T, ctx context.Context, w *intentlog.Worker) {
+	failToCancel := func(t *testing.T, ctx context.Context, w *worker.Worker) {
 		ctx, stop := context.WithCancel(ctx)
 		stop()
 		require.ErrorIs(t, cancel(ctx, w), context.Canceled)
@@ -241,7 +242,7 @@ func TestCancellationIsAStep(t *testing.T) {
 
 	runBubble(t, "too_late_is_final", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			require.NoError(t, chargeInJob(ctx, j))
 			failToCancel(t, ctx, w)
 			require.ErrorIs(t, cancel(ctx, w), intentlog.ErrTooLate)
@@ -251,7 +252,7 @@ func TestCancellationIsAStep(t *testing.T) {
 
 	runBubble(t, "error_names_the_context", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		require.ErrorContains(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+		require.ErrorContains(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
 			failToCancel(t, ctx, w)
 			return nil
 		}), "a context that hasn't ended")
@@ -259,7 +260,7 @@ func TestCancellationIsAStep(t *testing.T) {
 
 	runBubble(t, "not_answered_by_Enqueue", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
-		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *intentlog.Job) error {
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
 			failToCancel(t, ctx, w)
 			return w.Enqueue(ctx, "order", "charge", pay(1))
 		}), context.Canceled)
@@ -269,7 +270,7 @@ func TestCancellationIsAStep(t *testing.T) {
 	// Another run would start a new job, and charge again.
 	runBubble(t, "notices_deletion", func(t *testing.T) {
 		_, st, w := jobWorld(t)
-		require.ErrorIs(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.ErrorIs(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			require.NoError(t, chargeInJob(ctx, j))
 			require.NoError(t, w.GiveUp(t.Context(), "order", adaGivesUp))
 			deleteJobs(t, st, "order")
@@ -292,7 +293,7 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	runBubble(t, "only_the_last_answer_counts", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
 		svc.next(throttle, throttle, throttle)
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			require.True(t, isHeld(chargeInJob(ctx, j)))
 			return chargeInJob(ctx, j)
 		}))
@@ -300,7 +301,7 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 
 	runBubble(t, "withdrawn_unrecorded", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, err := j.Do(ctx, "charge", nowhere)
 			require.ErrorIs(t, err, intentlog.ErrUnknownTarget)
 			require.NoError(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}))
@@ -311,12 +312,12 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	runBubble(t, "too_late_to_withdraw", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
 		svc.next(slowly(time.Second))
-		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			short, cancel := context.WithTimeout(ctx, time.Millisecond)
 			defer cancel()
 			err := chargeInJob(short, j)
 			require.ErrorIs(t, w.Cancel(ctx, "order", "charge", intentlog.Cancellation{}), intentlog.ErrTooLate)
-			return intentlog.GiveUp(err)
+			return worker.GiveUp(err)
 		}), context.DeadlineExceeded)
 	})
 
@@ -324,11 +325,11 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	for name, isBehindEmail := range map[string]bool{"withdrawn_before_delayed_append": false, "withdrawn_behind_open_action": true} {
 		runBubble(t, name, func(t *testing.T) {
 			w, _, failNext := faultyPair(t)
-			require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				charge := chargeInJob
 				if isBehindEmail {
 					require.NoError(t, w.Enqueue(ctx, "order", "email", pay(2)))
-					charge = func(ctx context.Context, _ *intentlog.Job) error { return w.Enqueue(ctx, "order", "charge", pay(1)) }
+					charge = func(ctx context.Context, _ *worker.Job) error { return w.Enqueue(ctx, "order", "charge", pay(1)) }
 				}
 
 				failNext(appendFault{delay: 2 * time.Second, before: memstore.Late(10 * time.Second)})
@@ -346,8 +347,8 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 
 	runBubble(t, "operator_gives_up", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		hopeless := func(ctx context.Context, j *intentlog.Job) error {
-			return intentlog.GiveUp(doThen("charge", nowhere, nil)(ctx, j))
+		hopeless := func(ctx context.Context, j *worker.Job) error {
+			return worker.GiveUp(doThen("charge", nowhere, nil)(ctx, j))
 		}
 		requireStillOpen(t, w.Job(t.Context(), "order", hopeless), intentlog.ErrUnknownTarget)
 
@@ -358,7 +359,7 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 	runBubble(t, "goroutine_not_awaited", func(t *testing.T) {
 		svc, _, w := jobWorld(t)
 		svc.next(slowly(time.Second))
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			go chargeInJob(ctx, j)
 			synctest.Wait()
 			return nil
@@ -369,7 +370,7 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 
 	runBubble(t, "job_deleted", func(t *testing.T) {
 		_, st, w := jobWorld(t)
-		err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			_, _ = j.Do(ctx, "email", nowhere)
 			require.NoError(t, w.GiveUp(t.Context(), "order", adaGivesUp))
 			deleteJobs(t, st, "order")
@@ -380,26 +381,26 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 
 	runBubble(t, "Compute_without_log", func(t *testing.T) {
 		w, _, failNext := faultyPair(t)
-		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-			_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) {
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+			_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) {
 				failNext(appendFault{before: store.ErrReadOnly})
 				return 1, nil
 			})
-			return intentlog.GiveUp(err)
+			return worker.GiveUp(err)
 		}), store.ErrReadOnly)
 
-		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		requireStillOpen(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			failNext(appendFault{before: store.ErrReadOnly})
-			return intentlog.GiveUp(computePrice(ctx, j))
+			return worker.GiveUp(computePrice(ctx, j))
 		}), store.ErrReadOnly)
 	})
 
 	runBubble(t, "Compute_is_canceled", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			_, err := intentlog.Compute(short, j, "tips", func(ctx context.Context) (string, error) { <-ctx.Done(); return "none", nil })
+			_, err := worker.Compute(short, j, "tips", func(ctx context.Context) (string, error) { <-ctx.Done(); return "none", nil })
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.ErrorIs(t, computePrice(short, j), context.DeadlineExceeded)
 			return chargeInJob(ctx, j)
@@ -408,9 +409,9 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 
 	runBubble(t, "Compute_fails_by_itself", func(t *testing.T) {
 		_, _, w := jobWorld(t)
-		requireGivenUp(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
-			_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 0, errInterrupted })
-			return intentlog.GiveUp(err)
+		requireGivenUp(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+			_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) { return 0, errInterrupted })
+			return worker.GiveUp(err)
 		}), "interrupted")
 	})
 }
@@ -426,11 +427,11 @@ func TestJobJudgesOutcomeOfCall(t *testing.T) {
 		"held":                           {http.StatusTooManyRequests, intent.ErrInvalid, false},
 		"no_request":                     {0, errInterrupted, false},
 		"no_request_and_other_rejection": {0, errors.Join(errInterrupted, &intentlog.RejectedError{Action: "order/ship", Message: "DE89"}), false},
-		"no_request_and_GiveUp":          {0, intentlog.GiveUp(errInterrupted), true},
+		"no_request_and_GiveUp":          {0, worker.GiveUp(errInterrupted), true},
 	} {
 		runBubble(t, name, func(t *testing.T) {
 			w := open(t, memstore.New(nil), "w", answering(reply(c.status, "{}")).target(receipt.Contract{}))
-			err := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			err := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				require.ErrorContains(t, j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
 					if c.status != 0 {
 						_ = send(ctx, w, "POST /payments", "a=1")
@@ -452,7 +453,7 @@ func TestCancelBindsLaterRuns(t *testing.T) {
 	w := open(t, openFile(t, filepath.Join(t.TempDir(), "log.db")), "w", svc.target(receipt.Contract{}))
 
 	run := func(login, last error) error {
-		return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			err := j.Call(ctx, "charge", anyPOST, func(ctx context.Context) error {
 				if login != nil {
 					return login
@@ -497,8 +498,8 @@ func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))
 		deadline := time.Now().Add(time.Minute)
 
-		run := func(last func(context.Context, *intentlog.Job) error) error {
-			return w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		run := func(last func(context.Context, *worker.Job) error) error {
+			return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				ctx, cancel := context.WithDeadline(ctx, deadline)
 				defer cancel()
 				require.NoError(t, computePrice(ctx, j))
@@ -511,11 +512,11 @@ func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
 				return last(ctx, j)
 			})
 		}
-		require.ErrorIs(t, run(func(context.Context, *intentlog.Job) error { return errInterrupted }), errInterrupted)
+		require.ErrorIs(t, run(func(context.Context, *worker.Job) error { return errInterrupted }), errInterrupted)
 
 		time.Sleep(time.Hour)
 		require.ErrorIs(t, run(doThen("new", pay(3), nil)), context.DeadlineExceeded)
-		require.NoError(t, run(func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, run(func(ctx context.Context, j *worker.Job) error {
 			err := j.Call(ctx, "gift", anyPOST, func(ctx context.Context) error {
 				_, err := w.Do(ctx, "other", "nested", pay(4))
 				require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -535,11 +536,11 @@ func TestStepsAreReplayedAfterTheirDeadline(t *testing.T) {
 }
 
 func TestErrorNamesStepThatKeepsJobOpen(t *testing.T) {
-	for name, fn := range map[string]func(context.Context, *intentlog.Job) error{
-		"validation": func(ctx context.Context, j *intentlog.Job) error {
-			return intentlog.GiveUp(j.Call(ctx, "email", anyPOST, func(context.Context) error { return errors.New("invalid address") }))
+	for name, fn := range map[string]func(context.Context, *worker.Job) error{
+		"validation": func(ctx context.Context, j *worker.Job) error {
+			return worker.GiveUp(j.Call(ctx, "email", anyPOST, func(context.Context) error { return errors.New("invalid address") }))
 		},
-		"errgroup": func(ctx context.Context, j *intentlog.Job) error {
+		"errgroup": func(ctx context.Context, j *worker.Job) error {
 			group, ctx := errgroup.WithContext(ctx)
 			group.Go(func() error { return chargeInJob(ctx, j) })
 			group.Go(func() error {

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -19,17 +19,18 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 func TestTargetEquivalent(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
 	target := pay.Target()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
-	do := func(w *intentlog.Worker, body string) error {
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": target}})
+	do := func(w *worker.Worker, body string) error {
 		return callSDK(t.Context(), w, "charge", pay.URL(), body).err
 	}
 	require.NoError(t, do(w, "a=1&b=2"))
@@ -50,7 +51,7 @@ func TestFindTargetSecretURL(t *testing.T) {
 	hook := intenttest.NewService(t, keysForHour)
 	secret := hook.URL() + "/services/T1/s3cr3t?code=s3cr3t"
 	log := memstore.New(nil)
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{
+	w, err := worker.Open(t.Context(), log, &worker.Options{
 		WorkerID: "test",
 		FindTarget: func(_ context.Context, name string) (intentlog.Target, error) {
 			if name != "bank" {
@@ -75,8 +76,8 @@ func TestFindTargetBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{dedupes: true}
 		st := memstore.New(nil)
-		find := func(hang bool) func(*intentlog.Options) {
-			return func(o *intentlog.Options) {
+		find := func(hang bool) func(*worker.Options) {
+			return func(o *worker.Options) {
 				o.FindTarget = func(ctx context.Context, _ string) (intentlog.Target, error) {
 					if hang {
 						<-ctx.Done()
@@ -130,7 +131,7 @@ func TestAuthReads(t *testing.T) {
 // request that it signs.
 func TestAuthLoginThroughWorker(t *testing.T) {
 	g := newTokenService(t, "/login")
-	var w *intentlog.Worker
+	var w *worker.Worker
 	target := intentlog.Target{Base: g.URL, Auth: func(r *http.Request) error {
 		_, _, text, err := post(r.Context(), w.Client(), g.URL+"/login", "")
 		_, rest, _ := strings.Cut(text, `"token":"`)
@@ -188,7 +189,7 @@ func TestAuthMissingInRecovery(t *testing.T) {
 	}))
 	defer srv.Close()
 	target := intentlog.Target{Base: srv.URL, Contract: keysForHour, MaxSends: 1}
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"bank": target}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"bank": target}})
 	do := func() error { return callSDK(t.Context(), w, "charge", srv.URL, "", "Authorization", "Bearer sdk").err }
 	require.ErrorAs(t, do(), new(*intentlog.HeldError))
 	up.Store(true)
@@ -295,7 +296,7 @@ func TestLimitsSharedRetryAfter(t *testing.T) {
 		runBubble(t, name, func(t *testing.T) {
 			c := &countingService{slow: 20 * time.Millisecond, respond: func(int) *http.Response { return respondWith(429, "Retry-After", "600", "")() }}
 			st := memstore.New(nil)
-			var workers []*intentlog.Worker
+			var workers []*worker.Worker
 			for n := range 20 {
 				w := open(t, st.Reopen(), fmt.Sprint("w-", n), intentlog.Target{Base: "http://pay.test", Transport: c})
 				startRun(t, w)
@@ -379,7 +380,7 @@ func TestLimitsOfFoundTarget(t *testing.T) {
 			now += n
 			most = max(most, now)
 		}
-		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", intentlog.Target{}, func(o *worker.Options) {
 			o.Targets = nil
 			o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
 				return intentlog.Target{Parallel: 2, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
@@ -490,7 +491,7 @@ func TestAuthOverridesUserInBase(t *testing.T) {
 
 func TestInvalidFoundTargetIsLogged(t *testing.T) {
 	var logged logLines
-	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: bankURL}, logged.option, func(o *intentlog.Options) {
+	w := open(t, memstore.New(nil), "w", intentlog.Target{Base: bankURL}, logged.option, func(o *worker.Options) {
 		o.FindTarget = func(context.Context, string) (intentlog.Target, error) {
 			return intentlog.Target{Base: "example.com/hook"}, nil
 		}

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/faillog"
@@ -23,7 +23,7 @@ import (
 type targets struct {
 	named  map[string]*engine.Service
 	http   []*httpcall.Service // the named services that use HTTP
-	find   func(ctx context.Context, target string) (Target, error)
+	find   func(ctx context.Context, target string) (intentlog.Target, error)
 	limits *limit.Set
 
 	retention time.Duration // how long the log keeps a job that has ended; zero if forever
@@ -56,7 +56,7 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 		return svc, nil
 	}
 	if all.find == nil {
-		return nil, fmt.Errorf("%w: %q; add it to Options.Targets", ErrUnknownTarget, name)
+		return nil, fmt.Errorf("%w: %q; add it to Options.Targets", intentlog.ErrUnknownTarget, name)
 	}
 
 	// A slow FindTarget would hold up the jobs of other targets.
@@ -64,13 +64,13 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 	defer cancel()
 
 	t, err := all.find(ctx, name)
-	if errors.Is(err, ErrUnknownTarget) {
+	if errors.Is(err, intentlog.ErrUnknownTarget) {
 		return nil, err
 	}
 	if err != nil {
 		// A pending action isn't held for this. Its polls would just stop, without anyone noticing.
 		all.findFailures.Failed(ctx, name, "error", err)
-		return nil, fmt.Errorf("%w: %q: %w", ErrUnknownTarget, name, err)
+		return nil, fmt.Errorf("%w: %q: %w", intentlog.ErrUnknownTarget, name, err)
 	}
 
 	svc, err := all.newService(name, t)
@@ -83,7 +83,7 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 }
 
 // newService validates a target, and converts it for the engine.
-func (all *targets) newService(name string, t Target) (*engine.Service, error) {
+func (all *targets) newService(name string, t intentlog.Target) (*engine.Service, error) {
 	if name != "" {
 		if err := ids.Check("target", name, ids.Max); err != nil {
 			return nil, err
@@ -94,7 +94,7 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 		Contract:    t.Contract,
 		Send:        t.Send,
 		SendTimeout: t.Timeout,
-		InDoubt:     decide.InDoubt(t.InDoubt),
+		InDoubt:     t.InDoubt,
 		MaxSends:    t.MaxSends,
 		Equivalent:  t.Equivalent,
 	}
@@ -104,7 +104,7 @@ func (all *targets) newService(name string, t Target) (*engine.Service, error) {
 		duration.Check("Timeout", t.Timeout, time.Millisecond),
 		duration.Check("MaxDuration", t.MaxDuration, time.Millisecond),
 	)
-	if t.InDoubt > AtMostOnce {
+	if t.InDoubt > intentlog.AtMostOnce {
 		err = fmt.Errorf("InDoubt has the unknown value %d; use AtLeastOnce, AtMostOnce or zero", t.InDoubt)
 	}
 	if err == nil && t.Send == nil {

@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 )
 
 // Tracer observes a worker's operations, for tracing and metrics. The module
-// recovery/otelintentlog implements it for OpenTelemetry.
+// worker/otelintentlog implements it for OpenTelemetry.
 //
 // Its methods must be safe for concurrent use. The worker waits for them. If one panics, the worker
 // continues without that span, and logs the first such panic.
@@ -31,7 +31,7 @@ type SpanKind string
 
 // The kinds of span. The first four end with the same errors as [Worker.Do]; SpanReport and
 // SpanCancel may also end with an error of [Worker.Report] or [Worker.Cancel], such as
-// [ErrTooLate].
+// [intentlog.ErrTooLate].
 const (
 	SpanDo      SpanKind = "do"      // performs an action for a caller
 	SpanRecover SpanKind = "recover" // resolves an open action in the background

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // recordingTracer is a Tracer that records one line for each step.
@@ -24,14 +25,14 @@ type recordingTracer struct {
 	lines []string
 }
 
-func (n *recordingTracer) Start(ctx context.Context, _ intentlog.Span) context.Context {
+func (n *recordingTracer) Start(ctx context.Context, _ worker.Span) context.Context {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.spans++
 	return context.WithValue(ctx, spanKey{}, n.spans)
 }
 
-func (n *recordingTracer) End(ctx context.Context, s intentlog.Span, err error) {
+func (n *recordingTracer) End(ctx context.Context, s worker.Span, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	line := fmt.Sprintf("%d %s", ctx.Value(spanKey{}), s.Kind)
@@ -60,7 +61,7 @@ func TestTracerSteps(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
 		seen := &recordingTracer{}
-		traced := func(o *intentlog.Options) { o.Tracer = seen }
+		traced := func(o *worker.Options) { o.Tracer = seen }
 		w := open(t, st.Reopen(), "w", svc.target(receipt.Contract{Lookup: svc.lookup}), traced)
 		svc.next(loseResponse)
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
@@ -97,7 +98,7 @@ func TestStatsHolds(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))
 		stats, err := w.Stats(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, intentlog.Stats{}, stats)
+		require.Equal(t, worker.Stats{}, stats)
 		_, err = w.Do(t.Context(), "done", "charge", pay(1))
 		require.NoError(t, err)
 		begun := time.Now()
@@ -109,9 +110,9 @@ func TestStatsHolds(t *testing.T) {
 		}
 		stats, err = w.Stats(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, intentlog.Stats{
+		require.Equal(t, worker.Stats{
 			Held: 3, Oldest: begun,
-			Holds: []intentlog.HeldStats{{Target: "bank", Reason: receipt.ReasonTransport, Held: 3}},
+			Holds: []worker.HeldStats{{Target: "bank", Reason: receipt.ReasonTransport, Held: 3}},
 		}, stats)
 	})
 }
@@ -120,17 +121,17 @@ func TestStatsHolds(t *testing.T) {
 type panickingTracer struct {
 	recordingTracer
 	method string
-	kind   intentlog.SpanKind
+	kind   worker.SpanKind
 }
 
-func (p *panickingTracer) Start(ctx context.Context, s intentlog.Span) context.Context {
+func (p *panickingTracer) Start(ctx context.Context, s worker.Span) context.Context {
 	if p.method == "Start" && s.Kind == p.kind {
 		panic("broken")
 	}
 	return p.recordingTracer.Start(ctx, s)
 }
 
-func (p *panickingTracer) End(ctx context.Context, s intentlog.Span, err error) {
+func (p *panickingTracer) End(ctx context.Context, s worker.Span, err error) {
 	p.recordingTracer.End(ctx, s, err)
 	if p.method == "End" && s.Kind == p.kind {
 		panic("broken")
@@ -160,12 +161,12 @@ func (h panickingHandler) Handle(context.Context, slog.Record) error {
 // The worker logs the tracer's panic, so the handler's panic is tested at the same delicate points.
 func TestPanicInTracerAndLogHandler(t *testing.T) {
 	for _, method := range []string{"Start", "End", "Traceparent"} {
-		for _, kind := range []intentlog.SpanKind{intentlog.SpanDo, intentlog.SpanSend, intentlog.SpanAppend} {
+		for _, kind := range []worker.SpanKind{worker.SpanDo, worker.SpanSend, worker.SpanAppend} {
 			runBubble(t, method+"/"+string(kind), func(t *testing.T) {
 				svc := &fakeService{}
 				tracer := &panickingTracer{method: method, kind: kind}
 				var records atomic.Int32
-				w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *intentlog.Options) {
+				w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}), func(o *worker.Options) {
 					o.Tracer = tracer
 					o.Logger = slog.New(panickingHandler{records: &records})
 				})

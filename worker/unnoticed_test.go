@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -17,13 +17,14 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // In these tests, one process leaves a hold or an unfinished job, and another has to notice it.
 
 // alerting starts a worker that runs with an OnHold. It waits until every worker has announced whether it
 // alerts, because two of them may report the same hold before that.
-func alerting(t *testing.T, st *memstore.Store, name string, target intentlog.Target) (*intentlog.Worker, *holdRecorder) {
+func alerting(t *testing.T, st *memstore.Store, name string, target intentlog.Target) (*worker.Worker, *holdRecorder) {
 	p := &holdRecorder{}
 	w := open(t, st.Reopen(), name, target, p.option)
 	startRun(t, w)
@@ -57,7 +58,7 @@ func (l laggingView) View(ctx context.Context, job string) (store.History, error
 
 func TestOnHoldForOtherProcesses(t *testing.T) {
 	t.Setenv("POD_NAME", "")
-	hold := func(t *testing.T, w *intentlog.Worker, svc *fakeService, job, name string) *intentlog.HeldError {
+	hold := func(t *testing.T, w *worker.Worker, svc *fakeService, job, name string) *intentlog.HeldError {
 		svc.next(loseResponse)
 		_, err := w.Do(t.Context(), job, name, pay(1))
 		var held *intentlog.HeldError
@@ -156,7 +157,7 @@ func TestOnHoldUnknownTarget(t *testing.T) {
 		st := memstore.New(nil)
 		bank, bankAlerts := alerting(t, st, "bank", svc.target(receipt.Contract{}))
 		mailAlerts := &holdRecorder{}
-		mail := open(t, st.Reopen(), "mail", intentlog.Target{}, mailAlerts.option, func(o *intentlog.Options) {
+		mail := open(t, st.Reopen(), "mail", intentlog.Target{}, mailAlerts.option, func(o *worker.Options) {
 			o.Targets = intentlog.Targets{"mail": svc.target(receipt.Contract{})}
 		})
 		startRun(t, mail)
@@ -176,7 +177,7 @@ func TestOnHoldUnknownTarget(t *testing.T) {
 		st := memstore.New(nil)
 		bank, bankAlerts := alerting(t, st, "bank", withoutBreaker(svc.target(receipt.Contract{})))
 		mailAlerts := &holdRecorder{}
-		startRun(t, open(t, st.Reopen(), "mail", intentlog.Target{}, mailAlerts.option, func(o *intentlog.Options) { o.Targets = nil }))
+		startRun(t, open(t, st.Reopen(), "mail", intentlog.Target{}, mailAlerts.option, func(o *worker.Options) { o.Targets = nil }))
 
 		for i := range 30 {
 			restore := svc.throttleAll()
@@ -202,7 +203,7 @@ func TestOnHoldUnknownTarget(t *testing.T) {
 		require.Equal(t, map[string]int{"order/send": 1}, p.counts())
 
 		// The target is deployed, and the action then needs a decision.
-		startRun(t, open(t, st.Reopen(), "mail", intentlog.Target{}, func(o *intentlog.Options) {
+		startRun(t, open(t, st.Reopen(), "mail", intentlog.Target{}, func(o *worker.Options) {
 			o.Targets = intentlog.Targets{"mail": svc.target(receipt.Contract{})}
 		}))
 		time.Sleep(10 * time.Minute)
@@ -214,7 +215,7 @@ func TestOnHoldThatHangsIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged atomic.Int32
 		svc := &fakeService{}
-		w := open(t, memstore.New(nil), "w", slowTarget(svc), func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", slowTarget(svc), func(o *worker.Options) {
 			o.OnHold = func(ctx context.Context, _ []intentlog.Hold) { <-ctx.Done() }
 			o.Logger = slog.New(errorCounter{slog.DiscardHandler, &logged})
 		})
@@ -249,7 +250,7 @@ func TestUnfinishedAfterCrash(t *testing.T) {
 	// crash runs a job on a worker named "pod", which dies as soon as the function starts.
 	crash := func(t *testing.T, st *memstore.Store, target intentlog.Target) {
 		log := &mortal{Store: st.Reopen()}
-		require.ErrorIs(t, open(t, log, "pod", target).Job(t.Context(), "order", func(context.Context, *intentlog.Job) error {
+		require.ErrorIs(t, open(t, log, "pod", target).Job(t.Context(), "order", func(context.Context, *worker.Job) error {
 			log.isDead.Store(true)
 			return errInterrupted
 		}), errInterrupted)
@@ -280,11 +281,11 @@ func TestUnfinishedAfterCrash(t *testing.T) {
 		require.Equal(t, receipt.ReasonCorruptHistory, mustHolds(t, other)[0].Reason)
 	})
 
-	for name, begin := range map[string]func(*testing.T, *intentlog.Worker){
-		"begun_by_Enqueue": func(t *testing.T, w *intentlog.Worker) {
+	for name, begin := range map[string]func(*testing.T, *worker.Worker){
+		"begun_by_Enqueue": func(t *testing.T, w *worker.Worker) {
 			require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 		},
-		"begun_by_Do": func(t *testing.T, w *intentlog.Worker) {
+		"begun_by_Do": func(t *testing.T, w *worker.Worker) {
 			_, err := w.Do(t.Context(), "order", "charge", pay(1))
 			require.NoError(t, err)
 		},
@@ -308,7 +309,7 @@ func TestJobMarksExistingJob(t *testing.T) {
 		require.Error(t, other.Job(t.Context(), "order", doThen("charge", pay(1), errInterrupted)))
 
 		w := open(t, st.Reopen(), "started-later", svc.target(receipt.Contract{}))
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			requireUnfinished(t, other, "order")
 			require.NoError(t, computePrice(ctx, j))
 			requireUnfinished(t, other)
@@ -345,7 +346,7 @@ func TestJobMarksExistingJob(t *testing.T) {
 func TestOnHoldPutsDecisionsFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var alerts holdRecorder
-		w := open(t, memstore.New(nil), "w", (&fakeService{}).next(loseResponse).target(receipt.Contract{}), alerts.option, func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", (&fakeService{}).next(loseResponse).target(receipt.Contract{}), alerts.option, func(o *worker.Options) {
 			o.Targets["mail"] = intentlog.Target{Send: unreachable}
 		})
 		_, err := w.Do(t.Context(), "payout", "send", pay(1))

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"bytes"
@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const cardNumber = "4111-1111-1111-1111"
@@ -114,7 +115,7 @@ func TestValuesSurviveJSON(t *testing.T) {
 		action, err := json.Marshal(values["rejected Action"])
 		require.NoError(t, err)
 		require.Contains(t, string(action), `"error":"action \"rejected/charge\" rejected: status 402"`)
-		require.Error(t, json.Unmarshal(action, new(intentlog.Action)), "with a nil Err it would look confirmed")
+		require.Error(t, json.Unmarshal(action, new(worker.Action)), "with a nil Err it would look confirmed")
 	})
 }
 
@@ -139,9 +140,6 @@ func TestDecodedIntentIsRefused(t *testing.T) {
 // The public constants are literals, so that the reference shows their values. The library converts
 // them to and from their internal counterparts.
 func TestConstantsMatchInternalOnes(t *testing.T) {
-	require.EqualValues(t, decide.AtLeastOnce, intentlog.AtLeastOnce)
-	require.EqualValues(t, decide.AtMostOnce, intentlog.AtMostOnce)
-
 	require.EqualValues(t, history.Confirm, intentlog.Confirm)
 	require.EqualValues(t, history.Reject, intentlog.Reject)
 	require.EqualValues(t, history.Retry, intentlog.Resend)
@@ -152,7 +150,7 @@ func TestConstantsMatchInternalOnes(t *testing.T) {
 	require.EqualValues(t, decide.Pend, recovery.Pending)
 	require.EqualValues(t, decide.Reject, recovery.Rejected)
 
-	require.Equal(t, sdkcall.OutcomeHeader, intentlog.OutcomeHeader)
+	require.Equal(t, sdkcall.OutcomeHeader, worker.OutcomeHeader)
 }
 
 // An outcome is logged without the service's message, whichever call has returned it.
@@ -161,7 +159,7 @@ func TestLoggedErrorsOmitServiceMessage(t *testing.T) {
 	log := memstore.New(nil)
 	w := open(t, log, "w", answering(reply(402, `{"message":"DE89 is closed"}`)).target(contract))
 
-	ofJob := w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+	ofJob := w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 		return fmt.Errorf("checkout: %w", chargeInJob(ctx, j))
 	})
 	ofCall := w.Call(t.Context(), "other", "charge", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "a=1") })

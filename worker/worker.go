@@ -1,4 +1,4 @@
-package intentlog
+package worker
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
@@ -27,13 +28,13 @@ import (
 // Options configures a [Worker]. The zero value of each field selects its default.
 type Options struct {
 	// Targets lists the services that intents can name.
-	Targets Targets
+	Targets intentlog.Targets
 	// FindTarget looks up a target that isn't in Targets, such as a tenant's account in your
-	// database. It should return [ErrUnknownTarget] if there is no such target. Its context ends
+	// database. It should return [intentlog.ErrUnknownTarget] if there is no such target. Its context ends
 	// after 10 seconds.
 	//
 	// The log records only the target's name, never its URL, so a Base may contain a secret path.
-	FindTarget func(ctx context.Context, target string) (Target, error)
+	FindTarget func(ctx context.Context, target string) (intentlog.Target, error)
 
 	// WorkerID identifies this worker, so that after a restart it can recover the jobs of its
 	// previous process without waiting for TakeoverAfter. It should be stable across restarts, and must
@@ -78,7 +79,7 @@ type Options struct {
 	//
 	// OnHold must return, because no other holds are reported until it does. If it panics, it is called
 	// again. When Run stops, it cancels the context and waits up to a second for OnHold to return.
-	OnHold func(context.Context, []Hold)
+	OnHold func(context.Context, []intentlog.Hold)
 	// Bookmark is the result of [Worker.Bookmark] in an earlier process. If it is set, [Open] returns
 	// [store.ErrLogRegressed] if the log has since been replaced by an older copy. Defaults to no
 	// check.

@@ -1,4 +1,4 @@
-package intentlog_test
+package worker_test
 
 import (
 	"context"
@@ -18,16 +18,17 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 func TestOpenNilStore(t *testing.T) {
-	_, err := intentlog.Open(t.Context(), nil, nil)
+	_, err := worker.Open(t.Context(), nil, nil)
 	require.ErrorContains(t, err, "the log is nil")
 }
 
@@ -42,7 +43,7 @@ func TestOpenInvalidKeys(t *testing.T) {
 		}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"a": target}})
+			_, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"a": target}})
 			require.Error(t, err)
 		})
 	}
@@ -56,7 +57,7 @@ func TestOpenInvalidHeaderNames(t *testing.T) {
 	} {
 		for _, h := range contracts {
 			target := intentlog.Target{Base: "https://a.example", Contract: receipt.Contract{HTTP: h}}
-			_, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"a": target}})
+			_, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"a": target}})
 			require.ErrorContains(t, err, field)
 		}
 	}
@@ -97,7 +98,7 @@ func TestOpenWithBookmark(t *testing.T) {
 				_, err := open(t, replaced, "other", target).Do(t.Context(), "last", "charge", pay(1))
 				require.NoError(t, err)
 			}
-			next, err := intentlog.Open(t.Context(), replaced, &intentlog.Options{Bookmark: w.Bookmark()})
+			next, err := worker.Open(t.Context(), replaced, &worker.Options{Bookmark: w.Bookmark()})
 			if err == nil {
 				defer next.Close()
 				require.Contains(t, next.Bookmark(), "@first/", "an idle worker keeps the bookmark")
@@ -114,10 +115,10 @@ func TestOpenBookmarkAllDeleted(t *testing.T) {
 	_, err := w.Do(t.Context(), "order", "charge", pay(1))
 	require.NoError(t, err)
 	deleteJobs(t, log, "order")
-	next, err := intentlog.Open(t.Context(), log, &intentlog.Options{Bookmark: w.Bookmark()})
+	next, err := worker.Open(t.Context(), log, &worker.Options{Bookmark: w.Bookmark()})
 	require.NoError(t, err)
 	defer next.Close()
-	_, err = intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Bookmark: next.Bookmark()})
+	_, err = worker.Open(t.Context(), memstore.New(nil), &worker.Options{Bookmark: next.Bookmark()})
 	require.ErrorIs(t, err, store.ErrLogRegressed, "the bookmark still refuses a copy from before the job")
 }
 
@@ -140,7 +141,7 @@ func TestDeleteJobs(t *testing.T) {
 			require.Equal(t, left, len(eventsOf(t, w, jobID(i))) > 0)
 			require.Equal(t, left, len(eventsOf(t, other, jobID(i))) > 0)
 		}
-		for _, w := range []*intentlog.Worker{w, other} {
+		for _, w := range []*worker.Worker{w, other} {
 			_, err := w.Do(t.Context(), jobID(0), "charge", pay(1))
 			require.NoError(t, err)
 		}
@@ -163,7 +164,7 @@ func TestDeleteJobs(t *testing.T) {
 		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{}))
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
-		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+		require.NoError(t, w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			require.ErrorIs(t, w.DeleteJobs(ctx, "order"), store.ErrJobOpen)
 			_, err := j.Do(ctx, "charge", pay(1))
 			return err
@@ -222,7 +223,7 @@ func TestDeleteJobs(t *testing.T) {
 	runBubble(t, "with_retention", func(t *testing.T) {
 		svc := &fakeService{}
 		st := memstore.New(nil)
-		w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Retention: time.Hour, Targets: intentlog.Targets{"bank": svc.target(receipt.Contract{})}})
+		w, err := worker.Open(t.Context(), st, &worker.Options{Retention: time.Hour, Targets: intentlog.Targets{"bank": svc.target(receipt.Contract{})}})
 		require.NoError(t, err)
 		defer w.Close()
 		go w.Run(t.Context())
@@ -245,7 +246,7 @@ func TestDeleteJobsConcurrent(t *testing.T) { synctest.Test(t, testDeleteJobsCon
 func testDeleteJobsConcurrent(t *testing.T) {
 	svc := &fakeService{}
 	st := memstore.New(nil)
-	workers := []*intentlog.Worker{
+	workers := []*worker.Worker{
 		open(t, st.Reopen(), "a", svc.target(receipt.Contract{})), open(t, st.Reopen(), "b", svc.target(receipt.Contract{})),
 	}
 	const jobs = 200
@@ -320,7 +321,7 @@ func TestReceiptUnknownAction(t *testing.T) {
 func TestReceiptAs(t *testing.T) {
 	type effect struct{ ID string }
 	pay := intenttest.NewService(t, receipt.Contract{})
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
 	for range 2 {
 		e, err := receipt.As[effect](w.Do(t.Context(), "order-1", "charge", intent.POST("pay", "/charges", 1)))
 		require.NoError(t, err)
@@ -340,16 +341,16 @@ func TestReceiptAs(t *testing.T) {
 // A receipt that arrives after a decision is recorded, and a contradiction is
 // reported (guarantee 7).
 func TestReceiptLate(t *testing.T) {
-	setup := func(t *testing.T) (svc *fakeService, st *memstore.Store, w, other *intentlog.Worker, errors *atomic.Int32) {
+	setup := func(t *testing.T) (svc *fakeService, st *memstore.Store, w, other *worker.Worker, errors *atomic.Int32) {
 		svc = &fakeService{}
 		st = memstore.New(nil)
 		errors = new(atomic.Int32)
-		withLogger := func(o *intentlog.Options) { o.Logger = slog.New(errorCounter{errors: errors}) }
+		withLogger := func(o *worker.Options) { o.Logger = slog.New(errorCounter{errors: errors}) }
 		w = open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), withLogger)
 		time.Sleep(time.Second)
 		return svc, st, w, open(t, st.Reopen(), "w", svc.target(receipt.Contract{}), withLogger), errors
 	}
-	decide := func(t *testing.T, w *intentlog.Worker, v intentlog.Verdict) {
+	decide := func(t *testing.T, w *worker.Worker, v intentlog.Verdict) {
 		t.Helper()
 		_, err := w.RunOnce(t.Context())
 		require.NoError(t, err)
@@ -361,7 +362,7 @@ func TestReceiptLate(t *testing.T) {
 		require.NoError(t, err)
 	}
 	// reported checks that the logger and Recover report the contradiction.
-	reported := func(t *testing.T, st *memstore.Store, w *intentlog.Worker, errors *atomic.Int32, reason receipt.Reason) {
+	reported := func(t *testing.T, st *memstore.Store, w *worker.Worker, errors *atomic.Int32, reason receipt.Reason) {
 		t.Helper()
 		synctest.Wait()
 		require.NotZero(t, errors.Load(), "an error is logged")
@@ -383,7 +384,7 @@ func TestReceiptLate(t *testing.T) {
 		svc, st, w, other, errors := setup(t)
 		svc.next(respondLate("tx-1", func() {
 			decide(t, other, intentlog.Reject)
-			require.Error(t, other.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+			require.Error(t, other.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 				_, err := j.Do(ctx, "charge", pay(1))
 				return err
 			}))
@@ -451,7 +452,7 @@ func TestLoggerRecoveryOutcome(t *testing.T) {
 			}
 			return svc.lookup(ctx, r)
 		}
-		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{Lookup: lookup}), func(o *intentlog.Options) {
+		w := open(t, memstore.New(nil), "w", svc.target(receipt.Contract{Lookup: lookup}), func(o *worker.Options) {
 			o.Logger = slog.New(slog.NewTextHandler(text, nil))
 		})
 		_, err := w.Do(t.Context(), "order", "charge", pay(1))

@@ -23,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        module: [., recovery/otelintentlog] # the modules that users import
+        module: [., worker/otelintentlog] # the modules that users import
     steps:
       - uses: actions/checkout@v4
       # The oldest supported Go would be reported for flaws that its later patches have fixed.

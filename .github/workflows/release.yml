@@ -1,6 +1,6 @@
 name: release
 # Start this workflow by hand on main. Before you do, add the version's section to CHANGELOG.md,
-# make recovery/otelintentlog/go.mod require that version, and wait for the ci workflow to pass.
+# make worker/otelintentlog/go.mod require that version, and wait for the ci workflow to pass.
 on:
   workflow_dispatch:
     inputs:
@@ -29,12 +29,12 @@ jobs:
       # In this repository a go.work file hides the requirement, so no test notices a stale one.
       - name: Check that the nested module requires this version
         run: |
-          file=recovery/otelintentlog/go.mod
+          file=worker/otelintentlog/go.mod
           required=$(awk '$1 == "github.com/intentlog/intentlog" { print $2 }' "$file")
           [ "$required" = "$VERSION" ] || { echo "$file requires intentlog '$required'; change that to $VERSION"; exit 1; }
       - name: Create the release and its tags
         run: |
           gh release create "$VERSION" --target "$GITHUB_SHA" --title "$VERSION" --notes-file notes.md
           # A nested module needs its own tag, prefixed with its directory.
-          git tag "recovery/otelintentlog/$VERSION" "$GITHUB_SHA"
-          git push origin "recovery/otelintentlog/$VERSION"
+          git tag "worker/otelintentlog/$VERSION" "$GITHUB_SHA"
+          git push origin "worker/otelintentlog/$VERSION"

@@ -19,11 +19,12 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // intentctl and the console show a worker's open circuit breaker until the service recovers.
@@ -59,7 +60,7 @@ func testOpenBreaker(t *testing.T, log store.Store, address string) {
 	runAt(t, address, exitOK, "list")
 
 	var recovered atomic.Bool
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), log, &worker.Options{TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{"bank": {
 		BreakerThreshold: 1,
 		Contract:         receipt.Contract{KeyTTL: time.Hour},
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {

@@ -26,6 +26,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // file is a SQLite log on which tests run intentctl.
@@ -120,7 +121,7 @@ func TestInterventions(t *testing.T) {
 
 func TestCancelJob(t *testing.T) {
 	f := filled(t, 1)
-	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: "https://bank.example"}}})
+	w, err := worker.Open(t.Context(), f.Store, &worker.Options{Targets: intentlog.Targets{"bank": {Base: "https://bank.example"}}})
 	require.NoError(t, err)
 	defer w.Close()
 	for _, action := range [][2]string{{"j", "pay"}, {"j", "mail"}, {"invoice-0", "mail"}} {
@@ -240,8 +241,8 @@ func TestListUndeliveredOutcome(t *testing.T) {
 func TestRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent atomic.Int32
-		start := func(log store.Store) *intentlog.Worker {
-			w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+		start := func(log store.Store) *worker.Worker {
+			w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 				Contract: receipt.Contract{KeyTTL: 24 * time.Hour},
 				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 					sent.Add(1)
@@ -381,7 +382,7 @@ func TestVerifyStopped(t *testing.T) {
 // A command that trace suggests applies only to the hold that it has shown.
 func TestTraceHoldChanged(t *testing.T) {
 	f := filled(t, 0)
-	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), f.Store, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
 	}}})
 	require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
@@ -260,7 +261,7 @@ func cancel(ctx context.Context, t *tool, log store.Store, args []string, by, wh
 
 	// Check all actions first, so that the command doesn't cancel only some of them.
 	if i := slices.IndexFunc(actions, (*history.Action).MayHaveArrived); i >= 0 && len(actions) > 1 {
-		return fmt.Errorf("action %q: %w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", actions[i].ID, decide.ErrTooLate)
+		return fmt.Errorf("action %q: %w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", actions[i].ID, intentlog.ErrTooLate)
 	}
 
 	// Start with the last action. Canceling the first would let a worker send the second.
@@ -338,7 +339,7 @@ func report(ctx context.Context, t *tool, log store.Store, args []string, outcom
 	e := engine.New(log, engine.Options{})
 	job, name := ids.Split(a.ID)
 	_, err = e.ReportAs(ctx, job, name, outcome, reference, by)
-	if errors.Is(err, decide.ErrContradicted) {
+	if errors.Is(err, intentlog.ErrContradicted) {
 		return fmt.Errorf("%w\nnothing was recorded; compare the report with intentctl trace %s", err, job)
 	}
 	if err != nil {

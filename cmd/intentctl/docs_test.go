@@ -22,9 +22,10 @@ import (
 	"github.com/intentlog/intentlog/internal/test/outage"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
-	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // shellWords splits a command line as a shell would, if it has no escapes.
@@ -47,7 +48,7 @@ func TestOperationsDoc(t *testing.T) {
 		log, err := sqlitestore.Open(ctx, "payouts.db", nil)
 		require.NoError(t, err)
 		defer log.Close()
-		w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"bank/acme": {
+		w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"bank/acme": {
 			Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				require.Contains(t, []string{"invoice-20820", "invoice-20821"}, r.Job, "no other request may be sent")
 				return &receipt.Receipt{Reference: strings.Replace(r.Job, "invoice-", "po_", 1)}, receipt.ErrPending
@@ -108,7 +109,7 @@ func TestOperationsDoc(t *testing.T) {
 }
 
 // confirmOnPage confirms the only hold.
-func confirmOnPage(t *testing.T, w *intentlog.Worker) {
+func confirmOnPage(t *testing.T, w *worker.Worker) {
 	holds, err := w.Holds(t.Context())
 	require.NoError(t, err)
 	form := url.Values{"id": {holds[0].Job}, "hold": {holds[0].ID}, "decision": {"confirm"}, "why": {"on the statement"}}

@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Three payments are enqueued, and the standby falls behind while they are sent. After a failover
@@ -62,14 +63,14 @@ func TestAsynchronousFailover(t *testing.T) {
 
 	var payments atomic.Int32
 	var errorsLogged bytes.Buffer
-	options := &intentlog.Options{
+	options := &worker.Options{
 		Logger: slog.New(slog.NewTextHandler(&errorsLogged, &slog.HandlerOptions{Level: slog.LevelError})),
 		Targets: intentlog.Targets{"bank": {Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			return &receipt.Receipt{Reference: fmt.Sprint(payments.Add(1))}, nil
 		}}},
 	}
 	log := openLog()
-	w, err := intentlog.Open(ctx, log, options)
+	w, err := worker.Open(ctx, log, options)
 	require.NoError(t, err)
 	defer w.Close()
 	_, err = w.RunOnce(ctx)
@@ -104,7 +105,7 @@ func TestAsynchronousFailover(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrLogRegressed, "a dry run accepts nothing")
 	require.Contains(t, intentctl(exitOK, "restored", "--yes"), "3 requests were put on hold")
 
-	w, err = intentlog.Open(ctx, openLog(), options)
+	w, err = worker.Open(ctx, openLog(), options)
 	require.NoError(t, err)
 	defer w.Close()
 	_, err = w.RunOnce(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/outage"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestListFailures(t *testing.T) {
@@ -50,7 +51,7 @@ func TestListShowsServicesLink(t *testing.T) {
 	defer service.Close()
 
 	f := filled(t, 0)
-	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"mail": {Base: service.URL}}})
+	w, err := worker.Open(t.Context(), f.Store, &worker.Options{Targets: intentlog.Targets{"mail": {Base: service.URL}}})
 	require.NoError(t, err)
 	defer w.Close()
 	_, err = w.Do(t.Context(), "welcome", "send", intent.POST("mail", "/messages", 1))

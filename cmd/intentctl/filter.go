@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/cmd/intentctl/internal/proxy"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/proxy"
 	"github.com/intentlog/intentlog/store"
 )
 

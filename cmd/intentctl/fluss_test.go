@@ -30,6 +30,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Read-only commands append no events, and a worker picks up a decision from the log.
@@ -41,7 +42,7 @@ func TestFluss(t *testing.T) {
 	require.NoError(t, err)
 	defer st.Close()
 	sent := make(chan int32, 10)
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{WorkerID: "shop-0", TakeoverAfter: time.Second, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: "shop-0", TakeoverAfter: time.Second, Targets: intentlog.Targets{"bank": {
 		MaxSends: 1,
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			sent <- r.Attempt
@@ -219,7 +220,7 @@ func TestFlussAccessControl(t *testing.T) {
 
 	st, err := open("worker")
 	require.NoError(t, err)
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{WorkerID: "shop-0", Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: "shop-0", Targets: intentlog.Targets{"bank": {
 		MaxSends: 1,
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			if r.Job == "lost" {

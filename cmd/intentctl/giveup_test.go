@@ -10,10 +10,11 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // bankWorker returns a worker on intentctl's log, with a bank that accepts every request.
-func bankWorker(t *testing.T, f file) *intentlog.Worker {
+func bankWorker(t *testing.T, f file) *worker.Worker {
 	return workerSending(t, f, func(receipt.Request) error { return nil })
 }
 
@@ -21,7 +22,7 @@ func TestGiveUp(t *testing.T) {
 	f := filled(t, 1)
 	ctx := t.Context()
 	w := bankWorker(t, f)
-	stuck := func(ctx context.Context, j *intentlog.Job) error {
+	stuck := func(ctx context.Context, j *worker.Job) error {
 		_, err := j.Do(ctx, "refund", intent.POST("bank", "/refunds", nil))
 		return errors.Join(err, errors.New("too many steps"))
 	}
@@ -53,9 +54,9 @@ func TestTraceHidesWhatCodeReturned(t *testing.T) {
 	f := filled(t, 0)
 	ctx := t.Context()
 	w := bankWorker(t, f)
-	_, err := intentlog.JobResult(ctx, w, "answered", func(context.Context, *intentlog.Job) (string, error) { return secret, nil })
+	_, err := worker.JobResult(ctx, w, "answered", func(context.Context, *worker.Job) (string, error) { return secret, nil })
 	require.NoError(t, err)
-	err = w.Job(ctx, "failed", func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(errors.New(secret)) })
+	err = w.Job(ctx, "failed", func(context.Context, *worker.Job) error { return worker.GiveUp(errors.New(secret)) })
 	require.ErrorIs(t, err, intentlog.ErrGivenUp)
 
 	for _, command := range []string{"trace answered", "trace failed", "trace answered --json", "trace failed --json"} {

@@ -12,7 +12,8 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/console"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // Services quote the requests that they refuse, so their messages are hidden along with payloads.
@@ -27,7 +28,7 @@ func TestServiceMessageIsHidden(t *testing.T) {
 		}
 		return nil, fmt.Errorf("account %s is unknown", iban)
 	}
-	w, err := intentlog.Open(ctx, f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {Send: refuse}}})
+	w, err := worker.Open(ctx, f.Store, &worker.Options{Targets: intentlog.Targets{"bank": {Send: refuse}}})
 	require.NoError(t, err)
 	defer w.Close()
 

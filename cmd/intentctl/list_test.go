@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // A body without named fields is exported as it is.
@@ -25,7 +26,7 @@ func TestExportRequest(t *testing.T) {
 	f := filled(t, 0)
 	ctx := t.Context()
 	lose := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.EOF }
-	w, err := intentlog.Open(ctx, f.Store, &intentlog.Options{Targets: intentlog.Targets{"mail": {Send: lose}}})
+	w, err := worker.Open(ctx, f.Store, &worker.Options{Targets: intentlog.Targets{"mail": {Send: lose}}})
 	require.NoError(t, err)
 	defer w.Close()
 
@@ -72,12 +73,12 @@ func TestListRunningJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := filled(t, 0)
 		ctx := t.Context()
-		start := func(job string, dies <-chan struct{}) *intentlog.Worker {
+		start := func(job string, dies <-chan struct{}) *worker.Worker {
 			// The workers have one name, as a pod and its replacement do, and rare heartbeats.
-			w, err := intentlog.Open(ctx, cutOff{f.Store, dies}, &intentlog.Options{WorkerID: "pod", TakeoverAfter: time.Hour})
+			w, err := worker.Open(ctx, cutOff{f.Store, dies}, &worker.Options{WorkerID: "pod", TakeoverAfter: time.Hour})
 			require.NoError(t, err)
 			t.Cleanup(func() { w.Close() })
-			go w.Job(ctx, job, func(context.Context, *intentlog.Job) error {
+			go w.Job(ctx, job, func(context.Context, *worker.Job) error {
 				<-ctx.Done()
 				return ctx.Err()
 			})
@@ -87,7 +88,7 @@ func TestListRunningJob(t *testing.T) {
 		dies := make(chan struct{})
 		start("run-crashed", dies)
 		w := start("run-alive", nil)
-		require.Error(t, w.Job(ctx, "run-failed", func(context.Context, *intentlog.Job) error { return errors.New("no luck") }))
+		require.Error(t, w.Job(ctx, "run-failed", func(context.Context, *worker.Job) error { return errors.New("no luck") }))
 		time.Sleep(10 * time.Minute)
 		require.Contains(t, f.run(ctx, exitOK, "list"), "2 jobs are in progress, 1 is waiting to be run again.")
 

@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestMain(m *testing.M) {
@@ -86,7 +87,7 @@ func pay(ctx context.Context, invoices []string) error {
 		return err
 	}
 	defer st.Close()
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(ctx, st, &worker.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {
 		Base: bank.URL, MaxSends: 1,
 		Contract: receipt.Contract{Lookup: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			note("asked", r.Key)
@@ -130,7 +131,7 @@ func TestExitStatus(t *testing.T) {
 	require.NoError(t, err)
 	defer st.Close()
 	require.Equal(t, 0, ctl("--log", path, "list"))
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
 	}}})
 	require.NoError(t, err)

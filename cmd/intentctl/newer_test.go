@@ -16,9 +16,10 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
-	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // During a rolling upgrade, this version meets jobs that it can't read. Nothing may call them
@@ -50,7 +51,7 @@ func TestJobOfNewerVersion(t *testing.T) {
 			require.NoError(t, err)
 
 			var logged bytes.Buffer
-			w, err := intentlog.Open(ctx, log, &intentlog.Options{
+			w, err := worker.Open(ctx, log, &worker.Options{
 				Targets: intentlog.Targets{"bank": {Base: "https://bank.example"}},
 				Logger:  slog.New(slog.NewTextHandler(&logged, nil)),
 			})

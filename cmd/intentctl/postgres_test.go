@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Nobody receives the errors of a store's background work, so the proxy must pass on what it logs.
@@ -91,7 +92,7 @@ func TestPostgres(t *testing.T) {
 	var known atomic.Bool
 	var sent atomic.Int32
 	ended := make(chan string, 10)
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{WorkerID: "shop-0", TakeoverAfter: time.Second, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: "shop-0", TakeoverAfter: time.Second, Targets: intentlog.Targets{"bank": {
 		MaxSends: 1,
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 			sent.Add(1)

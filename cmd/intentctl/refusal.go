@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
@@ -58,11 +58,11 @@ func explainRefusal(ctx context.Context, log store.Store, job string, err error)
 		return err
 	}
 
-	isRefusal := errors.Is(err, store.ErrJobOpen) || errors.Is(err, decide.ErrTooLate) || (errors.Is(err, errNoAction) && t.CanGiveUp())
+	isRefusal := errors.Is(err, store.ErrJobOpen) || errors.Is(err, intentlog.ErrTooLate) || (errors.Is(err, errNoAction) && t.CanGiveUp())
 	switch {
 	case !isRefusal:
 		return err
-	case errors.Is(err, decide.ErrTooLate) && nextStep(t) == "":
+	case errors.Is(err, intentlog.ErrTooLate) && nextStep(t) == "":
 		return fmt.Errorf("%w\nthe job has ended, so its effect can only be undone at the service", err)
 	}
 	return withNextStep(err, t)

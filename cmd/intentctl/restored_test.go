@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // A job charges, and then pays out, at a bank without idempotency keys. A copy of the log that has only the
@@ -68,7 +69,7 @@ func TestRestoreRunbook(t *testing.T) {
 
 var orderCharge = intent.POST("bank", "/charges", 1799)
 
-func chargeAndPayOut(ctx context.Context, j *intentlog.Job) error {
+func chargeAndPayOut(ctx context.Context, j *worker.Job) error {
 	if _, err := j.Do(ctx, "charge", orderCharge); err != nil {
 		return err
 	}
@@ -77,8 +78,8 @@ func chargeAndPayOut(ctx context.Context, j *intentlog.Job) error {
 }
 
 // workerSending returns a worker on intentctl's log, whose bank answers with the result of send.
-func workerSending(t *testing.T, f file, send func(receipt.Request) error) *intentlog.Worker {
-	w, err := intentlog.Open(t.Context(), f.Store, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+func workerSending(t *testing.T, f file, send func(receipt.Request) error) *worker.Worker {
+	w, err := worker.Open(t.Context(), f.Store, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return nil, send(r) },
 	}}})
 	require.NoError(t, err)
@@ -103,7 +104,7 @@ func backupWithCharge(t *testing.T, state string) file {
 		}
 		return nil
 	})
-	_ = w.Job(t.Context(), "order", func(ctx context.Context, j *intentlog.Job) error {
+	_ = w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 		if state == "enqueued" {
 			require.NoError(t, w.Enqueue(ctx, "order", "charge", orderCharge))
 		} else {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/cmd/intentctl/internal/proxy"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/proxy"
 	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/store"
 )

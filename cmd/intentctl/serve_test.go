@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // serving starts intentctl serve, and returns the address that it prints.
@@ -58,7 +59,7 @@ func TestServeBesideWorker(t *testing.T) {
 	log, err := sqlitestore.Open(t.Context(), path, nil)
 	require.NoError(t, err)
 	defer log.Close()
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, errors.New("lost") },
 	}}})
 	require.NoError(t, err)

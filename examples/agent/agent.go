@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // maxTurns limits how many times a job calls the model.
@@ -54,15 +55,15 @@ type model func(ctx context.Context, conversation []message) (message, error)
 //
 // Nothing else resumes the conversation, so call runAgent from a job queue, as in examples/queue, or for
 // each job that Worker.Unfinished lists, as in examples/ticket.
-func runAgent(ctx context.Context, w *intentlog.Worker, job, task string, ask model) (string, error) {
-	return intentlog.JobResult(ctx, w, job, func(ctx context.Context, j *intentlog.Job) (string, error) {
+func runAgent(ctx context.Context, w *worker.Worker, job, task string, ask model) (string, error) {
+	return worker.JobResult(ctx, w, job, func(ctx context.Context, j *worker.Job) (string, error) {
 		conversation := []message{{Role: "user", Text: task}}
 
 		for i := range maxTurns {
 			turn := fmt.Sprint("turn-", i)
 
 			// Without Compute, a second run could get a different reply.
-			reply, err := intentlog.Compute(ctx, j, turn, func(ctx context.Context) (message, error) {
+			reply, err := worker.Compute(ctx, j, turn, func(ctx context.Context) (message, error) {
 				return ask(ctx, conversation)
 			})
 			if err != nil {
@@ -81,7 +82,7 @@ func runAgent(ctx context.Context, w *intentlog.Worker, job, task string, ask mo
 		}
 
 		// Every later run would replay the same turns, so trying again is pointless.
-		return "", intentlog.GiveUp(errors.New("too many turns"))
+		return "", worker.GiveUp(errors.New("too many turns"))
 	})
 }
 
@@ -91,7 +92,7 @@ func runAgent(ctx context.Context, w *intentlog.Worker, job, task string, ask mo
 // The actions of a job run one at a time, so parallel calls each need a job of their own. Such a job ends
 // with its call, and once it is deleted, resuming the conversation would repeat that call. So if you set
 // Options.Retention, make it longer than a conversation can stay unfinished.
-func callTools(ctx context.Context, w *intentlog.Worker, conversation, turn string, calls []toolCall) ([]message, error) {
+func callTools(ctx context.Context, w *worker.Worker, conversation, turn string, calls []toolCall) ([]message, error) {
 	results := make([]message, len(calls))
 	errs := make([]error, len(calls))
 
@@ -112,7 +113,7 @@ func callTools(ctx context.Context, w *intentlog.Worker, conversation, turn stri
 }
 
 // callTool performs a tool call as an action, and returns its result for the model.
-func callTool(ctx context.Context, w *intentlog.Worker, job, name string, call toolCall) (string, error) {
+func callTool(ctx context.Context, w *worker.Worker, job, name string, call toolCall) (string, error) {
 	const failed = "The call failed, and had no effect: " // so the model may try something else
 
 	path, ok := tools[call.Tool]

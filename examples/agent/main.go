@@ -20,6 +20,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // The demo passes its settings to the agent processes in these environment variables.
@@ -50,7 +51,7 @@ func runProcess(ctx context.Context, file, shopURL string) error {
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+	w, err := worker.Open(ctx, log, &worker.Options{
 		Targets: intentlog.Targets{"shop": {Base: shopURL, Contract: shopContract}},
 		Logger:  slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		// A conversation can't continue while one of its calls is held, so alert an operator here.

@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent/intenttest"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // TestMain runs main if the test binary was started as an agent process.
@@ -89,17 +90,17 @@ func scripted(turns ...[]toolCall) model {
 }
 
 // results runs the agent to its end, and returns the results that a scripted model has received.
-func results(t *testing.T, w *intentlog.Worker, ask model) (all []string) {
+func results(t *testing.T, w *worker.Worker, ask model) (all []string) {
 	answer, err := runAgent(t.Context(), w, "ticket-1", "Help.", ask)
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal([]byte(answer), &all))
 	return all
 }
 
-func openShop(t *testing.T) (*intenttest.Service, *intentlog.Worker) {
+func openShop(t *testing.T) (*intenttest.Service, *worker.Worker) {
 	shop := intenttest.NewService(t, shopContract)
 	shop.Body = func(int) string { return `{"ok":true}` }
-	return shop, intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"shop": shop.Target()}})
+	return shop, intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"shop": shop.Target()}})
 }
 
 func refund(id, arguments string) toolCall {
@@ -167,7 +168,7 @@ func TestParallelCalls(t *testing.T) {
 		}
 	}))
 	defer shop.Close()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"shop": {Base: shop.URL, Contract: shopContract}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"shop": {Base: shop.URL, Contract: shopContract}}})
 
 	require.Equal(t, []string{"a: ticket-1/turn-0.0/turn-0", "b: ticket-1/turn-0.1/turn-0"},
 		results(t, w, scripted([]toolCall{refund("a", "{}"), refund("b", "{}")})))

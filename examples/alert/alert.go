@@ -1,8 +1,8 @@
 // Package alert posts a message to a Slack channel when actions are put on hold. The file to copy is
 // alert.go. Call [Post] from OnHold:
 //
-//	var w *intentlog.Worker
-//	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+//	var w *worker.Worker
+//	w, err := worker.Open(ctx, log, &worker.Options{
 //		Targets: intentlog.Targets{"bank": bank, "slack": alert.Slack(webhook)},
 //		OnHold: func(ctx context.Context, holds []intentlog.Hold) { alert.Post(ctx, w, consoleURL, holds) },
 //	})
@@ -25,6 +25,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Slack returns the target for an incoming webhook. The URL is a secret, so the whole URL is
@@ -44,7 +45,7 @@ func Slack(webhook string) intentlog.Target {
 // reports the same holds, no second message is sent.
 //
 // Post also logs each hold as an error, because Slack may refuse the message.
-func Post(ctx context.Context, w *intentlog.Worker, consoleURL string, holds []intentlog.Hold) {
+func Post(ctx context.Context, w *worker.Worker, consoleURL string, holds []intentlog.Hold) {
 	for _, h := range holds { // One at a time: in a slice, slog would print the service's message too.
 		slog.ErrorContext(ctx, "action is held", "hold", h)
 	}

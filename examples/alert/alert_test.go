@@ -21,9 +21,10 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/examples/alert"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // A payment's response is lost while Slack is down. Exactly one alert must arrive after
@@ -44,13 +45,13 @@ func TestPostAfterRestart(t *testing.T) {
 
 	// run runs a worker until it has reported a hold and, if until is not nil, a
 	// message has arrived.
-	run := func(work func(*intentlog.Worker), until <-chan string) (message string) {
+	run := func(work func(*worker.Worker), until <-chan string) (message string) {
 		log, err := sqlitestore.Open(t.Context(), file, nil)
 		require.NoError(t, err)
 		defer log.Close()
-		var w *intentlog.Worker
+		var w *worker.Worker
 		notified := make(chan int, 10)
-		w, err = intentlog.Open(t.Context(), log, &intentlog.Options{
+		w, err = worker.Open(t.Context(), log, &worker.Options{
 			WorkerID: "shop",
 			Targets: intentlog.Targets{
 				"bank": {Base: bank.URL}, "slack": alert.Slack("http://" + address + "/services/T0/B0/secret"),
@@ -75,7 +76,7 @@ func TestPostAfterRestart(t *testing.T) {
 		return message
 	}
 
-	run(func(w *intentlog.Worker) {
+	run(func(w *worker.Worker) {
 		_, err := w.Do(t.Context(), "order-1729", "charge", intent.POST("bank", "/charges", map[string]int{"amount": 1799}))
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	}, nil)
@@ -95,7 +96,7 @@ func TestPostAfterRestart(t *testing.T) {
 	served := make(chan error, 1)
 	go func() { served <- slack.Serve(listener) }()
 
-	nothing := func(*intentlog.Worker) {}
+	nothing := func(*worker.Worker) {}
 	require.Equal(t, "An action is on <https://shop.example/holds/|hold>.\n"+
 		"• <https://shop.example/holds/job?id=order-1729|order-1729/charge> (transport): needs a decision", run(nothing, messages))
 	run(nothing, nil) // reports the hold again, and sends nothing
@@ -112,7 +113,7 @@ func TestPostRefused(t *testing.T) {
 
 	slack := intenttest.NewService(t, alert.Slack("").Contract)
 	slack.Next(intenttest.Respond(http.StatusGone, "channel_is_archived"))
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"slack": slack.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"slack": slack.Target()}})
 
 	hold := intentlog.Hold{Message: "no such IBAN: DE02"}
 	hold.Intent.Action = "order-1729/charge"
@@ -146,8 +147,8 @@ func TestPostDuringOutage(t *testing.T) {
 			Transport: roundTrip(func(*http.Request) (*http.Response, error) { return nil, io.EOF }),
 		}
 
-		var w *intentlog.Worker
-		w = intenttest.Open(t, &intentlog.Options{
+		var w *worker.Worker
+		w = intenttest.Open(t, &worker.Options{
 			Targets: intentlog.Targets{"bank": bank, "slack": slack},
 			OnHold:  func(ctx context.Context, holds []intentlog.Hold) { alert.Post(ctx, w, "https://shop.example/", holds) },
 		})

@@ -39,11 +39,11 @@ func runWorker(ctx context.Context, args []string) (err error) {
 		desk.Contract.KeyTTL = 0
 	}
 
-	worker, err := ticket.Open(ctx, log, desk)
+	w, err := ticket.Open(ctx, log, desk)
 	if err != nil {
 		return err
 	}
-	defer worker.Close()
+	defer w.Close()
 
-	return ticket.Work(ctx, worker, desk, job)
+	return ticket.Work(ctx, w, desk, job)
 }

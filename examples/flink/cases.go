@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/projection"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // caseTimeout limits each case. On an idle machine, the slowest takes half a minute.
@@ -126,14 +127,14 @@ func (l *lab) checkTrace(ctx context.Context, job string) (rows int64, err error
 // contention lets workers race for new jobs until a loser leaves void rows in the log. Those rows
 // must appear neither in the job's trace nor anywhere else in events_by_id.
 func (l *lab) contention(ctx context.Context) (o outcome, err error) {
-	var workers []*intentlog.Worker
+	var workers []*worker.Worker
 	for n := range 3 {
 		log, err := flussstore.Open(ctx, l.fluss.Bootstrap(), &l.options)
 		if err != nil {
 			return o, err
 		}
 		defer log.Close()
-		w, err := intentlog.Open(ctx, log, &intentlog.Options{WorkerID: fmt.Sprint("rival-", n), Targets: intentlog.Targets{"desk": {
+		w, err := worker.Open(ctx, log, &worker.Options{WorkerID: fmt.Sprint("rival-", n), Targets: intentlog.Targets{"desk": {
 			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return &receipt.Receipt{}, nil },
 		}}})
 		if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func main() {
@@ -49,7 +50,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}))
 	defer pay.Close()
 
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{
+	w, err := worker.Open(ctx, st, &worker.Options{
 		Targets: intentlog.Targets{"pay": {Base: pay.URL}},
 		Logger:  slog.Default(),
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // In production, alert an operator.

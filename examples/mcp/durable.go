@@ -14,13 +14,14 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Durable returns middleware that records each tool's outgoing request, so that repeating a tool
 // call doesn't repeat its effect.
 //
 // tools maps each tool's name to a pattern that matches its only request with a side effect
-// (see [intentlog.Worker.Call]). The tool's handler must send that request with w.Client() and the
+// (see [worker.Worker.Call]). The tool's handler must send that request with w.Client() and the
 // context that it was given. Tools that aren't listed are unaffected.
 //
 // conversationID identifies the conversation that a call belongs to, and must be stable across
@@ -31,7 +32,7 @@ import (
 //
 // Models often get an argument wrong, so list the statuses with which each service refuses a request in
 // its contract's HTTP.FinalStatuses. After most other 4xx responses, the conversation waits for an operator.
-func Durable(w *intentlog.Worker, conversationID func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
+func Durable(w *worker.Worker, conversationID func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
 	return func(next mcp.MethodHandler) mcp.MethodHandler {
 		return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {
 			call, ok := r.(*mcp.CallToolRequest)

@@ -9,8 +9,9 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // The tool's result matches the recorded outcome, whatever the handler returns.
@@ -36,7 +37,7 @@ func TestDurable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			pay := intenttest.NewService(t, contract)
 			pay.Next(c.faults...)
-			w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
 			handler := func(ctx context.Context, _ string, _ mcp.Request) (mcp.Result, error) {
 				for i := range c.requests {
 					_, _, _ = post[int](w.Client(), pay.URL())(ctx, nil, i)
@@ -59,7 +60,7 @@ func TestDurable(t *testing.T) {
 // Equal numbers make the same call, however they are written. Different ones don't, however long they are.
 func TestNumbers(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
 	call := durableCharge(w, pay)
 
 	for i, spellings := range [][]string{
@@ -75,13 +76,13 @@ func TestNumbers(t *testing.T) {
 // The server shuts down after the effect, so the log can't say what happened.
 func TestOutcomeUnreadable(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
 	pay.Next(intenttest.Crash)
 	require.Contains(t, durableCharge(w, pay)(t, `{}`), "not known")
 }
 
 // durableCharge returns a function that calls a tool through Durable, and returns the result's text.
-func durableCharge(w *intentlog.Worker, pay *intenttest.Service) func(t *testing.T, arguments string) string {
+func durableCharge(w *worker.Worker, pay *intenttest.Service) func(t *testing.T, arguments string) string {
 	handler := func(ctx context.Context, _ string, _ mcp.Request) (mcp.Result, error) {
 		result, _, err := post[int](w.Client(), pay.URL())(ctx, nil, 1)
 		return result, err

@@ -26,6 +26,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func main() {
@@ -66,7 +67,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+	w, err := worker.Open(ctx, log, &worker.Options{
 		WorkerID: "mcp",
 		Targets: intentlog.Targets{
 			"payments": {Base: *payments, Contract: receipt.Contract{KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{400, 402}}}},

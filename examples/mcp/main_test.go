@@ -20,6 +20,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // TestMain runs the server if a test has started this binary.
@@ -174,7 +175,7 @@ func decide(t *testing.T, file string) {
 	log, err := sqlitestore.Open(t.Context(), file, nil)
 	require.NoError(t, err)
 	defer log.Close()
-	w, err := intentlog.Open(context.Background(), log, &intentlog.Options{WorkerID: "mcp"})
+	w, err := worker.Open(context.Background(), log, &worker.Options{WorkerID: "mcp"})
 	require.NoError(t, err)
 	defer w.Close()
 	holds, err := w.Holds(t.Context())

@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 var payout = intent.POST("bank", "/payouts", map[string]int{"amount": 5})
@@ -38,7 +39,7 @@ func newShop(t *testing.T) *shop {
 
 // run opens a worker, calls fn, and closes the worker and the log. The bank's response to the
 // job "lost" never arrives.
-func (s *shop) run(t *testing.T, log store.Store, fn func(*intentlog.Worker)) {
+func (s *shop) run(t *testing.T, log store.Store, fn func(*worker.Worker)) {
 	send := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 		s.requests.Add(1)
 		if r.Job == "lost" {
@@ -46,7 +47,7 @@ func (s *shop) run(t *testing.T, log store.Store, fn func(*intentlog.Worker)) {
 		}
 		return &receipt.Receipt{Reference: "for " + r.Intent.Action}, nil
 	}
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {Send: send}}})
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {Send: send}}})
 	require.NoError(t, err)
 
 	fn(w)
@@ -55,7 +56,7 @@ func (s *shop) run(t *testing.T, log store.Store, fn func(*intentlog.Worker)) {
 }
 
 // onSQLite runs the shop on its file, with an OnOutcome that returns outcomeErr.
-func (s *shop) onSQLite(t *testing.T, outcomeErr error, fn func(*intentlog.Worker)) {
+func (s *shop) onSQLite(t *testing.T, outcomeErr error, fn func(*worker.Worker)) {
 	log, err := sqlitestore.Open(t.Context(), s.path, &sqlitestore.Options{
 		OnOutcome: func(context.Context, *sql.Tx, store.Outcome) error { return outcomeErr },
 	})
@@ -68,7 +69,7 @@ func TestMove(t *testing.T) {
 	s := newShop(t)
 
 	// The second job has more events than fit in one append.
-	payAll := func(w *intentlog.Worker) {
+	payAll := func(w *worker.Worker) {
 		for job, actions := range map[string]int{"invoice": 1, "payroll": store.MaxEvents / 2} {
 			for i := range actions {
 				r, err := w.Do(ctx, job, fmt.Sprint("pay-", i), payout)
@@ -100,7 +101,7 @@ func TestMove(t *testing.T) {
 		return nil
 	}})
 	require.NoError(t, err)
-	s.run(t, log, func(w *intentlog.Worker) {
+	s.run(t, log, func(w *worker.Worker) {
 		open, err := log.List(ctx, store.Filter{})
 		require.NoError(t, err)
 		require.Empty(t, open)
@@ -125,20 +126,20 @@ func TestMoveRefuses(t *testing.T) {
 		require.FileExists(t, s.path)
 	}
 
-	s.onSQLite(t, nil, func(*intentlog.Worker) { refuses("is running") })
+	s.onSQLite(t, nil, func(*worker.Worker) { refuses("is running") })
 
 	log, err := pgstore.Open(ctx, s.url, &pgstore.Options{OnOutcome: func(context.Context, pgx.Tx, store.Outcome) error { return nil }})
 	require.NoError(t, err)
 	require.NoError(t, log.Close())
 	refuses("already opened the PostgreSQL log")
 
-	s.onSQLite(t, errors.New("the table is missing"), func(w *intentlog.Worker) {
+	s.onSQLite(t, errors.New("the table is missing"), func(w *worker.Worker) {
 		_, err := w.Do(ctx, "invoice", "pay", payout)
 		require.NoError(t, err)
 	})
 	refuses("an outcome of job invoice is undelivered")
 
-	s.onSQLite(t, nil, func(w *intentlog.Worker) {
+	s.onSQLite(t, nil, func(w *worker.Worker) {
 		_, err := w.Do(ctx, "lost", "pay", payout)
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // demo runs two replicas in a new database, and kills one of them.
@@ -116,7 +117,7 @@ func resolveHolds(ctx context.Context, database string, stdout io.Writer) error 
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{WorkerID: "operator"})
+	w, err := worker.Open(ctx, log, &worker.Options{WorkerID: "operator"})
 	if err != nil {
 		return err
 	}

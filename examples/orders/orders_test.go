@@ -19,11 +19,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 var long = flag.Bool("long", false, "kill replicas for a minute")

@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // config holds a replica's settings, which come from environment variables.
@@ -74,7 +75,7 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+	w, err := worker.Open(ctx, log, &worker.Options{
 		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Retention: 30 * 24 * time.Hour, Logger: logger,
 		// Alert an operator here. If they confirm or reject a charge in the console or with intentctl,
 		// handleOutcome receives that outcome like any other.
@@ -116,7 +117,7 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 // shutDown stops the worker, and gives requests in flight a minute to finish. It uses Shutdown
 // because Close would cancel a slow request before its timeout, and an email that is canceled in
 // flight needs manual review.
-func shutDown(ctx context.Context, w *intentlog.Worker, logger *slog.Logger) {
+func shutDown(ctx context.Context, w *worker.Worker, logger *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // tables is the shop's own schema.
@@ -54,7 +54,7 @@ type message struct {
 
 type shop struct {
 	db     *sql.DB
-	worker *intentlog.Worker
+	worker *worker.Worker
 	logger *slog.Logger
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/recovery/console"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // currentUser is a placeholder. In production, require authentication on every route except the

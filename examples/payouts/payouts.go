@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const schema = `
@@ -49,7 +50,7 @@ func jobID(tenant, id string) string { return tenant + "/" + id }
 type service struct {
 	db     *sql.DB
 	log    *sqlitestore.Store
-	worker *intentlog.Worker
+	worker *worker.Worker
 }
 
 func openService(ctx context.Context, file, bankURL string) (*service, error) {
@@ -67,7 +68,7 @@ func openService(ctx context.Context, file, bankURL string) (*service, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 
-	worker, err := intentlog.Open(ctx, log, &intentlog.Options{
+	w, err := worker.Open(ctx, log, &worker.Options{
 		FindTarget: newBank(db, bankURL).findTarget,
 		Logger:     slog.Default(),
 		// In production, alert an operator: see examples/alert.
@@ -80,7 +81,7 @@ func openService(ctx context.Context, file, bankURL string) (*service, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close(), db.Close())
 	}
-	return &service{db, log, worker}, nil
+	return &service{db, log, w}, nil
 }
 
 func (s *service) close() error { return errors.Join(s.worker.Close(), s.log.Close(), s.db.Close()) }

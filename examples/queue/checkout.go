@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // giveUpAfter is how long an order may wait for its charge to be sent.
@@ -52,13 +53,13 @@ func (checkoutArgs) InsertOpts() river.InsertOpts { return river.InsertOpts{MaxA
 
 type checkoutWorker struct {
 	river.WorkerDefaults[checkoutArgs]
-	intents *intentlog.Worker
+	intents *worker.Worker
 }
 
 // Work runs as often as River likes. The job's ID in the log is the order's, and not River's, so even an
 // order that is inserted twice is charged once.
 func (w *checkoutWorker) Work(ctx context.Context, job *river.Job[checkoutArgs]) error {
-	err := w.intents.Job(ctx, job.Args.Order, func(ctx context.Context, j *intentlog.Job) error {
+	err := w.intents.Job(ctx, job.Args.Order, func(ctx context.Context, j *worker.Job) error {
 		if time.Since(job.CreatedAt) > giveUpAfter {
 			if err := w.tryToGiveUp(ctx, j); err != nil {
 				return err
@@ -74,7 +75,7 @@ func (w *checkoutWorker) Work(ctx context.Context, job *river.Job[checkoutArgs])
 }
 
 // checkout makes the job's requests. In a later run, those that are done return their recorded outcomes.
-func checkout(ctx context.Context, j *intentlog.Job, args checkoutArgs) error {
+func checkout(ctx context.Context, j *worker.Job, args checkoutArgs) error {
 	charge := map[string]any{"order": args.Order, "amount": args.Cents}
 	if _, err := j.Do(ctx, "charge", intent.POST("payments", "/charges", charge)); err != nil {
 		return err
@@ -90,13 +91,13 @@ func checkout(ctx context.Context, j *intentlog.Job, args checkoutArgs) error {
 //
 // It returns nil if the card may have been charged. The job must then continue, however long that takes,
 // because a customer who has paid is owed the email.
-func (w *checkoutWorker) tryToGiveUp(ctx context.Context, j *intentlog.Job) error {
+func (w *checkoutWorker) tryToGiveUp(ctx context.Context, j *worker.Job) error {
 	reason := fmt.Sprint("not charged within ", giveUpAfter)
 
 	err := w.intents.Cancel(ctx, j.ID(), "charge", intentlog.Cancellation{Why: reason})
 	switch {
 	case err == nil:
-		return intentlog.GiveUp(errors.New(reason))
+		return worker.GiveUp(errors.New(reason))
 	case errors.Is(err, intentlog.ErrTooLate):
 		return nil
 	}

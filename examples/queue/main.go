@@ -33,6 +33,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func main() {
@@ -101,7 +102,7 @@ func work(ctx context.Context, pool *pgxpool.Pool) error {
 	}
 	defer log.Close()
 
-	intents, err := intentlog.Open(ctx, log, &intentlog.Options{
+	intents, err := worker.Open(ctx, log, &worker.Options{
 		Targets:   targets(os.Getenv("PAYMENTS_URL"), os.Getenv("PAYMENTS_KEY"), os.Getenv("MAIL_URL")),
 		Retention: 30 * 24 * time.Hour, // longer than River keeps a job that someone could retry
 		Logger:    slog.Default(),

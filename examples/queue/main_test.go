@@ -25,6 +25,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // TestMain runs main if the test binary was started as a replica.
@@ -222,12 +223,12 @@ func snoozedLessThan(n int) string {
 }
 
 // operator returns a worker that sends nothing.
-func (w *world) operator() *intentlog.Worker {
+func (w *world) operator() *worker.Worker {
 	log, err := pgstore.Open(w.Context(), w.databaseURL, nil)
 	require.NoError(w, err)
 	w.Cleanup(func() { log.Close() })
 
-	operator, err := intentlog.Open(w.Context(), log, &intentlog.Options{WorkerID: "operator"})
+	operator, err := worker.Open(w.Context(), log, &worker.Options{WorkerID: "operator"})
 	require.NoError(w, err)
 	w.Cleanup(func() { operator.Close() })
 	return operator

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // shop is a checkoutWorker without River, and its two services.
@@ -35,7 +36,7 @@ func newShop(t *testing.T) *shop {
 			Args:   checkoutArgs{Order: "order-1", Cents: 1799, Email: "ada@example.org"},
 		},
 	}
-	s.checkoutWorker = &checkoutWorker{intents: intenttest.Open(t, &intentlog.Options{
+	s.checkoutWorker = &checkoutWorker{intents: intenttest.Open(t, &worker.Options{
 		Targets: intentlog.Targets{"payments": s.payments.Target(), "mail": s.mail.Target()},
 	})}
 	return s

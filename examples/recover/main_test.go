@@ -28,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // TestMain runs the example or runWorker if the test binary was started as a child process.
@@ -55,7 +56,7 @@ func runWorker(ctx context.Context, file, url string) error {
 	defer log.Close()
 	withLookup := contract
 	withLookup.Lookup = lookup
-	w, err := intentlog.Open(ctx, expiredLeases{log}, &intentlog.Options{WorkerID: "w", Targets: intentlog.Targets{"desk": {Base: url, Contract: withLookup}}})
+	w, err := worker.Open(ctx, expiredLeases{log}, &worker.Options{WorkerID: "w", Targets: intentlog.Targets{"desk": {Base: url, Contract: withLookup}}})
 	if err != nil {
 		return err
 	}

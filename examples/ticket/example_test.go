@@ -33,14 +33,14 @@ func ExampleWork() {
 	}
 	defer intents.Close()
 	desk := ticket.Desk(server.URL, "secret")
-	worker, err := ticket.Open(ctx, intents, desk)
+	w, err := ticket.Open(ctx, intents, desk)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer worker.Close()
-	go worker.Run(ctx)
+	defer w.Close()
+	go w.Run(ctx)
 	for _, id := range []string{"ticket-1042", "ticket-1043", "ticket-1042"} {
-		if err := ticket.Work(ctx, worker, desk, id); err != nil {
+		if err := ticket.Work(ctx, w, desk, id); err != nil {
 			log.Fatal(err)
 		}
 		fmt.Println(id, "is done")

@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Desk returns the target for the help desk. The service keeps idempotency keys for 30
@@ -38,10 +39,10 @@ type FollowUp struct {
 	Outcome string `json:"outcome"`
 }
 
-// Open opens the program's worker. Afterward, start [intentlog.Worker.Run] in a goroutine to
+// Open opens the program's worker. Afterward, start [worker.Worker.Run] in a goroutine to
 // recover the requests that an earlier process left open, and [Resume] in another.
-func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*intentlog.Worker, error) {
-	return intentlog.Open(ctx, log, &intentlog.Options{
+func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*worker.Worker, error) {
+	return worker.Open(ctx, log, &worker.Options{
 		Targets: intentlog.Targets{"desk": desk},
 		Logger:  slog.Default(),
 		// In production, alert an operator: see examples/alert.
@@ -55,9 +56,9 @@ func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*intentl
 
 // Work processes one ticket. Call it again after a crash, or after an error that isn't permanent: the
 // function runs from the top, and the steps that already finished return their recorded results.
-func Work(ctx context.Context, w *intentlog.Worker, desk intentlog.Target, ticket string) error {
-	return w.Job(ctx, ticket, func(ctx context.Context, j *intentlog.Job) error {
-		outcome, err := intentlog.Compute(ctx, j, "classify", func(ctx context.Context) (string, error) {
+func Work(ctx context.Context, w *worker.Worker, desk intentlog.Target, ticket string) error {
+	return w.Job(ctx, ticket, func(ctx context.Context, j *worker.Job) error {
+		outcome, err := worker.Compute(ctx, j, "classify", func(ctx context.Context) (string, error) {
 			return classify(ctx, desk, ticket)
 		})
 		if err != nil || outcome != "needs-followup" {
@@ -72,7 +73,7 @@ func Work(ctx context.Context, w *intentlog.Worker, desk intentlog.Target, ticke
 // Resume calls [Work] once a minute for each ticket that a crash or an error has left unfinished, until
 // ctx ends. Run finishes their open requests, but can't run the rest of the function. You don't need
 // Resume if a queue redelivers each ticket until Work has returned nil or a permanent error.
-func Resume(ctx context.Context, w *intentlog.Worker, desk intentlog.Target) {
+func Resume(ctx context.Context, w *worker.Worker, desk intentlog.Target) {
 	for ctx.Err() == nil {
 		tickets, err := w.Unfinished(ctx)
 		if err != nil { // The list may still contain some tickets.

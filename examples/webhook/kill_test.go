@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Three processes are killed: in the middle of the fan-out, after the commit, and with a request in flight.
@@ -112,7 +112,7 @@ func runChild(t *testing.T, event, path, url string) {
 		return Subscriber{url + "/" + id, secret}, nil
 	}, transport)
 	opts.TakeoverAfter = 5 * time.Second // A job that the killed process had only leased would wait for a minute.
-	w, err := intentlog.Open(ctx, log, opts)
+	w, err := worker.Open(ctx, log, opts)
 	require.NoError(t, err)
 	defer w.Close()
 	go w.Run(ctx)

@@ -2,7 +2,7 @@
 // neither a queue nor an operator. The file to copy is webhook.go.
 //
 //	log, err := sqlitestore.New(ctx, db, nil)
-//	w, err := intentlog.Open(ctx, log, webhook.Options(findSubscriber, webhook.PublicTransport()))
+//	w, err := worker.Open(ctx, log, webhook.Options(findSubscriber, webhook.PublicTransport()))
 //	go w.Run(ctx)
 //	err = webhook.Publish(ctx, tx, "evt_1729", body, subscriberIDs)
 //
@@ -42,6 +42,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Subscriber is a row of your own table. It is read again for each attempt, so a change also applies
@@ -79,7 +80,7 @@ func delivery(eventID string, body json.RawMessage, subscriberID string) (job, n
 
 // Options configures the worker. find must return [sql.ErrNoRows] for a subscriber that was deleted. Any
 // other error postpones the delivery. Pass [PublicTransport] as the transport, except in tests.
-func Options(find func(ctx context.Context, id string) (Subscriber, error), transport http.RoundTripper) *intentlog.Options {
+func Options(find func(ctx context.Context, id string) (Subscriber, error), transport http.RoundTripper) *worker.Options {
 	client := &http.Client{
 		Transport:     transport,
 		Timeout:       15 * time.Second,
@@ -96,7 +97,7 @@ func Options(find func(ctx context.Context, id string) (Subscriber, error), tran
 		return s.post(ctx, client, r)
 	}
 
-	return &intentlog.Options{
+	return &worker.Options{
 		Retention: 7 * 24 * time.Hour, // Until then, publishing an event again doesn't send it again.
 		Logger:    slog.Default(),
 		// Each subscriber is a target, so that it has its own circuit breaker and its own Retry-After.

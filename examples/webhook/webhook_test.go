@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const (
@@ -67,7 +67,7 @@ type endpoint struct {
 type world struct {
 	sharedHost string // if empty, each subscriber has its own
 
-	*intentlog.Worker
+	*worker.Worker
 	t       *testing.T
 	stopRun func()
 
@@ -87,7 +87,7 @@ func simulate(t *testing.T, test func(*testing.T, *world)) {
 		opts.Logger = nil
 
 		var err error
-		w.Worker, err = intentlog.Open(t.Context(), memstore.New(nil), opts)
+		w.Worker, err = worker.Open(t.Context(), memstore.New(nil), opts)
 		require.NoError(t, err)
 		defer w.Close()
 
@@ -176,7 +176,7 @@ func (w *world) requirePrompt(id string, events int, limit time.Duration) {
 	}
 }
 
-func openJobs(t *testing.T, w *intentlog.Worker) int {
+func openJobs(t *testing.T, w *worker.Worker) int {
 	stats, err := w.Stats(t.Context())
 	require.NoError(t, err)
 	return stats.Held + stats.Pending + stats.Active + stats.Waiting

@@ -4,21 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
-
-// InDoubt is a target's policy for actions whose outcome can't be determined.
-type InDoubt uint8
-
-// The values of InDoubt.
-const (
-	AskPerson   InDoubt = iota // hold the action for manual review
-	AtLeastOnce                // resend the request after growing waits
-	AtMostOnce                 // abandon the action
-)
-
-func (d InDoubt) String() string { return [...]string{"AskPerson", "AtLeastOnce", "AtMostOnce"}[d] }
 
 // Facts is the input to a decision about one action.
 type Facts struct {
@@ -33,7 +22,7 @@ type Facts struct {
 	NoTarget     error         // why the caller has no contract and can't reach the service; may be nil
 	HasLookup    bool
 	CanJudge     bool // the contract has a ParseObject
-	InDoubt      InDoubt
+	InDoubt      intentlog.InDoubt
 	PollInterval time.Duration // zero for an interval that grows
 	PendingLimit time.Duration
 	// OthersMayLookUp is set for the low-level API. Even if it wasn't given a lookup, a Worker on the
@@ -271,7 +260,7 @@ func Later(f Facts, cause *Result) Step {
 
 	reason := later.Response.Reason
 	isErrorPage := reason == receipt.ReasonUnexpectedResponse && !later.wasUnexpected()
-	if isErrorPage && f.InDoubt == AtLeastOnce && f.RetryableFor() <= 0 {
+	if isErrorPage && f.InDoubt == intentlog.AtLeastOnce && f.RetryableFor() <= 0 {
 		reason = receipt.ReasonTransport // As after a 5xx, the next step is a lookup or a resend.
 	}
 	return f.addFailures(later.hold(reason))

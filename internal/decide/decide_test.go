@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -139,16 +140,16 @@ var (
 	}}
 	settings = column{"InDoubt", []value{
 		{"unset", func(*Facts, *history.Action) {}},
-		{"AtLeastOnce", func(f *Facts, _ *history.Action) { f.InDoubt = AtLeastOnce }},
+		{"AtLeastOnce", func(f *Facts, _ *history.Action) { f.InDoubt = intentlog.AtLeastOnce }},
 		{"AtLeastOnce, waiting", func(f *Facts, a *history.Action) {
-			f.InDoubt = AtLeastOnce
+			f.InDoubt = intentlog.AtLeastOnce
 			a.SettingRetries = 9
 		}},
 		{"AtLeastOnce, used up", func(f *Facts, a *history.Action) {
-			f.InDoubt = AtLeastOnce
+			f.InDoubt = intentlog.AtLeastOnce
 			a.SettingRetries = 10
 		}},
-		{"AtMostOnce", func(f *Facts, _ *history.Action) { f.InDoubt = AtMostOnce }},
+		{"AtMostOnce", func(f *Facts, _ *history.Action) { f.InDoubt = intentlog.AtMostOnce }},
 	}}
 	endedLogs = column{"log", []value{
 		unsent, once, retried, forced, pending,
@@ -271,7 +272,7 @@ func TestInvariants(t *testing.T) {
 			holds("nothing is sent after the expiry", !f.Expired())
 			holds("a pending action is never sent", a.Accepted == "")
 		}
-		if step.Resolve == history.GiveUp && f.InDoubt == AtLeastOnce {
+		if step.Resolve == history.GiveUp && f.InDoubt == intentlog.AtLeastOnce {
 			holds("doubt alone never abandons", f.Expired() || reasons[step.Reason].refusal)
 		}
 		if step.Verb == Send && f.MayHaveArrived() {

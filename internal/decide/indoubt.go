@@ -4,11 +4,15 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
 
 // This file decides about actions for which no retry is known to be safe, by the target's InDoubt.
+
+// askOperator is the default InDoubt, which holds the action for manual review.
+const askOperator intentlog.InDoubt = 0
 
 // resendWaits has the wait before each resend of AtLeastOnce. Together they span about a day. The first
 // is long enough for a restart of the service, or for a search index that lags.
@@ -21,7 +25,7 @@ var resendWaits = [...]time.Duration{
 // duplicate to a loss, so it treats a failing lookup as no lookup. Otherwise one that lacks a permission
 // would block every resend. A lookup that has found an object in an unclear state still counts.
 func (f Facts) lookupInDoubt() *Result {
-	if f.InDoubt == AtLeastOnce && f.Lookup.Failed() && !f.Lookup.isUnclear() {
+	if f.InDoubt == intentlog.AtLeastOnce && f.Lookup.Failed() && !f.Lookup.isUnclear() {
 		undecided := *f.Lookup
 		undecided.Reason = receipt.ReasonNoLookup
 		return &undecided
@@ -33,11 +37,11 @@ func (f Facts) lookupInDoubt() *Result {
 // can resolve such a hold.
 func (f Facts) stuck(reason receipt.Reason) Step {
 	switch {
-	case f.InDoubt == AskPerson || f.Lookup.Failed() || f.Expired(): // For the last, see abandonIfExpired.
+	case f.InDoubt == askOperator || f.Lookup.Failed() || f.Expired(): // For the last, see abandonIfExpired.
 		return f.review(reason)
 	case reason == receipt.ReasonForbidden: // Otherwise an hour of wrong credentials would abandon every action.
 		return f.review(reason)
-	case f.InDoubt == AtMostOnce || reasons[reason].refusal:
+	case f.InDoubt == intentlog.AtMostOnce || reasons[reason].refusal:
 		return f.abandon(f.hold(reason))
 	case f.wasUnexpected():
 		return f.reviewResponse()
@@ -97,7 +101,7 @@ func (f Facts) review(reason receipt.Reason) Step {
 	step := f.hold(reason)
 	switch {
 	case !f.nobodyCanLookUp():
-	case f.InDoubt == AskPerson || f.Expires.IsZero():
+	case f.InDoubt == askOperator || f.Expires.IsZero():
 		step.Manual = true
 		step.Wait = 0
 		step.Recorded = f.heldFor(reason) && f.Action.Hold.Manual
@@ -116,7 +120,7 @@ func (f Facts) review(reason receipt.Reason) Step {
 // past its expiry. That is how a program without an operator gets rid of its holds.
 func (f Facts) abandonIfExpired(step Step) Step {
 	switch {
-	case step.Verb != Hold || f.InDoubt == AskPerson || !f.Expired() || f.NoTarget != nil:
+	case step.Verb != Hold || f.InDoubt == askOperator || !f.Expired() || f.NoTarget != nil:
 		return step
 	case step.Reason == receipt.ReasonConflict || step.Reason == receipt.ReasonInFlight:
 		return step // Neither is doubt: the service has said what is wrong, or that a result is coming.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -12,19 +13,16 @@ import (
 // This file contains the rules for manual operations: canceling an action, resolving its hold, and
 // auditing it.
 
-// ErrTooLate is returned by [Cancel] if the action may already have taken effect.
-var ErrTooLate = errors.New("a request may have arrived")
-
 // Cancel returns the step that cancels an action. Like an expiry, that requires proof that no request
 // was processed.
 func Cancel(f Facts, by, why string) (Step, error) {
 	switch a := f.Action; {
 	case a.Disputed():
-		return Step{}, fmt.Errorf("%w: the action may have taken effect, and is held as %s; resolve that hold instead", ErrTooLate, a.Contradiction.Reason)
+		return Step{}, fmt.Errorf("%w: the action may have taken effect, and is held as %s; resolve that hold instead", intentlog.ErrTooLate, a.Contradiction.Reason)
 	case a.Status == history.Rejected:
 		return Step{Verb: Done}, nil
 	case f.MayHaveArrived():
-		return Step{}, fmt.Errorf("%w: the action is %s", ErrTooLate, a.Status)
+		return Step{}, fmt.Errorf("%w: the action is %s", intentlog.ErrTooLate, a.Status)
 	}
 	return Step{Verb: Reject, Reason: receipt.ReasonCanceled, Message: Clip(why), By: by}, nil
 }

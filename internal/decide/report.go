@@ -1,16 +1,13 @@
 package decide
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
-
-// ErrContradicted is returned by [Report] for a report that can't be true of the action.
-var ErrContradicted = errors.New("report contradicts the log")
 
 // Report returns the step that records a webhook. Webhooks may arrive twice, late, out of order, or
 // before the response.
@@ -22,7 +19,7 @@ func Report(f Facts, report *Result) (Step, error) {
 	case report.Receipt == nil:
 		return Step{}, fmt.Errorf("the report doesn't show whether the object is done, pending or failed: %w", report.Err)
 	case !f.MayHaveArrived():
-		return Step{}, fmt.Errorf("%w: no request of the action was sent, so the report must be about another action", ErrContradicted)
+		return Step{}, fmt.Errorf("%w: no request of the action was sent, so the report must be about another action", intentlog.ErrContradicted)
 	}
 
 	// Nothing shows which request a report is about.
@@ -32,7 +29,7 @@ func Report(f Facts, report *Result) (Step, error) {
 
 	reference := report.Receipt.Reference
 	if a.Status.Open() && a.IsOther(reference) && f.oneObject() && !report.Is(Pending) {
-		return Step{}, fmt.Errorf("%w: it is about %.80q, but the action is waiting for %.80q", ErrContradicted, reference, a.Reference)
+		return Step{}, fmt.Errorf("%w: it is about %.80q, but the action is waiting for %.80q", intentlog.ErrContradicted, reference, a.Reference)
 	}
 	if report.Is(Rejected) {
 		return f.reportedFailure(report)
@@ -75,7 +72,7 @@ func (f Facts) reportedFailure(report *Result) (Step, error) {
 	var step Step
 	switch {
 	case a.Status == history.Confirmed && !isEarlierObject:
-		return Step{}, fmt.Errorf("%w: it reports a failure, but the action is confirmed; handle a return or a chargeback in your own code", ErrContradicted)
+		return Step{}, fmt.Errorf("%w: it reports a failure, but the action is confirmed; handle a return or a chargeback in your own code", intentlog.ErrContradicted)
 	case !a.Status.Open() || a.Disputed():
 		return Step{Verb: Done}, nil
 	case isRepeated && !f.isOnlyObject(report):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -296,7 +297,7 @@ func (f *failedAppends) reset() { f.count = 0 }
 func isTransient(err error) bool {
 	return err != nil && !slices.ContainsFunc([]error{
 		store.ErrClosed, store.ErrReadOnly, store.ErrTooLarge, store.ErrCorrupt, store.ErrLogRegressed, store.ErrWrongLog, store.ErrVersion,
-		ErrClosed, ErrJobDeleted, history.ErrMalformed, history.ErrUnsupported,
+		intentlog.ErrClosed, intentlog.ErrJobDeleted, history.ErrMalformed, history.ErrUnsupported,
 	}, func(final error) bool { return errors.Is(err, final) })
 }
 

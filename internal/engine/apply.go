@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/outcome"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -115,7 +115,7 @@ func (s *resolver) changedSince(head store.Head) bool {
 func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
 	job, name := ids.Split(in.Action)
 	if err := checkNames(job, name); err != nil {
-		return nil, nil, decide.Mark(fmt.Errorf("%w: name the action with Intent.WithAction", err), outcome.ErrNoEffect)
+		return nil, nil, decide.Mark(fmt.Errorf("%w: name the action with Intent.WithAction", err), intentlog.ErrNoEffect)
 	}
 	want := &Request{Request: history.Request{Intent: in}}
 	request, invalid := e.requestEvent(ctx, svc, want)
@@ -133,9 +133,9 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 			before = new(Recorded(j.state, a))
 			return svc.checkSame(a, want)
 		case invalid != nil:
-			return decide.Mark(invalid, outcome.ErrNoEffect)
+			return decide.Mark(invalid, intentlog.ErrNoEffect)
 		case j.state.Finished:
-			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", ErrJobDone))
+			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", intentlog.ErrJobDone))
 		case !j.free():
 			return j.blocked(in.Action).Err()
 		case j.state.Blocker() != nil:
@@ -145,7 +145,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		}
 
 		if err := svc.checkKeyUnused(j.state, want.Request); err != nil {
-			return decide.Mark(invalidError(in.Action, err), outcome.ErrNoEffect)
+			return decide.Mark(invalidError(in.Action, err), intentlog.ErrNoEffect)
 		}
 		return actionError(in.Action, j.append(ctx, j.workerClaim(), request))
 	})

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -155,7 +156,7 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 		return nil, httpcall.Outgoing{}, err
 	}
 	if difference != "" {
-		return nil, httpcall.Outgoing{}, fmt.Errorf("%w: %s", ErrMismatch, difference)
+		return nil, httpcall.Outgoing{}, fmt.Errorf("%w: %s", intentlog.ErrMismatch, difference)
 	}
 
 	own, outgoing, err := httpcall.Own(contract, client, req, c.Request)

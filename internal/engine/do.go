@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
@@ -68,7 +69,7 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 // afterShutdown corrects the result of a call that shutdown has interrupted. A bare ErrClosed would
 // suggest that nothing will happen, but if the action is recorded, another worker will send it.
 func (e *Engine) afterShutdown(ctx context.Context, action string, out Outcome, err error) (Outcome, error) {
-	isInterrupted := errors.Is(err, ErrClosed) || (err == nil && out.AutoResolves && e.Lifetime.Open.Err() != nil)
+	isInterrupted := errors.Is(err, intentlog.ErrClosed) || (err == nil && out.AutoResolves && e.Lifetime.Open.Err() != nil)
 	if !isInterrupted {
 		return out, err
 	}
@@ -79,18 +80,18 @@ func (e *Engine) afterShutdown(ctx context.Context, action string, out Outcome, 
 		ctx, cancel := context.WithTimeout(ctx, maxWhileClosing)
 		defer cancel()
 		if err := j.read(ctx); err != nil {
-			return Outcome{}, actionError(action, ErrClosed)
+			return Outcome{}, actionError(action, intentlog.ErrClosed)
 		}
 
 		// The call hasn't compared its request with the recorded one, so it must not report that
 		// request's outcome. It may only warn that something is still to be sent under this name.
 		a := j.state.Action(action)
 		if a == nil || !a.Status.Open() || a.Status == history.Pending {
-			return Outcome{}, actionError(action, ErrClosed)
+			return Outcome{}, actionError(action, intentlog.ErrClosed)
 		}
 		out = Recorded(j.state, a)
 	}
-	out.Cause = ErrClosed
+	out.Cause = intentlog.ErrClosed
 	return out, nil
 }
 
@@ -127,7 +128,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		case j.state.Finished:
 			return Outcome{}, fmt.Errorf("action %q: %w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", want.Action, finishedError(j.state.End))
 		case j.Lifetime.Open.Err() != nil:
-			return Outcome{}, ErrClosed
+			return Outcome{}, intentlog.ErrClosed
 		case j.isBlocked():
 			blocker, err := j.unblock(ctx, want.Action)
 			return blocker, actionError(want.Action, err)
@@ -172,7 +173,7 @@ func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (
 	}
 
 	out, err := s.run(ctx)
-	if errors.Is(err, ErrJobBusy) {
+	if errors.Is(err, intentlog.ErrJobBusy) {
 		return j.blocked(want.Action), nil
 	}
 	return out, actionError(want.Action, err)
@@ -234,7 +235,7 @@ func (j *journal) unblock(ctx context.Context, wanted string) (blocker Outcome, 
 	}
 
 	switch {
-	case errors.Is(err, ErrJobBusy):
+	case errors.Is(err, intentlog.ErrJobBusy):
 		return j.blocked(wanted), nil
 	case blocker.Status.Open():
 		return blocker.blocking(wanted), err

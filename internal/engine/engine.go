@@ -43,18 +43,6 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Errors to test for with errors.Is. The public packages export and document them.
-var (
-	ErrMismatch      = errors.New("already recorded with a different request")
-	ErrJobDone       = errors.New("job has finished")
-	ErrJobDeleted    = errors.New("job was deleted")
-	ErrJobCycle      = errors.New("jobs wait for each other")
-	ErrJobBusy       = errors.New("job is busy")
-	ErrNotRecorded   = errors.New("the action is not recorded")
-	ErrNotHeld       = errors.New("no such hold")
-	ErrUnknownTarget = errors.New("unknown target")
-)
-
 // Time limits within a call.
 const (
 	maxLookup       = 10 * time.Second      // for one lookup

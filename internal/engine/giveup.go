@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -12,19 +13,16 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// ErrGivenUp reports that a job was ended before its function had succeeded.
-var ErrGivenUp = errors.New("the job was given up")
-
 // GivenUp returns the detail that ends a job without success. by may be empty.
 func GivenUp(by, reason string) history.End {
 	return history.End{GivenUp: true, By: by, Message: decide.Clip(reason)}
 }
 
 // finishedError returns why a finished job takes no more steps. The error always matches
-// [ErrJobDone], and also [ErrGivenUp] if that is how the job ended.
+// [intentlog.ErrJobDone], and also [intentlog.ErrGivenUp] if that is how the job ended.
 func finishedError(end history.End) error {
 	if !end.GivenUp {
-		return ErrJobDone
+		return intentlog.ErrJobDone
 	}
 
 	var detail string
@@ -34,7 +32,7 @@ func finishedError(end history.End) error {
 	if end.Message != "" {
 		detail += ": " + end.Message
 	}
-	return decide.Mark(fmt.Errorf("%w%s", ErrGivenUp, detail), ErrJobDone)
+	return decide.Mark(fmt.Errorf("%w%s", intentlog.ErrGivenUp, detail), intentlog.ErrJobDone)
 }
 
 // GiveUp ends a job whose function hasn't finished. It returns nil if the job is given up
@@ -63,13 +61,13 @@ func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
 	err = j.update(ctx, func() error {
 		switch open := j.state.Open(); {
 		case j.state.Events == 0:
-			return decide.Mark(errors.New("the job is not in the log; check the job ID"), ErrNotRecorded)
+			return decide.Mark(errors.New("the job is not in the log; check the job ID"), intentlog.ErrNotRecorded)
 		case open != nil:
 			return fmt.Errorf("%w: action %q is %s; %s", store.ErrJobOpen, open.ID, open.Status, HowToEnd(open))
 		case j.state.End.GivenUp:
 			return nil
 		case j.state.Over():
-			return fmt.Errorf("%w, so there is nothing to give up", ErrJobDone)
+			return fmt.Errorf("%w, so there is nothing to give up", intentlog.ErrJobDone)
 		}
 		return j.append(ctx, history.Claim{}, completedEvent(GivenUp(by, reason)))
 	})

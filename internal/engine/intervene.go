@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -27,7 +28,7 @@ func (e *Engine) intervene(ctx context.Context, job, name string, choose func(*r
 	err := j.update(ctx, func() error {
 		a := j.state.Action(id)
 		if a == nil {
-			return ErrNotRecorded
+			return intentlog.ErrNotRecorded
 		}
 
 		s := j.resolverOf(a)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/intentlog/intentlog"
 )
 
 // jobLocks serializes the calls for each job within a process, and detects deadlocks between jobs.
@@ -41,7 +43,7 @@ func (l *lock) inside(other *lock) bool {
 }
 
 // Lock waits for the lock with the given name. The caller must use the returned context, and
-// call unlock. If shutdown begins during the wait, Lock returns [ErrClosed].
+// call unlock. If shutdown begins during the wait, Lock returns [intentlog.ErrClosed].
 func (s *jobLocks) Lock(ctx context.Context, name string) (_ context.Context, unlock func(), err error) {
 	return s.lock(ctx, name, s.open)
 }
@@ -70,7 +72,7 @@ func (s *jobLocks) lock(ctx context.Context, name string, open <-chan struct{}) 
 		if outer != nil {
 			if s.waitsFor(other, outer, map[*lock]bool{}) {
 				s.mu.Unlock()
-				return ctx, nil, fmt.Errorf("job %q: %w; don't nest Worker.Job calls for the same job, or for two jobs in opposite orders", name, ErrJobCycle)
+				return ctx, nil, fmt.Errorf("job %q: %w; don't nest Worker.Job calls for the same job, or for two jobs in opposite orders", name, intentlog.ErrJobCycle)
 			}
 			s.nested[own] = name
 		}
@@ -81,7 +83,7 @@ func (s *jobLocks) lock(ctx context.Context, name string, open <-chan struct{}) 
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-open:
-			err = ErrClosed
+			err = intentlog.ErrClosed
 		}
 
 		if outer != nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
 )
 
 func TestLock(t *testing.T) {
@@ -18,7 +20,7 @@ func TestLock(t *testing.T) {
 		require.NoError(t, err)
 
 		_, _, err = s.Lock(inA, "a")
-		require.ErrorIs(t, err, ErrJobCycle)
+		require.ErrorIs(t, err, intentlog.ErrJobCycle)
 		brief, cancel := context.WithTimeout(inB, time.Second)
 		defer cancel()
 		_, _, err = s.Lock(brief, "a")
@@ -31,7 +33,7 @@ func TestLock(t *testing.T) {
 		}()
 		synctest.Wait()
 		_, _, err = s.Lock(inB, "a")
-		require.ErrorIs(t, err, ErrJobCycle)
+		require.ErrorIs(t, err, intentlog.ErrJobCycle)
 		unlockB()
 		require.NoError(t, <-got)
 		unlockA()

@@ -97,7 +97,7 @@ func (e *Engine) Actions(ctx context.Context, job string) ([]Outcome, error) {
 	return all, nil
 }
 
-// Action returns one action of a job, or [ErrNotRecorded] if the action isn't recorded.
+// Action returns one action of a job, or [intentlog.ErrNotRecorded] if the action isn't recorded.
 func (e *Engine) Action(ctx context.Context, job, name string) (Outcome, error) {
 	return e.intervene(ctx, job, name, func(*resolver, *history.Action) (decide.Step, error) {
 		return decide.Step{Verb: decide.Done}, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
@@ -208,11 +209,11 @@ func (j *journal) lostEvents(h *store.History) bool {
 }
 
 func (j *journal) deletedError() error {
-	return fmt.Errorf("job %q: %w during the call, or a backup was restored; check with the service before you try again", j.job, ErrJobDeleted)
+	return fmt.Errorf("job %q: %w during the call, or a backup was restored; check with the service before you try again", j.job, intentlog.ErrJobDeleted)
 }
 
 // await waits until the job has changed, or can be taken over from another worker, and then returns
-// errStartOver. If neither happens in time, it returns [ErrJobBusy].
+// errStartOver. If neither happens in time, it returns [intentlog.ErrJobBusy].
 func (j *journal) await(ctx context.Context) error {
 	head := j.state.Head
 	begun := time.Now()
@@ -233,7 +234,7 @@ func (j *journal) await(ctx context.Context) error {
 }
 
 func (j *journal) busyError() error {
-	return fmt.Errorf("%w: worker %s is processing %q; try again later", ErrJobBusy, j.state.Claim.Worker, j.job)
+	return fmt.Errorf("%w: worker %s is processing %q; try again later", intentlog.ErrJobBusy, j.state.Claim.Worker, j.job)
 }
 
 // release replaces the call's claim with one that names no worker, so that others can take the job.

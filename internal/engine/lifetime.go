@@ -6,11 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/protect"
 )
-
-// ErrClosed reports that a call was refused or interrupted because its worker is shutting down.
-var ErrClosed = errors.New("worker is closed")
 
 // Lifetime signals the stages of a worker's shutdown to its engine. The contexts end in the
 // order of the fields. A nil context never ends.
@@ -51,14 +49,14 @@ func EndWith(ctx, stage context.Context) (_ context.Context, cancel context.Canc
 // begun. It returns nil if the call may continue.
 func (e *Engine) interruption(ctx context.Context) error {
 	if e.Lifetime.Open.Err() != nil {
-		return ErrClosed
+		return intentlog.ErrClosed
 	}
 	return ctx.Err()
 }
 
 // isInterruption reports whether err only says that a call stopped early, and nothing about its job.
 func isInterruption(err error) bool {
-	return errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	return errors.Is(err, intentlog.ErrClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // sleep waits until d has passed or early is closed. early may be nil. If the call is interrupted
@@ -86,7 +84,7 @@ func (e *Engine) requestContext(ctx context.Context) (_ context.Context, detach 
 // callStore calls a method of the store with a time limit.
 func (e *Engine) callStore(ctx context.Context, call func(context.Context) error) error {
 	if e.Lifetime.Log.Err() != nil {
-		return ErrClosed
+		return intentlog.ErrClosed
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, maxStoreCall)
@@ -95,7 +93,7 @@ func (e *Engine) callStore(ctx context.Context, call func(context.Context) error
 
 	err := protect.Call("the store", func() error { return call(ctx) })
 	if err != nil && e.Lifetime.Log.Err() != nil {
-		return ErrClosed
+		return intentlog.ErrClosed
 	}
 	return err
 }

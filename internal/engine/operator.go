@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -19,7 +20,7 @@ import (
 func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	job, ok := ids.Job(r.Hold)
 	if !ok {
-		return fmt.Errorf("%w: %q is not a hold ID; use the ID from Worker.Holds", ErrNotHeld, r.Hold)
+		return fmt.Errorf("%w: %q is not a hold ID; use the ID from Worker.Holds", intentlog.ErrNotHeld, r.Hold)
 	}
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
@@ -38,7 +39,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
 		case a == nil:
-			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from Worker.Holds", ErrNotHeld, r.Hold)
+			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from Worker.Holds", intentlog.ErrNotHeld, r.Hold)
 		}
 
 		s := j.resolverOf(a)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/intent/outcome"
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -191,9 +191,9 @@ func (out Outcome) Err() error {
 	case history.Confirmed:
 		return nil
 	case history.Pending:
-		return &outcome.PendingError{Action: action, Receipt: out.Receipt, Waiting: out.Waiting}
+		return &intentlog.PendingError{Action: action, Receipt: out.Receipt, Waiting: out.Waiting}
 	case history.Rejected:
-		return &outcome.RejectedError{Action: action, Reason: out.Reason, Message: out.Message, By: out.By, Response: out.Response}
+		return &intentlog.RejectedError{Action: action, Reason: out.Reason, Message: out.Message, By: out.By, Response: out.Response}
 	case history.Abandoned:
 		return &AbandonedError{Action: action, Message: out.Message}
 	}
@@ -201,25 +201,25 @@ func (out Outcome) Err() error {
 }
 
 func (out Outcome) heldError() error {
-	return &outcome.HeldError{Hold: out.Hold(), Waiting: out.Waiting, Response: out.Response, Cause: out.Cause}
+	return &intentlog.HeldError{Hold: out.Hold(), Waiting: out.Waiting, Response: out.Response, Cause: out.Cause}
 }
 
 // Hold converts the outcome to the public description of a hold.
-func (out Outcome) Hold() outcome.Hold {
-	return outcome.Hold{
+func (out Outcome) Hold() intentlog.Hold {
+	return intentlog.Hold{
 		Request: out.Request, ID: out.HoldID, Reason: out.Reason, Message: out.Message,
 		Since: out.Since, LastChecked: out.Checked, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions,
 	}
 }
 
-// AbandonedError adds an action ID and a message to [outcome.ErrAbandoned].
+// AbandonedError adds an action ID and a message to [intentlog.ErrAbandoned].
 type AbandonedError struct {
 	Action  string `json:"action"`
 	Message string `json:"message,omitempty"`
 }
 
 func (e *AbandonedError) Error() string {
-	return strings.TrimSuffix(fmt.Sprintf("action %q: %s: %s", e.Action, outcome.ErrAbandoned, e.Message), ": ")
+	return strings.TrimSuffix(fmt.Sprintf("action %q: %s: %s", e.Action, intentlog.ErrAbandoned, e.Message), ": ")
 }
 
 // LogValue returns the error's text without Message, in which the service may have quoted the payload.
@@ -227,4 +227,4 @@ func (e *AbandonedError) LogValue() slog.Value {
 	return slog.StringValue((&AbandonedError{Action: e.Action}).Error())
 }
 
-func (e *AbandonedError) Unwrap() error { return outcome.ErrAbandoned }
+func (e *AbandonedError) Unwrap() error { return intentlog.ErrAbandoned }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
@@ -68,7 +69,7 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 	// not even its idempotency key.
 	needsContract := a.NeedsJudging() || a.NeedsTerms
 	switch {
-	case errors.Is(s.noTarget, ErrUnknownTarget): // Another program may own the target.
+	case errors.Is(s.noTarget, intentlog.ErrUnknownTarget): // Another program may own the target.
 		p.holdUnrecorded(receipt.ReasonUnknownTarget, decide.Clip(s.noTarget.Error()))
 		return true
 	case needsContract && s.svc != nil && s.svc.TrustLog:

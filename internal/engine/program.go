@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -32,13 +33,9 @@ type Program struct {
 	outcomes, results map[string]bool
 }
 
-// ErrMisplaced reports a call from a function that isn't allowed to make it. It says nothing about
-// the action, which an earlier call may have performed.
-var ErrMisplaced = errors.New("call not allowed here")
-
 // ReturnedError returns the error for a call that belongs to a run whose function has returned.
 func ReturnedError(job string) error {
-	return fmt.Errorf("%w: the function of job %q has returned; make it wait for its goroutines", ErrMisplaced, job)
+	return fmt.Errorf("%w: the function of job %q has returned; make it wait for its goroutines", intentlog.ErrMisplaced, job)
 }
 
 // Begin starts a run. It waits until no other run of the job is active in this process. The
@@ -109,7 +106,7 @@ func (p *Program) Claim(ctx context.Context) error {
 		}
 
 		err := p.appendClaim(ctx)
-		if errors.Is(err, ErrJobBusy) {
+		if errors.Is(err, intentlog.ErrJobBusy) {
 			blocker := j.blocked(ids.Action(j.job, ""))
 			blocker.Waiting = "" // What is waiting isn't an action.
 			return none, &OpenError{blocker}
@@ -124,7 +121,7 @@ func (p *Program) Claim(ctx context.Context) error {
 func (p *Program) needsClaim() bool { return !p.j.state.Finished && !p.j.state.Program }
 
 // appendClaim appends a claim for the run, followed by events, without disturbing the job's open action. If
-// another worker is processing the job, it waits instead, and returns errStartOver or [ErrJobBusy].
+// another worker is processing the job, it waits instead, and returns errStartOver or [intentlog.ErrJobBusy].
 func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	j := p.j
 	if err := j.interruption(ctx); err != nil {
@@ -173,7 +170,7 @@ func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func()
 type Ending struct {
 	Result  []byte   // the function's result, as JSON; nil if it has none
 	Refusal *Outcome // the rejected or abandoned action that the function ended with, a disputed one, or nil
-	GivenUp error    // wraps [ErrGivenUp] if the job was given up
+	GivenUp error    // wraps [intentlog.ErrGivenUp] if the job was given up
 }
 
 // endingOf describes how a finished job has ended. While one of the job's actions is
@@ -246,7 +243,7 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, error) {
 	j := p.j
 	out, err := j.Engine.Cancel(ctx, j.job, name, by, why)
-	if !errors.Is(err, ErrNotRecorded) {
+	if !errors.Is(err, intentlog.ErrNotRecorded) {
 		return out, err
 	}
 
@@ -376,7 +373,7 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 //
 // Finish first resolves any open action, unless that is already held or the function has given up. If one
 // remains, it returns an [OpenError] and leaves the job unfinished. If end names an action that the job doesn't
-// have, it returns [ErrNotRecorded] instead.
+// have, it returns [intentlog.ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	return lockAndTransact(ctx, p, func(ctx context.Context) (Ending, error) {
 		if p.j.state.Open() != nil { // It may have been held since the run last saw it.
@@ -389,7 +386,7 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 		case job.Finished:
 			return endingOf(job), nil
 		case end.Action != "" && job.Action(end.Action) == nil:
-			return Ending{}, ErrNotRecorded // Such an end would read as a success.
+			return Ending{}, intentlog.ErrNotRecorded // Such an end would read as a success.
 		case job.Open() != nil && (end.GivenUp || job.Open().Status == history.Held):
 			// The function may take this action for a failure. Sending it now would make that ending false.
 			return Ending{}, &OpenError{Recorded(job, cmp.Or(job.Blocker(), job.Open()))}

@@ -6,11 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/store"
 )
+
+// inDoubtReasons has the reason that the log records for each automatic decision.
+var inDoubtReasons = [...]string{intentlog.AtLeastOnce: "InDoubt: AtLeastOnce", intentlog.AtMostOnce: "InDoubt: AtMostOnce"}
 
 // record appends the events for a step. If they are already recorded, it only schedules the next
 // check.
@@ -20,7 +24,7 @@ func (s *resolver) record(ctx context.Context, a *history.Action, step decide.St
 		events = s.eventsOf(a, step)
 	}
 	if step.Resolve != "" {
-		r := history.Resolution{Decision: step.Resolve, By: history.BySetting, Reason: "InDoubt: " + s.svc.InDoubt.String(), Hold: a.HoldID}
+		r := history.Resolution{Decision: step.Resolve, By: history.BySetting, Reason: inDoubtReasons[s.svc.InDoubt], Hold: a.HoldID}
 		if len(events) > 0 {
 			r.Hold = s.nextID()
 		}
@@ -142,7 +146,7 @@ func (s *resolver) recordOrphan(ctx context.Context) Outcome {
 	err := again.update(uncanceled, func() error {
 		a := again.state.Action(s.action)
 		if a == nil || a.Digest != got.Digest || s.svc.checkSame(a, &Request{Request: s.req}) != nil {
-			return fmt.Errorf("job %q: %w", s.job, ErrJobDeleted)
+			return fmt.Errorf("job %q: %w", s.job, intentlog.ErrJobDeleted)
 		}
 
 		// The response belongs to a claim of the history that was lost, and to none of this one.

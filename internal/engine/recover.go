@@ -1,6 +1,10 @@
 package engine
 
-import "context"
+import (
+	"context"
+
+	"github.com/intentlog/intentlog"
+)
 
 // Recovery resolves the open actions of a job, one at a time, and reuses the history between them.
 type Recovery struct {
@@ -13,10 +17,10 @@ type Recovery struct {
 // returned context, and call End.
 //
 // If waits is true, the recovery waits for other calls, other workers and busy services. Otherwise
-// it returns [ErrJobBusy] if the job is in use, and leaves an action that needs a backoff for later.
+// it returns [intentlog.ErrJobBusy] if the job is in use, and leaves an action that needs a backoff for later.
 func (e *Engine) BeginRecovery(ctx context.Context, job string, waits bool) (context.Context, *Recovery, error) {
 	if !waits && e.Busy(job) {
-		return ctx, nil, ErrJobBusy
+		return ctx, nil, intentlog.ErrJobBusy
 	}
 
 	ctx, unlock, err := e.locks.Lock(ctx, job)

@@ -2,18 +2,15 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 )
 
-// ErrActionRenamed reports that a run has asked for a recorded request under a new name.
-var ErrActionRenamed = errors.New("an equal request is already recorded under another name")
-
-// RenamedError adds the names of both actions to [ErrActionRenamed].
+// RenamedError adds the names of both actions to [intentlog.ErrActionRenamed].
 type RenamedError struct {
 	Action, Other string
 	status        history.Status // of Other
@@ -21,11 +18,11 @@ type RenamedError struct {
 
 func (e *RenamedError) Error() string {
 	return fmt.Sprintf("action %q: %s: %q is %s, and this run hasn't asked for it; "+
-		"names must be the same in every run, so get values such as a model's tool-call IDs from intentlog.Compute",
-		e.Action, ErrActionRenamed, e.Other, e.status)
+		"names must be the same in every run, so get values such as a model's tool-call IDs from worker.Compute",
+		e.Action, intentlog.ErrActionRenamed, e.Other, e.status)
 }
 
-func (e *RenamedError) Unwrap() error { return ErrActionRenamed }
+func (e *RenamedError) Unwrap() error { return intentlog.ErrActionRenamed }
 
 // askedActions is the set of actions that one run of a job's function has asked for.
 //
@@ -71,7 +68,7 @@ func (s *askedActions) skipped(job *history.Job) (skipped []*history.Action) {
 	return skipped
 }
 
-// checkRenamed returns [ErrActionRenamed] if the new action want equals one that the run has
+// checkRenamed returns [intentlog.ErrActionRenamed] if the new action want equals one that the run has
 // skipped. s is nil outside of a run, where equal requests are normal.
 //
 // The job must have no open action. One that is still open might yet be rejected, and then the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
@@ -19,7 +20,7 @@ import (
 func (e *Engine) Report(ctx context.Context, job, name string, object []byte) (Outcome, error) {
 	return e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
 		if a.IsPlaceholder() { // It has no target that could judge the object.
-			return decide.Step{}, fmt.Errorf("%w: no request was sent", decide.ErrContradicted)
+			return decide.Step{}, fmt.Errorf("%w: no request was sent", intentlog.ErrContradicted)
 		}
 		if err := s.findService(ctx, a); err != nil || s.noTarget != nil {
 			return decide.Step{}, errors.Join(err, s.noTarget)

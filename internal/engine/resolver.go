@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -74,7 +75,7 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 				s.lookup = nil
 			}
 
-		case errors.Is(err, ErrJobDeleted) && s.response.Is(decide.Confirmed):
+		case errors.Is(err, intentlog.ErrJobDeleted) && s.response.Is(decide.Confirmed):
 			return s.recordOrphan(ctx), nil
 
 		case isLogUnavailable && ((s.response != nil && s.response.Receipt != nil) || s.keyReplaced):

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -32,7 +33,7 @@ type Service struct {
 	Send        func(context.Context, receipt.Request) (*receipt.Receipt, error)
 	SendTimeout time.Duration // defaults to 30 seconds
 
-	InDoubt    decide.InDoubt
+	InDoubt    intentlog.InDoubt
 	MaxSends   int                                 // for one action in one call; defaults to 3
 	Equivalent func(saved, now intent.Intent) bool // compares requests with different bytes; may be nil
 	Limiter    *limit.Limiter                      // may be nil
@@ -41,7 +42,7 @@ type Service struct {
 // Service returns the service of a target.
 func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err error) {
 	if e.Services == nil {
-		return nil, fmt.Errorf("%w: %q", ErrUnknownTarget, target)
+		return nil, fmt.Errorf("%w: %q", intentlog.ErrUnknownTarget, target)
 	}
 
 	err = protect.Call("FindTarget", func() (err error) {
@@ -49,7 +50,7 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 		return err
 	})
 	if _, panicked := errors.AsType[*protect.PanicError](err); panicked {
-		err = fmt.Errorf("%w: %q: %w", ErrUnknownTarget, target, err)
+		err = fmt.Errorf("%w: %q: %w", intentlog.ErrUnknownTarget, target, err)
 	}
 	return svc, err
 }
@@ -137,13 +138,13 @@ func (s *Service) terms(a *history.Action, req history.Request) history.Terms {
 }
 
 // checkSame returns nil if want is the same request as the recorded one, and otherwise an
-// [ErrMismatch] that names the first difference. s may be nil.
+// [intentlog.ErrMismatch] that names the first difference. s may be nil.
 func (s *Service) checkSame(a *history.Action, want *Request) error {
 	if a.IsPlaceholder() {
 		return nil
 	}
 	if want.Invalid != nil {
-		return fmt.Errorf("action %q: %w: the new one is invalid (%v); %s", a.ID, ErrMismatch, want.Invalid, adviceFor(a))
+		return fmt.Errorf("action %q: %w: the new one is invalid (%v); %s", a.ID, intentlog.ErrMismatch, want.Invalid, adviceFor(a))
 	}
 
 	saved, err := a.Request()
@@ -169,7 +170,7 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 	if s != nil && a.Status != history.Rejected && !slices.Equal(httpcall.KeysIn(s.Contract, saved.Header), httpcall.KeysIn(s.Contract, want.Header)) {
 		remedy = "an action keeps its first idempotency key, so pass the same one on every delivery"
 	}
-	return fmt.Errorf("action %q: %w: %s differs; %s; %s", a.ID, ErrMismatch, difference, adviceFor(a), remedy)
+	return fmt.Errorf("action %q: %w: %s differs; %s; %s", a.ID, intentlog.ErrMismatch, difference, adviceFor(a), remedy)
 }
 
 // adviceFor says what to do after a mismatch with a recorded action. The caller may be trying to pay with

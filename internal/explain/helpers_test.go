@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 type send = func(context.Context, receipt.Request) (*receipt.Receipt, error)
@@ -31,16 +32,16 @@ func failing(errs ...error) send {
 var lose, absent = failing(io.ErrUnexpectedEOF), failing(receipt.ErrAbsent)
 
 // open returns a worker with the target bank. Unless MaxSends is set, a call sends one request.
-func open(t *testing.T, log store.Store, bank intentlog.Target) *intentlog.Worker {
+func open(t *testing.T, log store.Store, bank intentlog.Target) *worker.Worker {
 	bank.MaxSends = max(bank.MaxSends, 1)
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{WorkerID: "w", Targets: intentlog.Targets{"bank": bank}})
+	w, err := worker.Open(t.Context(), log, &worker.Options{WorkerID: "w", Targets: intentlog.Targets{"bank": bank}})
 	require.NoError(t, err)
 	t.Cleanup(func() { w.Close() })
 	return w
 }
 
 // hold requests an action of job j, and returns the ID of its hold.
-func hold(t *testing.T, w *intentlog.Worker, name string, body any) string {
+func hold(t *testing.T, w *worker.Worker, name string, body any) string {
 	t.Helper()
 	_, err := w.Do(t.Context(), "j", name, intent.POST("bank", "/", body))
 	var held *intentlog.HeldError
@@ -49,7 +50,7 @@ func hold(t *testing.T, w *intentlog.Worker, name string, body any) string {
 }
 
 // read returns the timeline of job j.
-func read(t *testing.T, w *intentlog.Worker) *explain.Timeline {
+func read(t *testing.T, w *worker.Worker) *explain.Timeline {
 	t.Helper()
 	timeline, err := explain.Find(t.Context(), w.Log(), "j")
 	require.NoError(t, err)
@@ -57,7 +58,7 @@ func read(t *testing.T, w *intentlog.Worker) *explain.Timeline {
 }
 
 // recovered returns the timeline of job j after a check.
-func recovered(t *testing.T, w *intentlog.Worker) *explain.Timeline {
+func recovered(t *testing.T, w *worker.Worker) *explain.Timeline {
 	t.Helper()
 	_, err := w.RunOnce(t.Context(), "j")
 	require.NoError(t, err)

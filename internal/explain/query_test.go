@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestQuery(t *testing.T) {
@@ -64,7 +65,7 @@ func TestQuery(t *testing.T) {
 
 func TestGroupsByService(t *testing.T) {
 	bank := intentlog.Target{Send: lose}
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"bank": bank, "bank:a": bank, "bank/b": bank, "banking/c": bank}})
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"bank": bank, "bank:a": bank, "bank/b": bank, "banking/c": bank}})
 	require.NoError(t, err)
 	defer w.Close()
 	for _, target := range []string{"bank", "bank:a", "bank/b", "banking/c"} {

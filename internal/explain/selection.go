@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
@@ -108,7 +108,7 @@ func (t *Tally) add(err error) {
 	switch {
 	case err == nil:
 		t.Saved++
-	case errors.Is(err, engine.ErrNotHeld):
+	case errors.Is(err, intentlog.ErrNotHeld):
 		t.changed++
 	default:
 		t.failed++

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestFind(t *testing.T) {
@@ -37,7 +38,7 @@ func TestFind(t *testing.T) {
 
 func TestStateRefusedJob(t *testing.T) {
 	w := open(t, memstore.New(nil), intentlog.Target{Send: failing(receipt.ErrRejected)})
-	require.Error(t, w.Job(t.Context(), "j", func(ctx context.Context, j *intentlog.Job) error {
+	require.Error(t, w.Job(t.Context(), "j", func(ctx context.Context, j *worker.Job) error {
 		_, err := j.Do(ctx, "pay", intent.POST("bank", "/", nil))
 		return err
 	}))

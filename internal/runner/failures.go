@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/faillog"
@@ -38,7 +39,7 @@ func (f *failures) noteRecovery(ctx context.Context, job string, out engine.Outc
 	switch {
 	case err == nil:
 		f.recoveries.Succeeded(ctx, job)
-	case ctx.Err() != nil, errors.Is(err, engine.ErrClosed), errors.Is(err, engine.ErrJobBusy):
+	case ctx.Err() != nil, errors.Is(err, intentlog.ErrClosed), errors.Is(err, intentlog.ErrJobBusy):
 	case errors.Is(err, history.ErrUnsupported), isDamage(err): // See [Runner.unreadable].
 	default:
 		f.recoveries.Failed(ctx, job, "error", err)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
@@ -189,7 +190,7 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found func(_ Result, nextTarget string) bool) (isBusy bool) {
 	ctx, recovery, err := r.Engine.BeginRecovery(ctx, job, waits)
 	if err != nil {
-		isBusy = errors.Is(err, engine.ErrJobBusy)
+		isBusy = errors.Is(err, intentlog.ErrJobBusy)
 		if !isBusy {
 			found(r.unreadable(ctx, job, err), "")
 		}
@@ -206,7 +207,7 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		}
 		hasAction := out.Status != history.Unrequested
 		switch {
-		case errors.Is(err, engine.ErrJobBusy), err == nil && !hasAction: // There is nothing to do.
+		case errors.Is(err, intentlog.ErrJobBusy), err == nil && !hasAction: // There is nothing to do.
 			end(engine.Outcome{}, nil)
 			return false
 		case !hasAction: // The error left no state to report.

@@ -19,17 +19,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/pattern"
-)
-
-// These errors report a refused request. Package intentlog documents them.
-var (
-	ErrUnexpectedRequest = errors.New("unexpected request")
-	ErrActionReused      = errors.New("action name already used in this run")
 )
 
 // A Call is one run of the function that was passed to Worker.Call. Set the exported fields, and then
@@ -121,7 +116,7 @@ func (c *Call) reject(err error) error {
 // acquire takes the lock for a request of the action. If that request must not be sent, it returns an
 // error and doesn't hold the lock.
 func (c *Call) acquire(ctx context.Context) error {
-	late := fmt.Errorf("%w: the function of action %q has returned; wait for the SDK inside that function", ErrUnexpectedRequest, c.Action)
+	late := fmt.Errorf("%w: the function of action %q has returned; wait for the SDK inside that function", intentlog.ErrUnexpectedRequest, c.Action)
 	select {
 	case c.lock <- struct{}{}:
 	case <-c.returned.Done():
@@ -137,7 +132,7 @@ func (c *Call) acquire(ctx context.Context) error {
 	case c.refused.Err() != nil:
 		err = fmt.Errorf("action %q not sent after an earlier refusal: %w", c.Action, context.Cause(c.refused))
 	case c.attempts.succeeded:
-		err = c.reject(fmt.Errorf("action %q: %w: use one Call for each effect", c.Action, ErrActionReused))
+		err = c.reject(fmt.Errorf("action %q: %w: use one Call for each effect", c.Action, intentlog.ErrActionReused))
 	}
 	if err != nil {
 		<-c.lock
@@ -213,12 +208,12 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	out, err := c.Perform(ctx, want)
 	c.attempts.recorded = before.recorded || (out.Status != history.Unrequested && out.Waiting == "")
 
-	if errors.Is(err, engine.ErrClosed) && before.made && out.Status == history.Unrequested {
+	if errors.Is(err, intentlog.ErrClosed) && before.made && out.Status == history.Unrequested {
 		// The worker is shutting down and refused the SDK's retry, so the previous outcome stands.
 		c.attempts.err = errors.Join(before.err, err)
 		return nil, c.attempts.err
 	}
-	if errors.Is(err, engine.ErrMismatch) || errors.Is(err, intent.ErrInvalid) {
+	if errors.Is(err, intentlog.ErrMismatch) || errors.Is(err, intent.ErrInvalid) {
 		c.refuse(err)
 		if before.made {
 			c.attempts = before // This was a different request, so the action's outcome is unchanged.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/headers"
@@ -105,7 +106,7 @@ type failingBody struct{ err error }
 func (b failingBody) Read([]byte) (int, error) { return 0, b.err }
 func (b failingBody) Close() error             { return nil }
 
-// CheckRecorded returns an error that wraps [engine.ErrMismatch] unless a recorded request matches
+// CheckRecorded returns an error that wraps [intentlog.ErrMismatch] unless a recorded request matches
 // the call's target and pattern.
 func (c *Call) CheckRecorded(in intent.Intent) error {
 	secretFields := c.Service.Contract.HTTP.SecretFields
@@ -124,5 +125,5 @@ func (c *Call) CheckRecorded(in intent.Intent) error {
 		return nil
 	}
 	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; correct the pattern, or get the recorded outcome from Worker.Receipt",
-		c.Action, engine.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target)
+		c.Action, intentlog.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target)
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall"
@@ -237,7 +238,7 @@ func (r request) isTokenRequest() bool {
 func (r request) errOutsideCall(owners []*httpcall.Service) error {
 	what, noEffect := r.describe(owners)
 	return fmt.Errorf("%w: %s was made outside Worker.Call. Call the SDK inside Worker.Call and pass it the function's context, "+
-		"or use Worker.ClientFor. If the request has no effect, %s", ErrUnexpectedRequest, what, noEffect)
+		"or use Worker.ClientFor. If the request has no effect, %s", intentlog.ErrUnexpectedRequest, what, noEffect)
 }
 
 // errNotTheAction returns the error for a request that may have an effect but doesn't match the
@@ -257,7 +258,7 @@ func (r request) errNotTheAction(call *Call, owners []*httpcall.Service) error {
 	}
 
 	return fmt.Errorf("%w: %s %s. If it is another effect, give it a Call of its own or run the SDK's method in Target.Send. "+
-		"If it has no effect, %s", ErrUnexpectedRequest, what, problem, noEffect)
+		"If it has no effect, %s", intentlog.ErrUnexpectedRequest, what, problem, noEffect)
 }
 
 // describe returns the parts of the request that were compared with the given patterns and with

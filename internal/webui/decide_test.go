@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // formOf fills in the form of a page, with the given names and values.
@@ -38,9 +39,9 @@ func formOf(page string, more ...string) url.Values {
 }
 
 // losing returns a worker whose services lose every response, and a function that makes a hold.
-func losing(t *testing.T) (*intentlog.Worker, func(target, job, name string)) {
+func losing(t *testing.T) (*worker.Worker, func(target, job, name string)) {
 	lose := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF }
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{
 		"bank": {Send: lose}, "cards": {Send: lose, MaxSends: 1, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}},
 	}})
 	require.NoError(t, err)

@@ -11,12 +11,13 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // leaveUnfinished runs a job whose code fails after its first step.
-func leaveUnfinished(t *testing.T, w *intentlog.Worker, job string) error {
-	return w.Job(t.Context(), job, func(ctx context.Context, j *intentlog.Job) error {
-		_, err := intentlog.Compute(ctx, j, "model", func(context.Context) (int, error) { return 1, nil })
+func leaveUnfinished(t *testing.T, w *worker.Worker, job string) error {
+	return w.Job(t.Context(), job, func(ctx context.Context, j *worker.Job) error {
+		_, err := worker.Compute(ctx, j, "model", func(context.Context) (int, error) { return 1, nil })
 		return errors.Join(err, errors.New("too many steps"))
 	})
 }
@@ -58,9 +59,9 @@ func TestGiveUpAfterJobContinued(t *testing.T) {
 func TestHidePayloadsHidesResult(t *testing.T) {
 	const secret = "DE89370400440532013000"
 	w, _ := losing(t)
-	_, err := intentlog.JobResult(t.Context(), w, "answered", func(context.Context, *intentlog.Job) (string, error) { return secret, nil })
+	_, err := worker.JobResult(t.Context(), w, "answered", func(context.Context, *worker.Job) (string, error) { return secret, nil })
 	require.NoError(t, err)
-	err = w.Job(t.Context(), "failed", func(context.Context, *intentlog.Job) error { return intentlog.GiveUp(errors.New(secret)) })
+	err = w.Job(t.Context(), "failed", func(context.Context, *worker.Job) error { return worker.GiveUp(errors.New(secret)) })
 	require.ErrorIs(t, err, intentlog.ErrGivenUp)
 
 	for _, path := range []string{"/job?id=answered", "/job?id=failed"} {

@@ -11,10 +11,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 //go:embed html static
@@ -31,7 +31,7 @@ const pageRows = 100
 type server struct {
 	Options
 	log     store.Store
-	worker  *intentlog.Worker // nil if the worker runs in another process
+	worker  *worker.Worker // nil if the worker runs in another process
 	resolve func(context.Context, history.Resolution) error
 	cancel  func(ctx context.Context, job, name, by, why string) error
 	giveUp  func(ctx context.Context, job, by, why string) error

@@ -1,4 +1,4 @@
-// Package webui implements the console. Programs mount it with package recovery/console, which takes
+// Package webui implements the console. Programs mount it with package worker/console, which takes
 // a worker. "intentctl serve" uses it directly, because it has no worker and may only be able to read
 // the log.
 package webui
@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Options has the same fields as console.Options, which documents them.
@@ -27,7 +28,7 @@ type Options struct {
 // Handler returns the console for a log. w is a worker on that log, which runs checks and retries as
 // soon as an operator asks for them. If w is nil, the console only writes to the log, and a worker in
 // another process picks up the changes.
-func Handler(log store.Store, w *intentlog.Worker, opts Options) http.Handler {
+func Handler(log store.Store, w *worker.Worker, opts Options) http.Handler {
 	srv := &server{Options: opts, log: log, longReads: make(chan struct{}, 2)}
 	srv.Name = cmp.Or(srv.Name, "Requests")
 	srv.Logger = safelog.New(srv.Logger)
@@ -41,7 +42,7 @@ func Handler(log store.Store, w *intentlog.Worker, opts Options) http.Handler {
 }
 
 // writeThrough makes the console record decisions through a worker in this process.
-func (srv *server) writeThrough(w *intentlog.Worker) {
+func (srv *server) writeThrough(w *worker.Worker) {
 	srv.worker = w
 	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
 		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Why: why})

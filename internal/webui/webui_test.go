@@ -28,9 +28,10 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
-// The browser's tests are in a module of their own: see recovery/console/browser.
+// The browser's tests are in a module of their own: see worker/console/browser.
 
 // bareLog is a log without a worker, as in intentctl serve.
 type bareLog struct{ log store.Store }
@@ -49,7 +50,7 @@ func ask(t *testing.T, h host, path string, form url.Values) (int, string) {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
 	answer := httptest.NewRecorder()
-	w, _ := h.(*intentlog.Worker)
+	w, _ := h.(*worker.Worker)
 	webui.Handler(h.Log(), w, webui.Options{User: func(*http.Request) string { return "ada" }}).ServeHTTP(answer, r)
 	return answer.Code, answer.Body.String()
 }
@@ -99,7 +100,7 @@ func TestExport(t *testing.T) {
 // Every page renders, whatever the log contains.
 func TestDamagedLog(t *testing.T) {
 	log := memstore.New(nil)
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },
 	}}})
 	require.NoError(t, err)
@@ -175,7 +176,7 @@ func TestRejectedAfterDoubt(t *testing.T) {
 		statuses = statuses[1:]
 	}))
 	defer bank.Close()
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"bank": {
 		Base: bank.URL, Contract: receipt.Contract{KeyTTL: time.Hour, HTTP: receipt.HTTP{FinalStatuses: statuses[1:]}},
 	}}})
 	require.NoError(t, err)
@@ -274,7 +275,7 @@ func TestPasswordsInURLs(t *testing.T) {
 	}))
 	defer service.Close()
 	const link = "https://ada:swordfish@sms.example/?key=j-7&password=swordfish"
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"sms": {
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"sms": {
 		Base: service.URL + "?user=ada&password=swordfish", Contract: receipt.Contract{Where: func(receipt.Request) string { return link }},
 	}}})
 	require.NoError(t, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // savedCardPayment returns the parameters for charging a customer's saved card. The metadata shows
@@ -27,7 +28,7 @@ func savedCardPayment(order, name string) url.Values {
 }
 
 // chargeSavedCard charges a card while its holder is away.
-func chargeSavedCard(ctx context.Context, w *intentlog.Worker, order string) error {
+func chargeSavedCard(ctx context.Context, w *worker.Worker, order string) error {
 	params := savedCardPayment(order, "charge")
 	params.Set("off_session", "true")
 	_, err := w.Do(ctx, order, "charge", intent.POST("stripe", "/v1/payment_intents", params))
@@ -54,7 +55,7 @@ func needsAuthentication(err error) bool {
 
 // chargeWithCustomer starts a new payment once the customer is back. If they have to authenticate, it
 // returns the client secret for Stripe.js together with the PendingError.
-func chargeWithCustomer(ctx context.Context, w *intentlog.Worker, order string) (clientSecret string, err error) {
+func chargeWithCustomer(ctx context.Context, w *worker.Worker, order string) (clientSecret string, err error) {
 	// Only a rejection makes a second payment safe.
 	if _, err := w.Receipt(ctx, order, "charge"); !errors.Is(err, intentlog.ErrNoEffect) {
 		return "", err
@@ -84,7 +85,7 @@ func ExampleStripe_authenticationRequired() {
 	stripe := httptest.NewServer(http.HandlerFunc(demandAuthentication))
 	defer stripe.Close()
 
-	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(ctx, memstore.New(nil), &worker.Options{Targets: intentlog.Targets{
 		"stripe": {Contract: provider.Stripe(), Base: stripe.URL, Auth: intentlog.Bearer("sk_test_1")},
 	}})
 	if err != nil {

@@ -13,10 +13,11 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // chargeCard charges a card under the given action name.
-func chargeCard(ctx context.Context, w *intentlog.Worker, order, name, card string) error {
+func chargeCard(ctx context.Context, w *worker.Worker, order, name, card string) error {
 	params := url.Values{"amount": {"1799"}, "currency": {"eur"}, "confirm": {"true"}, "payment_method": {card}}
 	_, err := w.Do(ctx, order, name, intent.POST("stripe", "/v1/payment_intents", params))
 	return err
@@ -25,7 +26,7 @@ func chargeCard(ctx context.Context, w *intentlog.Worker, order, name, card stri
 // withdrawPayment cancels a payment at Stripe if it is still pending, and returns the payment's
 // outcome. Only ErrNoEffect means that it is safe to charge another card. It is safe to call again
 // after a crash or an error.
-func withdrawPayment(ctx context.Context, w *intentlog.Worker, order, name string) error {
+func withdrawPayment(ctx context.Context, w *worker.Worker, order, name string) error {
 	_, err := w.Receipt(ctx, order, name)
 	pending, isPending := errors.AsType[*intentlog.PendingError](err)
 	if !isPending || pending.Waiting != "" {
@@ -61,7 +62,7 @@ func ExampleStripe_abandonedPayment() {
 	stripe := httptest.NewServer(fakeStripe())
 	defer stripe.Close()
 
-	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(ctx, memstore.New(nil), &worker.Options{Targets: intentlog.Targets{
 		"stripe": {Contract: provider.Stripe(), Base: stripe.URL, Auth: intentlog.Bearer("sk_test_1")},
 	}})
 	if err != nil {

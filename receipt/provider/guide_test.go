@@ -15,9 +15,10 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // This file checks the claims in docs/contracts.md and docs/clients.md, and contains their examples.
@@ -205,7 +206,7 @@ func TestGuideDeclineAfterLostRequest(t *testing.T) {
 	}
 }
 
-func sendWithFallback(ctx context.Context, w *intentlog.Worker, job string, viaSendGrid, viaResend func(context.Context) error) error {
+func sendWithFallback(ctx context.Context, w *worker.Worker, job string, viaSendGrid, viaResend func(context.Context) error) error {
 	err := w.Call(ctx, job, "email", intent.Match("sendgrid", "POST /v3/mail/send"), viaSendGrid)
 	switch {
 	case errors.As(err, new(*intentlog.HeldError)):
@@ -219,7 +220,7 @@ func sendWithFallback(ctx context.Context, w *intentlog.Worker, job string, viaS
 }
 
 // postTo returns a function for Worker.Call that behaves like a minimal SDK.
-func postTo(w *intentlog.Worker, url string) func(context.Context) error {
+func postTo(w *worker.Worker, url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		resp, err := w.ClientFor(ctx).Post(url, "application/json", strings.NewReader("{}"))
 		if err != nil {
@@ -249,7 +250,7 @@ func TestGuideFallback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			sendGrid := intenttest.NewService(t, provider.SendGrid())
 			resend := intenttest.NewService(t, provider.Resend())
-			w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"sendgrid": sendGrid.Target(), "resend": resend.Target()}})
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"sendgrid": sendGrid.Target(), "resend": resend.Target()}})
 			viaSendGrid := postTo(w, sendGrid.URL()+"/v3/mail/send")
 			viaResend := postTo(w, resend.URL()+"/emails")
 			sendGrid.Next(c.fault)
@@ -276,7 +277,7 @@ func TestGuideFallback(t *testing.T) {
 // A get-or-create that finds its object inside the Call fails permanently.
 func TestGuideGetInsideCall(t *testing.T) {
 	crm := intenttest.NewService(t, receipt.Contract{})
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"crm": crm.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"crm": crm.Target()}})
 
 	err := w.Call(t.Context(), job, "customer", intent.Match("crm", "POST /customers"), func(ctx context.Context) error {
 		resp, err := w.ClientFor(ctx).Get(crm.URL() + "/customers/42")

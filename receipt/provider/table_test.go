@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const job, name, action = "order-1", "send", "order-1/send"
@@ -129,20 +130,20 @@ type transport func(*http.Request) (*http.Response, error)
 func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 // open returns a worker whose target "service" has the contract and the transport.
-func open(t *testing.T, c receipt.Contract, service transport) *intentlog.Worker {
+func open(t *testing.T, c receipt.Contract, service transport) *worker.Worker {
 	return openTarget(t, intentlog.Target{Contract: c, Base: "https://service.test", Transport: service})
 }
 
-func openTarget(t *testing.T, target intentlog.Target) *intentlog.Worker {
-	opts := &intentlog.Options{WorkerID: "test", TakeoverAfter: 100 * 24 * time.Hour, Targets: intentlog.Targets{"service": target}}
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), opts)
+func openTarget(t *testing.T, target intentlog.Target) *worker.Worker {
+	opts := &worker.Options{WorkerID: "test", TakeoverAfter: 100 * 24 * time.Hour, Targets: intentlog.Targets{"service": target}}
+	w, err := worker.Open(t.Context(), memstore.New(nil), opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, w.Close()) })
 	return w
 }
 
 // recoverAfter lets time pass, and then runs one recovery of the job. It needs a synctest bubble.
-func recoverAfter(t *testing.T, w *intentlog.Worker, d time.Duration) {
+func recoverAfter(t *testing.T, w *worker.Worker, d time.Duration) {
 	time.Sleep(d)
 	_, err := w.RunOnce(t.Context(), job)
 	require.NoError(t, err)

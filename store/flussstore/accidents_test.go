@@ -28,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/projection"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // realLog is a new log on a real cluster.
@@ -80,15 +81,15 @@ func accept(context.Context, receipt.Request) (*receipt.Receipt, error) {
 	return &receipt.Receipt{Reference: "1"}, nil
 }
 
-func openWorker(t *testing.T, st store.Store, id string, send send) *intentlog.Worker {
+func openWorker(t *testing.T, st store.Store, id string, send send) *worker.Worker {
 	anyRetention := struct{ store.Store }{st} // Some tests have a retention that a worker would refuse.
-	w, err := intentlog.Open(t.Context(), anyRetention, &intentlog.Options{WorkerID: id, Targets: intentlog.Targets{"bank": {Send: send}}})
+	w, err := worker.Open(t.Context(), anyRetention, &worker.Options{WorkerID: id, Targets: intentlog.Targets{"bank": {Send: send}}})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	return w
 }
 
-func do(ctx context.Context, w *intentlog.Worker, job, action string) error {
+func do(ctx context.Context, w *worker.Worker, job, action string) error {
 	_, err := w.Do(ctx, job, action, intent.POST("bank", "/", 1))
 	return err
 }
@@ -267,7 +268,7 @@ func TestRedeliveryWritesNoVoidRows(t *testing.T) {
 		}
 		return accept(ctx, r)
 	}
-	workers := []*intentlog.Worker{openWorker(t, l.open(), "one", send), openWorker(t, l.open(), "two", send)}
+	workers := []*worker.Worker{openWorker(t, l.open(), "one", send), openWorker(t, l.open(), "two", send)}
 	for n := range 20 {
 		first := workers[n%2]
 		second := workers[1-n%2]
@@ -284,7 +285,7 @@ func TestRedeliveryWritesNoVoidRows(t *testing.T) {
 func TestEventsByIDUnderContention(t *testing.T) {
 	l := newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{SQLTables: true})
 	l.options.SQLTables = false // the log has recorded it
-	var workers []*intentlog.Worker
+	var workers []*worker.Worker
 	for n := range 3 {
 		workers = append(workers, openWorker(t, l.open(), fmt.Sprint("worker-", n), accept))
 	}
@@ -323,8 +324,8 @@ func checkTakeover(t *testing.T, open func() *flussstore.Store, takeoverAfter ti
 	dying := open()
 	found := make(chan time.Time, 1)
 	var killedAt time.Time
-	start := func(st store.Store, id string) *intentlog.Worker {
-		w, err := intentlog.Open(t.Context(), st, &intentlog.Options{WorkerID: id, TakeoverAfter: takeoverAfter, Targets: intentlog.Targets{"bank": {
+	start := func(st store.Store, id string) *worker.Worker {
+		w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: id, TakeoverAfter: takeoverAfter, Targets: intentlog.Targets{"bank": {
 			Send: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				killedAt = time.Now()
 				dying.Kill()

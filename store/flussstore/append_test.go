@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestAppendErrors(t *testing.T) {
@@ -174,7 +175,7 @@ func TestAppendBatching(t *testing.T) {
 
 func TestEnqueueDuringRequest(t *testing.T) {
 	onFake(t, func(t *testing.T, _ *flusstest.Fake, st *flussstore.Store) {
-		w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Targets: intentlog.Targets{"mail": {
+		w, err := worker.Open(t.Context(), st, &worker.Options{Targets: intentlog.Targets{"mail": {
 			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 				time.Sleep(10 * time.Second)
 				return nil, nil

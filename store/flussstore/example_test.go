@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // The first worker creates the log's table, with three copies of each event.
@@ -27,7 +27,7 @@ func Example() {
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, nil)
+	w, err := worker.Open(ctx, log, nil)
 	if err != nil {
 		panic(err)
 	}

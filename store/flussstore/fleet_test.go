@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // throttling is a service that asks for a pause of ten minutes.
@@ -40,7 +41,7 @@ func TestHeartbeatRetryAfter(t *testing.T) {
 			st := another(t, fake)
 			id := fmt.Sprint("worker-", len(logs))
 			logs = append(logs, st)
-			w, err := intentlog.Open(t.Context(), st, &intentlog.Options{
+			w, err := worker.Open(t.Context(), st, &worker.Options{
 				WorkerID: id, Logger: slog.New(slog.DiscardHandler),
 				Targets: intentlog.Targets{"bank": {Base: "http://bank.test", Transport: &service}},
 			})
@@ -69,7 +70,7 @@ func TestHeartbeatRetryAfter(t *testing.T) {
 // A store derives the index of other workers' jobs from their events.
 func TestListOthersJobs(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, _ *flussstore.Store) {
-		w, err := intentlog.Open(t.Context(), another(t, fake), &intentlog.Options{Logger: slog.New(slog.DiscardHandler), Targets: intentlog.Targets{"bank": {
+		w, err := worker.Open(t.Context(), another(t, fake), &worker.Options{Logger: slog.New(slog.DiscardHandler), Targets: intentlog.Targets{"bank": {
 			Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				if r.Job == "held" {
 					return nil, io.ErrUnexpectedEOF
@@ -105,7 +106,7 @@ func TestHeartbeatSharedLimits(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				for n := range 3 {
-					w, err := intentlog.Open(ctx, another(t, fake), &intentlog.Options{WorkerID: fmt.Sprint("worker-", n), Targets: intentlog.Targets{"bank": target}})
+					w, err := worker.Open(ctx, another(t, fake), &worker.Options{WorkerID: fmt.Sprint("worker-", n), Targets: intentlog.Targets{"bank": target}})
 					require.NoError(t, err)
 					defer w.Close()
 					for range 8 {

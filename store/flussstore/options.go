@@ -53,7 +53,7 @@ type Options struct {
 	// appends. Any other value must be at least 61 seconds.
 	//
 	// A new table records the value, and gets a TTL three times as long. Open refuses a table with a
-	// different retention or a shorter TTL, and intentlog.Open refuses a worker with a different
+	// different retention or a shorter TTL, and worker.Open refuses a worker with a different
 	// Retention.
 	Retention time.Duration
 

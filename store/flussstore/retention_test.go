@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const day = 24 * time.Hour
@@ -234,7 +235,7 @@ func TestOpenWorkerRetention(t *testing.T) {
 			require.NoError(t, err)
 			defer st.Close()
 			for _, ofWorker := range []time.Duration{0, day, 2 * day, 3 * day} {
-				w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Retention: ofWorker})
+				w, err := worker.Open(t.Context(), st, &worker.Options{Retention: ofWorker})
 				if ofWorker != 0 && ofWorker != ofLog {
 					require.ErrorIs(t, err, flussstore.ErrUnfit)
 					continue
@@ -430,7 +431,7 @@ func TestTableWithShortRetention(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		st := mustOpen(t, fake.Bootstrap(), newTable(t, fake.Bootstrap(), flussstore.Options{Retention: 30 * time.Second, Dial: fake.Dial}))
 
-		_, err := intentlog.Open(t.Context(), st, nil)
+		_, err := worker.Open(t.Context(), st, nil)
 		require.ErrorIs(t, err, flussstore.ErrUnfit)
 		require.ErrorContains(t, err, "intentlog.retention")
 
@@ -444,7 +445,7 @@ func TestRetentionOfLogShorterThanKeyTTL(t *testing.T) {
 		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
 
 		var logged strings.Builder
-		w, err := intentlog.Open(t.Context(), st, &intentlog.Options{
+		w, err := worker.Open(t.Context(), st, &worker.Options{
 			Targets: intentlog.Targets{"bank": {Send: accept, Contract: receipt.Contract{KeyTTL: 2 * day}}},
 			Logger:  slog.New(slog.NewTextHandler(&logged, nil)),
 		})

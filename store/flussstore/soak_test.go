@@ -28,6 +28,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 var soak = flag.Int("soak", 0, "run TestSoak with so many failures of servers; each takes about a minute")
@@ -71,13 +72,13 @@ func get(url string) (string, error) {
 	return string(body), err
 }
 
-func pay(ctx context.Context, w *intentlog.Worker, job string) error {
+func pay(ctx context.Context, w *worker.Worker, job string) error {
 	_, err := w.Do(ctx, job, "pay", intent.POST("bank", "/"+job, []string{strings.Repeat("x", 1000)}))
 	return err
 }
 
 // soakWorker opens a worker. It tries until the cluster answers.
-func soakWorker(ctx context.Context, id, bootstrap, serviceURL string, remote ReadRemote) (*Store, *intentlog.Worker) {
+func soakWorker(ctx context.Context, id, bootstrap, serviceURL string, remote ReadRemote) (*Store, *worker.Worker) {
 	lookup := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 		switch n, err := get(serviceURL + "/" + r.Job); {
 		case err != nil:
@@ -95,7 +96,7 @@ func soakWorker(ctx context.Context, id, bootstrap, serviceURL string, remote Re
 		}
 		st.SetCheckpointEvery(100)
 		st.SetRunSize(20)
-		w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: id, TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{
+		w, err := worker.Open(ctx, st, &worker.Options{WorkerID: id, TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{
 			"bank": {Base: serviceURL, Timeout: 5 * time.Second, Contract: receipt.Contract{Lookup: lookup, SettlesWithin: 30 * time.Second}},
 		}})
 		if err == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // This example simulates a restart. The second worker finds the email in the log, and doesn't send it
@@ -21,7 +22,7 @@ func Example() {
 
 	run := func(log *memstore.Store) error {
 		defer log.Close()
-		w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"mail": {Send: send}}})
+		w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"mail": {Send: send}}})
 		if err != nil {
 			return err
 		}

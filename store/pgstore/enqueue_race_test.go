@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Transactions of every isolation level enqueue actions while workers perform them,
@@ -40,10 +41,10 @@ func TestEnqueueBesideWorkers(t *testing.T) {
 	}}}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	var workers []*intentlog.Worker
+	var workers []*worker.Worker
 	var running, adding sync.WaitGroup
 	for n := range 2 {
-		w, err := intentlog.Open(t.Context(), open(t, url, schema), &intentlog.Options{WorkerID: fmt.Sprint("w-", n), Targets: targets})
+		w, err := worker.Open(t.Context(), open(t, url, schema), &worker.Options{WorkerID: fmt.Sprint("w-", n), Targets: targets})
 		require.NoError(t, err)
 		running.Go(func() { _ = w.Run(ctx) })
 		workers = append(workers, w)

@@ -10,6 +10,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func Example() {
@@ -27,7 +28,7 @@ func Example() {
 	}
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{
+	w, err := worker.Open(ctx, log, &worker.Options{
 		Targets: intentlog.Targets{"payments": {Base: "https://payments.example"}},
 	})
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // These tests imitate the ways in which hosted servers differ from one that you run yourself.
@@ -103,7 +104,7 @@ func TestRestartBehindPgBouncer(t *testing.T) {
 
 	// The service has no keys, so any doubt would hold the action.
 	sent := 0
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			sent++
 			return nil, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/outage"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestOutageOfService(t *testing.T) {
@@ -49,7 +50,7 @@ func TestShutdownWhileServerIsSilent(t *testing.T) {
 
 	// The network fails while a request is in flight, so its receipt can't be recorded.
 	sent := make(chan struct{})
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			silent.Store(true)
 			close(sent)

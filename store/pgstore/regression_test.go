@@ -16,12 +16,13 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // openWorker opens a worker whose bank has no idempotency keys. Its only heartbeat is the one of Open.
-func openWorker(t *testing.T, st store.Store, send func()) *intentlog.Worker {
+func openWorker(t *testing.T, st store.Store, send func()) *worker.Worker {
 	t.Helper()
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			send()
 			return &receipt.Receipt{Reference: "ch_1"}, nil
@@ -159,7 +160,7 @@ func TestSwitchoverKeepsReceipt(t *testing.T) {
 	const callers, parallel = 9, 3
 	var sent atomic.Int32
 	respond := make(chan struct{})
-	w, err := intentlog.Open(t.Context(), st, &intentlog.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(t.Context(), st, &worker.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
 		Parallel: parallel,
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			sent.Add(1)

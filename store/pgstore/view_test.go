@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // patientStore finishes each append even if its caller times out. Otherwise the events could be stored
@@ -51,7 +52,7 @@ func TestActionsView(t *testing.T) {
 	for i := range testenv.Sample(t, 500) {
 		job := fmt.Sprintf("job-%04d", i)
 		for range 8 {
-			w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: job, Targets: intentlog.Targets{"a": {Send: send}, "b": {Send: send}, "c": {Send: send}}})
+			w, err := worker.Open(ctx, st, &worker.Options{WorkerID: job, Targets: intentlog.Targets{"a": {Send: send}, "b": {Send: send}, "c": {Send: send}}})
 			require.NoError(t, err)
 			name := string(rune('a' + rnd.IntN(3)))
 			in := intent.Intent{Target: name}
@@ -60,7 +61,7 @@ func TestActionsView(t *testing.T) {
 			case 0, 1:
 				_, _ = w.Do(limited, job, name, in)
 			case 2:
-				_ = w.Job(limited, job, func(ctx context.Context, j *intentlog.Job) error {
+				_ = w.Job(limited, job, func(ctx context.Context, j *worker.Job) error {
 					_, err := j.Do(ctx, name, in)
 					return err
 				})
@@ -119,7 +120,7 @@ func TestEnqueueExpiresAndCancel(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, time.Date(2999, 1, 1, 0, 0, 0, 1e6, time.UTC), r.Expires.UTC())
 
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{Targets: intentlog.Targets{"bank": {Base: "http://localhost:1"}}})
+	w, err := worker.Open(ctx, st, &worker.Options{Targets: intentlog.Targets{"bank": {Base: "http://localhost:1"}}})
 	require.NoError(t, err)
 	defer w.Close()
 	require.NoError(t, w.Cancel(ctx, "p", "withdrawn", intentlog.Cancellation{By: "ada", Why: "a typo"}))

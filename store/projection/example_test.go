@@ -6,10 +6,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/projection"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // The second import finds nothing to add.
@@ -18,7 +18,7 @@ func ExampleImport() {
 	log := memstore.New(nil) // or any other store
 	defer log.Close()
 
-	w, err := intentlog.Open(ctx, log, nil)
+	w, err := worker.Open(ctx, log, nil)
 	if err != nil {
 		panic(err)
 	}

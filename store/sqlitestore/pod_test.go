@@ -15,14 +15,15 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Two processes in one pod have the same POD_NAME. The second one must leave a request alone while
 // the first is sending it, and may recover it as soon as the first has died.
 func TestProcessesSharePodName(t *testing.T) {
 	const pathVariable, bankVariable = "SQLITESTORE_TEST_POD_LOG", "SQLITESTORE_TEST_POD_BANK"
-	startWorker := func(path, bank string) *intentlog.Worker {
-		w, err := intentlog.Open(t.Context(), open(t, path, nil), &intentlog.Options{
+	startWorker := func(path, bank string) *worker.Worker {
+		w, err := worker.Open(t.Context(), open(t, path, nil), &worker.Options{
 			Targets: intentlog.Targets{"bank": {Base: bank, Contract: receipt.Contract{Repeatable: true}}},
 		})
 		require.NoError(t, err)

@@ -24,6 +24,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // An order, its charge and its paid flag live in one file. Two shops use it, and are killed
@@ -112,7 +113,7 @@ func runShop(path, bank, mode string) {
 	}})
 	check(err)
 	name := fmt.Sprint("shop-", rand.Int64())
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{WorkerID: name, TakeoverAfter: time.Hour, Targets: intentlog.Targets{
+	w, err := worker.Open(ctx, log, &worker.Options{WorkerID: name, TakeoverAfter: time.Hour, Targets: intentlog.Targets{
 		"bank": {Base: bank, Contract: receipt.Contract{KeyTTL: receipt.Forever}},
 	}})
 	check(err)

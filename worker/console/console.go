@@ -25,8 +25,8 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Options configures [Handler]. A nil or zero Options selects the defaults.
@@ -52,7 +52,7 @@ type Options struct {
 // Handler returns the console for the log of w. Decisions are recorded through w, which also runs a
 // check or a retry as soon as an operator asks for it. So if you mount the console in a separate
 // program, open its worker with the same targets as the others. It doesn't have to call
-// [intentlog.Worker.Run].
-func Handler(w *intentlog.Worker, opts *Options) http.Handler {
+// [worker.Worker.Run].
+func Handler(w *worker.Worker, opts *Options) http.Handler {
 	return webui.Handler(w.Log(), w, webui.Options(*cmp.Or(opts, &Options{})))
 }

@@ -9,13 +9,14 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // buy is the program under test.
-func buy(ctx context.Context, w *intentlog.Worker, order string) error {
+func buy(ctx context.Context, w *worker.Worker, order string) error {
 	_, err := w.Do(ctx, order, "charge", intent.POST("payments", "/v1/charges", url.Values{"amount": {"1799"}}))
 	return err
 }
@@ -30,7 +31,7 @@ func TestBuy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			pay := intenttest.NewService(t, provider.Stripe())
-			w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
+			w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
 			pay.Next(faults...)
 			err := buy(t.Context(), w, "order-1729")
 			if n := len(pay.Effects()); err != nil || n != 1 {
@@ -42,7 +43,7 @@ func TestBuy(t *testing.T) {
 
 func TestBuyPending(t *testing.T) {
 	pay := intenttest.NewService(t, provider.Stripe())
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
 	pay.Next(intenttest.Pending) // the bank needs days
 	if err := buy(t.Context(), w, "order-1729"); !errors.Is(err, receipt.ErrPending) {
 		t.Fatalf("error is %v, want pending", err)

@@ -3,7 +3,7 @@
 // worker. A typical test injects a fault, runs the program, and checks the number of effects:
 //
 //	pay := intenttest.NewService(t, provider.Stripe())
-//	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
+//	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
 //	pay.Next(intenttest.LoseResponse)
 //	err := buy(t.Context(), w, "order-1729")
 //	// err == nil, and len(pay.Effects()) == 1

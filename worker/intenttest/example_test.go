@@ -6,8 +6,9 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // t stands for the argument of a test function, which an example doesn't have.
@@ -18,7 +19,7 @@ var t *testing.T
 func Example() {
 	pay := intenttest.NewService(t, provider.Stripe())
 	targets := intentlog.Targets{"payments": pay.Target()}
-	w := intenttest.Open(t, &intentlog.Options{Targets: targets})
+	w := intenttest.Open(t, &worker.Options{Targets: targets})
 
 	// Call your own program here.
 	buy := func() error {

@@ -238,7 +238,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request) {
 func (s *Service) belowBase(path string) string {
 	base, err := url.Parse(s.Base)
 	if err != nil {
-		return path // intentlog.Open reports this
+		return path // worker.Open reports this
 	}
 	return strings.TrimPrefix(path, strings.TrimSuffix(base.EscapedPath(), "/"))
 }

@@ -15,10 +15,11 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // With any contract, a request has one effect. After a lost response, the worker finds it or holds
@@ -56,7 +57,7 @@ func TestServiceContracts(t *testing.T) {
 		for _, faults := range [][]intenttest.Fault{nil, {intenttest.LoseResponse}} {
 			t.Run(fmt.Sprint(name, "/", len(faults)), func(t *testing.T) {
 				s := intenttest.NewService(t, row.contract)
-				w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}})
+				w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}})
 				s.Next(faults...)
 				_, err := w.Do(t.Context(), "job", "thing", row.in)
 				require.Len(t, s.Effects(), 1)
@@ -77,7 +78,7 @@ func TestServiceContracts(t *testing.T) {
 func TestPendingPolled(t *testing.T) {
 	for succeeds, want := range map[bool]error{true: nil, false: intentlog.ErrNoEffect} {
 		s := intenttest.NewService(t, provider.PayPal())
-		w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}})
+		w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}})
 		s.Next(intenttest.Pending)
 		_, err := w.Do(t.Context(), "job", "refund", intent.POST("s", "/v2/payments/captures/1/refund", nil))
 		require.ErrorIs(t, err, receipt.ErrPending)
@@ -96,7 +97,7 @@ func TestPendingMisused(t *testing.T) {
 	s.Settle(true)
 	require.Len(t, tb.errors, 1, "nothing is pending")
 	s.Next(intenttest.Pending)
-	_, _ = intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}}).Do(t.Context(), "job", "thing", intent.POST("s", "/", 1))
+	_, _ = intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}}).Do(t.Context(), "job", "thing", intent.POST("s", "/", 1))
 	require.Len(t, s.Effects(), 1)
 	require.Len(t, tb.errors, 2, "the contract can't say pending")
 }
@@ -110,7 +111,7 @@ func TestUnknownFault(t *testing.T) {
 // The real contract judges a body of the test's own.
 func TestRespondJudged(t *testing.T) {
 	s := intenttest.NewService(t, provider.Stripe())
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}})
 	s.Next(intenttest.Respond(402, `{"error":{"message":"Declined"}}`), intenttest.Respond(200, `{"object":"payout","id":"po_1","status":"in_transit"}`))
 	_, err := w.Do(t.Context(), "job-1", "payout", intent.POST("s", "/v1/payouts", nil))
 	require.ErrorIs(t, err, intentlog.ErrNoEffect)
@@ -122,7 +123,7 @@ func TestRespondJudged(t *testing.T) {
 func TestBody(t *testing.T) {
 	s := intenttest.NewService(t, provider.GitHub())
 	s.Body = func(n int) string { return fmt.Sprintf(`{"id":%d}`, 100+n) }
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"github": s.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"github": s.Target()}})
 	r, err := w.Do(t.Context(), "job", "issue", intent.POST("github", "/repos/a/b/issues", nil))
 	issue, err := receipt.As[struct{ ID int64 }](r, err)
 	require.NoError(t, err)
@@ -146,8 +147,8 @@ func TestCrash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tb := &failing{TB: t}
 			s := intenttest.NewService(tb, provider.Stripe())
-			opts := &intentlog.Options{WorkerID: "shop-0", FindTarget: func(context.Context, string) (intentlog.Target, error) { return s.Target(), nil }}
-			w, err := intentlog.Open(t.Context(), memstore.New(nil), opts)
+			opts := &worker.Options{WorkerID: "shop-0", FindTarget: func(context.Context, string) (intentlog.Target, error) { return s.Target(), nil }}
+			w, err := worker.Open(t.Context(), memstore.New(nil), opts)
 			require.NoError(t, err)
 			defer w.Close()
 			if opened {
@@ -191,7 +192,7 @@ func TestServiceWithoutKeys(t *testing.T) {
 // first action's effect for the second's.
 func TestLookupTellsEqualRequestsApart(t *testing.T) {
 	s := intenttest.NewService(t, provider.Slack())
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"slack": s.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"slack": s.Target()}})
 	message := intent.POST("slack", "/chat.postMessage", map[string]string{"text": "shipped"})
 
 	_, err := w.Do(t.Context(), "order-1", "post", message)
@@ -208,7 +209,7 @@ func TestLookupTellsEqualRequestsApart(t *testing.T) {
 func TestClientWithTokenInBody(t *testing.T) {
 	s := intenttest.NewService(t, provider.Slack())
 	s.Base = "https://slack.com/api"
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"slack": s.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"slack": s.Target()}})
 	s.Next(intenttest.LoseResponse)
 
 	var body []byte
@@ -233,7 +234,7 @@ func TestStatusAndReads(t *testing.T) {
 	s := intenttest.NewService(t, receipt.Contract{})
 	s.Status = http.StatusCreated
 	s.Reads = http.NotFoundHandler()
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"s": s.Target()}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"s": s.Target()}})
 
 	resp, err := w.Client().Get(s.URL() + "/things/1")
 	require.NoError(t, err)
@@ -267,7 +268,7 @@ func TestCallGetsFoundObject(t *testing.T) {
 
 	for want, contract := range map[error]receipt.Contract{nil: provider.Stripe(), receipt.ErrNoBody: withoutShape} {
 		s := intenttest.NewService(t, contract)
-		w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"stripe": s.Target()}})
+		w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"stripe": s.Target()}})
 		s.Next(intenttest.LoseResponse)
 
 		err := w.Call(t.Context(), "order-1", "refund", intent.Match("stripe", "POST /v1/refunds"), func(ctx context.Context) error {

@@ -8,21 +8,22 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Open returns a worker with a new in-memory log. The worker is closed when the test ends.
 //
 // opts may be nil. To test with your program's own options, first replace their targets: see
 // [Service.Target].
-func Open(tb testing.TB, opts *intentlog.Options) *intentlog.Worker {
+func Open(tb testing.TB, opts *worker.Options) *worker.Worker {
 	tb.Helper()
-	return open(tb, &log{memstore.New(nil), *cmp.Or(opts, &intentlog.Options{})})
+	return open(tb, &log{memstore.New(nil), *cmp.Or(opts, &worker.Options{})})
 }
 
 // Reopen simulates a restart of the program. It opens a new worker on the same log, with the given
 // targets and the old worker's other options, and calls its RunOnce to recover the open actions. The
 // old worker can no longer use the log.
-func Reopen(tb testing.TB, w *intentlog.Worker, targets intentlog.Targets) *intentlog.Worker {
+func Reopen(tb testing.TB, w *worker.Worker, targets intentlog.Targets) *worker.Worker {
 	tb.Helper()
 
 	old, ok := w.Log().(*log)
@@ -44,10 +45,10 @@ func Reopen(tb testing.TB, w *intentlog.Worker, targets intentlog.Targets) *inte
 // log is one worker's log, together with the options for reopening it.
 type log struct {
 	*memstore.Store
-	opts intentlog.Options
+	opts worker.Options
 }
 
-func open(tb testing.TB, log *log) *intentlog.Worker {
+func open(tb testing.TB, log *log) *worker.Worker {
 	tb.Helper()
 
 	opts := log.opts
@@ -64,7 +65,7 @@ func open(tb testing.TB, log *log) *intentlog.Worker {
 		}
 	}
 
-	w, err := intentlog.Open(tb.Context(), log, &opts)
+	w, err := worker.Open(tb.Context(), log, &opts)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/otelintentlog"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/otelintentlog"
 )
 
 // This example prints the spans of one action, in the order in which they end. If your program has set
@@ -27,7 +28,7 @@ func Example() {
 	}
 
 	send := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, nil }
-	w, err := intentlog.Open(ctx, memstore.New(nil), &intentlog.Options{
+	w, err := worker.Open(ctx, memstore.New(nil), &worker.Options{
 		Targets: intentlog.Targets{"mail": {Send: send}},
 		Tracer:  tracer,
 	})

@@ -1,4 +1,4 @@
-module github.com/intentlog/intentlog/recovery/otelintentlog
+module github.com/intentlog/intentlog/worker/otelintentlog
 
 go 1.26.0
 

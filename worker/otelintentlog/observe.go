@@ -9,14 +9,14 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // maxStatsTime is how long a collection waits for the log before it reports it as unreachable. It is
 // half of Prometheus's default scrape timeout.
 const maxStatsTime = 5 * time.Second
 
-// Observe registers gauges that are read from [intentlog.Worker.Stats] at each collection. These
+// Observe registers gauges that are read from [worker.Worker.Stats] at each collection. These
 // describe the worker itself:
 //
 //	intentlog.log.reachable           1 if the worker can read its log, otherwise 0
@@ -41,7 +41,7 @@ const maxStatsTime = 5 * time.Second
 //
 // The collection succeeds even if the log is down or doesn't respond, so the program's other
 // metrics are still exported. The gauges stay registered until the meter provider shuts down.
-func (t *Tracer) Observe(w *intentlog.Worker) error {
+func (t *Tracer) Observe(w *worker.Worker) error {
 	var errs error
 	var all []metric.Observable
 	gauge := func(name, unit, description string) metric.Float64ObservableGauge {
@@ -89,7 +89,7 @@ type gauges struct {
 	undelivered, oldestUndelivered   metric.Float64ObservableGauge
 }
 
-func (g *gauges) observe(ctx context.Context, o metric.Observer, w *intentlog.Worker) {
+func (g *gauges) observe(ctx context.Context, o metric.Observer, w *worker.Worker) {
 	// The reader also drops a collection that misses its deadline, so leave it half of the time.
 	timeout := maxStatsTime
 	if deadline, ok := ctx.Deadline(); ok {
@@ -124,7 +124,7 @@ func (g *gauges) observe(ctx context.Context, o metric.Observer, w *intentlog.Wo
 
 // observeBreakers reports the oldest breaker of each target. Endpoints are not an attribute, because
 // a path may contain a name or an email address.
-func (g *gauges) observeBreakers(o metric.Observer, breakers []intentlog.BreakerStats) {
+func (g *gauges) observeBreakers(o metric.Observer, breakers []worker.BreakerStats) {
 	ages := map[string]float64{}
 	for _, b := range breakers {
 		ages[b.Target] = max(ages[b.Target], secondsSince(b.Since))
@@ -136,7 +136,7 @@ func (g *gauges) observeBreakers(o metric.Observer, breakers []intentlog.Breaker
 }
 
 // observeHolds adds up the holds of each target and reason, which Stats splits further.
-func (g *gauges) observeHolds(o metric.Observer, holds []intentlog.HeldStats) {
+func (g *gauges) observeHolds(o metric.Observer, holds []worker.HeldStats) {
 	type group struct{ target, reason string }
 	counts := map[group]int{}
 	for _, h := range holds {

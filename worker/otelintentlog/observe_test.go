@@ -12,10 +12,11 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/recovery/otelintentlog"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/otelintentlog"
 )
 
 // collector is a push exporter that keeps the gauges of the last export, summed by name.
@@ -47,7 +48,7 @@ func (c *collector) Export(_ context.Context, data *metricdata.ResourceMetrics) 
 
 // pushing returns a worker whose program has one gauge of its own, and a function that pushes all
 // metrics through OpenTelemetry's periodic reader.
-func pushing(t *testing.T, log store.Store, opts ...metric.PeriodicReaderOption) (w *intentlog.Worker, push func() map[string]float64) {
+func pushing(t *testing.T, log store.Store, opts ...metric.PeriodicReaderOption) (w *worker.Worker, push func() map[string]float64) {
 	var exported collector
 	provider := metric.NewMeterProvider(metric.WithReader(metric.NewPeriodicReader(&exported, opts...)))
 	t.Cleanup(func() { require.NoError(t, provider.Shutdown(context.Background())) })
@@ -57,7 +58,7 @@ func pushing(t *testing.T, log store.Store, opts ...metric.PeriodicReaderOption)
 
 	tracer, err := otelintentlog.New(&otelintentlog.Options{MeterProvider: provider})
 	require.NoError(t, err)
-	w, err = intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": payouts}, Tracer: tracer})
+	w, err = worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": payouts}, Tracer: tracer})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	require.NoError(t, tracer.Observe(w))

@@ -4,7 +4,7 @@
 // Create a [Tracer], pass it to the worker, and then register the gauges (error handling omitted):
 //
 //	t, err := otelintentlog.New(nil)
-//	w, err := intentlog.Open(ctx, log, &intentlog.Options{Tracer: t, Targets: targets})
+//	w, err := worker.Open(ctx, log, &worker.Options{Tracer: t, Targets: targets})
 //	err = t.Observe(w)
 //
 // # Spans
@@ -45,7 +45,7 @@
 // The file [rules.yml] in this module contains alert rules for Prometheus, and the operations guide
 // has a [runbook] for each.
 //
-// [rules.yml]: https://github.com/intentlog/intentlog/blob/main/recovery/otelintentlog/rules.yml
+// [rules.yml]: https://github.com/intentlog/intentlog/blob/main/worker/otelintentlog/rules.yml
 // [runbook]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#runbooks
 package otelintentlog
 
@@ -62,11 +62,11 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // scope is the name of the instrumentation scope for spans and metrics.
-const scope = "github.com/intentlog/intentlog/recovery/otelintentlog"
+const scope = "github.com/intentlog/intentlog/worker/otelintentlog"
 
 // Options configures a [Tracer]. A nil *Options selects the defaults.
 type Options struct {
@@ -74,11 +74,11 @@ type Options struct {
 	MeterProvider  metric.MeterProvider // defaults to the global provider
 }
 
-// Tracer implements [intentlog.Tracer]. Several workers can share one.
+// Tracer implements [worker.Tracer]. Several workers can share one.
 type Tracer struct {
 	tracer    trace.Tracer
 	meter     metric.Meter
-	durations map[intentlog.SpanKind]metric.Float64Histogram // by kind of operation
+	durations map[worker.SpanKind]metric.Float64Histogram // by kind of operation
 }
 
 // New returns a Tracer to set as Options.Tracer of a worker. opts may be nil. It returns an error
@@ -97,15 +97,15 @@ func New(opts *Options) (*Tracer, error) {
 		metrics = otel.GetMeterProvider()
 	}
 
-	t := &Tracer{tracer: spans.Tracer(scope), meter: metrics.Meter(scope), durations: map[intentlog.SpanKind]metric.Float64Histogram{}}
-	for kind, what := range map[intentlog.SpanKind]string{
-		intentlog.SpanDo:      "Duration of calls that perform an action.",
-		intentlog.SpanRecover: "Duration of attempts to recover an open action.",
-		intentlog.SpanReport:  "Duration of recording a result that a service has reported.",
-		intentlog.SpanCancel:  "Duration of cancellations.",
-		intentlog.SpanSend:    "Duration of requests to other services.",
-		intentlog.SpanLookup:  "Duration of lookups.",
-		intentlog.SpanAppend:  "Duration of appends to the log.",
+	t := &Tracer{tracer: spans.Tracer(scope), meter: metrics.Meter(scope), durations: map[worker.SpanKind]metric.Float64Histogram{}}
+	for kind, what := range map[worker.SpanKind]string{
+		worker.SpanDo:      "Duration of calls that perform an action.",
+		worker.SpanRecover: "Duration of attempts to recover an open action.",
+		worker.SpanReport:  "Duration of recording a result that a service has reported.",
+		worker.SpanCancel:  "Duration of cancellations.",
+		worker.SpanSend:    "Duration of requests to other services.",
+		worker.SpanLookup:  "Duration of lookups.",
+		worker.SpanAppend:  "Duration of appends to the log.",
 	} {
 		var err error
 		t.durations[kind], err = t.meter.Float64Histogram("intentlog."+string(kind)+".duration", metric.WithUnit("s"), metric.WithDescription(what),
@@ -120,8 +120,8 @@ func New(opts *Options) (*Tracer, error) {
 // startKey is the context key for the start time of an operation.
 type startKey struct{}
 
-// Start implements [intentlog.Tracer].
-func (t *Tracer) Start(ctx context.Context, s intentlog.Span) context.Context {
+// Start implements [worker.Tracer].
+func (t *Tracer) Start(ctx context.Context, s worker.Span) context.Context {
 	kind := trace.SpanKindInternal
 	if callsService(s) {
 		kind = trace.SpanKindClient
@@ -130,24 +130,24 @@ func (t *Tracer) Start(ctx context.Context, s intentlog.Span) context.Context {
 	return context.WithValue(ctx, startKey{}, time.Now())
 }
 
-func callsService(s intentlog.Span) bool {
-	return s.Kind == intentlog.SpanSend || s.Kind == intentlog.SpanLookup
+func callsService(s worker.Span) bool {
+	return s.Kind == worker.SpanSend || s.Kind == worker.SpanLookup
 }
 
-func spanName(s intentlog.Span) string { return strings.TrimSpace(string(s.Kind) + " " + s.Target) }
+func spanName(s worker.Span) string { return strings.TrimSpace(string(s.Kind) + " " + s.Target) }
 
-func spanAttributes(s intentlog.Span) []attribute.KeyValue {
-	if s.Kind == intentlog.SpanAppend {
+func spanAttributes(s worker.Span) []attribute.KeyValue {
+	if s.Kind == worker.SpanAppend {
 		return []attribute.KeyValue{attribute.Int("intentlog.events", s.Events)}
 	}
 	return []attribute.KeyValue{attribute.String("intentlog.action", s.Action), attribute.String("intentlog.target", s.Target)}
 }
 
-// End implements [intentlog.Tracer].
-func (t *Tracer) End(ctx context.Context, s intentlog.Span, err error) {
+// End implements [worker.Tracer].
+func (t *Tracer) End(ctx context.Context, s worker.Span, err error) {
 	outcome, errorType := outcomeOf(s, err)
 	attributes := []attribute.KeyValue{attribute.String("intentlog.outcome", outcome)}
-	if s.Kind != intentlog.SpanAppend {
+	if s.Kind != worker.SpanAppend {
 		attributes = append(attributes, attribute.String("intentlog.target", s.Target))
 	}
 	if errorType != "" {
@@ -179,14 +179,14 @@ func (t *Tracer) End(ctx context.Context, s intentlog.Span, err error) {
 
 // statusOf returns the description of a failed span. Only an append's error is safe to export: the
 // others may contain a service's message, which can quote the payload.
-func statusOf(s intentlog.Span, err error, errorType string) string {
-	if s.Kind == intentlog.SpanAppend {
+func statusOf(s worker.Span, err error, errorType string) string {
+	if s.Kind == worker.SpanAppend {
 		return err.Error()
 	}
 	return errorType
 }
 
-// Traceparent implements [intentlog.Tracer].
+// Traceparent implements [worker.Tracer].
 func (t *Tracer) Traceparent(ctx context.Context) string {
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)

@@ -21,8 +21,9 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/otelintentlog"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/otelintentlog"
 )
 
 // startService starts a service that drops the connections of its first requests.
@@ -42,7 +43,7 @@ func startService(t *testing.T, drops int32) string {
 }
 
 // runWorker opens a worker on a file, calls do, and returns the recorded spans.
-func runWorker(t *testing.T, file string, target intentlog.Target, metrics []metric.Option, do func(*intentlog.Worker)) tracetest.SpanStubs {
+func runWorker(t *testing.T, file string, target intentlog.Target, metrics []metric.Option, do func(*worker.Worker)) tracetest.SpanStubs {
 	log, err := sqlitestore.Open(t.Context(), file, nil)
 	require.NoError(t, err)
 	defer log.Close()
@@ -50,7 +51,7 @@ func runWorker(t *testing.T, file string, target intentlog.Target, metrics []met
 	provider := sdk.NewTracerProvider(sdk.WithSyncer(spans))
 	tracer, err := otelintentlog.New(&otelintentlog.Options{TracerProvider: provider, MeterProvider: metric.NewMeterProvider(metrics...)})
 	require.NoError(t, err)
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{WorkerID: "shop", Targets: intentlog.Targets{"bank": target}, Tracer: tracer})
+	w, err := worker.Open(t.Context(), log, &worker.Options{WorkerID: "shop", Targets: intentlog.Targets{"bank": target}, Tracer: tracer})
 	require.NoError(t, err)
 	defer w.Close()
 	require.NoError(t, tracer.Observe(w))
@@ -76,7 +77,7 @@ func TestTracerLinksRetry(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "intents.db")
 	target := intentlog.Target{Base: startService(t, 1), MaxSends: 1, Contract: receipt.Contract{KeyTTL: time.Hour}}
 
-	before := runWorker(t, file, target, nil, func(w *intentlog.Worker) {
+	before := runWorker(t, file, target, nil, func(w *worker.Worker) {
 		_, err := w.Do(t.Context(), "order-1729", "charge", charge)
 		require.ErrorAs(t, err, new(*intentlog.HeldError))
 	})
@@ -87,7 +88,7 @@ func TestTracerLinksRetry(t *testing.T) {
 	require.Equal(t, codes.Error, send.Status.Code)
 	require.Empty(t, first.Links)
 
-	after := runWorker(t, file, target, nil, func(w *intentlog.Worker) {
+	after := runWorker(t, file, target, nil, func(w *worker.Worker) {
 		decisions, err := w.RunOnce(t.Context())
 		require.NoError(t, err)
 		require.Len(t, decisions, 1)
@@ -100,7 +101,7 @@ func TestTracerLinksRetry(t *testing.T) {
 	require.Equal(t, first.SpanContext.TraceID(), late.Links[0].SpanContext.TraceID())
 	require.Equal(t, first.SpanContext.SpanID(), late.Links[0].SpanContext.SpanID())
 
-	again := runWorker(t, file, target, nil, func(w *intentlog.Worker) {
+	again := runWorker(t, file, target, nil, func(w *worker.Worker) {
 		_, err := w.Do(t.Context(), "order-1729", "charge", charge) // a queue delivers it again
 		require.NoError(t, err)
 	})
@@ -118,7 +119,7 @@ var payouts = intentlog.Target{
 func TestOutcomes(t *testing.T) {
 	late := charge
 	late.Expires = time.Now().Add(-time.Minute)
-	spans := runWorker(t, filepath.Join(t.TempDir(), "intents.db"), payouts, nil, func(w *intentlog.Worker) {
+	spans := runWorker(t, filepath.Join(t.TempDir(), "intents.db"), payouts, nil, func(w *worker.Worker) {
 		ctx := t.Context() // the spans show the errors
 		_, _ = w.Do(ctx, "1", "pay", charge)
 		_, _ = w.Do(ctx, "1", "next", charge)
@@ -154,9 +155,9 @@ func TestOutcomes(t *testing.T) {
 func TestTracerWithoutProvider(t *testing.T) {
 	tracer, err := otelintentlog.New(nil)
 	require.NoError(t, err)
-	ctx := tracer.Start(context.Background(), intentlog.Span{Kind: intentlog.SpanDo})
+	ctx := tracer.Start(context.Background(), worker.Span{Kind: worker.SpanDo})
 	require.Empty(t, tracer.Traceparent(ctx))
-	tracer.End(ctx, intentlog.Span{Kind: intentlog.SpanDo}, nil)
+	tracer.End(ctx, worker.Span{Kind: worker.SpanDo}, nil)
 }
 
 func TestSpansOmitServiceMessage(t *testing.T) {
@@ -167,7 +168,7 @@ func TestSpansOmitServiceMessage(t *testing.T) {
 	lookUp := func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) { return refuse(ctx, r) }
 	target := intentlog.Target{Send: refuse, MaxSends: 1, Contract: receipt.Contract{Lookup: lookUp}}
 
-	spans := runWorker(t, filepath.Join(t.TempDir(), "intents.db"), target, nil, func(w *intentlog.Worker) {
+	spans := runWorker(t, filepath.Join(t.TempDir(), "intents.db"), target, nil, func(w *worker.Worker) {
 		_, err := w.Do(t.Context(), "order-1729", "charge", charge)
 		require.ErrorContains(t, err, iban)
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // outcomes maps errors to the attributes intentlog.outcome and error.type. Expected results, such
@@ -36,14 +37,14 @@ var outcomes = []struct {
 }
 
 // outcomeOf returns the intentlog.outcome and the error.type of an operation.
-func outcomeOf(s intentlog.Span, err error) (outcome, errorType string) {
+func outcomeOf(s worker.Span, err error) (outcome, errorType string) {
 	pending, isPending := errors.AsType[*intentlog.PendingError](err)
 	held, isHeld := errors.AsType[*intentlog.HeldError](err)
 	rejected, isRejected := errors.AsType[*intentlog.RejectedError](err)
 	switch {
-	case s.Kind == intentlog.SpanAppend:
+	case s.Kind == worker.SpanAppend:
 		return outcomeOfAppend(err)
-	case err == nil && s.Kind == intentlog.SpanRecover && s.Attempt == 0: // the job had no open action
+	case err == nil && s.Kind == worker.SpanRecover && s.Attempt == 0: // the job had no open action
 		return "absent", ""
 	case err == nil:
 		return "confirmed", ""
@@ -55,7 +56,7 @@ func outcomeOf(s intentlog.Span, err error) (outcome, errorType string) {
 		return "held", string(held.Reason)
 	case isRejected:
 		reason := string(cmp.Or(rejected.Reason, receipt.ReasonRejected))
-		if rejected.Reason == receipt.ReasonCanceled || s.Kind == intentlog.SpanCancel { // A cancellation isn't a failure.
+		if rejected.Reason == receipt.ReasonCanceled || s.Kind == worker.SpanCancel { // A cancellation isn't a failure.
 			return reason, ""
 		}
 		return reason, reason

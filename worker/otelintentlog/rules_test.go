@@ -20,9 +20,10 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/otelintentlog"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/otelintentlog"
 )
 
 // A scenario puts a real worker into a state that should fire certain alerts if it lasts.
@@ -30,11 +31,11 @@ type scenario struct {
 	name   string
 	target intentlog.Target
 	store  *sqlitestore.Options
-	run    func(t *testing.T, w *intentlog.Worker, file string)
+	run    func(t *testing.T, w *worker.Worker, file string)
 	alerts []string
 }
 
-func doOnce(t *testing.T, w *intentlog.Worker, _ string) {
+func doOnce(t *testing.T, w *worker.Worker, _ string) {
 	_, _ = w.Do(t.Context(), "order-1729", "charge", charge) // The metrics show the outcome.
 }
 
@@ -54,7 +55,7 @@ var scenarios = []scenario{
 	{name: "held", target: answering(errors.New("connection reset")), run: doOnce, alerts: []string{"IntentlogHeld", "IntentlogStuck"}},
 	{
 		name: "outage", target: answering(errors.New("connection reset")),
-		run: func(t *testing.T, w *intentlog.Worker, _ string) {
+		run: func(t *testing.T, w *worker.Worker, _ string) {
 			for i := range 5 {
 				_, err := w.Do(t.Context(), fmt.Sprint("order-", i), "charge", charge)
 				require.Error(t, err)
@@ -64,7 +65,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: "nobody_sends", target: answering(nil),
-		run: func(t *testing.T, w *intentlog.Worker, _ string) {
+		run: func(t *testing.T, w *worker.Worker, _ string) {
 			require.NoError(t, w.Enqueue(t.Context(), "order-1729", "charge", charge))
 		},
 		alerts: []string{"IntentlogBacklog", "IntentlogStuck"},
@@ -76,14 +77,14 @@ var scenarios = []scenario{
 	},
 	{
 		name: "log_down", target: answering(nil),
-		run: func(t *testing.T, w *intentlog.Worker, _ string) {
+		run: func(t *testing.T, w *worker.Worker, _ string) {
 			require.NoError(t, w.Log().Close())
 		},
 		alerts: []string{"IntentlogLogUnreachable"},
 	},
 	{
 		name: "wal_deleted", target: answering(nil),
-		run: func(t *testing.T, w *intentlog.Worker, file string) {
+		run: func(t *testing.T, w *worker.Worker, file string) {
 			doOnce(t, w, file)
 			require.NoError(t, os.Remove(file+"-wal"))
 			_, err := w.Do(t.Context(), "order-1730", "charge", charge)
@@ -106,7 +107,7 @@ func (s scenario) scrape(t *testing.T) (series []map[string]string) {
 	log, err := sqlitestore.Open(t.Context(), file, s.store)
 	require.NoError(t, err)
 	defer log.Close()
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"bank": s.target}, Tracer: tracer})
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": s.target}, Tracer: tracer})
 	require.NoError(t, err)
 	defer w.Close()
 	require.NoError(t, tracer.Observe(w))

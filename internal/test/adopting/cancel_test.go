@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const createPaymentsSQL = "CREATE TABLE payments (id text PRIMARY KEY, state text)"
@@ -64,7 +65,7 @@ func stateOf(t *testing.T, db *sql.DB, id string) (state string) {
 }
 
 // startPayments returns a service and a worker. The service answers with status until it is set to 200.
-func startPayments(t *testing.T, log store.Store, status *atomic.Int32) (*service, *intentlog.Worker) {
+func startPayments(t *testing.T, log store.Store, status *atomic.Int32) (*service, *worker.Worker) {
 	payments := &service{hasKeys: true}
 	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if code := status.Load(); code > 200 {
@@ -83,7 +84,7 @@ func startPayments(t *testing.T, log store.Store, status *atomic.Int32) (*servic
 
 func TestCancelPayment(t *testing.T) {
 	db, log := sharedPostgres(t)
-	testCancellation(t, db, log, func(ctx context.Context, db *sql.DB, w *intentlog.Worker, id string, charge intent.Intent) error {
+	testCancellation(t, db, log, func(ctx context.Context, db *sql.DB, w *worker.Worker, id string, charge intent.Intent) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
@@ -103,7 +104,7 @@ func TestCancelPaymentOnSQLite(t *testing.T) {
 }
 
 // An operator cancels a payment at each stage of its life, and then the queue delivers it again.
-func testCancellation(t *testing.T, db *sql.DB, log store.Store, cancel func(context.Context, *sql.DB, *intentlog.Worker, string, intent.Intent) error) {
+func testCancellation(t *testing.T, db *sql.DB, log store.Store, cancel func(context.Context, *sql.DB, *worker.Worker, string, intent.Intent) error) {
 	for id, row := range map[string]struct {
 		status        int32 // of the first delivery's requests; zero if there is no such delivery
 		want          error

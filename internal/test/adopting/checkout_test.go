@@ -27,6 +27,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // These tests run the checkout of docs/adopting.md, which is in guide_test.go.
@@ -149,7 +150,7 @@ type shop struct {
 	stripe *fakeStripe
 	file   string
 	db     *sql.DB
-	w      *intentlog.Worker
+	w      *worker.Worker
 }
 
 func openDatabase(file string) (*sql.DB, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const keyHeader = "Idempotency-Key"
@@ -166,7 +167,7 @@ func withoutLibrary(t *testing.T, sc scenario, client *http.Client, base string)
 }
 
 func withWorker(t *testing.T, sc scenario, client *http.Client, base string) error {
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{
 		"payments": {Base: base, Transport: client.Transport, Contract: setups[sc.setup].contract},
 	}})
 	require.NoError(t, err)

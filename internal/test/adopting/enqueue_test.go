@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // An order that the old release has charged is enqueued by SQL, with the same key.
@@ -91,7 +92,7 @@ func TestStoredKeyInBody(t *testing.T) {
 		}
 		return nil
 	}}}
-	w, err := intentlog.Open(t.Context(), memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"payments": {Base: server.URL, Contract: contract}}})
+	w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"payments": {Base: server.URL, Contract: contract}}})
 	require.NoError(t, err)
 	defer w.Close()
 

@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // This file contains the code in docs/adopting.md.
@@ -51,7 +52,7 @@ func chargeBefore(ctx context.Context, client *http.Client, paymentsURL string, 
 	return nil
 }
 
-func chargeAfter(ctx context.Context, w *intentlog.Worker, order Order) error {
+func chargeAfter(ctx context.Context, w *worker.Worker, order Order) error {
 	body, err := json.Marshal(order)
 	if err != nil {
 		return err
@@ -63,8 +64,8 @@ func chargeAfter(ctx context.Context, w *intentlog.Worker, order Order) error {
 	return err
 }
 
-func openWorker(ctx context.Context, log store.Store, client *http.Client, paymentsURL string) (*intentlog.Worker, error) {
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"payments": {
+func openWorker(ctx context.Context, log store.Store, client *http.Client, paymentsURL string) (*worker.Worker, error) {
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"payments": {
 		Base:      paymentsURL,
 		Auth:      intentlog.Bearer(paymentsKey),
 		Transport: client.Transport,
@@ -91,7 +92,7 @@ func Example_keepKeys() {
 	// Output: charge-order-1729 <nil>
 }
 
-func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id string, charge intent.Intent) error {
+func cancelPayment(ctx context.Context, tx *sql.Tx, w *worker.Worker, id string, charge intent.Intent) error {
 	// This locks the row. The caller commits only if cancelPayment returns nil.
 	err := tx.QueryRowContext(ctx, `UPDATE payments SET state = 'canceled'
 		WHERE id = $1 AND state = 'ready' RETURNING id`, id).Scan(&id)
@@ -107,7 +108,7 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *intentlog.Worker, id stri
 }
 
 // cancelPaymentOnSQLite is for a log that shares your SQLite database, where an open transaction would block it.
-func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *intentlog.Worker, id string, charge intent.Intent) error {
+func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *worker.Worker, id string, charge intent.Intent) error {
 	// Check the row first. Canceling can't be undone, so it would make a draft unpayable.
 	err := db.QueryRowContext(ctx, "SELECT id FROM payments WHERE id = $1 AND state = 'ready'", id).Scan(&id)
 	if err != nil {
@@ -170,7 +171,7 @@ func markOrder(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	return err
 }
 
-func openShop(ctx context.Context, db *sql.DB, base string, transport http.RoundTripper) (*intentlog.Worker, error) {
+func openShop(ctx context.Context, db *sql.DB, base string, transport http.RoundTripper) (*worker.Worker, error) {
 	stripe := intentlog.Target{Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey)}
 	log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: markOrder})
 	if err != nil {
@@ -179,7 +180,7 @@ func openShop(ctx context.Context, db *sql.DB, base string, transport http.Round
 
 	stripe.Base = base
 	stripe.Transport = transport
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"stripe": stripe}})
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"stripe": stripe}})
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}

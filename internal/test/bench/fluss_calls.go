@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // flussCalls compares Do on Fluss with Do on memstore, alone and 64 at once. The service takes no
@@ -33,7 +34,7 @@ func flussCalls(ctx context.Context, fs *flag.FlagSet, args []string, r *report)
 	together := &contest{work: "fluss-do64", unit: "calls/s", higher: true}
 	var jobs atomic.Int64
 	for i, log := range []store.Store{st, memstore.New(nil)} {
-		w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"bank": {
+		w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"bank": {
 			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 				return &receipt.Receipt{Reference: "1"}, nil
 			},

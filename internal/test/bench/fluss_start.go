@@ -14,6 +14,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const flussBuckets = 4
@@ -106,7 +107,7 @@ func flussStartOne(ctx context.Context, _ *flag.FlagSet, args []string, r *repor
 	}
 	defer st.Close()
 
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: "bench", Logger: slog.New(slog.DiscardHandler), Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(ctx, st, &worker.Options{WorkerID: "bench", Logger: slog.New(slog.DiscardHandler), Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrUnprocessed },
 	}}})
 	if err != nil {

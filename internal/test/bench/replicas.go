@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const (
@@ -251,7 +252,7 @@ func callsOf(ctx context.Context, url, work, name string) (call func(job string)
 		return func(job string) error { return appendCall(ctx, st, job) }, func() { _ = st.Close() }, nil
 	}
 
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: name, Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(ctx, st, &worker.Options{WorkerID: name, Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			return &receipt.Receipt{Reference: "1"}, nil
 		},

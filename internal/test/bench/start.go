@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // started is the cost of starting a worker: the time until it accepts calls, and its memory after
@@ -173,7 +174,7 @@ func startOne(ctx context.Context, fs *flag.FlagSet, args []string, r *report) e
 		}
 		defer st.Close()
 
-		w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: "bench", Targets: intentlog.Targets{"bank": {
+		w, err := worker.Open(ctx, st, &worker.Options{WorkerID: "bench", Targets: intentlog.Targets{"bank": {
 			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrUnprocessed },
 		}}})
 		if err != nil {

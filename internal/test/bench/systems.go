@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // measurement is the result of applying a load to a system once.
@@ -51,7 +52,7 @@ func (b *library) measure(ctx context.Context, log store.Store, l load, countRow
 	transport := &http.Transport{MaxIdleConnsPerHost: 128}
 	defer transport.CloseIdleConnections()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{
 		"service": {Base: service.URL, Transport: transport, Contract: receipt.Contract{KeyTTL: receipt.Forever}},
 	}})
 	if err != nil {

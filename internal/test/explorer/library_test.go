@@ -10,9 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/outcome"
-	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -251,7 +250,7 @@ func (s setup) play(sc script) result {
 		svc.Contract.Lookup = func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return ask(forLookup, r) }
 	}
 	if s.resends {
-		svc.InDoubt = decide.AtLeastOnce
+		svc.InDoubt = intentlog.AtLeastOnce
 	}
 	if sc.old {
 		svc.Contract.ParseObject = nil
@@ -290,7 +289,7 @@ func (s setup) perform(log *tape, svc *engine.Service) (engine.Outcome, error) {
 
 	claim, err := s.claim(ctx, log, e, svc)
 	switch {
-	case claim == nil && errors.Is(err, outcome.ErrNoEffect):
+	case claim == nil && errors.Is(err, intentlog.ErrNoEffect):
 		return engine.Outcome{Status: history.Rejected}, nil
 	case claim == nil:
 		return engine.Outcome{}, err
@@ -501,5 +500,5 @@ func reduce(a history.Action) history.Action {
 
 // isRefusal reports whether the library has declined a report or a cancellation.
 func isRefusal(err error) bool {
-	return errors.Is(err, decide.ErrContradicted) || errors.Is(err, decide.ErrTooLate)
+	return errors.Is(err, intentlog.ErrContradicted) || errors.Is(err, intentlog.ErrTooLate)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/frozen"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // sqlOnly is the prefix of the jobs that exist only in the SQL stores. The files that all stores
@@ -211,7 +212,7 @@ func (b *bank) RoundTrip(r *http.Request) (*http.Response, error) {
 func continueLog(t *testing.T, log store.Store) string {
 	ctx := t.Context()
 	service := &bank{}
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {
+	w, err := worker.Open(ctx, log, &worker.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {
 		Base: "https://bank.example", Transport: service,
 		Contract: receipt.Contract{KeyTTL: receipt.Forever, Reference: "id"},
 	}}})

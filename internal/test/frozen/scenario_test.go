@@ -23,7 +23,7 @@ var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const note = `{"targets":{"bank":1500},"breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}],"alerts":true}`
 
-var worker = history.Claim{Worker: "billing-0", Incarnation: "00000000-0000-4000-8000-00000000000a"}
+var billingClaim = history.Claim{Worker: "billing-0", Incarnation: "00000000-0000-4000-8000-00000000000a"}
 
 // job builds the history of a job. Events about an action refer to the one requested last.
 type job struct {
@@ -106,10 +106,10 @@ func (j *job) completeWith(result string) *job {
 func scenario(t *testing.T) []*job {
 	empty := func(id string) *job { return &job{t: t, History: store.History{Job: id}} }
 	sent := func(id string, terms history.Terms) *job {
-		return empty(id).claim(worker).request("charge", charge(terms))
+		return empty(id).claim(billingClaim).request("charge", charge(terms))
 	}
 	program := func(id string) *job {
-		c := worker
+		c := billingClaim
 		c.Program = true
 		return empty(id).claim(c)
 	}
@@ -146,7 +146,7 @@ func scenario(t *testing.T) []*job {
 	return []*job{
 		// Jobs that have ended.
 		sent("confirmed", forever).receipt(store.ActionConfirmed, created),
-		sent("reconciled", none).claim(worker).receipt(store.Reconciled, found).receipt(store.ActionConfirmed, found),
+		sent("reconciled", none).claim(billingClaim).receipt(store.Reconciled, found).receipt(store.ActionConfirmed, found),
 		sent("rejected", none).reject(declined),
 		sent("confirmed-by-operator", none).held(unknown).
 			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Reference: "ch_7"}),
@@ -156,15 +156,15 @@ func scenario(t *testing.T) []*job {
 			decide(history.Resolution{Decision: history.GiveUp, By: history.BySetting, Reason: "at most once"}),
 		empty("canceled").claim(history.Claim{}).request("charge", charge(none)).
 			claim(history.Claim{}).reject(history.Hold{Reason: receipt.ReasonCanceled, Message: "order withdrawn", By: "ada"}),
-		empty("every-request-line").claim(worker).request("upload", everyLine).
+		empty("every-request-line").claim(billingClaim).request("upload", everyLine).
 			receipt(store.ActionConfirmed, receipt.Receipt{By: "ada", Response: receipt.Response{StatusCode: 200, BodyOmitted: true}}),
 		empty("every-term").claim(history.Claim{}).request("charge", charge(none)).
-			claim(history.Claim{Worker: worker.Worker, Terms: &everyTerm}).
+			claim(history.Claim{Worker: billingClaim.Worker, Terms: &everyTerm}).
 			held(history.Hold{Reason: receipt.ReasonKeyExpired, MayHaveArrived: true, Manual: true, Terms: &everyTerm}).
 			decide(history.Resolution{Decision: history.Reject, By: "ada", Reason: "not on the statement"}),
 		empty("plain-request").claim(history.Claim{Worker: "recovery", LeaseMS: 5000}).
 			request("note", history.Request{Intent: intent.Intent{Payload: []byte("grüße")}}).receipt(store.ActionConfirmed, receipt.Receipt{}),
-		sent("object-failed", history.Terms{Judged: true}).pending(created, history.PendingTerms{LimitMS: 60_000}).claim(worker).
+		sent("object-failed", history.Terms{Judged: true}).pending(created, history.PendingTerms{LimitMS: 60_000}).claim(billingClaim).
 			reject(history.Hold{
 				Reason: receipt.ReasonRejected, From: history.FromLookup, Reference: "ch_1", MayHaveArrived: true,
 				Objects:     history.Objects{Failed: []string{"ch_1"}, Judged: true},
@@ -185,7 +185,7 @@ func scenario(t *testing.T) []*job {
 		empty("send-enqueued").claim(history.Claim{}).request("charge", charge(none)),
 		sent("send-crashed-with-key", history.Terms{Key: "key-2", KeyTTL: receipt.Forever, Replays: true}),
 		empty("send-terms-in-claim").claim(history.Claim{}).request("charge", charge(none)).
-			claim(history.Claim{Worker: worker.Worker, Terms: &forever}),
+			claim(history.Claim{Worker: billingClaim.Worker, Terms: &forever}),
 		sent("send-released-unsent", none).claim(history.Claim{Unsent: true}),
 		sent("send-retry-allowed", none).held(unknown).
 			decide(history.Resolution{Decision: history.Retry, By: "ada", Reason: "not on the statement"}),
@@ -202,7 +202,7 @@ func scenario(t *testing.T) []*job {
 		}),
 		sent("keep-unclaimed", none).held(history.Hold{Reason: receipt.ReasonNoLookup, Unclaimed: true, MayHaveArrived: true, Manual: true}),
 		sent("keep-pending", history.Terms{Settles: time.Minute, Judged: true}).
-			claim(history.Claim{Worker: worker.Worker, Absent: true}).claim(worker).
+			claim(history.Claim{Worker: billingClaim.Worker, Absent: true}).claim(billingClaim).
 			pending(created, history.PendingTerms{
 				Unsent: true, LimitMS: 3_600_000, WaitMS: 1000, AfterProof: true, Objects: history.Objects{Failed: []string{"ch_0"}, Judged: true},
 			}),
@@ -233,15 +233,15 @@ func fill(t *testing.T, log store.Store) {
 	}
 
 	deleted := &job{t: t, History: store.History{Job: "deleted"}}
-	deleted.claim(worker).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{}).write(log)
+	deleted.claim(billingClaim).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{}).write(log)
 	require.NoError(t, log.Delete(t.Context(), "deleted"))
 
-	_, err := log.Heartbeat(t.Context(), store.Incarnation{Worker: worker.Worker, ID: worker.Incarnation, Note: note})
+	_, err := log.Heartbeat(t.Context(), store.Incarnation{Worker: billingClaim.Worker, ID: billingClaim.Incarnation, Note: note})
 	require.NoError(t, err)
 }
 
 // writeUndelivered adds a job to a SQL log that queues outcomes, but has no callback to deliver them.
 func writeUndelivered(t *testing.T, log store.Store) {
 	j := &job{t: t, History: store.History{Job: sqlOnly + "undelivered"}}
-	j.claim(worker).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{Reference: "ch_1"}).write(log)
+	j.claim(billingClaim).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{Reference: "ch_1"}).write(log)
 }

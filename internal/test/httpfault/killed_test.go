@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // TestMain runs a worker if the first argument is "worker". The other arguments are the
@@ -51,7 +52,7 @@ func halfway(log, url, cut, wait string) error {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 		return halfConn{conn, n, wait}, err
 	}
-	w, err := intentlog.Open(ctx, st, &intentlog.Options{WorkerID: "tickets-0", Targets: intentlog.Targets{"tickets": {
+	w, err := worker.Open(ctx, st, &worker.Options{WorkerID: "tickets-0", Targets: intentlog.Targets{"tickets": {
 		Base: url, Contract: receipt.Protocol("/receipts/", receipt.Forever), Transport: &http.Transport{DialContext: dial},
 	}}})
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const (
@@ -66,7 +67,7 @@ func newWorld(t *testing.T) *world {
 
 // incarnation is one incarnation of the worker.
 type incarnation struct {
-	*intentlog.Worker
+	*worker.Worker
 	who string
 	w   *world
 }
@@ -78,14 +79,14 @@ func (w *world) open(timeout time.Duration) *incarnation {
 	who := fmt.Sprintf("incarnation-%d", w.incarnations)
 	wire := &http.Transport{DialContext: w.proxy.Dial}
 	w.t.Cleanup(wire.CloseIdleConnections)
-	worker, err := intentlog.Open(w.t.Context(), w.log, &intentlog.Options{
+	opened, err := worker.Open(w.t.Context(), w.log, &worker.Options{
 		WorkerID: "tickets-0",
 		Targets: intentlog.Targets{"tickets": {
 			Base: w.url, Auth: intentlog.Bearer(who), Contract: w.contract, Transport: observed{wire, w}, Timeout: timeout,
 		}},
 	})
 	require.NoError(w.t, err)
-	return &incarnation{worker, who, w}
+	return &incarnation{opened, who, w}
 }
 
 // do makes the call.

@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Emails sends n plain-text emails to the target mail, as the jobs welcome-000, welcome-001 and so on.
@@ -29,7 +30,7 @@ func Emails(ctx context.Context, log store.Store, n int) error {
 	}))
 	defer service.Close()
 
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"mail": {Base: service.URL, BreakerThreshold: -1}}})
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"mail": {Base: service.URL, BreakerThreshold: -1}}})
 	if err != nil {
 		return err
 	}

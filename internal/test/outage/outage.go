@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Run enqueues a backlog of emails in an empty log while their service answers 503. The service has
@@ -41,7 +42,7 @@ func Run(t *testing.T, log store.Store) {
 	}))
 	defer service.Close()
 
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{"email": {Base: service.URL}}})
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"email": {Base: service.URL}}})
 	require.NoError(t, err)
 	defer w.Close()
 	for i := range backlog {
@@ -55,11 +56,11 @@ func Run(t *testing.T, log store.Store) {
 	defer cancel()
 
 	// The outage lasts until the breaker has been open long enough for two probes.
-	waitFor(t, w, func(s intentlog.Stats) bool {
+	waitFor(t, w, func(s worker.Stats) bool {
 		return len(s.Breakers) == 1 && time.Since(s.Breakers[0].Since) > 2*time.Second
 	})
 	isBack.Store(true)
-	waitFor(t, w, func(s intentlog.Stats) bool {
+	waitFor(t, w, func(s worker.Stats) bool {
 		return s.Active == 0 && len(s.Breakers) == 0 && int64(s.Held) == failed.Load()
 	})
 
@@ -69,7 +70,7 @@ func Run(t *testing.T, log store.Store) {
 }
 
 // waitFor waits until the worker's statistics satisfy ok.
-func waitFor(t *testing.T, w *intentlog.Worker, ok func(intentlog.Stats) bool) {
+func waitFor(t *testing.T, w *worker.Worker, ok func(worker.Stats) bool) {
 	t.Helper()
 	deadline := time.Now().Add(3 * time.Minute)
 	for {

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Stop ends Worker.Run in the middle of a backlog in an empty log. It checks that the next worker sends the
@@ -23,8 +24,8 @@ func Stop(t *testing.T, log store.Store) {
 	var sent atomic.Int32
 	sending := make(chan struct{})
 	closing := make(chan struct{})
-	open := func() *intentlog.Worker {
-		w, err := intentlog.Open(t.Context(), log, &intentlog.Options{
+	open := func() *worker.Worker {
+		w, err := worker.Open(t.Context(), log, &worker.Options{
 			TakeoverAfter: time.Hour, // A lease outlasts the test.
 			Targets: intentlog.Targets{"email": {Parallel: 4, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 				if sent.Add(1) == 1 {
@@ -58,6 +59,6 @@ func Stop(t *testing.T, log store.Store) {
 	next := open()
 	defer next.Close()
 	go next.Run(t.Context())
-	waitFor(t, next, func(s intentlog.Stats) bool { return s.Active+s.Held == 0 })
+	waitFor(t, next, func(s worker.Stats) bool { return s.Active+s.Held == 0 })
 	require.EqualValues(t, backlog, sent.Load())
 }

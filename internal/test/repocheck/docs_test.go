@@ -181,7 +181,7 @@ func TestDocsReasons(t *testing.T) {
 	}
 }
 
-var apiName = regexp.MustCompile(`\b(?:Worker|Job|Options|Target|Contract|HTTP|intentlog|intent|receipt|pgstore|sqlitestore|flussstore)\.([A-Z]\w+)`)
+var apiName = regexp.MustCompile(`\b(?:Worker|Job|Options|Target|Contract|HTTP|intentlog|worker|recovery|store|intent|receipt|pgstore|sqlitestore|flussstore)\.([A-Z]\w+)`)
 
 // Every name of the API that a document or llms.txt uses is declared in a public package.
 func TestDocsAPINames(t *testing.T) {

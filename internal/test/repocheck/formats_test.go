@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // The query in docs/formats.md finds altered events in PostgreSQL.
@@ -31,7 +32,7 @@ func TestDocsChecksumQuery(t *testing.T) {
 	log, err := pgstore.Open(ctx, url, nil)
 	require.NoError(t, err)
 	defer log.Close()
-	w, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: intentlog.Targets{"cafe": {
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"cafe": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, nil },
 	}}})
 	require.NoError(t, err)

@@ -41,8 +41,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func main() {
@@ -52,7 +52,7 @@ func main() {
 		panic(err)
 	}
 	defer st.Close()
-	w, err := intentlog.Open(ctx, st, nil)
+	w, err := worker.Open(ctx, st, nil)
 	if err != nil {
 		panic(err)
 	}

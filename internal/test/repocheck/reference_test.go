@@ -52,7 +52,7 @@ func references(t *testing.T) map[string]*reference {
 			all[importPath] = newReference(pkg, doc.Examples(parsed...))
 		}
 	}
-	require.Contains(t, all, module+"/recovery/otelintentlog")
+	require.Contains(t, all, module+"/worker/otelintentlog")
 	return all
 }
 

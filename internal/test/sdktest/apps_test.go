@@ -20,6 +20,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // appKey is the App's private key.
@@ -76,13 +77,13 @@ func githubAppClient(below bool) client {
 	if below {
 		c.name = "ghinstallation below"
 		c.below = app
-		c.do = func(ctx context.Context, w *intentlog.Worker) (string, error) { return create(ctx, w.Client()) }
+		c.do = func(ctx context.Context, w *worker.Worker) (string, error) { return create(ctx, w.Client()) }
 		return c
 	}
 	c.name = "ghinstallation above"
 	c.found = false
 	c.needsSDK = true // a recovery has no token
-	c.do = func(ctx context.Context, w *intentlog.Worker) (string, error) {
+	c.do = func(ctx context.Context, w *worker.Worker) (string, error) {
 		return create(ctx, &http.Client{Transport: app(w.Client().Transport)})
 	}
 	return c
@@ -94,7 +95,7 @@ func (t webIdentity) GetIdentityToken() ([]byte, error) { return []byte(t), nil 
 
 // The SDK fetches a role's credentials with the same client. That is a login at another host, so
 // it needs a target of its own.
-func setupRole(w *intentlog.Worker) *sqs.Client {
+func setupRole(w *worker.Worker) *sqs.Client {
 	role := stscreds.NewWebIdentityRoleProvider(sts.New(sts.Options{Region: region, HTTPClient: w.Client()}), "arn:aws:iam::1:role/orders", webIdentity("jwt"))
 	return sqs.New(sqs.Options{Region: region, Credentials: aws.NewCredentialsCache(role), HTTPClient: w.Client()})
 }
@@ -118,7 +119,7 @@ func roleClient() client {
 			`<Credentials><AccessKeyId>AKIDEXAMPLE</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>session</SessionToken>`+
 			`<Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`)
 	}
-	c.do = func(ctx context.Context, w *intentlog.Worker) (string, error) {
+	c.do = func(ctx context.Context, w *worker.Worker) (string, error) {
 		out, err := setupRole(w).SendMessage(ctx, &sqs.SendMessageInput{QueueUrl: aws.String("https://sqs." + region + ".amazonaws.com/1/orders"), MessageBody: aws.String("shipped")})
 		if err != nil {
 			return "", err

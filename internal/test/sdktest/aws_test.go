@@ -28,6 +28,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const region = "eu-central-1"
@@ -63,7 +64,7 @@ func sha256Of(r *http.Request) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-func setupS3(w *intentlog.Worker) *s3.Client {
+func setupS3(w *worker.Worker) *s3.Client {
 	return s3.New(s3.Options{Region: region, Credentials: keys, HTTPClient: w.Client()})
 }
 
@@ -89,7 +90,7 @@ func s3Client() client {
 				_, _ = w.Write(content)
 			},
 		}),
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			out, err := setupS3(w).PutObject(ctx, &s3.PutObjectInput{
 				Bucket: aws.String("orders"), Key: aws.String("1.json"), Body: strings.NewReader(`{"item":1}`),
 				Metadata: map[string]string{"action": job + "/" + name},
@@ -103,7 +104,7 @@ func s3Client() client {
 	}
 }
 
-func setupSQS(w *intentlog.Worker) *sqs.Client {
+func setupSQS(w *worker.Worker) *sqs.Client {
 	return sqs.New(sqs.Options{Region: region, Credentials: keys, HTTPClient: w.Client()})
 }
 
@@ -126,7 +127,7 @@ func sqsClient(fifo bool) client {
 			},
 			other: notFound,
 		}),
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			out, err := setupSQS(w).SendMessage(ctx, in)
 			if err != nil {
 				return "", err
@@ -192,7 +193,7 @@ func sesClient() client {
 			busy:   func(w http.ResponseWriter, _ *http.Request) { failure(w, 429, "TooManyRequestsException") },
 			other:  notFound,
 		}),
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c := sesv2.New(sesv2.Options{Region: region, Credentials: keys, HTTPClient: w.Client()})
 			out, err := c.SendEmail(ctx, &sesv2.SendEmailInput{Content: &sestypes.EmailContent{Raw: &sestypes.RawMessage{Data: []byte("Subject: Shipped")}}})
 			if err != nil {

@@ -18,9 +18,10 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
 )
 
-func setupGitHub(w *intentlog.Worker) (*github.Client, error) {
+func setupGitHub(w *worker.Worker) (*github.Client, error) {
 	return github.NewClient(github.WithHTTPClient(w.Client()), github.WithAuthToken("ghp_test"))
 }
 
@@ -52,7 +53,7 @@ func githubClient() client {
 				respond(w, 200, `[%s]`, strings.Join(issues, ","))
 			},
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c, err := setupGitHub(w)
 			if err != nil {
 				return "", err
@@ -69,7 +70,7 @@ func githubClient() client {
 	}
 }
 
-func setupOpenAI(w *intentlog.Worker) openai.Client {
+func setupOpenAI(w *worker.Worker) openai.Client {
 	return openai.NewClient(option.WithAPIKey("sk-test"), option.WithHTTPClient(w.Client()))
 }
 
@@ -99,7 +100,7 @@ func openaiClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c := setupOpenAI(w)
 			completion, err := c.Chat.Completions.New(ctx, params)
 			if err != nil {
@@ -107,7 +108,7 @@ func openaiClient() client {
 			}
 			return completion.ID, nil
 		},
-		stream: func(ctx context.Context, w *intentlog.Worker) (n int, err error) {
+		stream: func(ctx context.Context, w *worker.Worker) (n int, err error) {
 			c := setupOpenAI(w)
 			s := c.Chat.Completions.NewStreaming(ctx, params)
 			defer s.Close()
@@ -120,7 +121,7 @@ func openaiClient() client {
 	}
 }
 
-func setupAnthropic(w *intentlog.Worker) anthropic.Client {
+func setupAnthropic(w *worker.Worker) anthropic.Client {
 	return anthropic.NewClient(anthropicoption.WithAPIKey("sk-ant-test"), anthropicoption.WithHTTPClient(w.Client()))
 }
 
@@ -151,7 +152,7 @@ func anthropicClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c := setupAnthropic(w)
 			m, err := c.Messages.New(ctx, params)
 			if err != nil {
@@ -159,7 +160,7 @@ func anthropicClient() client {
 			}
 			return m.ID, nil
 		},
-		stream: func(ctx context.Context, w *intentlog.Worker) (n int, err error) {
+		stream: func(ctx context.Context, w *worker.Worker) (n int, err error) {
 			c := setupAnthropic(w)
 			s := c.Messages.NewStreaming(ctx, params)
 			defer s.Close()
@@ -181,7 +182,7 @@ func events(w http.ResponseWriter, all ...string) {
 	}
 }
 
-func setupGraphQL(w *intentlog.Worker) graphql.Client {
+func setupGraphQL(w *worker.Worker) graphql.Client {
 	return graphql.NewClient("https://shop.example/graphql", w.Client())
 }
 
@@ -212,7 +213,7 @@ func graphqlClient() client {
 			busy:  func(w http.ResponseWriter, _ *http.Request) { respond(w, 429, `{"errors":[{"message":"Throttled"}]}`) },
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			var data struct{ Refund struct{ ID string } }
 			err := setupGraphQL(w).MakeRequest(ctx, &graphql.Request{OpName: "refund", Query: `mutation refund { refund { id } }`}, &graphql.Response{Data: &data})
 			return data.Refund.ID, err

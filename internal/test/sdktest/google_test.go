@@ -19,11 +19,12 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Google's clients ignore their credentials if they have a custom HTTP client.
 // Target.Auth adds them, for reads too.
-func setupCalendar(ctx context.Context, w *intentlog.Worker) (*calendar.Service, error) {
+func setupCalendar(ctx context.Context, w *worker.Worker) (*calendar.Service, error) {
 	return calendar.NewService(ctx, option.WithHTTPClient(w.Client()))
 }
 
@@ -76,7 +77,7 @@ func calendarClient() client {
 				respond(w, 404, `{"error":{"code":404,"message":"Not Found"}}`)
 			},
 		}),
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c, err := setupCalendar(ctx, w)
 			if err != nil {
 				return "", err
@@ -110,7 +111,7 @@ func google(v vendor) vendor {
 	return v
 }
 
-func setupFirebase(ctx context.Context, w *intentlog.Worker) (*messaging.Client, error) {
+func setupFirebase(ctx context.Context, w *worker.Worker) (*messaging.Client, error) {
 	app, err := firebase.NewApp(ctx, &firebase.Config{ProjectID: "shop"}, option.WithHTTPClient(w.Client()))
 	if err != nil {
 		return nil, err
@@ -131,7 +132,7 @@ func firebaseClient() client {
 			},
 			other: notFound,
 		}),
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c, err := setupFirebase(ctx, w)
 			if err != nil {
 				return "", err
@@ -144,7 +145,7 @@ func firebaseClient() client {
 
 // notifyAll sends a message to several devices. SendEachForMulticast makes a request for each, so it
 // can't be one action.
-func notifyAll(ctx context.Context, w *intentlog.Worker, fcm *messaging.Client, event string, devices []string) (err error) {
+func notifyAll(ctx context.Context, w *worker.Worker, fcm *messaging.Client, event string, devices []string) (err error) {
 	request := intent.Match("service", "POST /v1/projects/{project}/messages:send")
 	for _, device := range devices {
 		job := event + "/" + intent.Digest([]byte(device))

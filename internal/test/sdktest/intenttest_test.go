@@ -11,7 +11,8 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // A correct program passes its tests with package intenttest, whichever SDK with a built-in contract
@@ -68,7 +69,7 @@ func TestIntenttest(t *testing.T) {
 				service.Base = cmp.Or(sdk.target.Base, sdk.target.Contract.HTTP.Base)
 				service.Next(c.faults...)
 				targets := intentlog.Targets{"service": service.Target()}
-				w := intenttest.Open(t, &intentlog.Options{Targets: targets})
+				w := intenttest.Open(t, &worker.Options{Targets: targets})
 
 				call := func() string {
 					ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)

@@ -11,9 +11,10 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
 )
 
-func setupResend(w *intentlog.Worker) *resend.Client {
+func setupResend(w *worker.Worker) *resend.Client {
 	return resend.NewCustomClient(w.Client(), "re_test")
 }
 
@@ -33,7 +34,7 @@ func resendClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			sent, err := setupResend(w).Emails.SendWithContext(ctx, &resend.SendEmailRequest{From: "a@example.com", To: []string{"b@example.com"}, Subject: "Shipped", Text: "On its way."})
 			if err != nil {
 				return "", err
@@ -47,7 +48,7 @@ func resendClient() client {
 	}
 }
 
-func setupMailgun(w *intentlog.Worker) *mailgun.MailgunImpl {
+func setupMailgun(w *worker.Worker) *mailgun.MailgunImpl {
 	mg := mailgun.NewMailgun("example.com", "key-test")
 	mg.SetClient(w.Client())
 	return mg
@@ -71,7 +72,7 @@ func mailgunClient() client {
 			busy:  func(w http.ResponseWriter, _ *http.Request) { respond(w, 429, `{"message":"slow down"}`) },
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			mg := setupMailgun(w)
 			m := mailgun.NewMessage("a@example.com", "Shipped", "On its way.", "b@example.com")
 			m.AddBufferAttachment("invoice.txt", []byte("17.99"))

@@ -20,12 +20,13 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
-func setupSlack(w *intentlog.Worker) *slack.Client {
+func setupSlack(w *worker.Worker) *slack.Client {
 	return slack.New("xoxb-test", slack.OptionHTTPClient(w.Client()))
 }
 
@@ -58,7 +59,7 @@ func slackClient() client {
 				respond(w, 200, `{"ok":true,"bot_id":"B1","messages":[%s]}`, strings.Join(messages, ",")) // also for auth.test
 			},
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			_, ts, err := setupSlack(w).PostMessageContext(ctx, "C1", slack.MsgOptionText("shipped", false),
 				slack.MsgOptionMetadata(slack.SlackMetadata{EventType: "order", EventPayload: map[string]any{"id": job + "/" + name}}))
 			return ts, err
@@ -68,7 +69,7 @@ func slackClient() client {
 }
 
 // twilio-go takes no context, so each call has a client of its own.
-func setupTwilio(ctx context.Context, w *intentlog.Worker) *openapi.ApiService {
+func setupTwilio(ctx context.Context, w *worker.Worker) *openapi.ApiService {
 	c := &twilioclient.Client{Credentials: twilioclient.NewCredentials("AC1", "secret"), HTTPClient: w.ClientFor(ctx)}
 	c.SetAccountSid("AC1")
 	return openapi.NewApiServiceWithClient(c)
@@ -91,7 +92,7 @@ func twilioClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			m, err := setupTwilio(ctx, w).CreateMessage((&openapi.CreateMessageParams{}).SetTo("+491").SetFrom("+492").SetBody("shipped"))
 			if err != nil {
 				return "", err
@@ -103,7 +104,7 @@ func twilioClient() client {
 }
 
 // sendgrid-go uses the global sendgrid.DefaultClient. Send with this client instead.
-func setupSendGrid(w *intentlog.Worker) *rest.Client { return &rest.Client{HTTPClient: w.Client()} }
+func setupSendGrid(w *worker.Worker) *rest.Client { return &rest.Client{HTTPClient: w.Client()} }
 
 func sendgridClient() client {
 	return client{
@@ -122,7 +123,7 @@ func sendgridClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			req := sendgrid.GetRequest("SG.test", "/v3/mail/send", "")
 			req.Method = rest.Post
 			req.Body = mail.GetRequestBody(mail.NewSingleEmail(mail.NewEmail("a", "a@example.com"), "Shipped", mail.NewEmail("b", "b@example.com"), "It is on its way.", ""))
@@ -184,7 +185,7 @@ func TestUpload(t *testing.T) {
 	require.NoError(t, s.count(0, 0))
 
 	api := slack.New("xoxb-test", slack.OptionHTTPClient(&http.Client{Transport: s.transport()}))
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"uploads": uploadTarget(api)}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"uploads": uploadTarget(api)}})
 	upload := intent.Intent{Target: "uploads", Payload: []byte("17.99")}
 	for range 2 {
 		got, err := w.Do(t.Context(), "order-1", "invoice", upload)
@@ -200,7 +201,7 @@ func TestUpload(t *testing.T) {
 }
 
 // discordgo takes no context, so each call has a client of its own.
-func setupDiscord(ctx context.Context, w *intentlog.Worker) (*discordgo.Session, error) {
+func setupDiscord(ctx context.Context, w *worker.Worker) (*discordgo.Session, error) {
 	s, err := discordgo.New("Bot test")
 	if err == nil {
 		s.Client = w.ClientFor(ctx)
@@ -228,7 +229,7 @@ func discordClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			s, err := setupDiscord(ctx, w)
 			if err != nil {
 				return "", err

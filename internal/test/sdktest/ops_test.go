@@ -19,11 +19,12 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // The worker's client replaces that of rest.HTTPClientFor, so put the cluster's
 // certificates in Target.Transport and its token in Target.Auth.
-func setupKube(w *intentlog.Worker) (*typedcorev1.CoreV1Client, error) {
+func setupKube(w *worker.Worker) (*typedcorev1.CoreV1Client, error) {
 	config := &rest.Config{Host: "https://kube.example", ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
 	return typedcorev1.NewForConfigAndClient(config, w.Client())
 }
@@ -53,7 +54,7 @@ func kubeClient() client {
 			deny:  func(w http.ResponseWriter) { status(w, 401, "Unauthorized") },
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c, err := setupKube(w)
 			if err != nil {
 				return "", err
@@ -70,7 +71,7 @@ func kubeClient() client {
 
 // The routing key is in the body and is not recorded. Set Target.Auth to
 // intentlog.BodyField("routing_key", key).
-func setupPagerDuty(w *intentlog.Worker) *pagerduty.Client {
+func setupPagerDuty(w *worker.Worker) *pagerduty.Client {
 	c := pagerduty.NewClient("")
 	c.HTTPClient = w.Client()
 	return c
@@ -94,7 +95,7 @@ func pagerdutyClient() client {
 			busy:  func(w http.ResponseWriter, _ *http.Request) { respond(w, 429, `{"status":"throttle exceeded"}`) },
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			r, err := setupPagerDuty(w).ManageEventWithContext(ctx, &pagerduty.V2Event{
 				RoutingKey: "R0", Action: "trigger", DedupKey: job + "/" + name, Payload: &pagerduty.V2Payload{Summary: "It burns", Source: "shop", Severity: "critical"},
 			})
@@ -107,7 +108,7 @@ func pagerdutyClient() client {
 	}
 }
 
-func setupInflux(w *intentlog.Worker) influxdb2.Client {
+func setupInflux(w *worker.Worker) influxdb2.Client {
 	return influxdb2.NewClientWithOptions("https://influx.example", "test", influxdb2.DefaultOptions().SetHTTPClient(w.Client()))
 }
 
@@ -128,7 +129,7 @@ func influxClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			point := influxdb2.NewPoint("orders", map[string]string{"shop": "a"}, map[string]any{"n": 1}, time.Unix(1700000000, 0))
 			return "written", setupInflux(w).WriteAPIBlocking("shop", "orders").WritePoint(ctx, point)
 		},

@@ -11,9 +11,10 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
 )
 
-func setupStripe(w *intentlog.Worker) *stripe.Client {
+func setupStripe(w *worker.Worker) *stripe.Client {
 	return stripe.NewClient("sk_test", stripe.WithBackends(stripe.NewBackends(w.Client())))
 }
 
@@ -35,7 +36,7 @@ func stripeClient() client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			pi, err := setupStripe(w).V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
 				Amount: stripe.Int64(1799), Currency: stripe.String("eur"), Confirm: stripe.Bool(true),
 			})
@@ -63,7 +64,7 @@ func respond(w http.ResponseWriter, status int, format string, args ...any) {
 func notFound(w http.ResponseWriter, _ *http.Request, _ []effect) { respond(w, 404, `{}`) }
 
 // The client fetches its token under the context of the call.
-func setupPayPal(w *intentlog.Worker) (*paypal.Client, error) {
+func setupPayPal(w *worker.Worker) (*paypal.Client, error) {
 	c, err := paypal.NewClient("id", "secret", paypal.APIBaseLive)
 	if err == nil {
 		c.SetHTTPClient(w.Client())
@@ -92,7 +93,7 @@ func paypalClient() client {
 				respond(w, 200, `{"access_token":"token","token_type":"Bearer","expires_in":32400}`)
 			},
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			c, err := setupPayPal(w)
 			if err != nil {
 				return "", err

@@ -12,13 +12,14 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
 )
 
 type message = structpb.Struct
 
 const procedure = "/shop.v1.Orders/Create"
 
-func setupConnect(w *intentlog.Worker, opts ...connect.ClientOption) *connect.Client[message, message] {
+func setupConnect(w *worker.Worker, opts ...connect.ClientOption) *connect.Client[message, message] {
 	return connect.NewClient[message, message](w.Client(), shop+procedure, opts...)
 }
 
@@ -64,7 +65,7 @@ func connectClient(byGRPC bool) client {
 			},
 			other: notFound,
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			item, _ := structpb.NewStruct(map[string]any{"item": 1})
 			resp, err := setupConnect(w, opts...).CallUnary(ctx, connect.NewRequest(item))
 			if err != nil {
@@ -72,7 +73,7 @@ func connectClient(byGRPC bool) client {
 			}
 			return text(resp.Msg, "id"), nil
 		},
-		stream: func(ctx context.Context, w *intentlog.Worker) (n int, err error) {
+		stream: func(ctx context.Context, w *worker.Worker) (n int, err error) {
 			c := connect.NewClient[message, message](w.Client(), shop+"/shop.v1.Orders/CreateAll", opts...)
 			s, err := c.CallServerStream(ctx, connect.NewRequest(&message{}))
 			if err != nil {

@@ -18,13 +18,14 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 // charge is the SDK example from the documentation.
-func charge(ctx context.Context, w *intentlog.Worker, key string, params *stripe.PaymentIntentCreateParams) (pi *stripe.PaymentIntent, err error) {
+func charge(ctx context.Context, w *worker.Worker, key string, params *stripe.PaymentIntentCreateParams) (pi *stripe.PaymentIntent, err error) {
 	sc := stripe.NewClient(key, stripe.WithBackends(stripe.NewBackends(w.Client())))
 	err = w.Call(ctx, "order-1729", "charge", intent.Match("stripe", "POST /v1/payment_intents"), func(ctx context.Context) (err error) {
 		pi, err = sc.V1PaymentIntents.Create(ctx, params)
@@ -45,7 +46,7 @@ func TestStripeMock(t *testing.T) {
 
 	const key = "sk_test_1"
 	var seen []string
-	open := func() *intentlog.Worker {
+	open := func() *worker.Worker {
 		seen = nil
 		targets := intentlog.Targets{"stripe": {Contract: provider.Stripe(), Auth: intentlog.Bearer(key)}}
 		target := targets["stripe"]
@@ -60,7 +61,7 @@ func TestStripeMock(t *testing.T) {
 			resp.ContentLength = int64(w.Body.Len())
 			return resp, nil
 		})
-		return intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"stripe": target}})
+		return intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"stripe": target}})
 	}
 	ctx := t.Context()
 	amount := stripe.Int64(1799)

@@ -19,14 +19,15 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/intent/intenttest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
 const shop = "https://shop.example"
 
 // web is a service that takes an Idempotency-Key and has no client of its own.
-func web(name string, post func(ctx context.Context, w *intentlog.Worker) (status int, body []byte, err error)) client {
+func web(name string, post func(ctx context.Context, w *worker.Worker) (status int, body []byte, err error)) client {
 	return client{
 		name: name, pattern: "POST /orders", keys: true,
 		target: intentlog.Target{Base: shop, Auth: intentlog.Bearer("test"), Contract: receipt.Contract{
@@ -50,7 +51,7 @@ func web(name string, post func(ctx context.Context, w *intentlog.Worker) (statu
 				respond(w, 200, `{"access_token":"test","token_type":"Bearer","expires_in":3600}`)
 			},
 		},
-		do: func(ctx context.Context, w *intentlog.Worker) (string, error) {
+		do: func(ctx context.Context, w *worker.Worker) (string, error) {
 			status, body, err := post(ctx, w)
 			switch {
 			case err != nil:
@@ -86,20 +87,20 @@ func order(ctx context.Context) *http.Request {
 	return req
 }
 
-func setupPlain(w *intentlog.Worker) *http.Client { return w.Client() }
+func setupPlain(w *worker.Worker) *http.Client { return w.Client() }
 
 func plainClient() client {
-	return web("net/http", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	return web("net/http", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		return read(setupPlain(w).Do(order(ctx)))
 	})
 }
 
-func setupResty(w *intentlog.Worker) *resty.Client {
+func setupResty(w *worker.Worker) *resty.Client {
 	return resty.NewWithClient(w.Client()).SetRetryCount(3).SetBaseURL(shop)
 }
 
 func restyClient() client {
-	return web("resty", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	return web("resty", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		resp, err := setupResty(w).R().SetContext(ctx).SetBody(map[string]int{"item": 1}).Post("/orders")
 		if err != nil {
 			return 0, nil, err
@@ -108,7 +109,7 @@ func restyClient() client {
 	})
 }
 
-func setupRetryable(w *intentlog.Worker) *retryablehttp.Client {
+func setupRetryable(w *worker.Worker) *retryablehttp.Client {
 	c := retryablehttp.NewClient()
 	c.HTTPClient = w.Client()
 	c.Logger = nil
@@ -116,7 +117,7 @@ func setupRetryable(w *intentlog.Worker) *retryablehttp.Client {
 }
 
 func retryableClient() client {
-	return web("go-retryablehttp", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	return web("go-retryablehttp", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		c := setupRetryable(w)
 		c.RetryMax = 2
 		c.ErrorHandler = retryablehttp.PassthroughErrorHandler
@@ -130,13 +131,13 @@ func retryableClient() client {
 
 // The client that fetches the token and the one that uses it are both the worker's, and
 // the token is fetched under the context of the call.
-func setupOAuth2(ctx context.Context, w *intentlog.Worker) *http.Client {
+func setupOAuth2(ctx context.Context, w *worker.Worker) *http.Client {
 	config := &clientcredentials.Config{ClientID: "me", ClientSecret: "secret", TokenURL: "https://login.example/oauth/token"}
 	return config.Client(context.WithValue(ctx, oauth2.HTTPClient, w.Client()))
 }
 
 func oauth2Client() client {
-	return web("oauth2", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	return web("oauth2", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		return read(setupOAuth2(ctx, w).Do(order(ctx)))
 	})
 }
@@ -155,7 +156,7 @@ func TestTokenSource(t *testing.T) {
 	})
 	config := &clientcredentials.Config{ClientID: "me", ClientSecret: "secret", TokenURL: "https://login.example/token", AuthStyle: oauth2.AuthStyleInHeader}
 	source := config.TokenSource(context.WithValue(t.Context(), oauth2.HTTPClient, &http.Client{Transport: login}))
-	w := intenttest.Open(t, &intentlog.Options{Targets: intentlog.Targets{"shop": {Base: shop, Transport: s.transport(), Auth: intentlog.TokenSource(source)}}})
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"shop": {Base: shop, Transport: s.transport(), Auth: intentlog.TokenSource(source)}}})
 	do := func(job string) error {
 		_, err := w.Do(t.Context(), job, "order", intent.POST("shop", "/orders", 1))
 		return err
@@ -176,12 +177,12 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func setupOtelAbove(w *intentlog.Worker) *http.Client {
+func setupOtelAbove(w *worker.Worker) *http.Client {
 	return &http.Client{Transport: otelhttp.NewTransport(w.Client().Transport)}
 }
 
 func otelAboveClient() client {
-	return web("otelhttp above", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	return web("otelhttp above", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		return read(setupOtelAbove(w).Do(order(ctx)))
 	})
 }
@@ -189,21 +190,21 @@ func otelAboveClient() client {
 // Below the worker, it traces every request that is sent. Set Target.Transport to
 // otelhttp.NewTransport(http.DefaultTransport).
 func otelBelowClient() client {
-	c := web("otelhttp below", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	c := web("otelhttp below", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		return read(w.Client().Do(order(ctx)))
 	})
 	c.below = func(rt http.RoundTripper) http.RoundTripper { return otelhttp.NewTransport(rt) }
 	return c
 }
 
-func setupElastic(w *intentlog.Worker) (*elasticsearch.Client, error) {
+func setupElastic(w *worker.Worker) (*elasticsearch.Client, error) {
 	return elasticsearch.NewClient(elasticsearch.Config{
 		Addresses: []string{"https://search.example"}, APIKey: "test", Transport: w.Client().Transport, UseResponseCheckOnly: true,
 	})
 }
 
 func elasticClient() client {
-	c := web("go-elasticsearch", func(ctx context.Context, w *intentlog.Worker) (int, []byte, error) {
+	c := web("go-elasticsearch", func(ctx context.Context, w *worker.Worker) (int, []byte, error) {
 		es, err := setupElastic(w)
 		if err != nil {
 			return 0, nil, err

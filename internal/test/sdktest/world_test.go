@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // client is a client library with the service that it is made for.
@@ -41,8 +42,8 @@ type client struct {
 	vendor      vendor
 	below       func(http.RoundTripper) http.RoundTripper // goes between the worker and the service; may be nil
 
-	do     func(ctx context.Context, w *intentlog.Worker) (id string, err error)
-	stream func(ctx context.Context, w *intentlog.Worker) (events int, err error)
+	do     func(ctx context.Context, w *worker.Worker) (id string, err error)
+	stream func(ctx context.Context, w *worker.Worker) (events int, err error)
 	// own reports whether an error is the client's own one for a refusal by the service.
 	own func(error) bool
 }
@@ -87,7 +88,7 @@ type world struct {
 	keeps   bool
 	srv     *httptest.Server
 	log     *memstore.Store
-	worker  *intentlog.Worker
+	worker  *worker.Worker
 	down    atomic.Bool
 	kill    func() // ends the call of a crashed worker
 	lastErr error  // what the client returned last
@@ -124,7 +125,7 @@ func (s *world) startWorker(ctx context.Context) (err error) {
 	login := s.login
 	login.Base = cmp.Or(login.Base, "https://login.example")
 	login.Transport = s.transport()
-	s.worker, err = intentlog.Open(ctx, s.log, &intentlog.Options{WorkerID: "clients", Targets: intentlog.Targets{"service": t, "login": login}})
+	s.worker, err = worker.Open(ctx, s.log, &worker.Options{WorkerID: "clients", Targets: intentlog.Targets{"service": t, "login": login}})
 	return err
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
@@ -36,7 +35,7 @@ type process struct {
 func (w *world) process(worker string, dies bool) *process {
 	p := &process{world: w, log: newHandle(w.log, w.over, dies)}
 	svc := &engine.Service{
-		Contract: w.contract(), InDoubt: decide.InDoubt(w.inDoubt),
+		Contract: w.contract(), InDoubt: w.inDoubt,
 		HTTP: &httpcall.Service{Contract: w.contract(), Transport: network{w, p.log}},
 	}
 	require.NoError(w, svc.HTTP.Check())

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // TestFleet checks that no work ends or waits unnoticed (guarantees 19 and 20). Replicas run careless
@@ -104,7 +105,7 @@ func (r *replica) current() *incarnation {
 // live starts processes and ends them, for as long as there are faults.
 func (r *replica) live() {
 	for {
-		opts := intentlog.Options{WorkerID: r.name}
+		opts := worker.Options{WorkerID: r.name}
 		if r.alerts {
 			opts.OnHold = r.onHold
 		}
@@ -148,9 +149,9 @@ var orderSteps = []string{"charge", "ship", "mail"}
 
 // order runs a function that pays no attention to errors, and always tries to end its job.
 func (f *fleet) order(ctx context.Context, p *incarnation, job string) {
-	result, err := intentlog.JobResult(ctx, p.Worker, job, func(ctx context.Context, j *intentlog.Job) (paid bool, _ error) {
+	result, err := worker.JobResult(ctx, p.Worker, job, func(ctx context.Context, j *worker.Job) (paid bool, _ error) {
 		f.note(f.started, job)
-		_, _ = intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
+		_, _ = worker.Compute(ctx, j, "price", func(context.Context) (int, error) { return 1, nil })
 
 		var errs []error
 		for _, name := range orderSteps {
@@ -160,7 +161,7 @@ func (f *fleet) order(ctx context.Context, p *incarnation, job string) {
 
 		switch f.intN(4) {
 		case 0:
-			return false, intentlog.GiveUp(errors.Join(errs...))
+			return false, worker.GiveUp(errors.Join(errs...))
 		case 1:
 			return errs[0] == nil, errors.Join(errs...)
 		}
@@ -177,7 +178,7 @@ func (f *fleet) order(ctx context.Context, p *incarnation, job string) {
 }
 
 // step performs one action of an order in one of three ways, and sometimes withdraws it after an error.
-func (f *fleet) step(ctx context.Context, p *incarnation, j *intentlog.Job, name string) (err error) {
+func (f *fleet) step(ctx context.Context, p *incarnation, j *worker.Job, name string) (err error) {
 	action := ids.Action(j.ID(), name)
 	in := f.request(name)
 	short, leave := context.WithTimeout(ctx, time.Second+f.upTo(time.Minute))

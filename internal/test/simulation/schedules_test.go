@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
@@ -19,8 +20,8 @@ import (
 
 // These tests cover schedules that the random runs rarely reach.
 
-// worker returns an engine that considers all other workers expired.
-func worker(log store.Store, name string, contract receipt.Contract, find func(), send func() (*receipt.Receipt, error)) *engine.Engine {
+// newEngine returns an engine that considers all other workers expired.
+func newEngine(log store.Store, name string, contract receipt.Contract, find func(), send func() (*receipt.Receipt, error)) *engine.Engine {
 	svc := &engine.Service{
 		Contract: contract, SendTimeout: time.Hour, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return send() },
 	}
@@ -44,8 +45,8 @@ func TestJobDeletedDuringPause(t *testing.T) {
 			effects++
 			return &receipt.Receipt{Reference: "charge-1"}, nil
 		}
-		quick := worker(log, "quick", receipt.Contract{}, nothing, send)
-		slow := worker(log, "slow", receipt.Contract{}, func() {
+		quick := newEngine(log, "quick", receipt.Contract{}, nothing, send)
+		slow := newEngine(log, "slow", receipt.Contract{}, func() {
 			time.Sleep(time.Second)
 			_, err := quick.Do(t.Context(), "order-1", charge)
 			require.NoError(t, err)
@@ -53,14 +54,14 @@ func TestJobDeletedDuringPause(t *testing.T) {
 			require.NoError(t, quick.Delete(t.Context(), "order-1"))
 		}, send)
 		_, err := slow.Do(t.Context(), "order-1", charge)
-		require.ErrorIs(t, err, engine.ErrJobDeleted)
+		require.ErrorIs(t, err, intentlog.ErrJobDeleted)
 		require.Equal(t, 1, effects)
 	})
 }
 
 // A call records that it sent nothing, and that append is in doubt. The call continues, sends the
 // request and crashes. Then the append is stored. The lookup lags, so only the log can keep the next
-// worker from sending.
+// newEngine from sending.
 func TestLateUnsentAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lookupFails, late bool
@@ -87,7 +88,7 @@ func TestLateUnsentAppend(t *testing.T) {
 			return nil, receipt.ErrAbsent
 		}}
 		failures := []error{errReset, receipt.ErrUnprocessed}
-		first := worker(log, "first", contract, nothing, func() (_ *receipt.Receipt, err error) {
+		first := newEngine(log, "first", contract, nothing, func() (_ *receipt.Receipt, err error) {
 			if len(failures) > 0 {
 				err = failures[0]
 				failures = failures[1:]
@@ -103,7 +104,7 @@ func TestLateUnsentAppend(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		require.True(t, late)
-		second := worker(log, "second", contract, nothing, func() (*receipt.Receipt, error) {
+		second := newEngine(log, "second", contract, nothing, func() (*receipt.Receipt, error) {
 			effects++
 			return &receipt.Receipt{Reference: "charge-2"}, nil
 		})

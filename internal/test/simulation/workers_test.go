@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // TestWorkers simulates each contract through the public API: workers with Run, takeovers and
@@ -44,13 +45,13 @@ func TestWorkers(t *testing.T) {
 
 // incarnation is one incarnation of a running worker.
 type incarnation struct {
-	*intentlog.Worker
+	*worker.Worker
 	*world
 }
 
 // worker starts a worker that runs until the end, unless it dies at a random step.
 func (w *world) worker(name string, dies bool) *incarnation {
-	p, log := w.openWorker(intentlog.Options{WorkerID: name, Retention: 6 * time.Minute})
+	p, log := w.openWorker(worker.Options{WorkerID: name, Retention: 6 * time.Minute})
 	log.mu.Lock()
 	log.dies = dies
 	log.mu.Unlock()
@@ -59,20 +60,20 @@ func (w *world) worker(name string, dies bool) *incarnation {
 }
 
 // openWorker opens a worker that is closed at the end, and returns its connection to the log too.
-func (w *world) openWorker(opts intentlog.Options) (*incarnation, *handle) {
+func (w *world) openWorker(opts worker.Options) (*incarnation, *handle) {
 	log := newHandle(w.log, w.over, false)
 	opts.TakeoverAfter = 20 * time.Second
 	opts.Targets = intentlog.Targets{"bank": {Contract: w.contract(), InDoubt: w.inDoubt, Transport: network{w, log}}}
 
-	var worker *intentlog.Worker
+	var opened *worker.Worker
 	for err := errors.New("not yet"); err != nil; { // the log may fail
-		worker, err = intentlog.Open(w.Context(), log, &opts)
+		opened, err = worker.Open(w.Context(), log, &opts)
 	}
 	w.callers.Go(func() {
 		<-w.over
-		_ = worker.Close()
+		_ = opened.Close()
 	})
-	return &incarnation{worker, w}, log
+	return &incarnation{opened, w}, log
 }
 
 func patternOf(in intent.Intent) intent.Pattern {
@@ -132,8 +133,8 @@ func (f *incarnation) checkResult(action string, err error) {
 }
 
 func (f *incarnation) program(ctx context.Context, job string) {
-	_ = f.Job(ctx, job, func(ctx context.Context, j *intentlog.Job) error {
-		_, err := intentlog.Compute(ctx, j, "price", func(context.Context) (int, error) { f.pause(time.Second); return f.intN(1000), nil })
+	_ = f.Job(ctx, job, func(ctx context.Context, j *worker.Job) error {
+		_, err := worker.Compute(ctx, j, "price", func(context.Context) (int, error) { f.pause(time.Second); return f.intN(1000), nil })
 		for _, name := range []string{"charge", "mail"} {
 			if err == nil {
 				_, err = j.Do(ctx, name, f.request(name))

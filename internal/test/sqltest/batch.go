@@ -98,7 +98,7 @@ func retryWhileBehind(t *testing.T, l Log) {
 	const others = 200
 	require.NoError(t, l.Open(insertAction, nil).Close()) // the log now notes outcomes
 	log := l.Open(nil, nil)
-	w := worker(t, log)
+	w := openWorker(t, log)
 	pay(t, w, "flaky", "charge")
 	pay(t, w, "flaky", "mail")
 	for i := range others {
@@ -201,7 +201,7 @@ func callbackNeverReturns(t *testing.T, l Log) {
 	require.Contains(t, causes["hangs"], "OnOutcome did not return within")
 	require.Contains(t, logged.String(), `msg="OnOutcome failed" job=hangs`)
 
-	pay(t, worker(t, l.Open(nil, nil)), "afterward", "charge")
+	pay(t, openWorker(t, l.Open(nil, nil)), "afterward", "charge")
 	awaitFailures(t, log, 1)
 	require.NoError(t, log.Close())
 

@@ -277,7 +277,7 @@ func (d driver) commitRefused(t *testing.T) {
 		_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES (?)", o.Job)
 		return err
 	}})
-	pay(t, worker(t, st), "order", "charge")
+	pay(t, openWorker(t, st), "order", "charge")
 	eventually(t, func() bool { return undelivered(t, st)[0].Failures > 0 })
 	require.Contains(t, undelivered(t, st)[0].LastError, "FOREIGN KEY")
 	require.NotContains(t, logged.String(), "in doubt")

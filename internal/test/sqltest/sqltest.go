@@ -24,6 +24,7 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // Log is an empty log in a database that also contains an application table.
@@ -71,8 +72,8 @@ func eventually(t *testing.T, condition func() bool) {
 	require.Eventually(t, condition, time.Minute, 10*time.Millisecond)
 }
 
-// worker returns a worker whose service responds as the path of a request says.
-func worker(t *testing.T, log store.Store) *intentlog.Worker {
+// openWorker returns a worker whose service responds as the path of a request says.
+func openWorker(t *testing.T, log store.Store) *worker.Worker {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		switch strings.TrimPrefix(r.URL.Path, "/mail") {
@@ -90,7 +91,7 @@ func worker(t *testing.T, log store.Store) *intentlog.Worker {
 		}
 	}))
 	t.Cleanup(service.Close)
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{Targets: intentlog.Targets{
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{
 		"pay":  {Base: service.URL, Contract: contract},
 		"mail": {Base: service.URL + "/mail", InDoubt: intentlog.AtMostOnce},
 	}})
@@ -107,7 +108,7 @@ var contract = receipt.Contract{
 
 var charge = intent.POST("pay", "/charges?a=%20", map[string]int{"amount": 1799}).WithHeader("Stripe-Version", "2026")
 
-func pay(t *testing.T, w *intentlog.Worker, job, action string) {
+func pay(t *testing.T, w *worker.Worker, job, action string) {
 	t.Helper()
 	_, err := w.Do(t.Context(), job, action, charge)
 	require.NoError(t, err)
@@ -130,7 +131,7 @@ func everyOutcome(t *testing.T, l Log) {
 		outcomes <- o
 		return nil
 	}, nil)
-	w := worker(t, log)
+	w := openWorker(t, log)
 	ctx := t.Context()
 	const why = "by the statement"
 	post := func(job, target, path string) { _, _ = w.Do(ctx, job, "charge", intent.POST(target, path, 1)) }
@@ -208,7 +209,7 @@ func callbackFails(t *testing.T, l Log) {
 		}
 		return errors.New("no such order\x00\xff at https://erp.example/secret")
 	}, slog.New(slog.NewTextHandler(&logged, nil)))
-	w := worker(t, log)
+	w := openWorker(t, log)
 	for _, job := range []string{"fails", "panics"} {
 		pay(t, w, job, "charge")
 		pay(t, w, job, "mail")
@@ -272,7 +273,7 @@ func callbackHangs(t *testing.T, l Log) {
 		hang()
 		return err
 	}, nil)
-	w := worker(t, log)
+	w := openWorker(t, log)
 	pay(t, w, "first", "charge")
 	<-hanging
 	want := []string{"first/charge"}
@@ -289,7 +290,7 @@ func callbackHangs(t *testing.T, l Log) {
 func otherProcess(t *testing.T, l Log) {
 	tool := l.Open(nil, nil)
 	require.NoError(t, l.Open(insertAction, nil).Close())
-	w := worker(t, tool)
+	w := openWorker(t, tool)
 	pay(t, w, "order-1", "charge")
 	require.Len(t, undelivered(t, tool), 1)
 	require.NoError(t, l.Open(insertAction, nil).Close())
@@ -302,7 +303,7 @@ func otherProcess(t *testing.T, l Log) {
 
 func severalDispatchers(t *testing.T, l Log) {
 	logs := []Store{l.Open(insertAction, nil), l.Open(insertAction, nil)}
-	workers := []*intentlog.Worker{worker(t, logs[0]), worker(t, logs[1])}
+	workers := []*worker.Worker{openWorker(t, logs[0]), openWorker(t, logs[1])}
 	var want []string
 	for action := range 20 {
 		for job := range 3 {
@@ -319,7 +320,7 @@ func severalDispatchers(t *testing.T, l Log) {
 
 func noCallback(t *testing.T, l Log) {
 	log := l.Open(nil, nil)
-	pay(t, worker(t, log), "order", "charge")
+	pay(t, openWorker(t, log), "order", "charge")
 	require.Empty(t, undelivered(t, log))
 }
 
@@ -427,7 +428,7 @@ func enqueueOtherRequest(t *testing.T, l Log) {
 	require.ErrorIs(t, l.Enqueue("order", "third", charge.WithAction("order", "fourth")), intent.ErrInvalid)
 	require.ErrorIs(t, l.Enqueue("order", "third", charge.WithHeader("Authorization", "x")), intent.ErrInvalid)
 	require.Len(t, JobOf(t, log, "order").Actions, 3)
-	_, err := worker(t, log).Do(t.Context(), "order", "binary", binary)
+	_, err := openWorker(t, log).Do(t.Context(), "order", "binary", binary)
 	require.NoError(t, err)
 	require.True(t, JobOf(t, log, "order").Over())
 }

@@ -1,5 +1,5 @@
 // A module of its own: what drives a browser is no dependency of the library.
-module github.com/intentlog/intentlog/recovery/console/browser
+module github.com/intentlog/intentlog/worker/console/browser
 
 go 1.26.0
 

@@ -1,7 +1,7 @@
 // Package browser tests the console in a real Chromium. It is a module of
 // its own, so that users of intentlog don't depend on a browser driver:
 //
-//	cd recovery/console/browser && go test -artifacts -outputdir /tmp .
+//	cd worker/console/browser && go test -artifacts -outputdir /tmp .
 //
 // keeps a picture of each page under _artifacts in that folder. With -update, the test
 // writes docs/console.png.
@@ -34,9 +34,10 @@ import (
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/internal/test/outage"
 	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery/console"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // contrasts lists the texts that are too faint on what lies behind them.
@@ -74,8 +75,8 @@ const brokenNames = `[...document.querySelectorAll(".id, .service > *")].filter(
 }).map(e => e.textContent)`
 
 // serve serves the console for a log, and returns its URL.
-func serve(t *testing.T, log store.Store, opts *intentlog.Options) (*intentlog.Worker, string) {
-	w, err := intentlog.Open(t.Context(), log, opts)
+func serve(t *testing.T, log store.Store, opts *worker.Options) (*worker.Worker, string) {
+	w, err := worker.Open(t.Context(), log, opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { w.Close() })
 	mux := http.NewServeMux()
@@ -132,7 +133,7 @@ func TestLooks(t *testing.T) {
 	tenants := memstore.New(nil)
 	require.NoError(t, errors.Join(holds.Outage(t.Context(), tenants, 3000), holds.Pending(t.Context(), tenants, 5000), holds.Fill(t.Context(), tenants, 2)))
 	require.NoError(t, errors.Join(holds.Contradicted(t.Context(), tenants, "disputed"), holds.Duplicate(t.Context(), tenants, "twice")))
-	w, page := serve(t, tenants, &intentlog.Options{Targets: intentlog.Targets{"clearinghouse/tenant-0017": {Send: lose}}})
+	w, page := serve(t, tenants, &worker.Options{Targets: intentlog.Targets{"clearinghouse/tenant-0017": {Send: lose}}})
 	in := intent.POST("clearinghouse/tenant-0017", "/v2/payouts", map[string]string{"amount": "92.50", "beneficiary": "Atelier Ferrand"})
 	for job, left := range map[string]time.Duration{"late": -time.Hour, "lost": time.Hour} {
 		in.Expires = time.Now().Add(left)
@@ -150,7 +151,7 @@ func TestLooks(t *testing.T) {
 	}
 
 	// Nothing in a body can run as a script or stay invisible.
-	w, page = serve(t, memstore.New(nil), &intentlog.Options{Targets: intentlog.Targets{"mail": {Send: lose}}})
+	w, page = serve(t, memstore.New(nil), &worker.Options{Targets: intentlog.Targets{"mail": {Send: lose}}})
 	_, err = w.Do(t.Context(), "text", "mail", intent.POST("mail", "/messages", map[string]string{
 		"subject": `</pre><script>document.title="owned"</script><img src=x onerror="document.title='owned'">`, "to": "a\u202egro.elpmaxe@b", "zz": strings.Repeat("long", 200),
 	}))
@@ -177,7 +178,7 @@ var update = flag.Bool("update", false, "write docs/console.png")
 // The picture in the README shows a held payout with all its decisions.
 func TestScreenshot(t *testing.T) {
 	ctx := open(t)
-	w, page := serve(t, memstore.New(nil), &intentlog.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Send: lose}}})
+	w, page := serve(t, memstore.New(nil), &worker.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Send: lose}}})
 	_, err := w.Do(t.Context(), "invoice-20817", "payout", intent.POST("bank", "/v2/payouts", map[string]string{
 		"amount": "92.50", "currency": "EUR", "beneficiary": "Atelier Ferrand", "reference": "INV-20817",
 	}))

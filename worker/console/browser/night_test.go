@@ -24,11 +24,12 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // world is a program whose services lose every response.
 type world struct {
-	worker *intentlog.Worker
+	worker *worker.Worker
 	page   string // its URL
 	ctx    context.Context
 
@@ -82,7 +83,7 @@ func newWorld(t *testing.T, log store.Store) *world {
 			require.ErrorAs(t, err, new(*intentlog.HeldError))
 		}
 	}
-	w.worker, w.page = serve(t, log, &intentlog.Options{Targets: targets})
+	w.worker, w.page = serve(t, log, &worker.Options{Targets: targets})
 	do("bank", "b1", "b2", "b3", "b4")
 	do("cash", "c1")
 	do("mail", "old1", "old2")
@@ -90,7 +91,7 @@ func newWorld(t *testing.T, log store.Store) *world {
 	mail := targets["mail"]
 	mail.Contract.Lookup = down
 	targets["mail"] = mail
-	w.worker, w.page = serve(t, log, &intentlog.Options{Targets: targets})
+	w.worker, w.page = serve(t, log, &worker.Options{Targets: targets})
 	do("mail", "new1", "new2")
 	return w
 }
@@ -310,7 +311,7 @@ func (w *world) testAllClear(t *testing.T) {
 	do(t, w.ctx, chromedp.Navigate(w.page+"list?target=bnak"))
 	require.Contains(t, w.text(t), `unknown target "bnak"`)
 
-	other, err := intentlog.Open(t.Context(), w.worker.Log(), &intentlog.Options{Targets: intentlog.Targets{"fax": {Base: "https://fax.example"}}})
+	other, err := worker.Open(t.Context(), w.worker.Log(), &worker.Options{Targets: intentlog.Targets{"fax": {Base: "https://fax.example"}}})
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(other.Enqueue(t.Context(), "f1", "send", intent.POST("fax", "/", 1)), other.Close()))
 	_, err = w.worker.RunOnce(t.Context(), "f1")

@@ -33,6 +33,7 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // verdict is what becomes of an input.
@@ -242,7 +243,7 @@ func verdictOf(t *testing.T, log store.Store, in input) verdict {
 	return verdict("changed in " + difference)
 }
 
-func byCall(t *testing.T, w *intentlog.Worker, base string) way {
+func byCall(t *testing.T, w *worker.Worker, base string) way {
 	return way{
 		log: w.Log(), leavesOut: true,
 		cannotExpress: func(in input) bool { // net/http rewrites these before the client sees them

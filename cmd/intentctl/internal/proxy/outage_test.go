@@ -16,9 +16,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 // simulation is a proxy with one target, "bank", whose connections are all in memory, so that it can
@@ -86,7 +86,7 @@ func (s *simulation) pay(job string) string {
 	_, _ = io.Copy(io.Discard, resp.Body)
 
 	h := resp.Header
-	return strings.TrimSpace(fmt.Sprintln(resp.StatusCode, h.Get(intentlog.OutcomeHeader), h.Get(reasonHeader), h.Get("Retry-After")))
+	return strings.TrimSpace(fmt.Sprintln(resp.StatusCode, h.Get(worker.OutcomeHeader), h.Get(reasonHeader), h.Get("Retry-After")))
 }
 
 func (s *simulation) events(job string) int {

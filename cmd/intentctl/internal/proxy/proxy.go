@@ -34,9 +34,10 @@ import (
 	"github.com/intentlog/intentlog/internal/sdkcall"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
 )
 
-// The headers of the proxy's protocol, in addition to [intentlog.OutcomeHeader].
+// The headers of the proxy's protocol, in addition to [worker.OutcomeHeader].
 const (
 	actionHeader  = "Intentlog-Action"
 	expiresHeader = "Intentlog-Expires"
@@ -72,7 +73,7 @@ func Serve(ctx context.Context, log store.Store, configFile, listenAddr string, 
 }
 
 func serve(ctx context.Context, log store.Store, config *config, listener net.Listener, logger *slog.Logger) error {
-	worker, err := intentlog.Open(ctx, log, &intentlog.Options{Targets: config.targets, Retention: config.retention, Logger: logger})
+	w, err := worker.Open(ctx, log, &worker.Options{Targets: config.targets, Retention: config.retention, Logger: logger})
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil // The caller asked for the shutdown before the proxy had started.
@@ -81,7 +82,7 @@ func serve(ctx context.Context, log store.Store, config *config, listener net.Li
 	}
 
 	server := &http.Server{
-		Handler:           &proxy{worker: worker, services: config.services, token: config.token},
+		Handler:           &proxy{worker: w, services: config.services, token: config.token},
 		ReadHeaderTimeout: 10 * time.Second,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       -1, // The default, ReadTimeout, would race with clients that reuse a connection.
@@ -91,7 +92,7 @@ func serve(ctx context.Context, log store.Store, config *config, listener net.Li
 	logger.InfoContext(ctx, "proxy is listening", "url", "http://"+listener.Addr().String())
 
 	group, running := errgroup.WithContext(ctx)
-	group.Go(func() error { return worker.Run(running) })
+	group.Go(func() error { return w.Run(running) })
 	group.Go(func() error { return server.Serve(listener) })
 	<-running.Done()
 
@@ -99,7 +100,7 @@ func serve(ctx context.Context, log store.Store, config *config, listener net.Li
 	_ = listener.Close()
 	deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if err := worker.Shutdown(deadline); err != nil {
+	if err := w.Shutdown(deadline); err != nil {
 		logger.WarnContext(ctx, "canceled the requests that were still in flight at shutdown; the next proxy or worker recovers them",
 			"waited", shutdownTimeout)
 	}
@@ -122,7 +123,7 @@ func serve(ctx context.Context, log store.Store, config *config, listener net.Li
 // proxy is the HTTP handler. Clients authenticate to it with a shared token, and never see the
 // targets' credentials.
 type proxy struct {
-	worker   *intentlog.Worker
+	worker   *worker.Worker
 	services map[string]*httpcall.Service // by target
 	token    string
 
@@ -244,7 +245,7 @@ func forward(w http.ResponseWriter, r *http.Request, service *httpcall.Service, 
 	// Worker.Client can't be used here: it chooses the target by URL, and several may share a base.
 	resp, err := (&sdkcall.Transport{Services: []*httpcall.Service{service}}).RoundTrip(req)
 	switch {
-	case errors.Is(err, sdkcall.ErrUnexpectedRequest):
+	case errors.Is(err, intentlog.ErrUnexpectedRequest):
 		writeError(w, http.StatusBadRequest, "invalid", fmt.Errorf("%s %s may have an effect, so it wasn't sent; name the action with the header "+
 			"%s: JOB/NAME, or if it has no effect, add it to no_effect in the target's contract", r.Method, r.URL.EscapedPath(), actionHeader))
 	case err != nil:
@@ -272,7 +273,7 @@ func (p *proxy) perform(w http.ResponseWriter, r *http.Request, target, path str
 		if err != nil {
 			return err
 		}
-		if resp.Header.Get(intentlog.OutcomeHeader) != "" {
+		if resp.Header.Get(worker.OutcomeHeader) != "" {
 			return nil // The response is complete, and its outcome is recorded.
 		}
 
@@ -425,7 +426,7 @@ func relay(w http.ResponseWriter, status int, outcome string, resp *http.Respons
 		}
 	}
 	if outcome != "" {
-		w.Header().Set(intentlog.OutcomeHeader, outcome)
+		w.Header().Set(worker.OutcomeHeader, outcome)
 	}
 
 	w.WriteHeader(status)
@@ -456,7 +457,7 @@ func abortIf(err error) {
 func writeError(w http.ResponseWriter, status int, outcome string, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	if outcome != "" {
-		w.Header().Set(intentlog.OutcomeHeader, outcome)
+		w.Header().Set(worker.OutcomeHeader, outcome)
 	}
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": err.Error()}) // The client may have disconnected.

@@ -37,6 +37,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/pgstore"
+	"github.com/intentlog/intentlog/worker"
 )
 
 const clientToken = "client-token"
@@ -191,7 +192,7 @@ func (e exchange) check(t *testing.T, url string, b *bank) {
 	resp := e.send(t, url)
 	body, err := io.ReadAll(resp.Body)
 	require.NoError(t, err, e.request)
-	got := fmt.Sprintln(resp.StatusCode, resp.Header.Get(intentlog.OutcomeHeader), resp.Header.Get(reasonHeader), resp.Header.Get(bodyHeader))
+	got := fmt.Sprintln(resp.StatusCode, resp.Header.Get(worker.OutcomeHeader), resp.Header.Get(reasonHeader), resp.Header.Get(bodyHeader))
 	assert.Equal(t, e.want, strings.Join(strings.Fields(got), " "), "%s: %.300s", e.request, body)
 	assert.Contains(t, string(body), e.contains, e.request)
 	assert.Equal(t, e.sends, len(b.received())-before, "requests for %s", e.request)
@@ -308,9 +309,9 @@ func TestExchanges(t *testing.T) {
 	}
 }
 
-func openWorker(t *testing.T, log store.Store, targets intentlog.Targets) *intentlog.Worker {
+func openWorker(t *testing.T, log store.Store, targets intentlog.Targets) *worker.Worker {
 	t.Helper()
-	w, err := intentlog.Open(t.Context(), log, &intentlog.Options{WorkerID: "test", Targets: targets})
+	w, err := worker.Open(t.Context(), log, &worker.Options{WorkerID: "test", Targets: targets})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	return w
@@ -499,7 +500,7 @@ func TestInvalidConfig(t *testing.T) {
 }
 
 func TestDocumentedConfig(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/other-languages.md")
+	doc, err := os.ReadFile("../../../../docs/other-languages.md")
 	require.NoError(t, err)
 	_, text, _ := strings.Cut(string(doc), "```json\n")
 	text, _, _ = strings.Cut(text, "```")
@@ -513,7 +514,7 @@ func TestDocumentedConfig(t *testing.T) {
 }
 
 func TestBuiltInContractsAreComplete(t *testing.T) {
-	files, err := filepath.Glob("../../receipt/provider/*.go")
+	files, err := filepath.Glob("../../../../receipt/provider/*.go")
 	require.NoError(t, err)
 	var names []string
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
@@ -24,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/store/projection"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/store/storetest"
+	"github.com/intentlog/intentlog/worker"
 )
 
 func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
@@ -74,7 +74,7 @@ func TestBackupAndProjection(t *testing.T) {
 	st, err := sqlitestore.Open(t.Context(), filepath.Join(dir, "log.db"), nil)
 	require.NoError(t, err)
 	defer st.Close()
-	w, err := intentlog.Open(t.Context(), st, nil)
+	w, err := worker.Open(t.Context(), st, nil)
 	require.NoError(t, err)
 	defer w.Close()
 	require.NoError(t, w.Enqueue(t.Context(), "order", "charge", intent.POST("payments", "/charges", 1799)))
