@@ -68,7 +68,7 @@ linters:
         # What to send, what came back, and where both are kept.
         vocabulary:
           list-mode: strict
-          files: ["${base-path}/intent/*.go", "${base-path}/intent/outcome/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "${base-path}/internal/httpreq/*.go", "!$test"]
+          files: ["${base-path}/intent/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "${base-path}/internal/httpreq/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/duration
@@ -80,6 +80,16 @@ linters:
             - github.com/intentlog/intentlog/receipt$
             - github.com/google/uuid
             - github.com/gowebpki/jcs # RFC 8785
+        # The root defines what packages recovery and worker share, and imports neither them nor the engine.
+        root:
+          list-mode: strict
+          files: ["${base-path}/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/intentlog/intentlog/internal/httpreq
+            - github.com/intentlog/intentlog/internal/protect
+            - github.com/intentlog/intentlog/intent$
+            - github.com/intentlog/intentlog/receipt$
         # What the events add up to, and the next step. Neither does I/O.
         rules:
           list-mode: strict
@@ -92,6 +102,7 @@ linters:
             - github.com/intentlog/intentlog/intent$
             - github.com/intentlog/intentlog/receipt$
             - github.com/intentlog/intentlog/store$
+            - github.com/intentlog/intentlog$
             - github.com/intentlog/intentlog/internal/history
         # A store never decides or sends.
         stores:
@@ -137,7 +148,7 @@ linters:
             - github.com/intentlog/intentlog/store$
             - github.com/intentlog/intentlog/internal/history
             - github.com/intentlog/intentlog/internal/decide
-            - github.com/intentlog/intentlog/intent/outcome
+            - github.com/intentlog/intentlog$
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/httpreq
             - github.com/intentlog/intentlog/internal/protect
@@ -146,7 +157,7 @@ linters:
             - github.com/google/uuid
             - golang.org/x/sync
             - golang.org/x/time/rate
-        # The low-level API takes its errors and targets from the root package, and drives the engine itself.
+        # Package recovery drives the engine itself, without package worker.
         recovery:
           list-mode: strict
           files: ["${base-path}/recovery/*.go", "${base-path}/receipt/receipttest/*.go", "!$test"]
@@ -163,11 +174,12 @@ linters:
             - github.com/intentlog/intentlog/internal/engine
             - github.com/intentlog/intentlog/internal/safelog
             - golang.org/x/sync
-        # The root package works with any store, and links none.
-        root:
+        # Package worker does so without package recovery. It works with any store, and links none.
+        worker:
           list-mode: lax
-          files: ["${base-path}/*.go", "!$test"]
+          files: ["${base-path}/worker/*.go", "!$test"]
           deny:
+            - { pkg: github.com/intentlog/intentlog/recovery, desc: share code through the root or the engine }
             - { pkg: github.com/intentlog/intentlog/store/, desc: the program chooses its store }
         # Only tests, examples and test tools may use the test tools.
         shipped:

@@ -1,22 +1,28 @@
 // Package intentlog makes requests with side effects, such as charging a card or sending an email,
-// safe across crashes. It records each request in a log before sending it. After a crash, a timeout
-// or a lost response, it finds out whether the request took effect, and sends it again only if that
-// is safe.
+// safe across crashes. The library has three parts:
 //
-// Most programs use a [Worker], which sends the requests and recovers them in the background:
+//   - An [intent.Intent] describes a request: a stable action ID, the exact bytes and their SHA-256.
+//   - A [github.com/intentlog/intentlog/store.Store] records it before it is sent, in SQLite,
+//     PostgreSQL, Apache Fluss or a database of your own.
+//   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads that log,
+//     asks the service what happened, and decides what to do.
 //
-//	w, err := worker.Open(ctx, log, &worker.Options{Targets: targets})
-//	go w.Run(ctx)
-//	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("payments", "/charges", charge))
+// To call these parts from your own loop, with your own HTTP client, use package
+// [github.com/intentlog/intentlog/recovery], as the example does. To have them run for you, use a Worker
+// from package [github.com/intentlog/intentlog/worker]. This package defines what the two share: the
+// errors that report an outcome, and the [Target] that describes a service. The [guides] explain how to
+// choose a contract, and how to deploy and operate your program.
 //
-// A Worker is built on three parts: an [intent.Intent], a [store.Store], and Recover with a ReceiptLookup.
-// To keep your own loop and your own HTTP client, call them yourself. That low-level API is described in
-// package [github.com/intentlog/intentlog/recovery], and returns the same errors as a Worker.
+// # Decisions
 //
-// The log is a SQLite file (package sqlitestore), a PostgreSQL schema (pgstore) or an Apache Fluss
-// table (flussstore).
+// If a request's outcome is unknown, recovery makes one of three decisions:
 //
-// The [guides] explain how to choose a contract, and how to deploy and operate a worker.
+//   - Reconcile: the request took effect, so record its receipt.
+//   - Retry: the [receipt.Contract] makes another request safe, so send the same bytes with the same key.
+//   - HoldUnknown: the outcome can't be known yet, so send nothing, and check again later.
+//
+// The library doesn't deduplicate retries. The service does, by the idempotency key, for as long as
+// its contract says.
 //
 // # Terms
 //
@@ -37,31 +43,8 @@
 // A nil error means that the request took effect. [ErrNoEffect] means that it didn't and never will,
 // so it is safe to try again under a new name. [receipt.ErrPending] means that the service has
 // accepted the request and will report the result later. After any other error the outcome may be
-// unknown: call again with the same names. [Worker.Run] also continues the action, but only if it was
+// unknown: call again with the same names. Recovery also continues the action, but only if it was
 // recorded before the error. [IsPermanent] reports whether calling again is pointless.
-//
-// # Recovery
-//
-// If a request's outcome is unknown, the worker asks the service about it, provided that the contract
-// has a lookup. It then makes one of three decisions:
-//
-//   - Reconcile: the service has processed the request, so the worker records the receipt.
-//   - Retry: the [receipt.Contract] makes another request safe, so the worker sends the same bytes
-//     with the same key.
-//   - HoldUnknown: the outcome can't be known yet. The worker sends nothing, keeps checking if it
-//     can, and alerts an operator.
-//
-// The worker doesn't deduplicate retries. The service does, by the idempotency key, for as long as
-// its contract says.
-//
-// # Entry points
-//
-//   - [Worker.Do] performs one action, and [Worker.Enqueue] leaves it for Run to perform.
-//   - [Worker.Call] performs one action through an existing SDK.
-//   - [Worker.Job] runs a function with several actions, which can be resumed after a crash.
-//   - [Worker.Report] records the result of a pending action from a webhook.
-//   - [Worker.Cancel] withdraws an action that the service hasn't processed.
-//   - [Worker.Resolve] records an operator's decision about a hold.
 //
 // [guides]: https://github.com/intentlog/intentlog/blob/main/docs/README.md
 package intentlog

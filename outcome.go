@@ -15,14 +15,14 @@ import (
 //
 // The action's ID is in Intent.Action, and MayHaveArrived reports whether the service may have
 // processed one of its requests. ID is empty if there is nothing for an operator to decide, as in a
-// [HeldError] for a request that another worker is still sending.
+// [HeldError] for a request that is still being sent.
 //
 // Formatting a Hold, logging it or encoding it as JSON omits the payload.
 //
 // [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#reasons-for-a-hold
 type Hold struct {
 	receipt.Request
-	ID           string         `json:"id,omitempty"`          // identifies the hold, for Worker.Resolve
+	ID           string         `json:"id,omitempty"`          // identifies the hold, for Resolve
 	Reason       receipt.Reason `json:"reason"`                // why the action is held
 	Message      string         `json:"message,omitempty"`     // the error that caused the hold; at most 256 bytes
 	Since        time.Time      `json:"since,omitzero"`        // when the action was held
@@ -57,12 +57,13 @@ func (h Hold) LogValue() slog.Value {
 	)
 }
 
-// HeldError reports that the action has no outcome yet, and is paused. Worker.Run keeps checking it,
-// and the worker's OnHold alerts an operator.
+// HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it. Alert
+// an operator if AutoResolves is false, or if the hold lasts; a Worker does that through its OnHold.
+// Decision.Apply also returns a HeldError for a confirmed action that has a duplicate or fails an audit.
 //
 // Don't retry under another name, because the request could then take effect twice. That is true even
-// if MayHaveArrived is false: no request has been processed so far, but Run will send one unless you
-// withdraw it with Worker.Cancel.
+// if MayHaveArrived is false: no request has been processed so far, but recovery will send one unless you
+// withdraw it with recovery.Cancel or Worker.Cancel.
 //
 // Use [errors.AsType] to get at the fields. To test for a reason, compare the Reason field;
 // errors.Is doesn't match it.
@@ -70,14 +71,14 @@ type HeldError struct {
 	Hold
 
 	// Waiting is the ID of the requested action, if this call didn't send it because an earlier action
-	// of the job is held or another worker is processing the job.
+	// of the job is held or another caller is processing the job.
 	Waiting string `json:"waiting,omitempty"`
 
 	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there was
 	// none, or if a later check has replaced the hold. If Waiting is set, it belongs to the earlier action.
 	Response receipt.Response `json:"response,omitzero"`
 
-	// Cause is why the call stopped working on the action, such as intentlog.ErrClosed. It is usually
+	// Cause is why the call stopped working on the action, such as a canceled context. It is usually
 	// nil, and never the hold's Reason.
 	Cause error `json:"-"`
 }
@@ -115,8 +116,8 @@ func (e *HeldError) LogValue() slog.Value {
 }
 
 // PendingError reports that the service has accepted the request and will report the result later.
-// The request is never sent again. Worker.Run polls the contract's Lookup for the result, and you
-// can pass a webhook to Worker.Report.
+// The request is never sent again. Recovery polls the contract's Lookup for the result, and you
+// can pass a webhook to recovery.Report or Worker.Report.
 //
 // It matches [receipt.ErrPending] unless Waiting is set.
 type PendingError struct {
@@ -170,7 +171,7 @@ func (e *RejectedError) Is(target error) bool { return target == ErrNoEffect }
 // Verdict is an operator's conclusion about a held action.
 type Verdict string
 
-// These are the verdicts that [Worker.Resolve] accepts. Their values appear in the log and in error
+// These are the verdicts that recovery.Resolve and Worker.Resolve accept. Their values appear in the log and in error
 // messages.
 const (
 	Confirm Verdict = "confirm" // the request took effect; the job continues

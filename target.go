@@ -14,17 +14,19 @@ import (
 )
 
 // Targets maps the target names that intents use to services. The log records only these names, not
-// URLs, so someone who can write to the log can't make a worker send its credentials to another host.
+// URLs, so someone who can write to the log can't make your program send its credentials to another host.
 type Targets map[string]Target
 
-// Target configures how the worker calls one service.
+// Target describes one service. recovery.Recover uses only its first four fields: the Contract to decide,
+// and the others to send lookups. A Worker uses them for the requests of actions too.
 type Target struct {
 	// Contract declares what the service guarantees, such as how long it remembers idempotency keys.
 	// The zero Contract declares nothing, so a request that may have arrived is never retried. To choose
 	// one, see https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
-	// Defaults to the contract's HTTP.Base; one of the two is required unless Send is set. Several
+	// Defaults to the contract's HTTP.Base; one of the two is required for a lookup that calls
+	// Request.Get, and by a Worker unless Send is set. Several
 	// targets may have the same Base.
 	//
 	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. Base isn't
@@ -33,20 +35,28 @@ type Target struct {
 	// slash is kept even if an SDK's URL has none.
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
-	// If it fetches a token, it must return when the request's context ends. After a 401, the worker
-	// immediately calls Auth again and retries once. Defaults to no credentials.
+	// If it fetches a token, it must return when the request's context ends. Defaults to no credentials.
+	// Claim.Do doesn't call it, so add the credentials to that request yourself.
 	//
-	// Auth must not change the idempotency key, or the value of a header in the intent other than
-	// Content-Type. If it does, the action is held without being sent.
+	// After a 401, a Worker immediately calls Auth again and retries once. If Auth changes the idempotency
+	// key, or the value of a header in the intent other than Content-Type, the Worker holds the action
+	// without sending it.
 	//
-	// With [Worker.Call], Auth always signs the action and replaces any credential that the SDK
+	// With Worker.Call, Auth always signs the action and replaces any credential that the SDK
 	// put in the same place, because retries and lookups must use the same account and may run
 	// without the SDK. The SDK's unrecorded requests, such as reads, keep their own Authorization
 	// header, and are passed to Auth only if they have none. So give the SDK and Auth the same
 	// credential. If that differs between tenants, give each tenant its own target with
-	// Options.FindTarget. The worker logs a warning, once per target, if [Bearer], [HeaderAuth],
+	// worker.Options.FindTarget. The worker logs a warning, once per target, if [Bearer], [HeaderAuth],
 	// [BasicAuth] or [BodyField] replaces a different credential.
 	Auth func(*http.Request) error
+	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
+	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
+	// Defaults to http.DefaultTransport.
+	Transport http.RoundTripper
+
+	// Only a Worker uses the remaining fields.
+
 	// InDoubt says what to do with an action whose outcome can't be determined. Defaults to holding
 	// the action until an operator decides.
 	InDoubt InDoubt
@@ -65,10 +75,6 @@ type Target struct {
 	// target's intents with a literal, such as intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 
-	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
-	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
-	// Defaults to http.DefaultTransport.
-	Transport http.RoundTripper
 	// Timeout is how long the worker waits without receiving any data from the service. For Send, it
 	// limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests.
 	Timeout time.Duration
@@ -76,7 +82,7 @@ type Target struct {
 	// 1 hour.
 	MaxDuration time.Duration
 	// MaxSends limits how many times one call sends an action's request. Further retries are left to
-	// [Worker.Run]. A request that couldn't connect doesn't count. Defaults to 3.
+	// Worker.Run. A request that couldn't connect doesn't count. Defaults to 3.
 	MaxSends int
 	// Parallel limits the number of concurrent requests to the target, across all workers of the log,
 	// although each worker may always send one. Defaults to 64 for each worker.
@@ -93,7 +99,7 @@ type Target struct {
 	// wait unsent, so that an outage doesn't turn a whole backlog into manual work. A request that ends
 	// with [receipt.ErrInFlight] isn't a failure. Defaults to 5. A negative value turns the breaker off.
 	//
-	// Targets whose Base has the same host share a second breaker, which delays only [Worker.Run]. It
+	// Targets whose Base has the same host share a second breaker, which delays only Worker.Run. It
 	// opens when BreakerThreshold of those targets in a row have had a 5xx or no response.
 	//
 	// The breaker has a cost. A test that fails a dozen actions in a row has to wait for probes,
@@ -107,7 +113,7 @@ type Target struct {
 	MaxResponse int64
 }
 
-// InDoubt says what to do with an action whose outcome can't be determined. The zero value holds the
+// InDoubt says what a Worker does with an action whose outcome can't be determined. The zero value holds the
 // action until an operator decides. The other values are for requests that aren't worth a manual
 // review, such as notifications. With those, the worker decides by itself, and the log records that the
 // decision was automatic.
@@ -125,20 +131,20 @@ type Target struct {
 // [receipt.ErrInFlight] or an absence that SettlesWithin will make final. It does apply if the request
 // itself ends with ErrInFlight.
 //
-// Only a [Worker] that has the target applies it, so keep a target until its actions have ended.
+// Only a Worker that has the target applies it, so keep a target until its actions have ended.
 // recovery.Recover ignores it.
 type InDoubt uint8
 
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
 // retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. To spread
-// out a burst, [Worker.Run] lengthens each wait at random, by up to half and by at most a minute. So a request
+// out a burst, Worker.Run lengthens each wait at random, by up to half and by at most a minute. So a request
 // that expires after five minutes is last sent after about two minutes. After each wait the worker calls the
 // contract's Lookup, if there is one. A lookup that fails counts as no lookup.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
 // such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.
 //
-// Meanwhile, calls return a [HeldError] whose AutoResolves is true. [Worker.Run] does the resending, so
+// Meanwhile, calls return a [HeldError] whose AutoResolves is true. Worker.Run does the resending, so
 // set Target.Auth even if your SDK has its own credentials.
 //
 // If the last resend fails too, the action is held for an operator. It is held at once after a 2xx or 3xx

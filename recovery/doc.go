@@ -1,6 +1,6 @@
-// Package recovery is the low-level API. It makes the requests that your program already sends
-// survive a crash, and leaves your program in charge of when to send and when to recover. If you
-// would rather have that done for you, use an [worker.Worker].
+// Package recovery makes the requests that your program already sends survive a crash, and leaves your
+// program in charge of when to send and when to recover. If you would rather have that done for you, use a
+// Worker from package [github.com/intentlog/intentlog/worker].
 //
 // You need three things:
 //
@@ -80,8 +80,7 @@
 //
 // # Outcomes
 //
-// Claim.Do, Claim.Finish and Decision.Apply report an action's outcome with the same errors as
-// [worker.Worker.Do]:
+// Claim.Do, Claim.Finish and Decision.Apply report an action's outcome as an error:
 //
 //   - nil: the request took effect.
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will.

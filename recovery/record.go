@@ -73,7 +73,7 @@ type RecordedError struct {
 	// Receipt is set if the request took effect or is pending.
 	Receipt *receipt.Receipt `json:"receipt,omitempty"`
 
-	// Err is the action's outcome, as [worker.Worker.Do] would return it. It is nil if the request
+	// Err is the action's outcome, as [Claim.Finish] would return it. It is nil if the request
 	// took effect.
 	Err error `json:"error,omitempty"`
 }
@@ -130,7 +130,7 @@ func claimOf(c *engine.Claim) *Claim {
 // req must match the intent. If its method, body or query differs, if it has another value for a
 // recorded or significant header, or if its path doesn't end with the intent's Path, Do sends nothing
 // and the error matches [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it
-// again. Bodies are compared as in [worker.Worker.Call], so the whitespace and the order of fields
+// again. Bodies are compared by their content, so the whitespace and the order of fields
 // in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
 // add charset=utf-8.
 //
@@ -196,7 +196,7 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //     request that was never sent.
 //   - Any other error: the result is unknown.
 //
-// Finish returns the outcome of the action, with the same errors as [worker.Worker.Do]:
+// Finish returns the outcome of the action:
 //
 //   - nil: the request took effect.
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will. A rejected retry usually
@@ -215,8 +215,7 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 	return out.Err()
 }
 
-// Receipt returns an action's recorded outcome, with the same results as [worker.Worker.Receipt]: a
-// receipt if the request took effect, and otherwise one of the errors listed at [Claim.Finish]. It records
+// Receipt returns an action's recorded outcome: a receipt if the request took effect, and otherwise one of the errors listed at [Claim.Finish]. It records
 // no events, and sends nothing.
 //
 // [Recover] lists only open actions, so use Receipt if your program may have died after an action ended,
@@ -229,7 +228,12 @@ func Receipt(ctx context.Context, log store.Store, job, name string) (*receipt.R
 
 // Report records a result that a service has sent on its own, typically in a webhook about a pending
 // action. object is the service's object, such as a payout, and the contract's ParseObject decides
-// what it means. See [worker.Worker.Report], which does the same with a Worker, for the errors.
+// what it means. Verify the webhook's signature first. Reports may be late, repeated or out of order.
+//
+// A nil error means that the report is recorded or adds nothing new, and not that the action succeeded: use
+// [Receipt] for that. Report returns [intentlog.ErrContradicted] if the object doesn't fit the log, and
+// [intentlog.ErrNotRecorded] if the action isn't recorded. For the details, see
+// [github.com/intentlog/intentlog/worker.Worker.Report].
 func Report(ctx context.Context, log store.Store, job, name string, contract receipt.Contract, object []byte) error {
 	svc := &engine.Service{Contract: contract}
 	services := func(context.Context, string) (*engine.Service, error) { return svc, nil }
@@ -238,8 +242,9 @@ func Report(ctx context.Context, log store.Store, job, name string, contract rec
 }
 
 // Cancel withdraws an action, so that it is never sent. It returns [intentlog.ErrTooLate] if one of
-// the action's requests may have arrived. See [worker.Worker.Cancel], which does the same with a
-// Worker.
+// the action's requests may have arrived, and [intentlog.ErrNotRecorded] if it isn't recorded. A nil error
+// means that the action had no effect and never will. While a claim for the action is outstanding, Cancel
+// waits for up to a minute.
 func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.Cancellation) error {
 	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c.By, c.Why)
 	return err
