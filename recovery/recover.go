@@ -109,8 +109,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // [receipt.ReasonCorruptHistory], and doesn't keep the other jobs from being decided.
 //
 // If the log can't be read completely, or if ctx is canceled, Recover returns an error and no
-// decisions. With [Options.Audit], a wrong checksum counts as such an error, and matches
-// [store.ErrCorrupt].
+// decisions. If the store's Scan stops at a damaged job with [store.ErrCorrupt], that counts as such an
+// error with [Options.Audit], or if [store.As] finds no List method to read the other jobs by.
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
 	if err := opts.check(); err != nil {
@@ -146,14 +146,15 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine, opts *Optio
 		found.add(h)
 		return nil
 	})
-	if !errors.Is(scanErr, store.ErrCorrupt) || opts.Audit {
+	lister, canList := store.As[engine.Lister](log)
+	if !errors.Is(scanErr, store.ErrCorrupt) || opts.Audit || !canList {
 		return found, scanErr
 	}
 
 	// A scan stops at the first damaged job, which must not block the recovery of all the others.
 	// Start over, and load the open jobs one at a time.
 	found = &findings{engine: e, opts: opts, begun: time.Now()}
-	if err := found.loadEach(ctx, log); err != nil {
+	if err := found.loadEach(ctx, log, lister); err != nil {
 		return nil, err
 	}
 	if len(found.damaged) == 0 {
@@ -215,9 +216,9 @@ func (r *findings) addDamaged(job string, err error) {
 }
 
 // loadEach reads the open jobs one at a time. Unlike a scan, this shows which ones are damaged.
-func (r *findings) loadEach(ctx context.Context, log store.Store) error {
+func (r *findings) loadEach(ctx context.Context, log store.Store, lister engine.Lister) error {
 	jobs := map[string]bool{}
-	if err := r.engine.List(ctx, store.Filter{}, func(e store.Entry) { jobs[e.Job] = true }); err != nil {
+	if err := engine.List(ctx, lister, store.Filter{}, func(e store.Entry) { jobs[e.Job] = true }); err != nil {
 		return err
 	}
 

@@ -28,7 +28,7 @@ var (
 )
 
 // performed returns a worker that has sent the action order/charge, with the given result.
-func performed(t *testing.T, log store.Store, contract receipt.Contract, result error) *worker.Worker {
+func performed(t *testing.T, log store.WorkerStore, contract receipt.Contract, result error) *worker.Worker {
 	t.Helper()
 	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"payments": {
 		Contract: contract,
@@ -164,6 +164,13 @@ func TestRecoverWithDamagedJob(t *testing.T) {
 	all, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true})
 	require.NoError(t, err)
 	require.Equal(t, "[b: HoldUnknown (corrupt_history) a/charge: Retry c/charge: Retry]", fmt.Sprint(all))
+
+	// That takes List, which a wrapper keeps only if it has Unwrap.
+	wrapped, err := recovery.Recover(t.Context(), wrapper{log}, nil, alone)
+	require.NoError(t, err)
+	require.Equal(t, fmt.Sprint(all), fmt.Sprint(wrapped))
+	_, err = recovery.Recover(t.Context(), plain{log}, nil, alone)
+	require.ErrorIs(t, err, store.ErrCorrupt)
 
 	// An audit promises to have read everything, so it fails instead.
 	_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Audit: true})

@@ -15,7 +15,7 @@ import (
 // This example reads the events that a worker has recorded for one request.
 func Example() {
 	ctx := context.Background()
-	var log store.Store = memstore.New(nil) // or any other store
+	var log store.WorkerStore = memstore.New(nil) // or any other store
 	defer log.Close()
 
 	send := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, nil }

@@ -17,19 +17,19 @@ import (
 )
 
 // metered is a wrapper as a user would write it.
-type metered struct{ store.Store }
+type metered struct{ store.WorkerStore }
 
-func (m metered) Unwrap() store.Store { return m.Store }
+func (m metered) Unwrap() store.Store { return m.WorkerStore }
 
 // opaque is a wrapper that doesn't reveal the store inside.
-type opaque struct{ store.Store }
+type opaque struct{ store.WorkerStore }
 
 // neverPurges is a wrapper that replaces an extension of the store inside.
 type neverPurges struct{ metered }
 
 func (neverPurges) Purge(context.Context, string) error { return errors.ErrUnsupported }
 
-func has[T any](log store.Store) bool {
+func has[T any](log store.WorkerStore) bool {
 	_, ok := store.As[T](log)
 	return ok
 }
@@ -40,7 +40,7 @@ func TestAs(t *testing.T) {
 	defer inner.Close()
 
 	for name, tt := range map[string]struct {
-		log  store.Store
+		log  store.WorkerStore
 		want bool
 	}{
 		"bare":            {inner, true},
@@ -66,7 +66,7 @@ func TestAs(t *testing.T) {
 
 var errRetention = errors.New("the store keeps jobs for a day")
 
-type fixedRetention struct{ store.Store }
+type fixedRetention struct{ store.WorkerStore }
 
 func (fixedRetention) CheckRetention(time.Duration) error { return errRetention }
 

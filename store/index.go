@@ -57,7 +57,7 @@ type Entry struct {
 	Due time.Time // when a worker should process the job, by the store's clock; zero for [Never]
 }
 
-// CompareDue defines the order of [Store.Due]. The entries that have been due longest come first,
+// CompareDue defines the order of [WorkerStore.Due]. The entries that have been due longest come first,
 // except that pending entries come after all others, so that a new request never waits behind a
 // backlog of status lookups.
 func CompareDue(a, b *Entry) int {

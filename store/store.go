@@ -1,5 +1,5 @@
 // Package store defines [Store], the interface to the log in which intentlog records requests and
-// their outcomes. Most programs only open a store and pass it to worker.Open. Read on if you
+// their outcomes. Most programs only open a store and pass it to package recovery or worker. Read on if you
 // want to wrap a store, implement your own, or read its events directly.
 //
 // The log is organized by job, which is the caller's unit of work, such as one order. Each job has
@@ -11,24 +11,37 @@
 // it, and the store accepts the append only if the history hasn't changed in between. This is
 // optimistic concurrency control, so no other locking is needed and jobs don't block each other.
 //
-// The implementations are [memstore], [sqlitestore], [pgstore] and [flussstore]. Package
-// [storetest] checks an implementation against the requirements documented here.
+// The implementations are [memstore], [sqlitestore], [pgstore] and [flussstore].
+//
+// # Writing a store
+//
+// To keep the log in another database, implement the four methods of [Store], and check them with package
+// [storetest]. That is enough for package recovery. The [MySQL example] is such a store, and says what it lacks.
+//
+// Two tables will do. One has a row for each [Record]. The other has a row for each job, with its [Head] and
+// whether it is open, which Append locks, compares and updates in the transaction that inserts the events.
+// Return that Head with each history, instead of deriving it from the events that you have read. The library
+// then notices if a row is missing, and holds only that job.
+//
+// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail can have up
+// to [MaxDetail] bytes, including NULs. Take all times from one clock, preferably the database's, to the millisecond.
 //
 // # Extensions
 //
 // A store may also implement optional interfaces, such as [Purger], [RetentionChecker] and
-// [UndeliveredLister]. A worker runs without any of them. The library finds them with [As],
+// [UndeliveredLister]. The library runs without any of them. It finds them with [As],
 // which also looks inside a [Wrapper], so give your own wrapper an Unwrap method.
 //
 // # Compatibility
 //
-// Before version 1.0, a minor release may add or change methods of [Store] and its extensions, and
+// Before version 1.0, a minor release may add or change methods of these interfaces, and
 // add event types and struct fields. The changelog will explain how to adapt. A wrapper that embeds
 // a Store is affected only by changes to the methods that it overrides. If you maintain your own
 // store, run storetest again after each upgrade.
 //
 // Stored data is not affected: every release reads the logs of all earlier releases.
 //
+// [MySQL example]: https://github.com/intentlog/intentlog/tree/main/examples/mysql
 // [memstore]: https://pkg.go.dev/github.com/intentlog/intentlog/store/memstore
 // [sqlitestore]: https://pkg.go.dev/github.com/intentlog/intentlog/store/sqlitestore
 // [pgstore]: https://pkg.go.dev/github.com/intentlog/intentlog/store/pgstore
@@ -41,24 +54,24 @@ import (
 	"time"
 )
 
-// Store is a log of job histories. Its methods must be safe for concurrent use.
+// Store is a log of job histories, and is all that package recovery needs. Its methods must be safe for concurrent use.
 //
 // A failed read must be reported as an error, never as an empty or shorter history. The library
 // would otherwise conclude that a request was never sent, and send it again.
 type Store interface {
 	// Load returns the complete history of a job, including every append that was acknowledged to
-	// any process before the call. For an unknown job, it returns an empty History and a nil error.
+	// any process before the call. For an unknown job, it returns a History that has only Job and Now (and
+	// Deleted, if the store deletes jobs), and a nil error.
 	//
 	// To be sure of that, a store may have to write, as the Fluss store does. The same goes for Scan.
 	Load(ctx context.Context, job string) (History, error)
 
-	// View is like Load, but is meant for display. It never writes to the log, and may miss recent
-	// appends by other processes.
-	View(ctx context.Context, job string) (History, error)
-
 	// Append atomically adds events to a job, provided that the job's history still ends at after,
 	// and sets the job's index entry to index. When it returns a nil error, the events are durable
-	// and visible to every later Load.
+	// and visible to every later Load. It must call [CheckAppend] first.
+	//
+	// A store that isn't a [WorkerStore] needs only one fact from index: the job is open unless index.State
+	// is [Ended]. A later append may open an ended job again.
 	//
 	// If the history ends elsewhere, Append returns [ErrConflict], and the events are never stored.
 	// Any other error, including a canceled ctx, leaves the result unknown: the events may have
@@ -77,6 +90,24 @@ type Store interface {
 	// Append must not modify events, or retain the slice after it returns.
 	Append(ctx context.Context, job string, after Head, events []Event, index Index) (now time.Time, err error)
 
+	// Scan calls fn with the history of each open job, or of every job if all is true. The
+	// histories form a consistent snapshot taken during the call. Scan returns nil only if it has
+	// visited every job. If fn returns an error, Scan stops and returns that error unchanged.
+	Scan(ctx context.Context, all bool, fn func(History) error) error
+
+	// Close releases the store's resources. Afterward, all other methods return [ErrClosed].
+	Close() error
+}
+
+// WorkerStore is a [Store] that can also schedule, list and delete jobs, and track running processes. A
+// Worker, the console and intentctl need one. All the stores of this module implement it.
+type WorkerStore interface {
+	Store
+
+	// View is like Load, but is meant for display. It never writes to the log, and may miss recent
+	// appends by other processes.
+	View(ctx context.Context, job string) (History, error)
+
 	// Due returns up to limit open jobs that are due, and postpones each of them by lease so that
 	// other workers leave it alone. It picks jobs in roughly the order of [CompareDue], and ignores
 	// those whose target is in skip. The lease is only an optimization: callers must tolerate that
@@ -92,11 +123,6 @@ type Store interface {
 
 	// Count counts the open jobs that match f, by [Group]. It ignores f.Limit.
 	Count(ctx context.Context, f Filter) ([]Group, error)
-
-	// Scan calls fn with the history of each open job, or of every job if all is true. The
-	// histories form a consistent snapshot taken during the call. Scan returns nil only if it has
-	// visited every job. If fn returns an error, Scan stops and returns that error unchanged.
-	Scan(ctx context.Context, all bool, fn func(History) error) error
 
 	// Delete removes all events of the given jobs, and ignores unknown jobs. If some of the jobs
 	// are open, it deletes the others and returns [ErrJobOpen]. Both here and in Expire, a job with
@@ -119,13 +145,10 @@ type Store interface {
 	// stopped. It returns all other processes that aren't known to have stopped, so the caller may
 	// assume that any process missing from the result is gone.
 	Heartbeat(ctx context.Context, me Incarnation) ([]Incarnation, error)
-
-	// Close releases the store's resources. Afterward, all other methods return [ErrClosed].
-	Close() error
 }
 
 // MaxAppendDelay is how long after a failed Append its events may still be stored. Every store
-// enforces this limit with timeouts.
+// must enforce this limit with timeouts.
 const MaxAppendDelay = time.Minute
 
 // Head identifies the end of a job's history. The zero Head is the end of an empty history.
@@ -159,7 +182,7 @@ type Incarnation struct {
 	Worker string        // the worker's ID, which may stay the same across restarts
 	ID     string        // unique to this run
 	Silent time.Duration // time since the last heartbeat, by the store's clock
-	Closed bool          // set by the caller of [Store.Heartbeat] when the worker shuts down
+	Closed bool          // set by the caller of [WorkerStore.Heartbeat] when the worker shuts down
 
 	// Locked reports that the process holds a lock that the operating system would release if it
 	// died. That proves it is still running, even if another process has since started with the

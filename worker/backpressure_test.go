@@ -18,12 +18,12 @@ import (
 
 // throttledStore makes its callers wait for a dispatcher, as pgstore does.
 type throttledStore struct {
-	store.Store
+	store.WorkerStore
 	dispatcher *sqlstore.Dispatcher
 }
 
 func (s throttledStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
-	now, err := s.Store.Append(ctx, job, after, events, x)
+	now, err := s.WorkerStore.Append(ctx, job, after, events, x)
 	if err == nil {
 		s.dispatcher.Throttle(ctx, events)
 	}

@@ -41,7 +41,7 @@ func BenchmarkCall(b *testing.B) {
 	for _, many := range []int{1, 16} {
 		name := fmt.Sprintf("at-once=%d/by=", many)
 		b.Run(name+"client", func(b *testing.B) { benchClient(b, srv.URL, &http.Client{Transport: pooledTransport()}, nil, many) })
-		b.Run(name+"transport/store=none", func(b *testing.B) { benchWorker(b, srv.URL, &discardStore{Store: memstore.New(nil)}, many) })
+		b.Run(name+"transport/store=none", func(b *testing.B) { benchWorker(b, srv.URL, &discardStore{WorkerStore: memstore.New(nil)}, many) })
 		b.Run(name+"transport/store=memory", func(b *testing.B) { benchWorker(b, srv.URL, memstore.New(nil), many) })
 		b.Run(name+"transport/store=sqlite", func(b *testing.B) {
 			st, err := sqlitestore.Open(b.Context(), filepath.Join(b.TempDir(), "intents.db"), nil)
@@ -58,13 +58,13 @@ func BenchmarkCall(b *testing.B) {
 func pooledTransport() http.RoundTripper { return &http.Transport{MaxIdleConnsPerHost: 16} }
 
 // discardStore acknowledges appends and stores nothing.
-type discardStore struct{ store.Store }
+type discardStore struct{ store.WorkerStore }
 
 func (n *discardStore) Append(context.Context, string, store.Head, []store.Event, store.Index) (time.Time, error) {
 	return time.Now(), nil
 }
 
-func benchWorker(b *testing.B, url string, st store.Store, many int) {
+func benchWorker(b *testing.B, url string, st store.WorkerStore, many int) {
 	w, err := worker.Open(b.Context(), st, &worker.Options{
 		WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Base: url, Transport: pooledTransport()}},
 	})

@@ -58,7 +58,7 @@ func (b *bookmark) add(job, event string, at time.Time) {
 // A missing event is fine if its job may have been deleted since. That is the case if the log has
 // deleted any event from the same time or later, which also shows that the log isn't older than the
 // bookmark.
-func (b *bookmark) restore(ctx context.Context, log store.Store, text string) error {
+func (b *bookmark) restore(ctx context.Context, log store.WorkerStore, text string) error {
 	if text == "" {
 		return nil
 	}

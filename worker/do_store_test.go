@@ -454,7 +454,7 @@ func TestDoJobDeletedAfterRead(t *testing.T) {
 		charge := pay(1)
 		charge.Expires = time.Now().Add(24 * time.Hour) // This makes the call begin with a read.
 
-		log := &pausingLoad{Store: st.Reopen(), pause: sync.OnceFunc(func() {
+		log := &pausingLoad{WorkerStore: st.Reopen(), pause: sync.OnceFunc(func() {
 			time.Sleep(time.Hour)
 			_, err := open(t, st.Reopen(), "other", svc.target(receipt.Contract{})).Do(t.Context(), "order", "charge", charge)
 			require.NoError(t, err)
@@ -468,23 +468,23 @@ func TestDoJobDeletedAfterRead(t *testing.T) {
 
 // pausingLoad is a log that calls pause after each Load.
 type pausingLoad struct {
-	store.Store
+	store.WorkerStore
 	pause func()
 }
 
 func (l *pausingLoad) Load(ctx context.Context, job string) (store.History, error) {
 	defer l.pause()
-	return l.Store.Load(ctx, job)
+	return l.WorkerStore.Load(ctx, job)
 }
 
 // restorable is a log whose histories a test can replace by an older copy.
 type restorable struct {
-	store.Store
+	store.WorkerStore
 	now atomic.Pointer[memstore.Store]
 }
 
 func newRestorable() *restorable {
-	s := &restorable{Store: memstore.New(nil)}
+	s := &restorable{WorkerStore: memstore.New(nil)}
 	s.now.Store(memstore.New(nil))
 	return s
 }
@@ -629,7 +629,7 @@ func TestDoNamesFailingLog(t *testing.T) {
 }
 
 // panickingLoad is a store with a bug.
-type panickingLoad struct{ store.Store }
+type panickingLoad struct{ store.WorkerStore }
 
 func (panickingLoad) Load(context.Context, string) (store.History, error) { panic("bug") }
 func (panickingLoad) View(context.Context, string) (store.History, error) { panic("bug") }
@@ -671,7 +671,7 @@ func TestConflictFromUserCodeIsReturned(t *testing.T) {
 }
 
 // corruptOnLoad is a log that notices damage only when it reads a whole job.
-type corruptOnLoad struct{ store.Store }
+type corruptOnLoad struct{ store.WorkerStore }
 
 func (corruptOnLoad) Load(context.Context, string) (store.History, error) {
 	return store.History{}, store.ErrCorrupt
@@ -687,7 +687,7 @@ func TestInvalidRequestInDamagedJob(t *testing.T) {
 
 func TestCanceledDoDoesNotWaitForLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &silentStore{Store: memstore.New(nil)}
+		log := &silentStore{WorkerStore: memstore.New(nil)}
 		w := open(t, log, "w", (&fakeService{}).target(keysForDay))
 		log.silent.Store(true)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -415,7 +415,7 @@ func TestDoLongestNames(t *testing.T) {
 	lite, err := sqlitestore.Open(t.Context(), t.TempDir()+"/intents.db", nil)
 	require.NoError(t, err)
 	defer lite.Close()
-	for _, st := range []store.Store{memstore.New(nil), lite} {
+	for _, st := range []store.WorkerStore{memstore.New(nil), lite} {
 		svc := &fakeService{dedupes: true}
 		w := open(t, st, strings.Repeat("w", 200), svc.target(keysForDay))
 		svc.next(loseResponse)
@@ -620,7 +620,7 @@ func TestDoRetriedDuringRefusal(t *testing.T) {
 			}}))
 			go owner.Do(t.Context(), "order", "charge", pay(1))
 			time.Sleep(time.Second / 2)
-			log := &takesOver{Store: st.Reopen()}
+			log := &takesOver{WorkerStore: st.Reopen()}
 			check(t, svc, open(t, log, "w", svc.target(receipt.Contract{Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				if svc.effectCount(r.Key) > 0 {
 					return svc.lookup(ctx, r)
@@ -640,7 +640,7 @@ func TestDoRetriedDuringRefusal(t *testing.T) {
 			if hasEvent(events, store.ActionRejected) {
 				log.onAppend(nil)
 				time.Sleep(time.Hour) // the key expires
-				retry(t, svc, open(t, &takesOver{Store: log.Reopen()}, "other", target))
+				retry(t, svc, open(t, &takesOver{WorkerStore: log.Reopen()}, "other", target))
 			}
 			return do()
 		})

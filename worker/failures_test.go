@@ -51,7 +51,7 @@ func (l *logLines) with(text string) (lines []string) {
 
 // brokenStore is a store whose methods fail if its fault says so.
 type brokenStore struct {
-	store.Store
+	store.WorkerStore
 	isBroken atomic.Bool
 	fault    func(ctx context.Context, method, job string) error
 }
@@ -67,46 +67,46 @@ func (s *brokenStore) Load(ctx context.Context, job string) (store.History, erro
 	if err := s.check(ctx, "Load", job); err != nil {
 		return store.History{}, err
 	}
-	return s.Store.Load(ctx, job)
+	return s.WorkerStore.Load(ctx, job)
 }
 
 func (s *brokenStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	if err := s.check(ctx, "Append", job); err != nil {
 		return time.Time{}, err
 	}
-	return s.Store.Append(ctx, job, after, events, x)
+	return s.WorkerStore.Append(ctx, job, after, events, x)
 }
 
 func (s *brokenStore) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	if err := s.check(ctx, "Due", ""); err != nil {
 		return nil, err
 	}
-	return s.Store.Due(ctx, limit, lease, skip)
+	return s.WorkerStore.Due(ctx, limit, lease, skip)
 }
 
 func (s *brokenStore) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 	if err := s.check(ctx, "List", ""); err != nil {
 		return nil, err
 	}
-	return s.Store.List(ctx, f)
+	return s.WorkerStore.List(ctx, f)
 }
 
 func (s *brokenStore) Expire(ctx context.Context, age time.Duration) (int, error) {
 	if err := s.check(ctx, "Expire", ""); err != nil {
 		return 0, err
 	}
-	return s.Store.Expire(ctx, age)
+	return s.WorkerStore.Expire(ctx, age)
 }
 
 func (s *brokenStore) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	if err := s.check(ctx, "Heartbeat", ""); err != nil {
 		return nil, err
 	}
-	return s.Store.Heartbeat(ctx, me)
+	return s.WorkerStore.Heartbeat(ctx, me)
 }
 
 // openBusy returns a running worker whose program starts a job every ten seconds.
-func openBusy(t *testing.T, log store.Store, logged *logLines) *worker.Worker {
+func openBusy(t *testing.T, log store.WorkerStore, logged *logLines) *worker.Worker {
 	w := open(t, log, "w", (&fakeService{}).target(keysForDay), logged.option, func(o *worker.Options) {
 		o.Retention = time.Hour
 		o.OnHold = func(context.Context, []intentlog.Hold) {}
@@ -140,7 +140,7 @@ func TestLogOutageGetsLouder(t *testing.T) {
 		runBubble(t, name, func(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(time.Minute) }) // for calls that still hang
 			var logged logLines
-			log := &brokenStore{Store: memstore.New(nil), fault: fault}
+			log := &brokenStore{WorkerStore: memstore.New(nil), fault: fault}
 			openBusy(t, log, &logged)
 
 			log.isBroken.Store(true)
@@ -172,7 +172,7 @@ func TestPartialFailureGetsLouder(t *testing.T) {
 	} {
 		runBubble(t, broken, func(t *testing.T) {
 			var logged logLines
-			log := &brokenStore{Store: memstore.New(nil), fault: func(_ context.Context, method, job string) error {
+			log := &brokenStore{WorkerStore: memstore.New(nil), fault: func(_ context.Context, method, job string) error {
 				if method == broken || job == broken {
 					return errDisk
 				}
@@ -194,7 +194,7 @@ func TestPartialFailureGetsLouder(t *testing.T) {
 func TestImpatientCallerIsNoLogFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged logLines
-		log := &brokenStore{Store: memstore.New(nil), fault: func(ctx context.Context, _, _ string) error {
+		log := &brokenStore{WorkerStore: memstore.New(nil), fault: func(ctx context.Context, _, _ string) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}}

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 }
 
 // open opens a worker with the target "bank" and closes it when the test ends.
-func open(t *testing.T, log store.Store, name string, target intentlog.Target, more ...func(*worker.Options)) *worker.Worker {
+func open(t *testing.T, log store.WorkerStore, name string, target intentlog.Target, more ...func(*worker.Options)) *worker.Worker {
 	t.Helper()
 	opts := &worker.Options{WorkerID: name, Targets: intentlog.Targets{"bank": target}}
 	for _, set := range more {
@@ -522,7 +522,7 @@ func byAda(v intentlog.Verdict) intentlog.Resolution {
 }
 
 // operator decides through the store alone, as intentctl does.
-type operator struct{ log store.Store }
+type operator struct{ log store.WorkerStore }
 
 func (c operator) resolve(t *testing.T, hold string, v intentlog.Verdict) error {
 	return engine.New(c.log, engine.Options{Lifetime: engine.Until(t.Context())}).Resolve(t.Context(), history.Resolution{Hold: hold, Decision: string(v), By: "ada", Reason: "asked"})

@@ -548,7 +548,7 @@ type restartRun struct {
 	sent map[string]int // by key
 }
 
-func (o *restartRun) log() store.Store {
+func (o *restartRun) log() store.WorkerStore {
 	log := newHookStore(o.st)
 	log.onAppend(func(_ []store.Event, do func() error) error {
 		if o.intN(4) == 0 {
@@ -639,14 +639,14 @@ func (o *restartRun) read(job string) *history.Job {
 }
 
 // laggingLog is a log whose View has seen no events yet.
-type laggingLog struct{ store.Store }
+type laggingLog struct{ store.WorkerStore }
 
 func (laggingLog) View(_ context.Context, job string) (store.History, error) {
 	return store.History{Job: job}, nil
 }
 
 func TestConfirm(t *testing.T) {
-	for name, log := range map[string]store.Store{"current_view": memstore.New(nil), "lagging_view": laggingLog{memstore.New(nil)}} {
+	for name, log := range map[string]store.WorkerStore{"current_view": memstore.New(nil), "lagging_view": laggingLog{memstore.New(nil)}} {
 		t.Run(name, func(t *testing.T) {
 			w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, io.ErrUnexpectedEOF },

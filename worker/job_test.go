@@ -521,7 +521,7 @@ func TestJobCycle(t *testing.T) {
 
 // silentStore is a log that doesn't respond while silent is true.
 type silentStore struct {
-	store.Store
+	store.WorkerStore
 	silent atomic.Bool
 }
 
@@ -533,7 +533,7 @@ func (s *silentStore) wait(ctx context.Context) context.Context {
 }
 
 func (s *silentStore) Load(ctx context.Context, job string) (store.History, error) {
-	return s.Store.Load(s.wait(ctx), job)
+	return s.WorkerStore.Load(s.wait(ctx), job)
 }
 
 func (s *silentStore) View(ctx context.Context, job string) (store.History, error) {
@@ -541,14 +541,14 @@ func (s *silentStore) View(ctx context.Context, job string) (store.History, erro
 }
 
 func (s *silentStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
-	return s.Store.Append(s.wait(ctx), job, after, events, x)
+	return s.WorkerStore.Append(s.wait(ctx), job, after, events, x)
 }
 
 // Calls end with their context, although the log doesn't respond.
 func TestWorkerSilentLog(t *testing.T) {
 	for _, call := range []string{"Do", "Enqueue", "Resolve", "RunOnce", "Job/start", "Job/Compute", "Job/finish"} {
 		runBubble(t, call, func(t *testing.T) {
-			log := &silentStore{Store: memstore.New(nil)}
+			log := &silentStore{WorkerStore: memstore.New(nil)}
 			w := open(t, log, "w", (&fakeService{}).target(receipt.Contract{}))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

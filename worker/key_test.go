@@ -51,7 +51,7 @@ func (s *webService) keys() (keys []string) {
 
 // recordAndCrash records the action order/charge with the given terms, whether or not a worker would
 // accept it today, and leaves it as a crash during its first request would.
-func recordAndCrash(t *testing.T, log store.Store, in intent.Intent, terms history.Terms) {
+func recordAndCrash(t *testing.T, log store.WorkerStore, in intent.Intent, terms history.Terms) {
 	t.Helper()
 	in = in.WithAction("order", "charge")
 	detail, err := history.Request{Intent: in, Terms: terms}.Encode()

@@ -131,7 +131,7 @@ func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
 // slowView is a log whose View returns one earlier history until changesAt, and another one from then
 // on.
 type slowView struct {
-	store.Store
+	store.WorkerStore
 	histories []store.History
 	changesAt time.Time
 }
@@ -144,10 +144,10 @@ func (l *slowView) View(context.Context, string) (store.History, error) {
 }
 
 // freezeView returns a log whose View misses all later events of the job "order".
-func freezeView(t *testing.T, log *memstore.Store) store.Store {
+func freezeView(t *testing.T, log *memstore.Store) store.WorkerStore {
 	h, err := log.Load(t.Context(), "order")
 	require.NoError(t, err)
-	return &slowView{Store: log.Reopen(), histories: []store.History{h, h}}
+	return &slowView{WorkerStore: log.Reopen(), histories: []store.History{h, h}}
 }
 
 // chargeInJob is a job's function with the single action "charge".
@@ -189,7 +189,7 @@ func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 // finished with its rejection. In the log itself, that rejection is already overturned.
 func openBehindOverturn(t *testing.T) *worker.Worker {
 	log := memstore.New(nil)
-	view := &slowView{Store: log.Reopen(), changesAt: time.Now().Add(time.Second)}
+	view := &slowView{WorkerStore: log.Reopen(), changesAt: time.Now().Add(time.Second)}
 	snapshot := func() {
 		h, err := log.Load(t.Context(), "order")
 		assert.NoError(t, err)
@@ -260,7 +260,7 @@ func TestUnconfirmedRejectionIsNotReported(t *testing.T) {
 		"Job/shutdown": {inJob: true, shutsDown: true},
 	} {
 		runBubble(t, name, func(t *testing.T) {
-			log := &silentStore{Store: memstore.New(nil)}
+			log := &silentStore{WorkerStore: memstore.New(nil)}
 			w := open(t, log, "a", (&fakeService{}).next(refuse).target(judgesPayments))
 			if !tt.inJob {
 				askTwice(t.Context(), t, w, log, tt.shutsDown)

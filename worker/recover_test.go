@@ -224,19 +224,19 @@ func TestRecoverSecretInQuery(t *testing.T) {
 
 // stallingLog is a log whose Load calls stall before it reads.
 type stallingLog struct {
-	store.Store
+	store.WorkerStore
 	stall time.Duration
 }
 
 func (l *stallingLog) Load(ctx context.Context, job string) (store.History, error) {
 	time.Sleep(l.stall)
-	return l.Store.Load(ctx, job)
+	return l.WorkerStore.Load(ctx, job)
 }
 
 // The time that a read takes must not count twice towards SettlesWithin.
 func TestRecoverSlowRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &stallingLog{Store: memstore.New(nil)}
+		log := &stallingLog{WorkerStore: memstore.New(nil)}
 		sends := 0
 		w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 			MaxSends: 1,

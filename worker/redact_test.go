@@ -198,26 +198,26 @@ func TestPartlyQuotedPathIsRedacted(t *testing.T) {
 // The program's own http.Client quotes the whole URL in its errors.
 func TestClientErrorIsRecordedWithoutURL(t *testing.T) {
 	failure := fmt.Errorf("notify: %v", &url.Error{Op: "Post", URL: bankURL + "/bot" + keyPart + "/payments?" + keyPart, Err: errReset})
-	do := func(target intentlog.Target) func(*testing.T, store.Store) {
-		return func(t *testing.T, log store.Store) {
+	do := func(target intentlog.Target) func(*testing.T, store.WorkerStore) {
+		return func(t *testing.T, log store.WorkerStore) {
 			_, _ = open(t, log, "w", target).Do(t.Context(), "order", "charge", pay(1))
 		}
 	}
 
-	for name, fail := range map[string]func(*testing.T, store.Store){
+	for name, fail := range map[string]func(*testing.T, store.WorkerStore){
 		"Send":   do(intentlog.Target{Send: lookupThatReturns(failure)}),
 		"Lookup": do(answering(nil).target(receipt.Contract{Lookup: lookupThatReturns(failure)})),
 		"Auth":   do(intentlog.Target{Base: bankURL, Auth: func(*http.Request) error { return failure }}),
-		"Finish": func(t *testing.T, log store.Store) {
+		"Finish": func(t *testing.T, log store.WorkerStore) {
 			claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
 			require.NoError(t, err)
 			_ = claim.Finish(t.Context(), nil, failure)
 		},
-		"GiveUp": func(t *testing.T, log store.Store) {
+		"GiveUp": func(t *testing.T, log store.WorkerStore) {
 			w := open(t, log, "w", intentlog.Target{Base: bankURL})
 			_ = w.Job(t.Context(), "order", func(context.Context, *worker.Job) error { return worker.GiveUp(failure) })
 		},
-		"FindTarget": func(t *testing.T, log store.Store) {
+		"FindTarget": func(t *testing.T, log store.WorkerStore) {
 			require.NoError(t, open(t, log, "web", intentlog.Target{Base: bankURL}).Enqueue(t.Context(), "order", "charge", pay(1)))
 			_, _ = open(t, log, "w", intentlog.Target{}, func(o *worker.Options) {
 				o.Targets = nil

@@ -263,10 +263,10 @@ func TestRunUnknownEventType(t *testing.T) {
 }
 
 // olderVersion is a log as an older version sees it: the job "order" has an event that it doesn't know.
-type olderVersion struct{ store.Store }
+type olderVersion struct{ store.WorkerStore }
 
 func (s olderVersion) Load(ctx context.Context, job string) (store.History, error) {
-	h, err := s.Store.Load(ctx, job)
+	h, err := s.WorkerStore.Load(ctx, job)
 	if job == "order" && err == nil {
 		h.Records = slices.Clone(h.Records)
 		h.Records[0].Type = "SOMETHING_NEW"
@@ -513,7 +513,7 @@ func (x *faultRun) send(ctx context.Context, r receipt.Request) (*receipt.Receip
 }
 
 // log returns a store whose appends fail or stall at random.
-func (x *faultRun) log() store.Store {
+func (x *faultRun) log() store.WorkerStore {
 	log := newHookStore(x.st)
 	log.onAppend(func(_ []store.Event, do func() error) error {
 		switch x.intN(12) {
@@ -914,13 +914,13 @@ func TestDoAfterOutage(t *testing.T) {
 
 // takesOver is a log whose worker takes all others for dead, until sees is true.
 type takesOver struct {
-	store.Store
+	store.WorkerStore
 	sees atomic.Bool
 }
 
 func (s *takesOver) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	if s.sees.Load() {
-		return s.Store.Heartbeat(ctx, me)
+		return s.WorkerStore.Heartbeat(ctx, me)
 	}
 	return nil, nil
 }
@@ -935,7 +935,7 @@ func TestTakeoverAfterLateReceipt(t *testing.T) {
 			target.InDoubt = intentlog.AtMostOnce
 			go open(t, st.Reopen(), "without-run", target).Do(t.Context(), "order", "charge", pay(1))
 			synctest.Wait()
-			hasty := open(t, &takesOver{Store: st.Reopen()}, "hasty", target)
+			hasty := open(t, &takesOver{WorkerStore: st.Reopen()}, "hasty", target)
 			_, err := hasty.Do(t.Context(), "order", "charge", pay(1))
 			require.ErrorIs(t, err, intentlog.ErrAbandoned)
 			var want error
@@ -1032,12 +1032,12 @@ var long = flag.Bool("long", false, "simulate outages of a day, and run TestRete
 
 // expiringAfter is a log that expires jobs sooner than a worker may ask for.
 type expiringAfter struct {
-	store.Store
+	store.WorkerStore
 	age time.Duration
 }
 
 func (l expiringAfter) Expire(ctx context.Context, _ time.Duration) (int, error) {
-	return l.Store.Expire(ctx, l.age)
+	return l.WorkerStore.Expire(ctx, l.age)
 }
 
 // Retention deletes all jobs of a log that takes 10,000 calls a second. With -long, the

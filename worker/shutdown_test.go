@@ -178,7 +178,7 @@ func TestCloseLetsJobFinish(t *testing.T) {
 
 // silentLog is a log that stops responding, and ignores its callers' contexts.
 type silentLog struct {
-	store.Store
+	store.WorkerStore
 	silent atomic.Bool
 	over   chan struct{}
 }
@@ -191,12 +191,12 @@ func (s *silentLog) block() {
 
 func (s *silentLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	s.block()
-	return s.Store.Append(ctx, job, after, events, x)
+	return s.WorkerStore.Append(ctx, job, after, events, x)
 }
 
 func (s *silentLog) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	s.block()
-	return s.Store.Heartbeat(ctx, me)
+	return s.WorkerStore.Heartbeat(ctx, me)
 }
 
 func TestCloseHasDeadline(t *testing.T) {
@@ -233,7 +233,7 @@ func TestCloseHasDeadline(t *testing.T) {
 		})
 	}
 	runBubble(t, "silent_log", func(t *testing.T) {
-		log := &silentLog{Store: memstore.New(nil), over: make(chan struct{})}
+		log := &silentLog{WorkerStore: memstore.New(nil), over: make(chan struct{})}
 		defer close(log.over)
 		w := open(t, log, "w", (&fakeService{}).target(receipt.Contract{}))
 		log.silent.Store(true)
@@ -396,10 +396,10 @@ func TestClosedBeforeResponseIsRecorded(t *testing.T) {
 }
 
 // slowDue leases jobs at once, but takes a second to say which.
-type slowDue struct{ store.Store }
+type slowDue struct{ store.WorkerStore }
 
 func (s slowDue) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	due, err := s.Store.Due(ctx, limit, lease, skip)
+	due, err := s.WorkerStore.Due(ctx, limit, lease, skip)
 	select {
 	case <-time.After(time.Second):
 		return due, err

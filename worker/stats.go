@@ -115,7 +115,7 @@ func (s *Stats) addBacklog(g store.Group) {
 	s.Backlog[i].Oldest = earlier(s.Backlog[i].Oldest, g.Oldest)
 }
 
-func (s *Stats) countUndelivered(ctx context.Context, log store.Store) error {
+func (s *Stats) countUndelivered(ctx context.Context, log store.WorkerStore) error {
 	lister, ok := store.As[store.UndeliveredLister](log)
 	if !ok {
 		return nil

@@ -45,7 +45,7 @@ func totalCounts(recorders ...*holdRecorder) map[string]int {
 
 // laggingView is a log whose views are empty until a given time.
 type laggingView struct {
-	store.Store
+	store.WorkerStore
 	until time.Time
 }
 
@@ -53,7 +53,7 @@ func (l laggingView) View(ctx context.Context, job string) (store.History, error
 	if time.Now().Before(l.until) {
 		return store.History{Job: job}, nil
 	}
-	return l.Store.View(ctx, job)
+	return l.WorkerStore.View(ctx, job)
 }
 
 func TestOnHoldForOtherProcesses(t *testing.T) {
@@ -228,7 +228,7 @@ func TestOnHoldThatHangsIsLogged(t *testing.T) {
 
 // mortal is a process's connection to the log, which it loses when it dies.
 type mortal struct {
-	store.Store
+	store.WorkerStore
 	isDead atomic.Bool
 }
 
@@ -236,20 +236,20 @@ func (m *mortal) Append(ctx context.Context, job string, after store.Head, event
 	if m.isDead.Load() {
 		return time.Time{}, store.ErrClosed
 	}
-	return m.Store.Append(ctx, job, after, events, x)
+	return m.WorkerStore.Append(ctx, job, after, events, x)
 }
 
 func (m *mortal) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	if m.isDead.Load() {
 		return nil, store.ErrClosed
 	}
-	return m.Store.Heartbeat(ctx, me)
+	return m.WorkerStore.Heartbeat(ctx, me)
 }
 
 func TestUnfinishedAfterCrash(t *testing.T) {
 	// crash runs a job on a worker named "pod", which dies as soon as the function starts.
 	crash := func(t *testing.T, st *memstore.Store, target intentlog.Target) {
-		log := &mortal{Store: st.Reopen()}
+		log := &mortal{WorkerStore: st.Reopen()}
 		require.ErrorIs(t, open(t, log, "pod", target).Job(t.Context(), "order", func(context.Context, *worker.Job) error {
 			log.isDead.Store(true)
 			return errInterrupted

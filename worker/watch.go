@@ -14,14 +14,16 @@ import (
 // watchedLog is a log that reports its failures to the operator, whichever part of the worker meets
 // them. The engine, the runner and the heartbeat therefore don't log the errors of these methods.
 type watchedLog struct {
-	store.Store
+	store.WorkerStore
 	logger    *slog.Logger
 	failures  faillog.Log // by method, because reads keep succeeding while a full disk fails all appends
 	regressed atomic.Bool
 }
 
-func watchLog(log store.Store, logger *slog.Logger) *watchedLog {
-	return &watchedLog{Store: log, logger: logger, failures: faillog.Log{Logger: logger, Message: "log unavailable", Subject: "method"}}
+var _ store.Wrapper = (*watchedLog)(nil)
+
+func watchLog(log store.WorkerStore, logger *slog.Logger) *watchedLog {
+	return &watchedLog{WorkerStore: log, logger: logger, failures: faillog.Log{Logger: logger, Message: "log unavailable", Subject: "method"}}
 }
 
 // watch notes the result of a call to the store that began at the given time. It returns err unchanged.
@@ -57,23 +59,23 @@ func (l *watchedLog) logRegression(ctx context.Context, err error) {
 }
 
 // Unwrap returns the underlying log, for its optional interfaces.
-func (l *watchedLog) Unwrap() store.Store { return l.Store }
+func (l *watchedLog) Unwrap() store.Store { return l.WorkerStore }
 
 func (l *watchedLog) Load(ctx context.Context, job string) (store.History, error) {
 	begun := time.Now()
-	h, err := l.Store.Load(ctx, job)
+	h, err := l.WorkerStore.Load(ctx, job)
 	return h, l.watch(ctx, "Load", begun, err)
 }
 
 func (l *watchedLog) View(ctx context.Context, job string) (store.History, error) {
 	begun := time.Now()
-	h, err := l.Store.View(ctx, job)
+	h, err := l.WorkerStore.View(ctx, job)
 	return h, l.watch(ctx, "View", begun, err)
 }
 
 func (l *watchedLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	begun := time.Now()
-	now, err := l.Store.Append(ctx, job, after, events, index)
+	now, err := l.WorkerStore.Append(ctx, job, after, events, index)
 	if err == nil && len(events) == 0 {
 		return now, nil // An empty append stores no events, so it doesn't show that appends work.
 	}
@@ -82,30 +84,30 @@ func (l *watchedLog) Append(ctx context.Context, job string, after store.Head, e
 
 func (l *watchedLog) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	begun := time.Now()
-	due, err := l.Store.Due(ctx, limit, lease, skip)
+	due, err := l.WorkerStore.Due(ctx, limit, lease, skip)
 	return due, l.watch(ctx, "Due", begun, err)
 }
 
 func (l *watchedLog) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
 	begun := time.Now()
-	err := l.Store.Postpone(ctx, job, events, wait)
+	err := l.WorkerStore.Postpone(ctx, job, events, wait)
 	return l.watch(ctx, "Postpone", begun, err)
 }
 
 func (l *watchedLog) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 	begun := time.Now()
-	entries, err := l.Store.List(ctx, f)
+	entries, err := l.WorkerStore.List(ctx, f)
 	return entries, l.watch(ctx, "List", begun, err)
 }
 
 func (l *watchedLog) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	begun := time.Now()
-	groups, err := l.Store.Count(ctx, f)
+	groups, err := l.WorkerStore.Count(ctx, f)
 	return groups, l.watch(ctx, "Count", begun, err)
 }
 
 func (l *watchedLog) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	begun := time.Now()
-	others, err := l.Store.Heartbeat(ctx, me)
+	others, err := l.WorkerStore.Heartbeat(ctx, me)
 	return others, l.watch(ctx, "Heartbeat", begun, err)
 }

@@ -117,7 +117,7 @@ type Worker struct {
 // [Worker.Close] or [Worker.Shutdown] for that.
 //
 // The worker doesn't own the log. Close the worker first, and then the log.
-func Open(ctx context.Context, log store.Store, opts *Options) (*Worker, error) {
+func Open(ctx context.Context, log store.WorkerStore, opts *Options) (*Worker, error) {
 	opts = cmp.Or(opts, &Options{})
 	id := cmp.Or(opts.WorkerID, defaultWorkerID())
 	w, err := open(ctx, log, id, opts)
@@ -127,7 +127,7 @@ func Open(ctx context.Context, log store.Store, opts *Options) (*Worker, error) 
 	return w, nil
 }
 
-func open(ctx context.Context, log store.Store, id string, opts *Options) (*Worker, error) {
+func open(ctx context.Context, log store.WorkerStore, id string, opts *Options) (*Worker, error) {
 	if log == nil {
 		return nil, errors.New("the log is nil; pass a store, such as one from sqlitestore.Open")
 	}
@@ -226,7 +226,7 @@ func defaultWorkerID() string {
 }
 
 // Log returns the worker's log.
-func (w *Worker) Log() store.Store { return w.log.Store }
+func (w *Worker) Log() store.WorkerStore { return w.log.WorkerStore }
 
 // DeleteJobs deletes all events of the given jobs, for example when a customer asks for their data to
 // be erased. Jobs that aren't in the log are ignored. Open jobs are kept, and the error then matches
@@ -250,5 +250,21 @@ func (w *Worker) DeleteJobs(ctx context.Context, jobs ...string) error {
 		return err
 	}
 	defer leave()
-	return w.engine.Delete(ctx, jobs...)
+
+	var all error
+	hasOpenJob := false
+	for _, job := range jobs {
+		exists, err := w.engine.PrepareDelete(ctx, job)
+		if exists {
+			err = w.log.Delete(ctx, job)
+		}
+		all = errors.Join(all, err)
+		hasOpenJob = hasOpenJob || (errors.Is(err, store.ErrJobOpen) && !errors.Is(err, engine.ErrTooRecent))
+	}
+
+	if hasOpenJob {
+		return fmt.Errorf("%w; end an unsent action with Worker.Cancel, a pending one with Worker.Report, a hold with Worker.Resolve "+
+			"and an unfinished Job with Worker.GiveUp, or remove a damaged job with intentctl delete --damaged", all)
+	}
+	return all
 }

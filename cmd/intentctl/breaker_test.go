@@ -55,7 +55,7 @@ func TestOpenBreaker(t *testing.T) {
 	})
 }
 
-func testOpenBreaker(t *testing.T, log store.Store, address string) {
+func testOpenBreaker(t *testing.T, log store.WorkerStore, address string) {
 	defer log.Close()
 	runAt(t, address, exitOK, "list")
 

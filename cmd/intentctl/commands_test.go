@@ -68,13 +68,13 @@ func backdate(path string) error {
 
 // interrupting is a log that interrupts intentctl when it appends.
 type interrupting struct {
-	store.Store
+	store.WorkerStore
 	interrupt func()
 }
 
 func (l interrupting) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	l.interrupt()
-	return l.Store.Append(ctx, job, after, events, x)
+	return l.WorkerStore.Append(ctx, job, after, events, x)
 }
 
 func TestConfirmInterrupted(t *testing.T) {
@@ -91,7 +91,7 @@ func TestConfirmInterrupted(t *testing.T) {
 }
 
 // testInterventions cancels, reports and deletes a damaged job, in a log without a running worker.
-func testInterventions(t *testing.T, log store.Store, ctl func(want exitStatus, args ...string) string) {
+func testInterventions(t *testing.T, log store.WorkerStore, ctl func(want exitStatus, args ...string) string) {
 	t.Helper()
 	say := func(want exitStatus, command string) string { t.Helper(); return ctl(want, strings.Fields(command)...) }
 	require.NoError(t, holds.Pending(t.Context(), log, 2))
@@ -241,7 +241,7 @@ func TestListUndeliveredOutcome(t *testing.T) {
 func TestRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent atomic.Int32
-		start := func(log store.Store) *worker.Worker {
+		start := func(log store.WorkerStore) *worker.Worker {
 			w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": {
 				Contract: receipt.Contract{KeyTTL: 24 * time.Hour},
 				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
@@ -367,7 +367,7 @@ func TestListDamagedJob(t *testing.T) {
 }
 
 // unscannable is a log that can't be read to its end.
-type unscannable struct{ store.Store }
+type unscannable struct{ store.WorkerStore }
 
 func (unscannable) Scan(context.Context, bool, func(store.History) error) error {
 	return errors.New("connection lost")

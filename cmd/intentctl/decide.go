@@ -57,7 +57,7 @@ You can also name an action, or a hold ID from "intentctl trace". If you use a h
 recorded if the hold has changed since you looked at it.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
 			RunE: t.run(func(ctx context.Context, args []string) error {
-				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.Store) error { return r.resolve(ctx, log, args) })
+				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
 			}),
 		}
 
@@ -73,7 +73,7 @@ recorded if the hold has changed since you looked at it.`,
 	return commands
 }
 
-func (r *resolver) resolve(ctx context.Context, log store.Store, args []string) error {
+func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []string) error {
 	if r.resolution.Reference != "" && len(args) != 1 {
 		return usageErrorf("--reference applies to a single request: name exactly one job, or omit --reference")
 	}
@@ -146,7 +146,7 @@ With a filter, the command does a dry run and shows how many requests match, unl
 		Example: "  intentctl recover order-1700\n  intentctl recover --target payments --yes",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			yes = yes || len(args) > 0
-			return t.withLog(ctx, writeIf(yes), func(log store.Store) error {
+			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error {
 				s, err := f.holds(ctx, log, explain.CheckNow, args)
 				if err != nil {
 					return err
@@ -168,7 +168,7 @@ var errNoAction = errors.New("action not found")
 
 // namedActions returns the action named by the arguments JOB [ACTION], or all of the job's actions
 // if ACTION is omitted. JOB may also be an action ID.
-func namedActions(ctx context.Context, log store.Store, args []string) ([]history.Action, error) {
+func namedActions(ctx context.Context, log store.WorkerStore, args []string) ([]history.Action, error) {
 	timeline, err := findJob(ctx, log, args[0])
 	if err != nil {
 		return nil, err
@@ -188,9 +188,14 @@ func namedActions(ctx context.Context, log store.Store, args []string) ([]histor
 }
 
 // printAction prints the current state of an action.
-func printAction(ctx context.Context, t *tool, e *engine.Engine, id string) error {
+func printAction(ctx context.Context, t *tool, log store.WorkerStore, id string) error {
 	name, _ := ids.Split(id)
-	job, err := e.View(ctx, name)
+	h, err := log.View(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	job, err := history.Read(&h)
 	if err == nil && job.Action(id) != nil {
 		t.printf("%s: %s\n", id, explain.StateOf(job.Action(id)))
 	}
@@ -210,7 +215,7 @@ The command fails if a request may already have reached the service.`,
 			if err := who.check(); err != nil {
 				return err
 			}
-			return t.withLog(ctx, readWrite, func(log store.Store) error {
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error {
 				err := cancel(ctx, t, log, args, who.by, who.why)
 				if err != nil {
 					return explainRefusal(ctx, log, args[0], err)
@@ -242,7 +247,7 @@ func (s *signature) check() error {
 	return nil
 }
 
-func cancel(ctx context.Context, t *tool, log store.Store, args []string, by, why string) error {
+func cancel(ctx context.Context, t *tool, log store.WorkerStore, args []string, by, why string) error {
 	all, err := namedActions(ctx, log, args)
 	if err != nil {
 		return err
@@ -271,7 +276,7 @@ func cancel(ctx context.Context, t *tool, log store.Store, args []string, by, wh
 		if _, err := e.Cancel(ctx, job, name, by, why); err != nil {
 			return err
 		}
-		if err := printAction(ctx, t, e, a.ID); err != nil {
+		if err := printAction(ctx, t, log, a.ID); err != nil {
 			return err
 		}
 	}
@@ -305,7 +310,7 @@ doesn't have to be on hold. If the job has several actions, name one. This can't
 			case args[0] != "failed" && message != "":
 				return usageErrorf("--message can only be used with intentctl report failed")
 			}
-			return t.withLog(ctx, readWrite, func(log store.Store) error { return report(ctx, t, log, args[1:], outcome, reference, by) })
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error { return report(ctx, t, log, args[1:], outcome, reference, by) })
 		}),
 	}
 	cmd.Flags().StringVar(&by, "by", "", byUsage)
@@ -315,7 +320,7 @@ doesn't have to be on hold. If the job has several actions, name one. This can't
 	return cmd
 }
 
-func report(ctx context.Context, t *tool, log store.Store, args []string, outcome error, reference, by string) error {
+func report(ctx context.Context, t *tool, log store.WorkerStore, args []string, outcome error, reference, by string) error {
 	actions, err := namedActions(ctx, log, args)
 	if err != nil {
 		return err
@@ -345,5 +350,5 @@ func report(ctx context.Context, t *tool, log store.Store, args []string, outcom
 	if err != nil {
 		return err
 	}
-	return printAction(ctx, t, e, a.ID)
+	return printAction(ctx, t, log, a.ID)
 }

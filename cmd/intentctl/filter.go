@@ -41,7 +41,7 @@ func complete(cmd *cobra.Command, flag string, values ...string) {
 
 // query returns the filter as a query, along with an overview of the whole log. An unknown target
 // or reason is an error, because it would otherwise look like good news: nothing on hold.
-func (f *filter) query(ctx context.Context, log store.Store) (explain.Query, *explain.Overview, error) {
+func (f *filter) query(ctx context.Context, log store.WorkerStore) (explain.Query, *explain.Overview, error) {
 	q := explain.Query{State: f.state, Target: f.target, Reason: f.reason, Failure: f.failure, Job: f.job, Before: f.older.ago()}
 	if err := q.Check(); err != nil {
 		return q, nil, usageError{err}
@@ -60,7 +60,7 @@ func (f *filter) query(ctx context.Context, log store.Store) (explain.Query, *ex
 
 // holds returns the holds named in args, or those that match the filter. Exactly one of the two
 // must be given.
-func (f *filter) holds(ctx context.Context, log store.Store, decision string, args []string) (*explain.Selection, error) {
+func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string) (*explain.Selection, error) {
 	if hasFilter := *f != (filter{}); hasFilter == (len(args) > 0) {
 		return nil, usageErrorf("either name jobs, or use --target, --reason, --failure, --job or --older")
 	}
@@ -81,7 +81,7 @@ func (f *filter) holds(ctx context.Context, log store.Store, decision string, ar
 
 // namedHolds returns the holds with the given job, action or hold IDs. It fails if any of them
 // isn't on hold or doesn't allow the decision, so that nothing is applied halfway.
-func namedHolds(ctx context.Context, log store.Store, decision string, names []string) (*explain.Selection, error) {
+func namedHolds(ctx context.Context, log store.WorkerStore, decision string, names []string) (*explain.Selection, error) {
 	s := &explain.Selection{Decision: decision}
 	for batch := range slices.Chunk(names, 200) {
 		// Most names are job IDs, which are much faster to read in batches.
@@ -95,7 +95,7 @@ func namedHolds(ctx context.Context, log store.Store, decision string, names []s
 }
 
 // addNamedHold adds a hold to s. t is the result of reading name as a job ID.
-func addNamedHold(ctx context.Context, log store.Store, s *explain.Selection, name string, t *explain.Timeline) error {
+func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selection, name string, t *explain.Timeline) error {
 	err := explain.ReadError([]*explain.Timeline{t})
 	if errors.Is(t.Err, explain.ErrNoJob) {
 		t, err = findJob(ctx, log, name) // It may be an action ID.

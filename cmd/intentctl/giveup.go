@@ -25,7 +25,7 @@ To see which jobs are waiting for their code to run, use "intentctl list --state
 			if err := who.check(); err != nil {
 				return err
 			}
-			return t.withLog(ctx, readWrite, func(log store.Store) error {
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error {
 				timeline, err := findJob(ctx, log, args[0])
 				if err != nil {
 					return err

@@ -59,7 +59,7 @@ To support monitoring, the command exits with status 3 if:
 Pending requests, which a service has accepted but not completed, don't affect the status.`,
 		Example: "  intentctl list\n  intentctl list --target bank --csv > bank.csv\n  intentctl list --target mail --failure 503\n  intentctl list --state pending",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
-			return t.withLog(ctx, readOnly, func(log store.Store) error { return l.list(ctx, log) })
+			return t.withLog(ctx, readOnly, func(log store.WorkerStore) error { return l.list(ctx, log) })
 		}),
 	}
 
@@ -72,7 +72,7 @@ Pending requests, which a service has accepted but not completed, don't affect t
 	return cmd
 }
 
-func (l *lister) list(ctx context.Context, log store.Store) error {
+func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 	q, o, err := l.query(ctx, log)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (l *lister) list(ctx context.Context, log store.Store) error {
 }
 
 // export prints all jobs that match q as CSV or JSON, and returns their number.
-func (l *lister) export(ctx context.Context, log store.Store, q explain.Query) (matches int, err error) {
+func (l *lister) export(ctx context.Context, log store.WorkerStore, q explain.Query) (matches int, err error) {
 	err = explain.Export(l.stdout, l.json, l.hide, func(write func(*explain.Timeline) error) error {
 		return q.Each(ctx, log, func(t *explain.Timeline) error {
 			matches++
@@ -125,7 +125,7 @@ func (l *lister) export(ctx context.Context, log store.Store, q explain.Query) (
 }
 
 // printGroups prints the holds by service and reason, followed by their totals.
-func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) error {
+func (l *lister) printGroups(ctx context.Context, log store.WorkerStore, o *explain.Overview, q explain.Query) error {
 	groups := o.Groups(q)
 	total := o.Jobs(q)
 
@@ -167,7 +167,7 @@ func (l *lister) printGroups(ctx context.Context, log store.Store, o *explain.Ov
 }
 
 // printOldest prints the oldest jobs that match q, and returns the number of matches.
-func (l *lister) printOldest(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) (int, error) {
+func (l *lister) printOldest(ctx context.Context, log store.WorkerStore, o *explain.Overview, q explain.Query) (int, error) {
 	matches, err := q.Count(ctx, log)
 	if err != nil {
 		return 0, err
@@ -189,7 +189,7 @@ func (l *lister) printOldest(ctx context.Context, log store.Store, o *explain.Ov
 }
 
 // printListing is like printOldest, for the flags that need every job to be read.
-func (l *lister) printListing(ctx context.Context, log store.Store, o *explain.Overview, q explain.Query) (int, error) {
+func (l *lister) printListing(ctx context.Context, log store.WorkerStore, o *explain.Overview, q explain.Query) (int, error) {
 	show, done := l.progress("jobs read")
 	listing, err := q.List(ctx, log, maxRows, l.largest, show)
 	done()
@@ -298,7 +298,7 @@ Unlike list, this command includes jobs that have ended.`,
 				return usageErrorf("nothing to search for: add a search term, or use --decided, --expired or --canceled")
 			}
 
-			return t.withLog(ctx, readOnly, func(log store.Store) error {
+			return t.withLog(ctx, readOnly, func(log store.WorkerStore) error {
 				if export.csv || export.json {
 					return explain.Export(t.stdout, export.json, t.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
 				}
@@ -317,7 +317,7 @@ Unlike list, this command includes jobs that have ended.`,
 }
 
 // search runs a search and prints its results. If it fails partway, it prints what it has found.
-func search(ctx context.Context, t *tool, log store.Store, s explain.Search) error {
+func search(ctx context.Context, t *tool, log store.WorkerStore, s explain.Search) error {
 	show, done := t.progress("jobs searched")
 	found, err := s.Run(ctx, log, maxRows, func(n int, _ []*explain.Timeline) { show(n) })
 	done()

@@ -55,7 +55,7 @@ func TestExportRequest(t *testing.T) {
 
 // cutOff is the log of a worker that dies when done is closed: its heartbeats then stop.
 type cutOff struct {
-	store.Store
+	store.WorkerStore
 	done <-chan struct{}
 }
 
@@ -64,7 +64,7 @@ func (l cutOff) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 	case <-l.done:
 		return nil, io.ErrClosedPipe
 	default:
-		return l.Store.Heartbeat(ctx, me)
+		return l.WorkerStore.Heartbeat(ctx, me)
 	}
 }
 

@@ -72,7 +72,7 @@ func (l *logFlags) isFile() bool {
 }
 
 // open opens the log with the store that its address calls for.
-func (l *logFlags) open(ctx context.Context, mode access) (log store.Store, err error) {
+func (l *logFlags) open(ctx context.Context, mode access) (log store.WorkerStore, err error) {
 	switch {
 	case l.address() == "":
 		return nil, usageErrorf("no log: set INTENTLOG_LOG, or use --log")

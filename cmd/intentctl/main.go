@@ -157,7 +157,7 @@ func (t *tool) run(fn func(ctx context.Context, args []string) error) func(*cobr
 }
 
 // withLog opens the log, calls fn, and closes it.
-func (t *tool) withLog(ctx context.Context, mode access, fn func(store.Store) error) error {
+func (t *tool) withLog(ctx context.Context, mode access, fn func(store.WorkerStore) error) error {
 	log, err := t.log.open(ctx, mode)
 	if err != nil {
 		return err

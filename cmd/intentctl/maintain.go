@@ -28,7 +28,7 @@ func registerYes(cmd *cobra.Command, yes *bool) {
 }
 
 // eachJob calls fn for every open job, or for every job if all is true.
-func eachJob(ctx context.Context, log store.Store, all bool, fn func(*explain.Timeline)) error {
+func eachJob(ctx context.Context, log store.WorkerStore, all bool, fn func(*explain.Timeline)) error {
 	beats := explain.ReadHeartbeats(ctx, log)
 	return log.Scan(ctx, all, func(h store.History) error {
 		timeline := beats.Timeline(h)
@@ -46,12 +46,12 @@ func verifyCommand(t *tool) *cobra.Command {
 		Args:  cobra.NoArgs,
 		Short: "Check every job in the log for damage, and count the jobs by state",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
-			return t.withLog(ctx, readOnly, func(log store.Store) error { return verify(ctx, t, log) })
+			return t.withLog(ctx, readOnly, func(log store.WorkerStore) error { return verify(ctx, t, log) })
 		}),
 	}
 }
 
-func verify(ctx context.Context, t *tool, log store.Store) error {
+func verify(ctx context.Context, t *tool, log store.WorkerStore) error {
 	var unreadable []error
 	events := 0
 	jobs := map[explain.State]int{}
@@ -90,7 +90,7 @@ func reindexCommand(t *tool) *cobra.Command {
 			if t.log.isFluss() {
 				return fillSQLTables(ctx, t)
 			}
-			return t.withLog(ctx, readWrite, func(log store.Store) error {
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error {
 				reindex := browse.Of(log).Reindex
 				if reindex == nil {
 					return errors.New("this kind of log has no index to rebuild")
@@ -133,7 +133,7 @@ remembers its idempotency keys.`,
 				return usageErrorf("--older must be at least %v, because a delayed write could start a more recent job again", history.MinRetention)
 			}
 
-			return t.withLog(ctx, writeIf(yes), func(log store.Store) error {
+			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error {
 				if !yes {
 					return countOld(ctx, t, log, older.ago())
 				}
@@ -153,7 +153,7 @@ remembers its idempotency keys.`,
 
 // expireAll deletes the jobs that ended more than age ago, one batch at a time, and returns their
 // number.
-func expireAll(ctx context.Context, log store.Store, age time.Duration) (deleted int, err error) {
+func expireAll(ctx context.Context, log store.WorkerStore, age time.Duration) (deleted int, err error) {
 	for {
 		n, err := log.Expire(ctx, age)
 		deleted += n
@@ -164,7 +164,7 @@ func expireAll(ctx context.Context, log store.Store, age time.Duration) (deleted
 }
 
 // countOld prints how many jobs ended before the given time.
-func countOld(ctx context.Context, t *tool, log store.Store, before time.Time) error {
+func countOld(ctx context.Context, t *tool, log store.WorkerStore, before time.Time) error {
 	var ended, old int
 	err := eachJob(ctx, log, true, func(timeline *explain.Timeline) {
 		if timeline.Err != nil || timeline.Job.Index().State != store.Ended {
@@ -192,7 +192,7 @@ func deleteCommand(t *tool) *cobra.Command {
 		Long:    "Delete jobs that have ended, including their requests and receipts.\nThis can't be undone. If the program submits a deleted job again, its requests are sent again.\nA job can be deleted about a minute after its last event.",
 		Example: "  intentctl delete order-1700\n  intentctl delete order-1700 --yes\n  intentctl delete order-1701 --damaged --yes",
 		RunE: t.run(func(ctx context.Context, jobs []string) error {
-			return t.withLog(ctx, writeIf(yes), func(log store.Store) error { return deleteJobs(ctx, t, log, jobs, damaged, yes) })
+			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error { return deleteJobs(ctx, t, log, jobs, damaged, yes) })
 		}),
 	}
 	cmd.Flags().BoolVar(&damaged, "damaged", false, "also delete damaged jobs, even though their requests may have taken effect")
@@ -200,7 +200,7 @@ func deleteCommand(t *tool) *cobra.Command {
 	return cmd
 }
 
-func deleteJobs(ctx context.Context, t *tool, log store.Store, jobs []string, damaged, yes bool) error {
+func deleteJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string, damaged, yes bool) error {
 	var timelines []*explain.Timeline
 	for _, job := range jobs {
 		switch timeline, err := explain.Find(ctx, log, job); {
@@ -265,11 +265,16 @@ func whyKept(timeline *explain.Timeline) string {
 }
 
 // deleteJob deletes a job that has ended, or one that is damaged and so can't end.
-func deleteJob(ctx context.Context, log store.Store, timeline *explain.Timeline) error {
+func deleteJob(ctx context.Context, log store.WorkerStore, timeline *explain.Timeline) error {
 	if purger, ok := store.As[store.Purger](log); ok && timeline.State() == explain.Damaged {
 		return purger.Purge(ctx, timeline.ID)
 	}
-	return engine.New(log, engine.Options{}).Delete(ctx, timeline.ID)
+
+	exists, err := engine.New(log, engine.Options{}).PrepareDelete(ctx, timeline.ID)
+	if !exists {
+		return err
+	}
+	return log.Delete(ctx, timeline.ID)
 }
 
 func backupCommand(t *tool) *cobra.Command {
@@ -318,7 +323,7 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  6. Start the workers. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
-			err := t.withLog(ctx, writeIf(yes), func(log store.Store) error { return holdRestored(ctx, t, log, yes) })
+			err := t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error { return holdRestored(ctx, t, log, yes) })
 			if err != nil {
 				return fmt.Errorf("%w\ndon't start a worker until this command has succeeded", err)
 			}
@@ -330,7 +335,7 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
 }
 
 // holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it only counts them.
-func holdRestored(ctx context.Context, t *tool, log store.Store, yes bool) error {
+func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool) error {
 	var jobs, unfinished []string
 	var unreadable []error
 	var requests int

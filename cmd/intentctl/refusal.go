@@ -52,7 +52,7 @@ func withNextStep(err error, t *explain.Timeline) error {
 
 // explainRefusal adds the job's [nextStep] to err if a command failed because of the job's state.
 // Other errors, such as a failed write, are returned unchanged, since the same command may work.
-func explainRefusal(ctx context.Context, log store.Store, job string, err error) error {
+func explainRefusal(ctx context.Context, log store.WorkerStore, job string, err error) error {
 	t, findErr := explain.Find(ctx, log, job)
 	if findErr != nil {
 		return err
@@ -69,7 +69,7 @@ func explainRefusal(ctx context.Context, log store.Store, job string, err error)
 }
 
 // findJob is like [explain.Find], but says how to search if the job isn't found.
-func findJob(ctx context.Context, log store.Store, id string) (*explain.Timeline, error) {
+func findJob(ctx context.Context, log store.WorkerStore, id string) (*explain.Timeline, error) {
 	t, err := explain.Find(ctx, log, id)
 	if errors.Is(err, explain.ErrNoJob) {
 		return nil, fmt.Errorf("%w: to search for part of an ID, use intentctl find", err)

@@ -33,7 +33,7 @@ func serveCommand(t *tool) *cobra.Command {
 			if err := history.CheckOperator(by); by != "" && err != nil {
 				return usageError{err}
 			}
-			return t.withLog(ctx, writeIf(by != ""), func(log store.Store) error { return serve(ctx, t, log, listen, by) })
+			return t.withLog(ctx, writeIf(by != ""), func(log store.WorkerStore) error { return serve(ctx, t, log, listen, by) })
 		}),
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "the address to listen on")
@@ -44,7 +44,7 @@ func serveCommand(t *tool) *cobra.Command {
 // serve serves the console until it is interrupted. Access requires the key in the
 // printed URL, because other local users can connect to the port, and other sites
 // can make a browser do so.
-func serve(ctx context.Context, t *tool, log store.Store, listen, by string) error {
+func serve(ctx context.Context, t *tool, log store.WorkerStore, listen, by string) error {
 	l, err := net.Listen("tcp", listen)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ See docs/other-languages.md for its API and the format of CONFIG.`,
 			defer stop()
 
 			t.log.logger = slog.New(slog.NewTextHandler(t.stderr, nil))
-			return t.withLog(ctx, runWorker, func(log store.Store) error {
+			return t.withLog(ctx, runWorker, func(log store.WorkerStore) error {
 				return proxy.Serve(ctx, log, args[0], listen, t.log.logger)
 			})
 		}),

@@ -28,7 +28,7 @@ func traceCommand(t *tool) *cobra.Command {
 		Long:    "Show what happened in a job, and what you can do about it.\nYou can also pass an action ID from a log message or alert, such as invoice-20817/payout.",
 		Example: "  intentctl trace invoice-20817",
 		RunE: t.run(func(ctx context.Context, args []string) error {
-			return t.withLog(ctx, readOnly, func(log store.Store) error {
+			return t.withLog(ctx, readOnly, func(log store.WorkerStore) error {
 				timeline, err := findJob(ctx, log, args[0])
 				if err != nil {
 					return err

@@ -229,17 +229,17 @@ func TestResponsesWithoutCrash(t *testing.T) {
 
 // inDoubtStore is a store that fails every other append with an in-doubt error.
 type inDoubtStore struct {
-	store.Store
+	store.WorkerStore
 	stores bool // whether the failed append is stored
 	n      atomic.Int32
 }
 
 func (d *inDoubtStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	if d.n.Add(1)%2 == 0 {
-		return d.Store.Append(ctx, job, after, events, x)
+		return d.WorkerStore.Append(ctx, job, after, events, x)
 	}
 	if d.stores {
-		if _, err := d.Store.Append(ctx, job, after, events, x); err != nil {
+		if _, err := d.WorkerStore.Append(ctx, job, after, events, x); err != nil {
 			return time.Time{}, err
 		}
 	}
@@ -253,7 +253,7 @@ func TestInDoubtAppend(t *testing.T) {
 			t.Run(name+" "+at.description, func(t *testing.T) {
 				t.Parallel()
 				ctx, s := newSupervisor(t, testCase{proxyLog: true})
-				s.log = &inDoubtStore{Store: s.log, stores: stores}
+				s.log = &inDoubtStore{WorkerStore: s.log, stores: stores}
 				if at != never {
 					p, err := s.start(ctx, at)
 					require.NoError(t, err)

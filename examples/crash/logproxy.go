@@ -18,7 +18,7 @@ import (
 // just after it is stored. That is how the supervisor catches a worker between the log and the
 // service. Package net/rpc calls the exported methods.
 type logProxy struct {
-	log     store.Store
+	log     store.WorkerStore
 	address string
 
 	mu       sync.Mutex // guards the fields below
@@ -59,7 +59,7 @@ type (
 )
 
 // startLogProxy starts a proxy that accepts a single connection, and stops when it is closed.
-func startLogProxy(log store.Store) (*logProxy, error) {
+func startLogProxy(log store.WorkerStore) (*logProxy, error) {
 	p := &logProxy{log: log, barriers: map[appendPoint]*proctest.Barrier{}}
 	server := rpc.NewServer()
 	if err := server.RegisterName("Log", p); err != nil {
@@ -162,10 +162,10 @@ func (p *logProxy) Heartbeat(args Args, reply *Reply) (err error) {
 	return err
 }
 
-// A proxyClient is the worker's end of a logProxy. It implements only those methods of store.Store
+// A proxyClient is the worker's end of a logProxy. It implements only those methods of store.WorkerStore
 // that package ticket needs.
 type proxyClient struct {
-	store.Store
+	store.WorkerStore
 	rpc *rpc.Client
 }
 

@@ -112,7 +112,7 @@ func createFlussLog(ctx context.Context, location string) error {
 //	postgres:SCHEMA,URL
 //	fluss:DATABASE,TABLE,HOST:PORT
 //	proxy:HOST:PORT
-func openLog(ctx context.Context, address string, readOnly bool) (store.Store, error) {
+func openLog(ctx context.Context, address string, readOnly bool) (store.WorkerStore, error) {
 	kind, location, _ := strings.Cut(address, ":")
 	switch kind {
 	case "sqlite":
@@ -128,7 +128,7 @@ func openLog(ctx context.Context, address string, readOnly bool) (store.Store, e
 	return nil, fmt.Errorf("invalid log address %q", address)
 }
 
-func openFluss(ctx context.Context, location string, create bool) (store.Store, error) {
+func openFluss(ctx context.Context, location string, create bool) (store.WorkerStore, error) {
 	database, rest, _ := strings.Cut(location, ",")
 	table, bootstrap, _ := strings.Cut(rest, ",")
 	oneServer := flussstore.Durability{Replicas: 1} // That is enough here, because only workers are killed.

@@ -28,7 +28,7 @@ type supervisor struct {
 	ledger     *fakeservice.Ledger // the service's own record of its requests and effects
 	service    *fakeservice.Service
 	serviceURL string
-	log        store.Store
+	log        store.WorkerStore
 	logAddress string
 	processes  []*process
 	closers    []func() error

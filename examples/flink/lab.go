@@ -103,7 +103,7 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 
 // anyRetention hides a log's retention from a worker. The lab has to see the table's TTL pass within
 // seconds, and a worker refuses such a log because it could repeat effects. Don't do this in a program.
-type anyRetention struct{ store.Store }
+type anyRetention struct{ store.WorkerStore }
 
 // Close stops everything that the lab started.
 func (l *lab) Close() {

@@ -147,7 +147,7 @@ func checkDestination(ctx context.Context, url string) error {
 }
 
 // copyJob copies a finished job to dest, skipping any events that an earlier run has already copied.
-func copyJob(ctx context.Context, dest store.Store, h store.History) error {
+func copyJob(ctx context.Context, dest store.WorkerStore, h store.History) error {
 	existing, err := dest.Load(ctx, h.Job)
 	if err != nil {
 		return err

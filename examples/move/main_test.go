@@ -39,7 +39,7 @@ func newShop(t *testing.T) *shop {
 
 // run opens a worker, calls fn, and closes the worker and the log. The bank's response to the
 // job "lost" never arrives.
-func (s *shop) run(t *testing.T, log store.Store, fn func(*worker.Worker)) {
+func (s *shop) run(t *testing.T, log store.WorkerStore, fn func(*worker.Worker)) {
 	send := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
 		s.requests.Add(1)
 		if r.Job == "lost" {

@@ -13,6 +13,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -24,6 +25,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -72,6 +75,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return demo(ctx, deskClient{url: *url, log: log, logger: newLogger(out)}, *interval)
 }
 
+var jobs = []string{"case-1", "case-2", "case-3"}
+
 // demo creates three tickets, and recovers until all of them have an outcome.
 func demo(ctx context.Context, client deskClient, interval time.Duration) error {
 	// This is the only process that uses the log, and it hasn't sent anything yet.
@@ -79,7 +84,7 @@ func demo(ctx context.Context, client deskClient, interval time.Duration) error 
 		return err
 	}
 
-	for _, job := range []string{"case-1", "case-2", "case-3"} {
+	for _, job := range jobs {
 		if err := client.createTicket(ctx, job, "The printer is on fire"); err != nil {
 			client.logger.WarnContext(ctx, "not created yet", "error", err)
 		}
@@ -92,9 +97,19 @@ func demo(ctx context.Context, client deskClient, interval time.Duration) error 
 	defer loop.Wait()
 	defer stop()
 
+	for _, job := range jobs {
+		if err := awaitOutcome(ctx, client.log, job, interval); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitOutcome polls the log until a job's ticket is no longer held.
+func awaitOutcome(ctx context.Context, log store.Store, job string, interval time.Duration) error {
 	for {
-		open, err := client.log.List(ctx, store.Filter{Limit: 1})
-		if err != nil || len(open) == 0 {
+		_, err := recovery.Receipt(ctx, log, job, "ticket")
+		if _, isHeld := errors.AsType[*intentlog.HeldError](err); !isHeld {
 			return err
 		}
 		time.Sleep(interval)

@@ -45,8 +45,6 @@ func TestMain(m *testing.M) {
 	}
 }
 
-var jobs = []string{"case-1", "case-2", "case-3"}
-
 // runWorker does the same as the example, with a Worker.
 func runWorker(ctx context.Context, file, url string) error {
 	log, err := sqlitestore.Open(ctx, file, nil)
@@ -70,10 +68,10 @@ func runWorker(ctx context.Context, file, url string) error {
 }
 
 // expiredLeases is a log whose clock is past the lease of any claim, so that the test doesn't have to wait.
-type expiredLeases struct{ store.Store }
+type expiredLeases struct{ store.WorkerStore }
 
 func (s expiredLeases) Load(ctx context.Context, job string) (store.History, error) {
-	h, err := s.Store.Load(ctx, job)
+	h, err := s.WorkerStore.Load(ctx, job)
 	h.Now = h.Now.Add(time.Minute)
 	return h, err
 }

@@ -41,7 +41,7 @@ type FollowUp struct {
 
 // Open opens the program's worker. Afterward, start [worker.Worker.Run] in a goroutine to
 // recover the requests that an earlier process left open, and [Resume] in another.
-func Open(ctx context.Context, log store.Store, desk intentlog.Target) (*worker.Worker, error) {
+func Open(ctx context.Context, log store.WorkerStore, desk intentlog.Target) (*worker.Worker, error) {
 	return worker.Open(ctx, log, &worker.Options{
 		Targets: intentlog.Targets{"desk": desk},
 		Logger:  slog.Default(),

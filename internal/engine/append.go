@@ -157,7 +157,7 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 
 	asked := time.Now()
 	var now time.Time
-	err := j.callStore(ctx, func(ctx context.Context) (err error) {
+	err := j.CallStore(ctx, func(ctx context.Context) (err error) {
 		now, err = j.store.Append(ctx, j.job, after, batch, index)
 		return err
 	})

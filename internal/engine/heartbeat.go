@@ -16,7 +16,7 @@ import (
 //
 // Set the exported fields before calling any method. The methods are safe for concurrent use.
 type Heartbeat struct {
-	Log      store.Store
+	Log      store.WorkerStore
 	Me       store.Incarnation
 	Named    bool          // the worker ID was configured, rather than taken from the host name
 	Expiry   time.Duration // a worker counts as dead after this long without a heartbeat

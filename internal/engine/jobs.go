@@ -17,27 +17,12 @@ import (
 // [store.ErrJobOpen].
 var ErrTooRecent = errors.New("job was written too recently")
 
-// Delete deletes finished jobs. It returns [store.ErrJobOpen] for a job that is still open, whose
-// function is running in this process, or that is too recent, and continues with the others.
-func (e *Engine) Delete(ctx context.Context, jobs ...string) error {
-	var all error
-	hasOpenJob := false
-	for _, job := range jobs {
-		err := e.deleteJob(ctx, job)
-		all = errors.Join(all, err)
-		hasOpenJob = hasOpenJob || (errors.Is(err, store.ErrJobOpen) && !errors.Is(err, ErrTooRecent))
-	}
-
-	if hasOpenJob {
-		return fmt.Errorf("%w; end an unsent action with Worker.Cancel, a pending one with Worker.Report, a hold with Worker.Resolve "+
-			"and an unfinished Job with Worker.GiveUp, or remove a damaged job with intentctl delete --damaged", all)
-	}
-	return all
-}
-
-func (e *Engine) deleteJob(ctx context.Context, job string) error {
+// PrepareDelete checks that a job may be deleted, and drops the engine's copies of it. It returns
+// [store.ErrJobOpen] for a job that is still open, whose function is running in this process, or that is too
+// recent. The caller must delete the job only if exists is true.
+func (e *Engine) PrepareDelete(ctx context.Context, job string) (exists bool, err error) {
 	if e.Running(job) {
-		return fmt.Errorf("job %q: %w", job, store.ErrJobOpen)
+		return false, fmt.Errorf("job %q: %w", job, store.ErrJobOpen)
 	}
 
 	// A job that is empty or open now must not be left for the store to judge, because it could end
@@ -46,18 +31,18 @@ func (e *Engine) deleteJob(ctx context.Context, job string) error {
 	switch {
 	case errors.Is(err, store.ErrCorrupt):
 	case err != nil:
-		return fmt.Errorf("read job %q: %w", job, err)
+		return false, fmt.Errorf("read job %q: %w", job, err)
 	case h.Events == 0:
-		return nil
+		return false, nil
 	default:
 		if err := CheckDeletable(&h); err != nil {
-			return err
+			return false, err
 		}
 	}
 
 	e.doCache.take(job)
 	e.enqueueCache.take(job)
-	return e.store.Delete(ctx, job)
+	return true, nil
 }
 
 // CheckDeletable returns [store.ErrJobOpen] if a history shows that its job is open, or that its last
@@ -104,30 +89,16 @@ func (e *Engine) Action(ctx context.Context, job, name string) (Outcome, error) 
 	})
 }
 
-// View returns the state of a job, for display. It may be missing the latest events of other
-// processes.
-func (e *Engine) View(ctx context.Context, job string) (*history.Job, error) {
-	var h store.History
-	err := e.callStore(ctx, func(ctx context.Context) (err error) {
-		h, err = e.store.View(ctx, job)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read job %q: %w", job, err)
-	}
-
-	state, err := history.Read(&h)
-	if err != nil {
-		return nil, fmt.Errorf("read history: %w", err)
-	}
-	return state, nil
+// Lister is the part of a [store.WorkerStore] that lists the open jobs.
+type Lister interface {
+	List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 }
 
 // List calls fn for every index entry that matches the filter. A job that changes during the listing
 // may appear twice.
-func (e *Engine) List(ctx context.Context, f store.Filter, fn func(store.Entry)) error {
+func List(ctx context.Context, log Lister, f store.Filter, fn func(store.Entry)) error {
 	for {
-		page, err := e.store.List(ctx, f)
+		page, err := log.List(ctx, f)
 		if err != nil || len(page) == 0 {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 // journal reads and appends the events of one job on behalf of one call. It is not safe for
 // concurrent use.
 //
-// A journal only ever holds a complete history, never the result of [store.Store.View]. That history
+// A journal only ever holds a complete history, never the result of [store.WorkerStore.View]. That history
 // can be out of date, and each of its three uses is protected in one place:
 //
 //   - Before events are stored, the store checks that the job is unchanged.
@@ -166,14 +166,20 @@ func (j *journal) read(ctx context.Context) error {
 	return j.adopt(&h, asked)
 }
 
-// load calls Store.Load. asked is when it did so.
+// load calls Store.Load, and checks that the history is complete. asked is when the read began.
 func (j *journal) load(ctx context.Context) (h store.History, asked time.Time, err error) {
 	asked = time.Now()
-	err = j.callStore(ctx, func(ctx context.Context) (err error) {
+	err = j.CallStore(ctx, func(ctx context.Context) (err error) {
 		h, err = j.store.Load(ctx, j.job)
 		return err
 	})
-	return h, asked, err
+	switch {
+	case err != nil:
+		return h, asked, err
+	case h.Job != j.job:
+		return h, asked, fmt.Errorf("%w: Store.Load returned a History whose Job is %q", store.ErrCorrupt, h.Job)
+	}
+	return h, asked, h.CheckComplete()
 }
 
 // adopt replaces the journal's state with a complete history. asked is when the read of h began.

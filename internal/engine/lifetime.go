@@ -81,8 +81,8 @@ func (e *Engine) requestContext(ctx context.Context) (_ context.Context, detach 
 	return ctx, context.AfterFunc(e.Lifetime.Requests, cancel)
 }
 
-// callStore calls a method of the store with a time limit.
-func (e *Engine) callStore(ctx context.Context, call func(context.Context) error) error {
+// CallStore calls a method of the store with a time limit.
+func (e *Engine) CallStore(ctx context.Context, call func(context.Context) error) error {
 	if e.Lifetime.Log.Err() != nil {
 		return intentlog.ErrClosed
 	}

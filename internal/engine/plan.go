@@ -32,6 +32,9 @@ type Plan struct {
 // job. If audit is set, there is also one for each confirmed action. asked is when the read of h
 // began.
 func (e *Engine) Plans(h *store.History, asked time.Time, audit bool) (plans []*Plan, err error) {
+	if err := h.CheckComplete(); err != nil {
+		return nil, err
+	}
 	j := e.newJournal(h.Job)
 	if err := j.adopt(h, asked); err != nil {
 		return nil, err

@@ -63,14 +63,21 @@ func (s *resolver) appendStep(ctx context.Context, claim history.Claim, events [
 	return nil
 }
 
+// postponer is the part of a [store.WorkerStore] that schedules a job's next check.
+type postponer interface {
+	Postpone(ctx context.Context, job string, events int32, wait time.Duration) error
+}
+
+// postpone schedules the next check. A plain [store.Store] has no schedule, and Recover checks all its jobs.
 func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
-	if step.Manual {
+	log, hasSchedule := store.As[postponer](s.store)
+	if step.Manual || !hasSchedule {
 		return nil
 	}
 
 	// After an error, the job is due again when its lease ends, and the outcome is still true.
-	_ = s.callStore(ctx, func(ctx context.Context) error {
-		return s.store.Postpone(ctx, s.job, s.state.Events, step.Wait)
+	_ = s.CallStore(ctx, func(ctx context.Context) error {
+		return log.Postpone(ctx, s.job, s.state.Events, step.Wait)
 	})
 	return nil
 }

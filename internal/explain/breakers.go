@@ -17,7 +17,7 @@ const staleHeartbeat = 2 * time.Minute
 
 // openBreakers returns the circuit breakers that running workers have reported as open for the
 // targets of q, oldest first. It finds none in a store that is implemented outside this module.
-func openBreakers(ctx context.Context, log store.Store, q Query) ([]limit.Breaker, error) {
+func openBreakers(ctx context.Context, log store.WorkerStore, q Query) ([]limit.Breaker, error) {
 	listWorkers := browse.Of(log).Workers
 	if listWorkers == nil {
 		return nil, nil

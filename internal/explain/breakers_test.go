@@ -18,13 +18,13 @@ import (
 )
 
 // reportBreaker sends the heartbeat of a worker whose breaker has just opened.
-func reportBreaker(t *testing.T, log store.Store, worker, target, endpoint string) {
+func reportBreaker(t *testing.T, log store.WorkerStore, worker, target, endpoint string) {
 	note := fmt.Sprintf(`{"breakers":[{"target":%q,"endpoint":%q,"since_ms":%d}]}`, target, endpoint, time.Now().UnixMilli())
 	_, err := log.Heartbeat(t.Context(), store.Incarnation{Worker: worker, ID: worker, Note: note})
 	require.NoError(t, err)
 }
 
-func warningsOf(t *testing.T, log store.Store, target string) []string {
+func warningsOf(t *testing.T, log store.WorkerStore, target string) []string {
 	o, err := explain.ReadOverview(t.Context(), log)
 	require.NoError(t, err)
 	all, err := o.Warnings(t.Context(), log, target)

@@ -32,7 +32,7 @@ func failing(errs ...error) send {
 var lose, absent = failing(io.ErrUnexpectedEOF), failing(receipt.ErrAbsent)
 
 // open returns a worker with the target bank. Unless MaxSends is set, a call sends one request.
-func open(t *testing.T, log store.Store, bank intentlog.Target) *worker.Worker {
+func open(t *testing.T, log store.WorkerStore, bank intentlog.Target) *worker.Worker {
 	bank.MaxSends = max(bank.MaxSends, 1)
 	w, err := worker.Open(t.Context(), log, &worker.Options{WorkerID: "w", Targets: intentlog.Targets{"bank": bank}})
 	require.NoError(t, err)

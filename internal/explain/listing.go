@@ -25,7 +25,7 @@ type Listing struct {
 //
 // Neither failures nor amounts are indexed, so List reads every job that the index selects, and
 // periodically calls progress with the number read so far. If you need neither, use [Query.Entries].
-func (q Query) List(ctx context.Context, log store.Store, n int, largest bool, progress func(int)) (*Listing, error) {
+func (q Query) List(ctx context.Context, log store.WorkerStore, n int, largest bool, progress func(int)) (*Listing, error) {
 	l := &Listing{}
 	page := store.Filter{After: q.After}
 	var amounts []float64 // of l.Jobs

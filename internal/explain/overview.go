@@ -24,12 +24,12 @@ type Overview struct {
 
 // ReadOverview counts the open jobs. Apart from the index, it reads only the jobs whose functions may
 // be running.
-func ReadOverview(ctx context.Context, log store.Store) (*Overview, error) {
+func ReadOverview(ctx context.Context, log store.WorkerStore) (*Overview, error) {
 	return countJobs(ctx, log, store.Filter{})
 }
 
 // countJobs returns an overview of the jobs that match f.
-func countJobs(ctx context.Context, log store.Store, f store.Filter) (*Overview, error) {
+func countJobs(ctx context.Context, log store.WorkerStore, f store.Filter) (*Overview, error) {
 	counts, err := log.Count(ctx, f)
 	slices.SortFunc(counts, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
 	o := &Overview{counts: counts}
@@ -112,7 +112,7 @@ var ErrUnknownTarget = errors.New("unknown target")
 // CheckTarget returns [ErrUnknownTarget] if q names a target that appears neither in an open job
 // nor in the first 2,000 jobs of the log. Without this check, a misspelled name would look like a
 // target that has no holds.
-func (o *Overview) CheckTarget(ctx context.Context, log store.Store, q Query) error {
+func (o *Overview) CheckTarget(ctx context.Context, log store.WorkerStore, q Query) error {
 	if q.Target == "" || slices.ContainsFunc(o.counts, func(g store.Group) bool { return q.matchesTarget(g.Target) }) {
 		return nil
 	}
@@ -154,7 +154,7 @@ const late = 5 * time.Minute
 // cause a warning.
 //
 // target filters the warnings as in a [Query]. Undelivered outcomes are only included if it is empty.
-func (o *Overview) Warnings(ctx context.Context, log store.Store, target string) ([]string, error) {
+func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target string) ([]string, error) {
 	breakers, err := openBreakers(ctx, log, Query{Target: target})
 	warnings := o.describeBreakers(breakers)
 	if err != nil {
@@ -181,7 +181,7 @@ func (o *Overview) Warnings(ctx context.Context, log store.Store, target string)
 
 // stalledJobs returns the warnings for a group that workers should be processing. To stay fast, it
 // reads only the group's oldest few jobs.
-func (o *Overview) stalledJobs(ctx context.Context, log store.Store, g *Group, target string, breakers []limit.Breaker) ([]string, error) {
+func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Group, target string, breakers []limit.Breaker) ([]string, error) {
 	var warnings []string
 
 	// A worker holds the first few requests to an unknown target and skips the rest.
@@ -338,14 +338,14 @@ func (g *Group) Query(target string) Query {
 }
 
 // First reads the group's n oldest jobs. target is as for [Group.Query].
-func (g *Group) First(ctx context.Context, log store.Store, target string, n int) ([]*Timeline, error) {
+func (g *Group) First(ctx context.Context, log store.WorkerStore, target string, n int) ([]*Timeline, error) {
 	entries, err := g.entries(ctx, log, target, n)
 	return ReadEntries(ctx, log, entries), err
 }
 
 // entries returns the index entries of the group's n oldest jobs. It narrows the search as far as
 // it can, so that a small group doesn't cost a pass over the whole index.
-func (g *Group) entries(ctx context.Context, log store.Store, target string, n int) ([]store.Entry, error) {
+func (g *Group) entries(ctx context.Context, log store.WorkerStore, target string, n int) ([]store.Entry, error) {
 	q := g.Query(target)
 	q.After.Since = g.Oldest.Add(-time.Millisecond)
 	if len(g.targets) == 1 {

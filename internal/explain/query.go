@@ -117,7 +117,7 @@ func (q Query) matchesFailure(failure string) bool {
 
 // eachBatch calls fn with batches of the index entries that match the query, oldest request first.
 // fn can return errEnough to stop early.
-func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.Entry) error) (err error) {
+func (q Query) eachBatch(ctx context.Context, log store.WorkerStore, fn func([]store.Entry) error) (err error) {
 	f := q.filter()
 	var running map[string]bool
 	if slices.Contains(f.States, store.Waiting) {
@@ -146,7 +146,7 @@ func (q Query) eachBatch(ctx context.Context, log store.Store, fn func([]store.E
 
 // eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough to
 // stop early.
-func eachPage(ctx context.Context, log store.Store, f store.Filter, fn func([]store.Entry) error) error {
+func eachPage(ctx context.Context, log store.WorkerStore, f store.Filter, fn func([]store.Entry) error) error {
 	f.Limit = batchSize // Most callers want only the first few entries.
 	for {
 		page, err := log.List(ctx, f)
@@ -167,7 +167,7 @@ func eachPage(ctx context.Context, log store.Store, f store.Filter, fn func([]st
 }
 
 // Entries returns at most limit entries that match the query, the oldest request first.
-func (q Query) Entries(ctx context.Context, log store.Store, limit int) (entries []store.Entry, err error) {
+func (q Query) Entries(ctx context.Context, log store.WorkerStore, limit int) (entries []store.Entry, err error) {
 	err = q.eachBatch(ctx, log, func(batch []store.Entry) error {
 		entries = append(entries, batch...)
 		if len(entries) >= limit {
@@ -179,7 +179,7 @@ func (q Query) Entries(ctx context.Context, log store.Store, limit int) (entries
 }
 
 // ReadEntries is like [ReadAll], but takes index entries.
-func ReadEntries(ctx context.Context, log store.Store, entries []store.Entry) []*Timeline {
+func ReadEntries(ctx context.Context, log store.WorkerStore, entries []store.Entry) []*Timeline {
 	jobs := make([]string, len(entries))
 	for i, e := range entries {
 		jobs[i] = e.Job
@@ -192,14 +192,14 @@ func ReadEntries(ctx context.Context, log store.Store, entries []store.Entry) []
 }
 
 // Count returns the number of jobs that match the query. It ignores q.After.
-func (q Query) Count(ctx context.Context, log store.Store) (int, error) {
+func (q Query) Count(ctx context.Context, log store.WorkerStore) (int, error) {
 	q.After = store.Entry{}
 	o, err := countJobs(ctx, log, q.filter())
 	return o.Jobs(q), err
 }
 
 // Each calls fn for every job that matches the query, oldest request first. It ignores q.After.
-func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+func (q Query) Each(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
 	return q.eachIndexed(ctx, log, func(t *Timeline) error {
 		if q.Failure != "" && !q.matchesFailure(t.Failure()) {
 			return nil
@@ -209,7 +209,7 @@ func (q Query) Each(ctx context.Context, log store.Store, fn func(*Timeline) err
 }
 
 // eachIndexed is like [Query.Each], but ignores q.Failure.
-func (q Query) eachIndexed(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+func (q Query) eachIndexed(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
 	q.After = store.Entry{}
 	return q.eachBatch(ctx, log, func(entries []store.Entry) error {
 		for _, t := range ReadEntries(ctx, log, entries) {
@@ -229,7 +229,7 @@ func (q Query) eachIndexed(ctx context.Context, log store.Store, fn func(*Timeli
 
 // Select returns the matching holds, to apply a decision or [CheckNow] to them. It omits holds that
 // began after until (Unix milliseconds, by the log's clock), since the operator hasn't seen those.
-func (q Query) Select(ctx context.Context, log store.Store, decision string, until int64) (*Selection, error) {
+func (q Query) Select(ctx context.Context, log store.WorkerStore, decision string, until int64) (*Selection, error) {
 	s := &Selection{Decision: decision}
 	err := q.Each(ctx, log, func(t *Timeline) error {
 		if c := CaseOf(t); c != nil && c.Since.UnixMilli() <= until {

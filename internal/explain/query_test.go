@@ -83,7 +83,7 @@ func TestGroupsByService(t *testing.T) {
 }
 
 // unavailable is a log whose jobs can't be read.
-type unavailable struct{ store.Store }
+type unavailable struct{ store.WorkerStore }
 
 func (unavailable) View(context.Context, string) (store.History, error) {
 	return store.History{}, io.ErrClosedPipe
@@ -97,19 +97,19 @@ func TestEachLogUnavailable(t *testing.T) {
 
 // listing is a log that counts the index entries that are read from it.
 type listing struct {
-	store.Store
+	store.WorkerStore
 	entries int
 }
 
 func (l *listing) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
-	entries, err := l.Store.List(ctx, f)
+	entries, err := l.WorkerStore.List(ctx, f)
 	l.entries += len(entries)
 	return entries, err
 }
 
 // Showing a small group doesn't read the entries of a large one that has the same reason.
 func TestGroupFirst(t *testing.T) {
-	log := &listing{Store: memstore.New(nil)}
+	log := &listing{WorkerStore: memstore.New(nil)}
 	require.NoError(t, holds.Fill(t.Context(), log, 500))
 	for job, age := range map[string]time.Duration{"old": 100 * time.Hour, "new": 0} {
 		started := store.Event{JobID: job, EventID: job + "/1", Attempt: 1, Step: 1, Type: store.Started}

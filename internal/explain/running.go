@@ -18,7 +18,7 @@ type Heartbeats map[string]time.Duration
 
 // ReadHeartbeats returns the heartbeats of the log's workers. It returns nil if the store doesn't offer
 // them or they can't be read, which [Overview.Warnings] reports.
-func ReadHeartbeats(ctx context.Context, log store.Store) Heartbeats {
+func ReadHeartbeats(ctx context.Context, log store.WorkerStore) Heartbeats {
 	listWorkers := browse.Of(log).Workers
 	if listWorkers == nil {
 		return nil
@@ -43,7 +43,7 @@ func (b Heartbeats) Timeline(h store.History) *Timeline {
 }
 
 // addHeartbeats reads the heartbeats if one of the jobs may be running its function.
-func addHeartbeats(ctx context.Context, log store.Store, timelines ...*Timeline) {
+func addHeartbeats(ctx context.Context, log store.WorkerStore, timelines ...*Timeline) {
 	isClaimed := func(t *Timeline) bool { return t.Job.Claim.Program && t.State() == InProgress }
 	if !slices.ContainsFunc(timelines, isClaimed) {
 		return
@@ -65,7 +65,7 @@ func (t *Timeline) hasHeartbeat() bool {
 // runningJobs returns the jobs that match f and that the index lists as waiting, although their
 // functions are known to be running. It ignores f.States. A run that ends releases its claim, so only
 // the few jobs that are running or have crashed need to be read.
-func runningJobs(ctx context.Context, log store.Store, f store.Filter) (map[string]bool, error) {
+func runningJobs(ctx context.Context, log store.WorkerStore, f store.Filter) (map[string]bool, error) {
 	running := map[string]bool{}
 	f.States = []store.State{store.Waiting}
 	err := eachPage(ctx, log, f, func(page []store.Entry) error {

@@ -53,7 +53,7 @@ func (h *hit) focus(t *Timeline) *Timeline {
 }
 
 // Each calls fn for every result, without keeping them in memory.
-func (s Search) Each(ctx context.Context, log store.Store, fn func(*Timeline) error) error {
+func (s Search) Each(ctx context.Context, log store.WorkerStore, fn func(*Timeline) error) error {
 	beats := ReadHeartbeats(ctx, log)
 	return s.scan(ctx, log, func(h store.History) error {
 		for _, hit := range s.hits(&h) {
@@ -71,7 +71,7 @@ const maxSearchTime = time.Minute
 // Run returns up to limit results, holds first and then the most recent. While it runs, it calls
 // progress with the number of jobs searched so far, and with any of the first few results that it
 // hasn't reported yet. If it fails, it returns what it has found along with the error.
-func (s Search) Run(ctx context.Context, log store.Store, limit int, progress func(searched int, first []*Timeline)) (*Found, error) {
+func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progress func(searched int, first []*Timeline)) (*Found, error) {
 	const maxEarly = 20
 	f := &Found{search: s, limit: limit, bulk: map[[3]string]*Bulk{}}
 	begun := time.Now()
@@ -114,7 +114,7 @@ func (s Search) Run(ctx context.Context, log store.Store, limit int, progress fu
 }
 
 // decisionIndex returns the log's index of decisions, if it has one and the search can use it.
-func (s Search) decisionIndex(log store.Store) (browse.Extras, bool) {
+func (s Search) decisionIndex(log store.WorkerStore) (browse.Extras, bool) {
 	browser := browse.Of(log)
 	return browser, browser.ScanResolved != nil && !s.OpenOnly && !s.Decided.IsZero()
 }
@@ -129,7 +129,7 @@ func (s Search) scanDecisions(ctx context.Context, log browse.Extras, fn func(jo
 }
 
 // scan calls fn for each job that may match.
-func (s Search) scan(ctx context.Context, log store.Store, fn func(store.History) error) error {
+func (s Search) scan(ctx context.Context, log store.WorkerStore, fn func(store.History) error) error {
 	browser, ok := s.decisionIndex(log)
 	if !ok {
 		return viewEach(ctx, log, !s.OpenOnly, fn)
@@ -319,7 +319,7 @@ func (f *Found) trim() {
 }
 
 // finish reads the jobs of the hits that remain.
-func (f *Found) finish(ctx context.Context, log store.Store) {
+func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
 	f.trim()
 	var jobs []string
 	for _, h := range f.hits {

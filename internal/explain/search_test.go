@@ -17,7 +17,7 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-func search(t *testing.T, log store.Store, s explain.Search) *explain.Found {
+func search(t *testing.T, log store.WorkerStore, s explain.Search) *explain.Found {
 	t.Helper()
 	found, err := s.Run(t.Context(), log, 10, func(int, []*explain.Timeline) {})
 	require.NoError(t, err)

@@ -128,7 +128,7 @@ func timelineOf(job string, h store.History, err error) *Timeline {
 
 // read reads one job. It accepts IDs that a worker would refuse, because a damaged job may have
 // one.
-func read(ctx context.Context, log store.Store, job string) *Timeline {
+func read(ctx context.Context, log store.WorkerStore, job string) *Timeline {
 	if job == "" || !utf8.ValidString(job) || strings.Contains(job, "\x00") { // No store accepts such an ID.
 		return timelineOf(job, store.History{}, nil)
 	}
@@ -137,7 +137,7 @@ func read(ctx context.Context, log store.Store, job string) *Timeline {
 }
 
 // viewEach is like Store.Scan, but is meant for display, and works for a user who may only read.
-func viewEach(ctx context.Context, log store.Store, all bool, fn func(store.History) error) error {
+func viewEach(ctx context.Context, log store.WorkerStore, all bool, fn func(store.History) error) error {
 	if browser := browse.Of(log); browser.ViewEach != nil {
 		return browser.ViewEach(ctx, all, fn)
 	}
@@ -149,7 +149,7 @@ const batchSize = 200
 
 // ReadAll reads jobs by ID, and returns their timelines in the same order. If a job can't be read,
 // its timeline's Err is set.
-func ReadAll(ctx context.Context, log store.Store, jobs ...string) []*Timeline {
+func ReadAll(ctx context.Context, log store.WorkerStore, jobs ...string) []*Timeline {
 	all := make([]*Timeline, len(jobs))
 	var histories []store.History
 	if browser := browse.Of(log); browser.ViewAll != nil && len(jobs) > 1 {
@@ -190,7 +190,7 @@ func ReadError(timelines []*Timeline) error {
 
 // Find reads a job by its ID, or by an action ID as shown in log messages and alerts. It returns
 // [ErrNoJob] if there is no such job. For a damaged job, it returns a timeline whose Err is set.
-func Find(ctx context.Context, log store.Store, id string) (*Timeline, error) {
+func Find(ctx context.Context, log store.WorkerStore, id string) (*Timeline, error) {
 	t := read(ctx, log, id)
 	if job, _ := ids.Split(id); errors.Is(t.Err, ErrNoJob) {
 		parent := read(ctx, log, job)

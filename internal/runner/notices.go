@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -229,7 +230,7 @@ func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 // an error.
 func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 	var unread error
-	err = r.Engine.List(ctx, store.Filter{States: []store.State{store.Held}}, func(e store.Entry) {
+	err = engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Held}}, func(e store.Entry) {
 		holds, _, err := r.holdsOf(ctx, e.Job)
 		all = append(all, holds...)
 		unread = cmp.Or(unread, err)
@@ -239,7 +240,7 @@ func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 	damaged := maps.Clone(r.notices.damaged)
 	r.notices.mu.Unlock()
 	for _, job := range slices.Sorted(maps.Keys(damaged)) {
-		if _, err := r.Engine.View(ctx, job); err != nil {
+		if _, err := r.view(ctx, job); err != nil {
 			all = append(all, damaged[job])
 			continue
 		}
@@ -255,7 +256,7 @@ func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 // the job itself. A job that a newer version wrote looks empty, and so does a damaged job, which holdsOf
 // adds to the notices.
 func (r *Runner) holdsOf(ctx context.Context, job string) (holds []engine.Outcome, _ *history.Job, _ error) {
-	j, err := r.Engine.View(ctx, job)
+	j, err := r.view(ctx, job)
 	if err != nil {
 		if errors.Is(err, history.ErrUnsupported) || r.unreadable(ctx, job, err).Reason != "" {
 			return nil, &history.Job{}, nil
@@ -428,4 +429,23 @@ func (r *Runner) callOnHold(ctx context.Context, holds []engine.Outcome) bool {
 	case <-time.After(time.Second): // Don't wait longer: OnHold may be calling Close, which waits for Run.
 	}
 	return false
+}
+
+// view returns the state of a job, for display. It may be missing the latest events of other
+// processes.
+func (r *Runner) view(ctx context.Context, job string) (*history.Job, error) {
+	var h store.History
+	err := r.Engine.CallStore(ctx, func(ctx context.Context) (err error) {
+		h, err = r.Log.View(ctx, job)
+		return cmp.Or(err, h.CheckComplete())
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read job %q: %w", job, err)
+	}
+
+	state, err := history.Read(&h)
+	if err != nil {
+		return nil, fmt.Errorf("read history: %w", err)
+	}
+	return state, nil
 }

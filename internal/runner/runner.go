@@ -28,7 +28,7 @@ import (
 
 // Options configures a [Runner]. Only Retention and OnHold are optional.
 type Options struct {
-	Log       store.Store // logs its own failures, except those of Expire
+	Log       store.WorkerStore // logs its own failures, except those of Expire
 	Engine    *engine.Engine
 	Heartbeat *engine.Heartbeat
 	Limits    *limit.Set
@@ -95,7 +95,7 @@ func (r *Runner) resume(ctx context.Context) {
 	var jobs errgroup.Group
 	jobs.SetLimit(perTarget)
 	// If the listing fails, the scheduler picks the jobs up when their leases expire.
-	_ = r.Engine.List(ctx, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Worker}, func(e store.Entry) {
+	_ = engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Worker}, func(e store.Entry) {
 		jobs.Go(func() error {
 			if ctx.Err() == nil {
 				r.recoverJob(ctx, e.Job, false, func(Result, string) bool { return true })
@@ -173,7 +173,7 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 	}
 
 	if len(jobs) == 0 {
-		return r.Engine.List(ctx, store.Filter{States: []store.State{store.Active, store.Held, store.Pending}}, func(e store.Entry) { begin(e.Job) })
+		return engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Active, store.Held, store.Pending}}, func(e store.Entry) { begin(e.Job) })
 	}
 	for _, job := range jobs {
 		begin(job)
@@ -303,11 +303,11 @@ func (r *Runner) Unfinished(ctx context.Context) (jobs []string, err error) {
 		}
 	}
 
-	err = r.Engine.List(ctx, store.Filter{States: []store.State{store.Waiting}}, add)
+	err = engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Waiting}}, add)
 
 	// The index lists a job with a contradiction as held, even if it is also unfinished.
 	for _, reason := range []receipt.Reason{receipt.ReasonContradicted, receipt.ReasonDuplicateEffect} {
-		listErr := r.Engine.List(ctx, store.Filter{States: []store.State{store.Held}, Reason: string(reason)}, add)
+		listErr := engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Held}, Reason: string(reason)}, add)
 		err = cmp.Or(err, listErr)
 	}
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
+	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/store"
@@ -127,5 +128,5 @@ func (r *Runner) pruneNotices(ctx context.Context) {
 // listHolds is like [engine.Engine.List], but only reports whether the list was complete.
 func (r *Runner) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
 	f.Limit = 10_000 // The Fluss store goes through its whole index for each page.
-	return r.Engine.List(ctx, f, fn) == nil
+	return engine.List(ctx, r.Log, f, fn) == nil
 }

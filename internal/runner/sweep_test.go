@@ -23,17 +23,17 @@ func BenchmarkSweep(b *testing.B) {
 	const n = 100_000
 	for _, s := range []struct {
 		name string
-		open func(b *testing.B) (store.Store, error)
+		open func(b *testing.B) (store.WorkerStore, error)
 	}{
-		{"sqlite", func(b *testing.B) (store.Store, error) {
+		{"sqlite", func(b *testing.B) (store.WorkerStore, error) {
 			return sqlitestore.Open(b.Context(), filepath.Join(b.TempDir(), "intents.db"), nil)
 		}},
-		{"postgres", func(b *testing.B) (store.Store, error) {
+		{"postgres", func(b *testing.B) (store.WorkerStore, error) {
 			url := pgtest.Run(b, nil).URL("postgres")
 			require.NoError(b, pgstore.Migrate(b.Context(), url, nil))
 			return pgstore.Open(b.Context(), url, nil)
 		}},
-		{"fluss", func(b *testing.B) (store.Store, error) {
+		{"fluss", func(b *testing.B) (store.WorkerStore, error) {
 			return flussstore.Open(b.Context(), flusstest.NewCluster(b, flusstest.ClusterOptions{}).Bootstrap(), &flussstore.Options{Create: true})
 		}},
 	} {

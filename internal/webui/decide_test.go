@@ -114,13 +114,13 @@ func TestDecideSecondPage(t *testing.T) {
 }
 
 // unreliable is a log that fails for two jobs.
-type unreliable struct{ store.Store }
+type unreliable struct{ store.WorkerStore }
 
 func (u unreliable) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	if job == "invoice-5" || job == "invoice-10" {
 		return time.Time{}, store.ErrReadOnly
 	}
-	return u.Store.Append(ctx, job, after, events, x)
+	return u.WorkerStore.Append(ctx, job, after, events, x)
 }
 
 func TestDecideManyFails(t *testing.T) {
@@ -284,7 +284,7 @@ func firstHold(page string) string {
 
 // flakyLog fails the next read of a job after it has been told to.
 type flakyLog struct {
-	store.Store
+	store.WorkerStore
 	failNext atomic.Bool
 }
 
@@ -292,7 +292,7 @@ func (l *flakyLog) View(ctx context.Context, job string) (store.History, error) 
 	if l.failNext.Swap(false) {
 		return store.History{}, io.ErrClosedPipe
 	}
-	return l.Store.View(ctx, job)
+	return l.WorkerStore.View(ctx, job)
 }
 
 // A read that fails says nothing about a hold: it has neither changed nor been dealt with.
@@ -305,7 +305,7 @@ func TestDecideWhileReadFails(t *testing.T) {
 	} {
 		w, hold := losing(t)
 		hold("cards", "j", "pay")
-		log := &flakyLog{Store: w.Log()}
+		log := &flakyLog{WorkerStore: w.Log()}
 		console := &bareLog{log}
 		_, page := ask(t, console, row.page, nil)
 		form := formOf(page, "decision", "confirm", "scope", row.scope, "hold", firstHold(page), "count", "1")

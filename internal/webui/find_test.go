@@ -24,7 +24,7 @@ func TestFindDecisions(t *testing.T) {
 	file, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
 	require.NoError(t, err)
 	defer file.Close()
-	for _, log := range []store.Store{memstore.New(nil), file} {
+	for _, log := range []store.WorkerStore{memstore.New(nil), file} {
 		d := &bareLog{log: log}
 		require.NoError(t, holds.Fill(t.Context(), log, 251))
 		_, page := ask(t, d, "/job?id=order-2", nil)
@@ -44,13 +44,13 @@ func TestFindDecisions(t *testing.T) {
 
 // failsLate is a log whose scans fail after the last job.
 type failsLate struct {
-	store.Store
+	store.WorkerStore
 	before func()
 }
 
 func (s failsLate) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	defer s.before()
-	return cmp.Or(s.Store.Scan(ctx, all, fn), io.ErrUnexpectedEOF)
+	return cmp.Or(s.WorkerStore.Scan(ctx, all, fn), io.ErrUnexpectedEOF)
 }
 
 func TestFindIncomplete(t *testing.T) {

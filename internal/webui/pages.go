@@ -207,7 +207,7 @@ func (srv *server) export(w http.ResponseWriter, r *http.Request) error {
 }
 
 // download sends jobs as a CSV file, or as JSON if the parameter "as" is "json".
-func (srv *server) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.Store, func(*explain.Timeline) error) error) {
+func (srv *server) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.WorkerStore, func(*explain.Timeline) error) error) {
 	format := "csv"
 	contentType := "text/csv; charset=utf-8"
 	if r.FormValue("as") == "json" {

@@ -30,7 +30,7 @@ const pageRows = 100
 // server serves the console. It doesn't know where it is mounted, so all of its links are relative.
 type server struct {
 	Options
-	log     store.Store
+	log     store.WorkerStore
 	worker  *worker.Worker // nil if the worker runs in another process
 	resolve func(context.Context, history.Resolution) error
 	cancel  func(ctx context.Context, job, name, by, why string) error

@@ -28,7 +28,7 @@ type Options struct {
 // Handler returns the console for a log. w is a worker on that log, which runs checks and retries as
 // soon as an operator asks for them. If w is nil, the console only writes to the log, and a worker in
 // another process picks up the changes.
-func Handler(log store.Store, w *worker.Worker, opts Options) http.Handler {
+func Handler(log store.WorkerStore, w *worker.Worker, opts Options) http.Handler {
 	srv := &server{Options: opts, log: log, longReads: make(chan struct{}, 2)}
 	srv.Name = cmp.Or(srv.Name, "Requests")
 	srv.Logger = safelog.New(srv.Logger)

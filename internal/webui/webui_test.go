@@ -34,12 +34,12 @@ import (
 // The browser's tests are in a module of their own: see worker/console/browser.
 
 // bareLog is a log without a worker, as in intentctl serve.
-type bareLog struct{ log store.Store }
+type bareLog struct{ log store.WorkerStore }
 
-func (b *bareLog) Log() store.Store { return b.log }
+func (b *bareLog) Log() store.WorkerStore { return b.log }
 
 // host is what a console is mounted for: a worker or a bareLog.
-type host interface{ Log() store.Store }
+type host interface{ Log() store.WorkerStore }
 
 // ask requests a page as the user ada. If there is a form, it sends a POST.
 func ask(t *testing.T, h host, path string, form url.Values) (int, string) {
@@ -192,24 +192,24 @@ func TestRejectedAfterDoubt(t *testing.T) {
 
 // counting is a log that counts the jobs and the index entries that are read from it.
 type counting struct {
-	store.Store
+	store.WorkerStore
 	read atomic.Int64
 }
 
 func (c *counting) View(ctx context.Context, job string) (store.History, error) {
 	c.read.Add(1)
-	return c.Store.View(ctx, job)
+	return c.WorkerStore.View(ctx, job)
 }
 
 func (c *counting) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
-	entries, err := c.Store.List(ctx, f)
+	entries, err := c.WorkerStore.List(ctx, f)
 	c.read.Add(int64(len(entries)))
 	return entries, err
 }
 
 func TestPending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &counting{Store: memstore.New(nil)}
+		log := &counting{WorkerStore: memstore.New(nil)}
 		require.NoError(t, holds.Pending(t.Context(), log, 2000))
 		time.Sleep(2 * time.Hour) // no worker polls them
 		_, page := ask(t, &bareLog{log}, "/", nil)

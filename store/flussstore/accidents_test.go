@@ -81,8 +81,8 @@ func accept(context.Context, receipt.Request) (*receipt.Receipt, error) {
 	return &receipt.Receipt{Reference: "1"}, nil
 }
 
-func openWorker(t *testing.T, st store.Store, id string, send send) *worker.Worker {
-	anyRetention := struct{ store.Store }{st} // Some tests have a retention that a worker would refuse.
+func openWorker(t *testing.T, st store.WorkerStore, id string, send send) *worker.Worker {
+	anyRetention := struct{ store.WorkerStore }{st} // Some tests have a retention that a worker would refuse.
 	w, err := worker.Open(t.Context(), anyRetention, &worker.Options{WorkerID: id, Targets: intentlog.Targets{"bank": {Send: send}}})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
@@ -105,7 +105,7 @@ func eventIDs(rows []record.Row) (ids []string) {
 }
 
 // countingIDs returns the sorted IDs of the events that count.
-func countingIDs(t *testing.T, st store.Store) (ids []string) {
+func countingIDs(t *testing.T, st store.WorkerStore) (ids []string) {
 	for _, records := range scan(t, st) {
 		for _, r := range records {
 			ids = append(ids, r.EventID)
@@ -324,7 +324,7 @@ func checkTakeover(t *testing.T, open func() *flussstore.Store, takeoverAfter ti
 	dying := open()
 	found := make(chan time.Time, 1)
 	var killedAt time.Time
-	start := func(st store.Store, id string) *worker.Worker {
+	start := func(st store.WorkerStore, id string) *worker.Worker {
 		w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: id, TakeoverAfter: takeoverAfter, Targets: intentlog.Targets{"bank": {
 			Send: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				killedAt = time.Now()
@@ -395,7 +395,7 @@ func TestPastTheTTL(t *testing.T) {
 	}})
 	o := flussstore.Options{Retention: 2 * time.Second, ReadRemote: flussstore.RemoteDir(c.RemoteDir())}
 	// fill adds some segments, and returns an offset after all of the earlier records.
-	fill := func(t *testing.T, l *realLog, st store.Store) int64 {
+	fill := func(t *testing.T, l *realLog, st store.WorkerStore) int64 {
 		end, err := l.table(l.options.Table).End(t.Context(), 0)
 		require.NoError(t, err)
 		for n := range 12 {

@@ -18,14 +18,14 @@ import (
 )
 
 // finish ends a job that begin has begun.
-func finish(t *testing.T, st store.Store, job string, head store.Head) {
+func finish(t *testing.T, st store.WorkerStore, job string, head store.Head) {
 	t.Helper()
 	_, err := st.Append(t.Context(), job, head, call(job, head, store.Completed), store.Index{State: store.Ended})
 	require.NoError(t, err)
 }
 
 // scan returns all histories, without the time.
-func scan(t *testing.T, st store.Store) map[string][]store.Record {
+func scan(t *testing.T, st store.WorkerStore) map[string][]store.Record {
 	t.Helper()
 	all := map[string][]store.Record{}
 	require.NoError(t, st.Scan(t.Context(), true, func(h store.History) error {

@@ -70,7 +70,7 @@ func (m *jobs) remove(r *logRecord) {
 	}
 }
 
-// Delete implements [store.Store]. It hides the events of the jobs from all readers.
+// Delete implements [store.WorkerStore]. It hides the events of the jobs from all readers.
 // They stay in the table until its TTL removes them.
 func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	err := s.usable(ctx)
@@ -155,7 +155,7 @@ func (s *Store) deleteFrom(ctx context.Context, b *bucket, names []string, delet
 	return kept, nil
 }
 
-// Expire implements [store.Store]. It deletes up to 1,000 jobs of each bucket, and skips
+// Expire implements [store.WorkerStore]. It deletes up to 1,000 jobs of each bucket, and skips
 // buckets that only other workers use. Concurrent calls may count the same job.
 func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	if s.retention > 0 && age > s.retention {

@@ -75,7 +75,7 @@ func call(job string, after store.Head, types ...string) []store.Event {
 }
 
 // begin appends the first two events of a job.
-func begin(t testing.TB, st store.Store, job string) store.Head {
+func begin(t testing.TB, st store.WorkerStore, job string) store.Head {
 	t.Helper()
 	events := call(job, store.Head{}, store.ActionRequested)
 	_, err := st.Append(t.Context(), job, store.Head{}, events, store.Index{Target: "bank"})

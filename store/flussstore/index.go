@@ -109,7 +109,7 @@ func insertSorted(page []*store.Entry, e *store.Entry, limit int, order func(a, 
 	return page[:min(len(page), max(limit, 0))]
 }
 
-// List implements [store.Store].
+// List implements [store.WorkerStore].
 func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry, err error) {
 	if err := s.refreshAll(ctx); err != nil {
 		return nil, fmt.Errorf("list: %w", err)
@@ -131,7 +131,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry
 	return entries, nil
 }
 
-// Count implements [store.Store].
+// Count implements [store.WorkerStore].
 func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group, err error) {
 	if err := s.refreshAll(ctx); err != nil {
 		return nil, fmt.Errorf("count: %w", err)
@@ -160,7 +160,7 @@ func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group
 	return groups, nil
 }
 
-// Due implements [store.Store]. Leases are local to the process, so several workers may get the
+// Due implements [store.WorkerStore]. Leases are local to the process, so several workers may get the
 // same job, and each of them polls every pending action. Another worker's job becomes due at most
 // lease after its last event.
 //
@@ -276,7 +276,7 @@ func (s *Store) isLeftToOthers(ctx context.Context, b *bucket) bool {
 	return err == nil && end > next+busyRecords
 }
 
-// Postpone implements [store.Store]. The new time is local to the process.
+// Postpone implements [store.WorkerStore]. The new time is local to the process.
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
 	if err := s.usable(ctx); err != nil {
 		return fmt.Errorf("postpone job %q: %w", job, err)

@@ -63,7 +63,7 @@ func TestProjectionOnFluss(t *testing.T) {
 }
 
 // project fills the table from a log, twice, and returns the rows.
-func project(t *testing.T, st store.Store, sink *flussstore.Projection) []store.Event {
+func project(t *testing.T, st store.WorkerStore, sink *flussstore.Projection) []store.Event {
 	t.Helper()
 	var want []store.Event
 	var ids []string

@@ -59,7 +59,7 @@ func (s *Store) current(ctx context.Context, b *bucket, name string) (j job, now
 	return j, now, err
 }
 
-// View implements [store.Store]. While the job's bucket is unreachable, it returns the last
+// View implements [store.WorkerStore]. While the job's bucket is unreachable, it returns the last
 // known history.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	h, err := s.view(ctx, job)

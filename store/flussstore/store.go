@@ -60,7 +60,7 @@ type Store struct {
 }
 
 var (
-	_ store.Store            = (*Store)(nil)
+	_ store.WorkerStore      = (*Store)(nil)
 	_ store.Purger           = (*Store)(nil)
 	_ store.RetentionChecker = (*Store)(nil)
 )

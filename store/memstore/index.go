@@ -38,7 +38,7 @@ func byDue(a, b store.Entry) int {
 	return cmp.Or(store.CompareDue(&a, &b), strings.Compare(a.Job, b.Job))
 }
 
-// Due implements [store.Store].
+// Due implements [store.WorkerStore].
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	return do(ctx, s, "Due", "", nil, func(l *log, now time.Time) ([]store.Entry, error) {
 		ready := l.entries(func(e *store.Entry) bool {
@@ -54,7 +54,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	})
 }
 
-// Postpone implements [store.Store].
+// Postpone implements [store.WorkerStore].
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
 	_, err := do(ctx, s, "Postpone", job, nil, func(l *log, now time.Time) (none struct{}, err error) {
 		if e, open := l.open[job]; open && e.Events == events {
@@ -67,7 +67,7 @@ func (s *Store) Postpone(ctx context.Context, job string, events int32, wait tim
 	return err
 }
 
-// List implements [store.Store].
+// List implements [store.WorkerStore].
 func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 	return do(ctx, s, "List", "", nil, func(l *log, now time.Time) ([]store.Entry, error) {
 		page := l.entries(f.Match, bySince)
@@ -80,7 +80,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 	})
 }
 
-// Count implements [store.Store]. The group with the oldest job comes first.
+// Count implements [store.WorkerStore]. The group with the oldest job comes first.
 func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	return do(ctx, s, "Count", "", nil, func(l *log, _ time.Time) (groups []store.Group, err error) {
 		positions := map[store.Group]int{} // in groups

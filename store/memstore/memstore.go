@@ -1,4 +1,4 @@
-// Package memstore implements [store.Store] in memory, for tests and experiments. The log is
+// Package memstore implements [store.WorkerStore] in memory, for tests and experiments. The log is
 // lost when the process ends.
 //
 //	st := memstore.New(nil)
@@ -53,7 +53,7 @@ type Store struct {
 	closed atomic.Bool
 }
 
-var _ store.Store = (*Store)(nil)
+var _ store.WorkerStore = (*Store)(nil)
 
 // browsable is an alias so that the embedded field is unexported.
 type browsable = browse.Offer
@@ -151,7 +151,7 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 	})
 }
 
-// View implements [store.Store]. It is the same as Load.
+// View implements [store.WorkerStore]. It is the same as Load.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	return do(ctx, s, "View", job, nil, func(l *log, now time.Time) (store.History, error) {
 		return l.history(job, now), nil
@@ -231,7 +231,7 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 	return err
 }
 
-// Delete implements [store.Store].
+// Delete implements [store.WorkerStore].
 func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	_, err := do(ctx, s, "Delete", strings.Join(jobs, " "), nil, func(l *log, _ time.Time) (none struct{}, err error) {
 		for _, job := range jobs {
@@ -256,7 +256,7 @@ func (s *Store) Purge(ctx context.Context, job string) error {
 	return err
 }
 
-// Expire implements [store.Store]. One call deletes all expired jobs.
+// Expire implements [store.WorkerStore]. One call deletes all expired jobs.
 func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	return do(ctx, s, "Expire", "", nil, func(l *log, now time.Time) (n int, err error) {
 		for job, records := range l.jobs {
@@ -278,7 +278,7 @@ func (l *log) delete(job string) {
 	}
 }
 
-// Heartbeat implements [store.Store].
+// Heartbeat implements [store.WorkerStore].
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	return do(ctx, s, "Heartbeat", "", nil, func(l *log, now time.Time) ([]store.Incarnation, error) {
 		delete(l.workers, me.ID)

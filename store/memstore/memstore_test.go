@@ -13,10 +13,10 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// Package storetest tests the requirements of store.Store.
+// Package storetest tests the requirements of store.WorkerStore.
 
 // add appends an event to a job that has the given number of events, all with the same ID.
-func add(ctx context.Context, st store.Store, events int32) (time.Time, error) {
+func add(ctx context.Context, st store.WorkerStore, events int32) (time.Time, error) {
 	after := store.Head{Events: events}
 	if events > 0 {
 		after.Last = "e"

@@ -106,7 +106,7 @@ func TestCommitEveryShape(t *testing.T) {
 }
 
 // contents returns the events and the index entry of each job.
-func contents(t *testing.T, log store.Store) map[string][]any {
+func contents(t *testing.T, log store.WorkerStore) map[string][]any {
 	all := map[string][]any{}
 	require.NoError(t, log.Scan(t.Context(), true, func(h store.History) error {
 		for _, r := range h.Records {

@@ -59,7 +59,7 @@ GROUP BY state, target, reason, due_ms IS NULL`
   set_config('enable_sort', 'off', true), set_config('plan_cache_mode', 'force_custom_plan', true)`
 )
 
-// Due implements [store.Store].
+// Due implements [store.WorkerStore].
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	query := step{dueSQL, []any{limit, lease.Milliseconds()}}
 	if len(skip) > 0 {
@@ -73,7 +73,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	return entries, nil
 }
 
-// Postpone implements [store.Store].
+// Postpone implements [store.WorkerStore].
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
 	args := []any{job, events, waitMS(wait)}
 	if err := s.run(ctx, s.readers, ignore, step{sql: async}, step{postponeSQL, args}); err != nil {
@@ -91,7 +91,7 @@ func filterParams(f *store.Filter) []any {
 	return []any{column(f.States, store.State.String), f.Target, f.Reason, f.Worker, f.Manual, f.Contains, sinceMS(f.After.Since), f.After.Job, until}
 }
 
-// List implements [store.Store].
+// List implements [store.WorkerStore].
 func (s *Store) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 	if f.Limit <= 0 {
 		f.Limit = 100
@@ -126,7 +126,7 @@ func (s *Store) entries(ctx context.Context, steps ...step) (all []store.Entry, 
 	return all, err
 }
 
-// Count implements [store.Store].
+// Count implements [store.WorkerStore].
 func (s *Store) Count(ctx context.Context, f store.Filter) ([]store.Group, error) {
 	var all []store.Group
 	err := s.run(ctx, s.readers, func(r row) (err error) {

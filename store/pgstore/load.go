@@ -46,7 +46,7 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 	return h, err
 }
 
-// View implements [store.Store]. Its result is stale only on the old primary of a split
+// View implements [store.WorkerStore]. Its result is stale only on the old primary of a split
 // brain.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	return s.load(ctx, job, viewSQL)

@@ -20,7 +20,7 @@ import (
 )
 
 // openWorker opens a worker whose bank has no idempotency keys. Its only heartbeat is the one of Open.
-func openWorker(t *testing.T, st store.Store, send func()) *worker.Worker {
+func openWorker(t *testing.T, st store.WorkerStore, send func()) *worker.Worker {
 	t.Helper()
 	w, err := worker.Open(t.Context(), st, &worker.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
 		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {

@@ -49,7 +49,7 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
-func call(tb testing.TB, st store.Store, job string) error {
+func call(tb testing.TB, st store.WorkerStore, job string) error {
 	e := history(job, 3)
 	e[0].Detail = e[0].Detail[:80]
 	e[2].Detail = e[2].Detail[:200]

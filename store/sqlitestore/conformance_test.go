@@ -99,7 +99,7 @@ func TestHeartbeatProcessKilled(t *testing.T) {
 // process is a log that a child process has open. It has the methods that storetest calls on
 // another handle.
 type process struct {
-	store.Store
+	store.WorkerStore
 	cmd    *exec.Cmd
 	client *rpc.Client
 }
@@ -174,7 +174,7 @@ func (p *process) Heartbeat(_ context.Context, me store.Incarnation) ([]store.In
 func (p *process) Close() error { return errors.Join(p.client.Close(), p.cmd.Wait()) }
 
 // Server is the child's side of a process.
-type Server struct{ log store.Store }
+type Server struct{ log store.WorkerStore }
 
 func (s Server) Call(m Message, result *Message) (err error) {
 	switch ctx := context.Background(); m.Method {

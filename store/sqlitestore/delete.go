@@ -35,7 +35,7 @@ ORDER BY commit_ms LIMIT ?`
     coalesce((SELECT step FROM intentlog_open_jobs WHERE job_id = value), 0))) FROM json_each(?1))`
 )
 
-// Delete implements [store.Store]. If the log was opened with [Open], the deleted data is
+// Delete implements [store.WorkerStore]. If the log was opened with [Open], the deleted data is
 // overwritten in the main file; with [New], set PRAGMA secure_delete to get the same effect. Copies
 // remain in the write-ahead log until it is reused or the last connection is closed.
 func (s *Store) Delete(ctx context.Context, jobs ...string) (err error) {
@@ -62,7 +62,7 @@ func (s *Store) Delete(ctx context.Context, jobs ...string) (err error) {
 	return nil
 }
 
-// Expire implements [store.Store]. One call deletes up to 200 jobs, oldest first. The
+// Expire implements [store.WorkerStore]. One call deletes up to 200 jobs, oldest first. The
 // file does not shrink; later appends reuse the free pages.
 func (s *Store) Expire(ctx context.Context, age time.Duration) (_ int, err error) {
 	defer wrap(&err, "expire jobs")

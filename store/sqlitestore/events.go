@@ -150,7 +150,7 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 	return s.View(ctx, job)
 }
 
-// View implements [store.Store].
+// View implements [store.WorkerStore].
 func (s *Store) View(ctx context.Context, job string) (_ store.History, err error) {
 	defer wrap(&err, "load job %q", job)
 	j := jobReader{History: store.History{Job: job}}

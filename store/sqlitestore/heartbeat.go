@@ -7,7 +7,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Heartbeat implements [store.Store]. It uses file locks to notice immediately that another
+// Heartbeat implements [store.WorkerStore]. It uses file locks to notice immediately that another
 // worker's process has died or its store was closed. It then makes all active jobs due, so that the
 // dead worker's jobs don't have to wait for their leases to run out.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) (_ []store.Incarnation, err error) {

@@ -42,7 +42,7 @@ func open(t testing.TB, path string, opts *sqlitestore.Options) *sqlitestore.Sto
 }
 
 // next appends one event to a job that has n.
-func next(st store.Store, job string, n int, index store.Index) error {
+func next(st store.WorkerStore, job string, n int, index store.Index) error {
 	events := history(job, n+1)
 	after := store.Head{}
 	if n > 0 {
@@ -53,7 +53,7 @@ func next(st store.Store, job string, n int, index store.Index) error {
 }
 
 // add appends the first n events of a job, one by one.
-func add(t testing.TB, st store.Store, job string, n int) {
+func add(t testing.TB, st store.WorkerStore, job string, n int) {
 	t.Helper()
 	for i := range n {
 		require.NoError(t, next(st, job, i, active))
@@ -61,14 +61,14 @@ func add(t testing.TB, st store.Store, job string, n int) {
 }
 
 // end appends the first n events of a job in one call, and ends the job.
-func end(t testing.TB, st store.Store, job string, n int) {
+func end(t testing.TB, st store.WorkerStore, job string, n int) {
 	t.Helper()
 	_, err := st.Append(t.Context(), job, store.Head{}, history(job, n), over)
 	require.NoError(t, err)
 }
 
 // load returns the events of a job, which must be unchanged.
-func load(t testing.TB, st store.Store, job string) []store.Record {
+func load(t testing.TB, st store.WorkerStore, job string) []store.Record {
 	t.Helper()
 	h, err := st.Load(t.Context(), job)
 	require.NoError(t, err)

@@ -61,7 +61,7 @@ UNION ALL SELECT ` + groupColumns + `, count(*), min(since_ms) FROM intentlog_op
 WHERE state <> 'active' AND %[1]s GROUP BY ` + groupColumns
 )
 
-// Due implements [store.Store]. It takes the write lock only if a job is due.
+// Due implements [store.WorkerStore]. It takes the write lock only if a job is due.
 func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) (_ []store.Entry, err error) {
 	defer wrap(&err, "lease due jobs")
 	if limit <= 0 {
@@ -100,7 +100,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	return due, nil
 }
 
-// Postpone implements [store.Store].
+// Postpone implements [store.WorkerStore].
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) (err error) {
 	defer wrap(&err, "postpone job %q", job)
 	return s.write(ctx, func(ctx context.Context, t *transaction) error {
@@ -108,7 +108,7 @@ func (s *Store) Postpone(ctx context.Context, job string, events int32, wait tim
 	})
 }
 
-// List implements [store.Store].
+// List implements [store.WorkerStore].
 func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, err error) {
 	defer wrap(&err, "list open jobs")
 	conditions, args := where(&f)
@@ -120,7 +120,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) (page []store.Entry, e
 	return page, err
 }
 
-// Count implements [store.Store].
+// Count implements [store.WorkerStore].
 func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group, err error) {
 	defer wrap(&err, "count open jobs")
 	conditions, args := where(&f)

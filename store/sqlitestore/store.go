@@ -87,7 +87,7 @@ type Store struct {
 type browsable = browse.Offer
 
 var (
-	_ store.Store             = (*Store)(nil)
+	_ store.WorkerStore       = (*Store)(nil)
 	_ store.Purger            = (*Store)(nil)
 	_ store.UndeliveredLister = (*Store)(nil)
 )

@@ -55,6 +55,36 @@ var appendCases = []testCase{
 			l.put("job", 1, active)
 		}
 	}},
+	{"append/concurrent_first_writers", "Of several appends that would start the same job, only one is stored.", func(l *log) {
+		for round := range 10 {
+			each(4, func(i int) {
+				_ = l.try(l.ctx, l.handle(i), l.batch(fmt.Sprint("job-", round), store.Head{}, 1+i%2, active, false))
+			})
+		}
+	}},
+	{"append/job_IDs", "Job IDs have up to 200 bytes, and are equal only if all their bytes are.", func(l *log) {
+		long := strings.Repeat("x", 199)
+		for range 2 {
+			for _, name := range []string{"a_b", "A_B", "a-b", "a_b/c", "1", "01", long + "a", long + "b"} {
+				l.put(name, 2, active)
+			}
+		}
+	}},
+	{"append/commit_time", "CommitMS is the store's time at the commit, in Unix milliseconds.", func(l *log) {
+		const pause = 20 * time.Millisecond
+		before := l.put("job", 1, active)
+		for range 3 {
+			time.Sleep(pause)
+			b := l.put("job", 1, active)
+			switch {
+			case time.Since(b.now).Abs() > 10*time.Minute:
+				l.fail("an append at %v has the commit time %v: check the unit and the time zone", time.Now(), b.now)
+			case b.now.Sub(before.now) < pause/4:
+				l.fail("two appends that were %v apart have the commit times %v and %v", pause, before.now, b.now)
+			}
+			before = b
+		}
+	}},
 	{"append/atomic", "Append stores either all of the events or none. Readers never see a part of them.", func(l *log) {
 		readDuringWrites(20, func() { l.put("job", 7, active) }, func() { l.load(l.st, "job") })
 	}},
@@ -90,6 +120,7 @@ var appendCases = []testCase{
 					l.fail("an empty append to %s, which does not end at %v, returned %v", name, end, err)
 				}
 			}
+			l.scan(false)
 			l.auditIndex()
 		}
 	}},
@@ -125,7 +156,7 @@ var appendCases = []testCase{
 				b := l.batch("job", l.last("job").end(), 3, active, false)
 				e := &b.events[1]
 				e.Type = store.ActionRequested
-				e.ActionID = "job/act:1_.-"
+				e.ActionID = strings.Repeat("j", 200) + "/" + strings.Repeat("act:1_.-Az", 10) // as long as possible
 				e.PayloadDigest = strings.Repeat("0f", 32)
 				e.Detail = detail
 				e.EmittedAtMS = math.MaxInt64

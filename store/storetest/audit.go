@@ -16,7 +16,7 @@ func (l *log) audit() {
 	l.mu.Lock()
 	names := slices.Sorted(maps.Keys(l.jobs))
 	l.mu.Unlock()
-	each(len(names), func(i int) {
+	eachOfMany(len(names), func(i int) {
 		l.load(l.st, names[i])
 		l.resolveInDoubt(names[i])
 	})
@@ -95,8 +95,11 @@ func (l *log) auditBrowser(scanned map[string]store.History) {
 	}
 }
 
-// auditIndex compares List and Count with the ledger.
+// auditIndex compares List and Count with the ledger, if the store has them.
 func (l *log) auditIndex() {
+	if l.workerStore() == nil {
+		return
+	}
 	entries := l.list(store.Filter{})
 	l.checkEntries(entries, l.expected(all))
 	l.checkCount(store.Filter{}, entries)
@@ -115,7 +118,7 @@ func (l *log) checkCount(f store.Filter, entries []store.Entry) {
 		groups[key] = g
 	}
 
-	for _, got := range get(l.st.Count(l.ctx, f)) {
+	for _, got := range get(l.workerStore().Count(l.ctx, f)) {
 		key := got
 		key.Jobs = 0
 		key.Oldest = time.Time{}
@@ -133,7 +136,7 @@ func (l *log) checkCount(f store.Filter, entries []store.Entry) {
 func (l *log) list(f store.Filter) (all []store.Entry) {
 	limit := cmp.Or(f.Limit, 100)
 	for full := true; len(all) < 10_000; f.After = all[len(all)-1] {
-		page := get(l.st.List(l.ctx, f))
+		page := get(l.workerStore().List(l.ctx, f))
 		if len(page) > limit || (len(page) > 0 && !full) {
 			l.fail("List returned a page of %d entries, limit %d, or a page after an incomplete one", len(page), limit)
 		}

@@ -22,7 +22,7 @@ import (
 
 // brokenStore is a correct store with some methods replaced by incorrect ones.
 type brokenStore struct {
-	store.Store
+	store.WorkerStore
 	append    func(a *call) (time.Time, error)
 	load      func(ctx context.Context, job string) (store.History, error)
 	due       func(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error)
@@ -35,7 +35,7 @@ type brokenStore struct {
 }
 
 func (s *brokenStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
-	return s.append(&call{s.Store, ctx, job, after, events, index})
+	return s.append(&call{s.WorkerStore, ctx, job, after, events, index})
 }
 
 func (s *brokenStore) Load(ctx context.Context, job string) (store.History, error) {
@@ -72,7 +72,7 @@ func (s *brokenStore) Heartbeat(ctx context.Context, me store.Incarnation) ([]st
 
 // call is a call of Append.
 type call struct {
-	to     store.Store
+	to     store.WorkerStore
 	ctx    context.Context
 	job    string
 	after  store.Head
@@ -84,10 +84,10 @@ func (a *call) do() (time.Time, error) {
 	return a.to.Append(a.ctx, a.job, a.after, a.events, a.index)
 }
 
-// check runs all cases on a broken store, in simulated time, and returns the names of the failed ones.
-func check(t *testing.T, opts *memstore.Options, breakStore func(s *brokenStore)) (caught []string) {
+// check runs the cases with a prefix on a broken store, in simulated time, and returns the names of the failed ones.
+func check(t *testing.T, prefix string, opts *memstore.Options, breakStore func(s *brokenStore)) (caught []string) {
 	synctest.Test(t, func(t *testing.T) {
-		caught = storetest.Failed(t, func() storetest.Harness {
+		caught = storetest.Failed(t, prefix, func() storetest.Harness {
 			mem := memstore.New(opts)
 			open := func() (store.Store, error) {
 				m := mem.Reopen()
@@ -178,7 +178,7 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"only the number of events is compared", "append/wrong_last_event", func(s *brokenStore) {
 			s.append = func(a *call) (time.Time, error) {
-				if h, err := s.Store.Load(a.ctx, a.job); err == nil && h.Events == a.after.Events {
+				if h, err := s.WorkerStore.Load(a.ctx, a.job); err == nil && h.Events == a.after.Events {
 					a.after = h.Head
 				}
 				return a.do()
@@ -220,7 +220,7 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"a short read", "append/acknowledged", func(s *brokenStore) {
 			s.load = func(ctx context.Context, job string) (store.History, error) {
-				h, err := s.Store.Load(ctx, job)
+				h, err := s.WorkerStore.Load(ctx, job)
 				if n := len(h.Records); n > 1 {
 					h.Records = h.Records[:n-1]
 					h.Head = store.Head{Events: int32(n - 1), Last: h.Records[n-2].EventID}
@@ -231,7 +231,7 @@ func TestCheckBrokenStores(t *testing.T) {
 		{"a read from a replica that lags", "load/other_process", func(s *brokenStore) {
 			var old sync.Map
 			s.load = func(ctx context.Context, job string) (store.History, error) {
-				h, err := s.Store.Load(ctx, job)
+				h, err := s.WorkerStore.Load(ctx, job)
 				if before, lag := old.Swap(job, h); lag && err == nil {
 					return before.(store.History), nil
 				}
@@ -248,8 +248,8 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"index loses open jobs", "index/after_append", func(s *brokenStore) {
 			s.append = func(a *call) (time.Time, error) {
-				if ok := s.Store.Delete(ctx); ok == nil && a.after.Events > 0 {
-					open, _ := s.Store.List(ctx, store.Filter{Contains: a.job})
+				if ok := s.WorkerStore.Delete(ctx); ok == nil && a.after.Events > 0 {
+					open, _ := s.WorkerStore.List(ctx, store.Filter{Contains: a.job})
 					if !slices.ContainsFunc(open, func(e store.Entry) bool { return e.Job == a.job }) {
 						a.index = store.Index{State: store.Ended}
 					}
@@ -260,19 +260,19 @@ func TestCheckBrokenStores(t *testing.T) {
 		{"pages overlap", "list/pages", func(s *brokenStore) {
 			s.list = func(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 				f.After.Job = strings.TrimSuffix(f.After.Job, "9")
-				return s.Store.List(ctx, f)
+				return s.WorkerStore.List(ctx, f)
 			}
 		}},
 		{"a filter by LIKE", "list/filters", func(s *brokenStore) {
 			s.list = func(ctx context.Context, f store.Filter) ([]store.Entry, error) {
 				f.Contains = strings.Trim(f.Contains, "%")
-				return s.Store.List(ctx, f)
+				return s.WorkerStore.List(ctx, f)
 			}
 		}},
 		{"stale count", "append/no_events", func(s *brokenStore) {
 			var old atomic.Pointer[[]store.Group]
 			s.count = func(ctx context.Context, f store.Filter) ([]store.Group, error) {
-				groups, err := s.Store.Count(ctx, f)
+				groups, err := s.WorkerStore.Count(ctx, f)
 				if old.CompareAndSwap(nil, &groups) {
 					return groups, err
 				}
@@ -281,29 +281,29 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"due jobs are lost", "due/due_jobs", func(s *brokenStore) {
 			s.due = func(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-				jobs, err := s.Store.Due(ctx, limit+1, lease, skip)
+				jobs, err := s.WorkerStore.Due(ctx, limit+1, lease, skip)
 				return jobs[:min(len(jobs), limit)], err
 			}
 		}},
 		{"a lease that does not end", "due/wait_and_lease", func(s *brokenStore) {
 			s.due = func(ctx context.Context, limit int, _ time.Duration, skip []string) ([]store.Entry, error) {
-				return s.Store.Due(ctx, limit, time.Hour, skip)
+				return s.WorkerStore.Due(ctx, limit, time.Hour, skip)
 			}
 		}},
 		{"jobs for all workers", "due/concurrent_workers", func(s *brokenStore) {
 			s.due = func(ctx context.Context, limit int, _ time.Duration, skip []string) ([]store.Entry, error) {
-				return s.Store.Due(ctx, limit, 0, skip)
+				return s.WorkerStore.Due(ctx, limit, 0, skip)
 			}
 		}},
 		{"skip is ignored", "due/skipped_targets", func(s *brokenStore) {
 			s.due = func(ctx context.Context, limit int, lease time.Duration, _ []string) ([]store.Entry, error) {
-				return s.Store.Due(ctx, limit, lease, nil)
+				return s.WorkerStore.Due(ctx, limit, lease, nil)
 			}
 		}},
 		{"a changed job that is postponed", "postpone/event_count", func(s *brokenStore) {
 			s.postpone = func(ctx context.Context, job string, _ int32, wait time.Duration) error {
-				h, _ := s.Store.Load(ctx, job)
-				return s.Store.Postpone(ctx, job, h.Events, wait)
+				h, _ := s.WorkerStore.Load(ctx, job)
+				return s.WorkerStore.Postpone(ctx, job, h.Events, wait)
 			}
 		}},
 		{"stale scan", "scan/open_or_all", func(s *brokenStore) {
@@ -313,7 +313,7 @@ func TestCheckBrokenStores(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				if old == nil {
-					_ = s.Store.Scan(ctx, all, func(h store.History) error { old = append(old, h); return nil })
+					_ = s.WorkerStore.Scan(ctx, all, func(h store.History) error { old = append(old, h); return nil })
 				}
 				for _, h := range old {
 					if err := fn(h); err != nil {
@@ -325,8 +325,8 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"scan without a snapshot", "scan/snapshot", func(s *brokenStore) {
 			s.scan = func(ctx context.Context, all bool, fn func(store.History) error) error {
-				return s.Store.Scan(ctx, all, func(h store.History) error {
-					h, _ = s.Store.Load(ctx, h.Job)
+				return s.WorkerStore.Scan(ctx, all, func(h store.History) error {
+					h, _ = s.WorkerStore.Load(ctx, h.Job)
 					time.Sleep(time.Millisecond)
 					return fn(h)
 				})
@@ -334,7 +334,7 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"scan drops an error", "scan/stopped_early", func(s *brokenStore) {
 			s.scan = func(ctx context.Context, all bool, fn func(store.History) error) error {
-				err := s.Store.Scan(ctx, all, fn)
+				err := s.WorkerStore.Scan(ctx, all, fn)
 				if errors.Is(err, context.Canceled) {
 					return nil
 				}
@@ -344,14 +344,14 @@ func TestCheckBrokenStores(t *testing.T) {
 		{"an open job that is deleted", "delete/ended_and_open_jobs", func(s *brokenStore) {
 			s.delete = func(ctx context.Context, jobs ...string) error {
 				for _, job := range jobs {
-					h, _ := s.Store.Load(ctx, job)
+					h, _ := s.WorkerStore.Load(ctx, job)
 					if i := len(h.Records); i > 0 {
 						e := h.Records[i-1].Event
 						e.Step++
-						_, _ = s.Store.Append(ctx, job, h.Head, []store.Event{e}, store.Index{State: store.Ended})
+						_, _ = s.WorkerStore.Append(ctx, job, h.Head, []store.Event{e}, store.Index{State: store.Ended})
 					}
 				}
-				return s.Store.Delete(ctx, jobs...)
+				return s.WorkerStore.Delete(ctx, jobs...)
 			}
 		}},
 		{"deleted events still conflict", "delete/job_ID_reused", func(s *brokenStore) {
@@ -359,7 +359,7 @@ func TestCheckBrokenStores(t *testing.T) {
 		}},
 		{"Deleted is not set", "delete/ended_and_open_jobs", func(s *brokenStore) {
 			s.load = func(ctx context.Context, job string) (store.History, error) {
-				h, err := s.Store.Load(ctx, job)
+				h, err := s.WorkerStore.Load(ctx, job)
 				h.Deleted = time.Time{}
 				return h, err
 			}
@@ -367,13 +367,13 @@ func TestCheckBrokenStores(t *testing.T) {
 		{"a worker that has ended and is listed", "heartbeat/other_incarnations", func(s *brokenStore) {
 			s.heartbeat = func(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 				me.Closed = false
-				return s.Store.Heartbeat(ctx, me)
+				return s.WorkerStore.Heartbeat(ctx, me)
 			}
 		}},
 	} {
 		t.Run(c.breakStore, func(t *testing.T) {
 			t.Parallel()
-			require.Contains(t, check(t, nil, c.how), c.in)
+			require.Contains(t, check(t, c.in, nil, c.how), c.in)
 		})
 	}
 }
@@ -393,7 +393,7 @@ func TestCheckUnusualStores(t *testing.T) {
 		}
 		return nil, nil
 	}
-	caught := check(t, &memstore.Options{Fault: fault}, func(s *brokenStore) {
+	caught := check(t, "", &memstore.Options{Fault: fault}, func(s *brokenStore) {
 		s.delete = func(context.Context, ...string) error { return fmt.Errorf("delete: %w", errors.ErrUnsupported) }
 	})
 	require.Empty(t, caught)

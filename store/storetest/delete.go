@@ -13,9 +13,9 @@ var deleteCases = []testCase{
 		for i := range 9 {
 			l.put(fmt.Sprint("job-", i), 3, []store.Index{ended, active, never}[i%3])
 		}
-		must(l.st.Delete(l.ctx, "job-0", "none"))
+		must(l.workerStore().Delete(l.ctx, "job-0", "none"))
 		l.checkDeleted("job-0")
-		if err := l.st.Delete(l.ctx, "job-1", "job-3", "none", "job-2"); !errors.Is(err, store.ErrJobOpen) {
+		if err := l.workerStore().Delete(l.ctx, "job-1", "job-3", "none", "job-2"); !errors.Is(err, store.ErrJobOpen) {
 			l.fail("Delete of open jobs returned %v", err)
 		}
 		l.checkDeleted("job-3")
@@ -23,7 +23,7 @@ var deleteCases = []testCase{
 	{"delete/job_ID_reused", "After Delete the history is empty, so that a new one starts with step 1.", func(l *log) {
 		for range 3 {
 			ends := []store.Head{l.put("job", 2, ended).end(), l.put("job", 2, ended).end()}
-			must(l.st.Delete(l.ctx, "job"))
+			must(l.workerStore().Delete(l.ctx, "job"))
 			l.checkDeleted("job")
 			l.checkConflicts("job", ends...)
 			l.put("job", 2, ended)
@@ -38,7 +38,7 @@ var deleteCases = []testCase{
 			var deleteErr error
 			each(2, func(k int) {
 				if k == i%2 {
-					deleteErr = l.st.Delete(l.ctx, name)
+					deleteErr = l.workerStore().Delete(l.ctx, name)
 				} else {
 					_ = l.try(l.ctx, l.st, l.batch(name, end, 1, active, false))
 				}
@@ -77,10 +77,10 @@ var deleteCases = []testCase{
 			l.put(fmt.Sprint("job-", i), 2, []store.Index{ended, active, never, ended}[i%4])
 		}
 		time.Sleep(20 * time.Millisecond)
-		early := get(l.st.Expire(l.ctx, time.Hour))
+		early := get(l.workerStore().Expire(l.ctx, time.Hour))
 		sum := 0
 		for n := -1; n != 0; sum += n {
-			n = get(l.st.Expire(l.ctx, 10*time.Millisecond))
+			n = get(l.workerStore().Expire(l.ctx, 10*time.Millisecond))
 		}
 		if early != 0 || sum != 6 {
 			l.fail("Expire deleted %d and then %d jobs, want 0 and 6", early, sum)

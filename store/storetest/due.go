@@ -25,7 +25,7 @@ var dueCases = []testCase{
 			var asked time.Time
 			l.await("the job is due", func() bool {
 				asked = time.Now()
-				return len(get(l.st.Due(l.ctx, 9, wait, nil))) > 0
+				return len(get(l.workerStore().Due(l.ctx, 9, wait, nil))) > 0
 			})
 			if elapsed := time.Since(begun); elapsed < wait-5*time.Millisecond {
 				l.fail("a job was due after %v, want %v", elapsed, wait)
@@ -41,7 +41,7 @@ var dueCases = []testCase{
 		times := 0
 		each(8, func(int) {
 			l.await("Due has returned all jobs", func() bool {
-				page := get(l.st.Due(l.ctx, 5, time.Hour, nil))
+				page := get(l.workerStore().Due(l.ctx, 5, time.Hour, nil))
 				mu.Lock()
 				defer mu.Unlock()
 				for _, e := range page {
@@ -59,7 +59,7 @@ var dueCases = []testCase{
 		for i := range 5 {
 			end := l.put("job", 1+i%2, soon).end()
 			l.await("Due returns the job in another process", func() bool {
-				jobs := get(l.handle(1).Due(l.ctx, 9, time.Hour, nil))
+				jobs := get(l.handle(1).(store.WorkerStore).Due(l.ctx, 9, time.Hour, nil))
 				return len(jobs) == 1 && jobs[0].Events == end.Events && jobs[0].Target == soon.Target
 			})
 		}
@@ -71,7 +71,7 @@ var dueCases = []testCase{
 				time.Sleep(2 * time.Millisecond)
 				continue
 			}
-			if got := get(l.st.Due(l.ctx, 1, time.Hour, nil)); len(got) == 1 && got[0].Job == "job-99" {
+			if got := get(l.workerStore().Due(l.ctx, 1, time.Hour, nil)); len(got) == 1 && got[0].Job == "job-99" {
 				return
 			}
 		}
@@ -84,7 +84,7 @@ var dueCases = []testCase{
 		l.put("held", 1, store.Index{State: store.Held})
 		l.put("new", 1, soon)
 		l.await("Due returns the other jobs first", func() bool {
-			page := get(l.st.Due(l.ctx, 3, 0, nil))
+			page := get(l.workerStore().Due(l.ctx, 3, 0, nil))
 			return len(page) == 3 && len(slices.DeleteFunc(page, func(e store.Entry) bool { return e.State == store.Pending })) == 2
 		})
 		l.put("held", 1, ended)
@@ -105,7 +105,7 @@ var dueCases = []testCase{
 		l.put("no-target", 1, store.Index{})
 		l.put("later", 1, store.Index{Target: "c", Wait: time.Hour})
 		l.await("Due returns the other jobs first", func() bool {
-			page := get(l.st.Due(l.ctx, 2, 0, []string{"b"}))
+			page := get(l.workerStore().Due(l.ctx, 2, 0, []string{"b"}))
 			return len(page) == 2 && !slices.ContainsFunc(page, func(e store.Entry) bool { return e.State == store.Pending })
 		})
 		l.due(9, func(e store.Entry) bool { return dueNow(e) && e.Target != "b" }, "b")
@@ -134,7 +134,7 @@ var dueCases = []testCase{
 			{"job-4", 2, 0},
 			{"none", 0, 0},
 		} {
-			must(l.st.Postpone(l.ctx, p.job, p.events, p.wait))
+			must(l.workerStore().Postpone(l.ctx, p.job, p.events, p.wait))
 		}
 		l.due(9, func(e store.Entry) bool { return e.Job == "job-1" || e.Job == "job-2" })
 	}},
@@ -151,7 +151,7 @@ func (l *log) due(limit int, choose func(store.Entry) bool, skip ...string) {
 	}
 
 	l.await("Due has returned all jobs that are due", func() bool {
-		got := get(l.st.Due(l.ctx, limit, time.Hour, skip))
+		got := get(l.workerStore().Due(l.ctx, limit, time.Hour, skip))
 		if len(got) > limit {
 			l.fail("Due returned %d jobs, limit %d", len(got), limit)
 		}

@@ -43,7 +43,7 @@ var indexCases = []testCase{
 			l.put(fmt.Sprintf("x%c%d", "aB_c.D-/:9"[i%10], i), 1, index)
 		})
 		for _, limit := range []int{0, 1, 7, jobs, 1000} {
-			if n, want := len(get(l.st.List(l.ctx, store.Filter{Limit: limit}))), min(jobs, cmp.Or(limit, 100)); n != want {
+			if n, want := len(get(l.workerStore().List(l.ctx, store.Filter{Limit: limit}))), min(jobs, cmp.Or(limit, 100)); n != want {
 				l.fail("the first page has %d jobs, want %d", n, want)
 			}
 			l.checkEntries(l.list(store.Filter{Limit: limit}), l.expected(all))

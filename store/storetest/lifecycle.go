@@ -3,6 +3,7 @@ package storetest
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-var lifecycleCases = []testCase{
+var heartbeatCases = []testCase{
 	{"heartbeat/other_incarnations", "Heartbeat returns the other processes that have not ended.", func(l *log) {
 		open := map[string]store.Incarnation{}
 		lastSeen := map[string]time.Time{}
@@ -22,7 +23,7 @@ var lifecycleCases = []testCase{
 				me.Closed = true
 			}
 			asked := time.Now()
-			others := get(l.st.Heartbeat(l.ctx, me))
+			others := get(l.workerStore().Heartbeat(l.ctx, me))
 			delete(open, me.ID)
 			for _, o := range others {
 				silent := o.Silent
@@ -42,24 +43,32 @@ var lifecycleCases = []testCase{
 			time.Sleep(15 * time.Millisecond)
 		}
 	}},
+}
+
+var lifecycleCases = []testCase{
 	{"close/later_calls", "Every call after Close returns ErrClosed.", func(l *log) {
 		end := l.put("job", 3, active).end()
 		l.close()
 		second := func(_ any, err error) error { return err }
-		for name, err := range map[string]error{
+		results := map[string]error{
 			"Load":            second(l.st.Load(l.ctx, "job")),
-			"View":            second(l.st.View(l.ctx, "job")),
 			"Append":          l.try(l.ctx, l.st, l.batch("job", end, 1, active, false)),
 			"an empty Append": second(l.st.Append(l.ctx, "job", end, nil, active)),
-			"Due":             second(l.st.Due(l.ctx, 1, time.Hour, nil)),
-			"Postpone":        l.st.Postpone(l.ctx, "job", 3, time.Hour),
-			"List":            second(l.st.List(l.ctx, store.Filter{})),
-			"Count":           second(l.st.Count(l.ctx, store.Filter{})),
 			"Scan":            l.st.Scan(l.ctx, true, func(store.History) error { return nil }),
-			"Delete":          l.st.Delete(l.ctx, "job"),
-			"Expire":          second(l.st.Expire(l.ctx, time.Hour)),
-			"Heartbeat":       second(l.st.Heartbeat(l.ctx, store.Incarnation{Worker: "w", ID: "i"})),
-		} {
+		}
+		if st := l.workerStore(); st != nil {
+			maps.Copy(results, map[string]error{
+				"View":      second(st.View(l.ctx, "job")),
+				"Due":       second(st.Due(l.ctx, 1, time.Hour, nil)),
+				"Postpone":  st.Postpone(l.ctx, "job", 3, time.Hour),
+				"List":      second(st.List(l.ctx, store.Filter{})),
+				"Count":     second(st.Count(l.ctx, store.Filter{})),
+				"Delete":    st.Delete(l.ctx, "job"),
+				"Expire":    second(st.Expire(l.ctx, time.Hour)),
+				"Heartbeat": second(st.Heartbeat(l.ctx, store.Incarnation{Worker: "w", ID: "i"})),
+			})
+		}
+		for name, err := range results {
 			if !errors.Is(err, store.ErrClosed) && !errors.Is(err, errors.ErrUnsupported) {
 				l.fail("after Close, %s returned %v", name, err)
 			}
@@ -110,7 +119,9 @@ var lifecycleCases = []testCase{
 				return
 			}
 			l.audit()
-			l.due(9, dueNow)
+			if l.workerStore() != nil {
+				l.due(9, dueNow)
+			}
 		}
 	}},
 }

@@ -179,10 +179,12 @@ func (l *log) storedLocked(b *batch, now time.Time) {
 
 // put appends n events, and retries until they are stored. It must be the job's only writer.
 func (l *log) put(name string, n int, index store.Index) *batch {
+	var err error
 	for try := range 100 {
 		after := l.last(name).end()
 		b := l.batch(name, after, n, index, try == 0 && after.Events%2 == 1)
-		if l.try(l.ctx, l.st, b) != nil {
+		err = l.try(l.ctx, l.st, b)
+		if err != nil {
 			l.load(l.st, name)
 		}
 		if l.last(name) == b {
@@ -192,7 +194,7 @@ func (l *log) put(name string, n int, index store.Index) *batch {
 			time.Sleep(time.Duration(try) * time.Millisecond)
 		}
 	}
-	l.fail("100 appends to %s failed", name)
+	l.fail("100 appends to %s failed: %w", name, err)
 	return nil
 }
 
@@ -245,6 +247,12 @@ func (l *log) checkHistory(h *store.History, name string, known *batch) {
 	if !found {
 		l.fail("%s has %d events, but not %v, which was stored", name, h.Events, known.events[0])
 	}
+}
+
+// workerStore returns the store under test, or nil if it isn't a [store.WorkerStore].
+func (l *log) workerStore() store.WorkerStore {
+	st, _ := l.st.(store.WorkerStore)
+	return st
 }
 
 // handle returns a handle on the log. For an odd i it is the second one, if the harness has

@@ -4,14 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/intentlog/intentlog/store"
 )
 
+// many is more than the page size or the LIMIT that a store is likely to have.
+const many = 1100
+
 var readCases = []testCase{
-	{"load/unknown_job", "Load of a job without events returns an empty History. Deleted is zero if no job was ever deleted.", func(l *log) {
+	{"load/unknown_job", "Load of a job without events returns a History with only Job and Now. Deleted is zero if no job was ever deleted.", func(l *log) {
+		l.load(l.st, "none")
+		loads := []func(context.Context, string) (store.History, error){l.st.Load}
+		if st := l.workerStore(); st != nil {
+			loads = append(loads, st.View)
+		}
 		for range 2 {
-			for _, load := range []func(context.Context, string) (store.History, error){l.st.Load, l.st.View} {
+			for _, load := range loads {
 				if h := get(load(l.ctx, "none")); h.Head != (store.Head{}) || len(h.Records) != 0 || !h.Deleted.IsZero() {
 					l.fail("a job without events has the history %+v", h)
 				}
@@ -28,17 +37,46 @@ var readCases = []testCase{
 			l.load(l.handle(i+1), "job")
 		}
 	}},
-	{"view/other_process", "View returns complete appends, and soon those of other processes.", func(l *log) {
-		view := func(st store.Store, known *batch) store.Head {
-			h := get(st.View(l.ctx, "job"))
-			l.checkHistory(&h, "job", known)
-			return h.Head
+	{"load/failure", "A Load or Scan that fails returns an error, never an empty or shorter result.", func(l *log) {
+		b := l.put("job", 3, active)
+		canceled, cancel := context.WithCancel(l.ctx)
+		cancel()
+		expired, cancel := context.WithTimeout(l.ctx, 0)
+		defer cancel()
+
+		for _, ctx := range []context.Context{canceled, expired} {
+			if h, err := l.st.Load(ctx, "job"); err == nil {
+				l.checkHistory(&h, "job", b)
+			}
+
+			var end store.Head
+			err := l.st.Scan(ctx, false, func(h store.History) error {
+				end = h.Head
+				return nil
+			})
+			if err == nil && end != b.end() {
+				l.fail("with a context that has ended, Scan returned neither the job nor an error")
+			}
 		}
-		for range 5 {
-			b := l.put("job", 3, active)
-			view(l.st, b)
-			l.await("View returns the events in another process", func() bool { return view(l.handle(1), nil) == b.end() })
+	}},
+	{"load/long_history", "Load and Scan return every event of a job, however many there are.", func(l *log) {
+		for l.last("job").end().Events < many {
+			l.put("job", store.MaxEvents, active)
 		}
+	}},
+	{"scan/every_state", "A job is open unless the state of its last append is Ended, even if it has ended before.", func(l *log) {
+		for _, state := range []store.State{store.Active, store.Held, store.Waiting, store.Pending} {
+			for _, wait := range []time.Duration{0, store.Never} {
+				index := store.Index{State: state, Wait: wait}
+				l.put(fmt.Sprint(state, "-", int64(wait)), 1, index)
+				l.put("reopened", 1, ended)
+				l.put("reopened", 1, index)
+				l.scan(false)
+			}
+		}
+	}},
+	{"scan/many_jobs", "Scan visits every job, however many there are.", func(l *log) {
+		eachOfMany(many, func(i int) { l.put(fmt.Sprint("job-", i), 1+i%3, active) })
 	}},
 	{"scan/open_or_all", "Scan calls fn with the history of each open job, or of every job if all is true.", func(l *log) {
 		for i := range 24 {
@@ -90,6 +128,21 @@ var readCases = []testCase{
 					l.fail("Scan, stopped at job %d of %d, continued to job %d and returned %v", stop, jobs, n, err)
 				}
 			}
+		}
+	}},
+}
+
+var viewCases = []testCase{
+	{"view/other_process", "View returns complete appends, and soon those of other processes.", func(l *log) {
+		view := func(st store.Store, known *batch) store.Head {
+			h := get(st.(store.WorkerStore).View(l.ctx, "job"))
+			l.checkHistory(&h, "job", known)
+			return h.Head
+		}
+		for range 5 {
+			b := l.put("job", 3, active)
+			view(l.st, b)
+			l.await("View returns the events in another process", func() bool { return view(l.handle(1), nil) == b.end() })
 		}
 	}},
 }

@@ -1,5 +1,5 @@
-// Package storetest is a conformance suite for implementations of [store.Store], with a case for
-// each requirement of the interface. Run it from your store's tests, preferably with -race:
+// Package storetest is a conformance suite for implementations of [store.Store] and
+// [store.WorkerStore]. Run it from your store's tests, preferably with -race:
 //
 //	func TestConformance(t *testing.T) {
 //		storetest.Run(t, func(t *testing.T) storetest.Harness {
@@ -10,11 +10,11 @@
 //	}
 //
 // Nothing else may write to the log during the test. The suite tolerates slow calls, failed appends
-// and the delays that the interface permits. It skips the deletion cases if Delete returns
-// errors.ErrUnsupported, and the purge case if the store isn't a [store.Purger].
+// and the delays that the interface permits. It skips the cases of a WorkerStore if the store isn't one,
+// the deletion cases if Delete returns errors.ErrUnsupported, and the purge case if the store isn't a [store.Purger].
 //
-// The suite doesn't simulate power failures. Your store needs its own tests to show that
-// acknowledged events survive a crash.
+// The suite can't crash your database or break its connections. Your store needs its own tests to show
+// that acknowledged events survive a crash, and that a read which breaks off returns an error.
 package storetest
 
 import (
@@ -52,8 +52,8 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 			if err != nil {
 				t.Errorf("%v\n\trequirement: %s", err, c.why)
 			}
-			if skipped {
-				t.Skip("store does not support deletion")
+			if skipped != "" {
+				t.Skip(skipped)
 			}
 		})
 	}
@@ -69,18 +69,27 @@ type testCase struct {
 	run  func(l *log)
 }
 
-func cases() []testCase {
-	return slices.Concat(appendCases, readCases, indexCases, dueCases, deleteCases, lifecycleCases)
+// workerCases returns the cases that need a [store.WorkerStore].
+func workerCases() []testCase {
+	return slices.Concat(viewCases, indexCases, dueCases, deleteCases, heartbeatCases)
 }
 
-// check runs the case, and then compares the complete log with the ledger.
-func (c *testCase) check(h Harness) (skipped bool, err error) {
+func cases() []testCase { return slices.Concat(appendCases, readCases, lifecycleCases, workerCases()) }
+
+// check runs the case, and then compares the complete log with the ledger. If the case doesn't apply to the
+// store, skipped says why.
+func (c *testCase) check(h Harness) (skipped string, err error) {
+	_, isWorkerStore := h.Store.(store.WorkerStore)
+	if !isWorkerStore && slices.ContainsFunc(workerCases(), func(other testCase) bool { return other.name == c.name }) {
+		return "the store isn't a store.WorkerStore", h.Store.Close()
+	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
 	l := &log{ctx: ctx, st: h.Store, harness: h, jobs: map[string]*job{}}
 	err = catch(func() { c.run(l) })
-	skipped = errors.Is(err, errors.ErrUnsupported) && strings.HasPrefix(c.name, "delete/")
-	if skipped {
+	if errors.Is(err, errors.ErrUnsupported) && strings.HasPrefix(c.name, "delete/") {
+		skipped = "the store doesn't support deletion"
 		err = nil
 	}
 	if err == nil && !l.closed {
@@ -93,7 +102,7 @@ func (c *testCase) check(h Harness) (skipped bool, err error) {
 	if violation := l.violation.Load(); violation != nil { // later errors are its consequences
 		err = *violation
 	}
-	return skipped && err == nil, err
+	return skipped, err
 }
 
 // stop is the panic value that ends a case.
@@ -134,6 +143,16 @@ func each(n int, part func(i int)) {
 	}
 	wg.Wait()
 	must(errors.Join(errs...))
+}
+
+// eachOfMany is like each, but uses few enough goroutines for a store that opens a connection for each.
+func eachOfMany(n int, part func(i int)) {
+	const goroutines = 32
+	each(goroutines, func(first int) {
+		for i := first; i < n; i += goroutines {
+			part(i)
+		}
+	})
 }
 
 // readDuringWrites runs write the given number of times, and read concurrently.

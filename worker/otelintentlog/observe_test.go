@@ -48,7 +48,7 @@ func (c *collector) Export(_ context.Context, data *metricdata.ResourceMetrics) 
 
 // pushing returns a worker whose program has one gauge of its own, and a function that pushes all
 // metrics through OpenTelemetry's periodic reader.
-func pushing(t *testing.T, log store.Store, opts ...metric.PeriodicReaderOption) (w *worker.Worker, push func() map[string]float64) {
+func pushing(t *testing.T, log store.WorkerStore, opts ...metric.PeriodicReaderOption) (w *worker.Worker, push func() map[string]float64) {
 	var exported collector
 	provider := metric.NewMeterProvider(metric.WithReader(metric.NewPeriodicReader(&exported, opts...)))
 	t.Cleanup(func() { require.NoError(t, provider.Shutdown(context.Background())) })
@@ -93,7 +93,7 @@ func TestObserveLogDown(t *testing.T) {
 }
 
 // silentLog is a log whose server doesn't answer queries.
-type silentLog struct{ store.Store }
+type silentLog struct{ store.WorkerStore }
 
 func (silentLog) Count(ctx context.Context, _ store.Filter) ([]store.Group, error) {
 	<-ctx.Done()

@@ -26,7 +26,7 @@ import (
 const createPaymentsSQL = "CREATE TABLE payments (id text PRIMARY KEY, state text)"
 
 // sharedPostgres returns a database with the table payments, and a log in the same database.
-func sharedPostgres(t *testing.T) (*sql.DB, store.Store) {
+func sharedPostgres(t *testing.T) (*sql.DB, store.WorkerStore) {
 	url := pgtest.Run(t, nil).URL("postgres")
 	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 	log, err := pgstore.Open(t.Context(), url, nil)
@@ -42,7 +42,7 @@ func sharedPostgres(t *testing.T) (*sql.DB, store.Store) {
 }
 
 // sharedSQLite is like sharedPostgres.
-func sharedSQLite(t *testing.T) (*sql.DB, store.Store) {
+func sharedSQLite(t *testing.T) (*sql.DB, store.WorkerStore) {
 	db, err := openDatabase(filepath.Join(t.TempDir(), "shop.db"))
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
@@ -65,7 +65,7 @@ func stateOf(t *testing.T, db *sql.DB, id string) (state string) {
 }
 
 // startPayments returns a service and a worker. The service answers with status until it is set to 200.
-func startPayments(t *testing.T, log store.Store, status *atomic.Int32) (*service, *worker.Worker) {
+func startPayments(t *testing.T, log store.WorkerStore, status *atomic.Int32) (*service, *worker.Worker) {
 	payments := &service{hasKeys: true}
 	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if code := status.Load(); code > 200 {
@@ -104,7 +104,7 @@ func TestCancelPaymentOnSQLite(t *testing.T) {
 }
 
 // An operator cancels a payment at each stage of its life, and then the queue delivers it again.
-func testCancellation(t *testing.T, db *sql.DB, log store.Store, cancel func(context.Context, *sql.DB, *worker.Worker, string, intent.Intent) error) {
+func testCancellation(t *testing.T, db *sql.DB, log store.WorkerStore, cancel func(context.Context, *sql.DB, *worker.Worker, string, intent.Intent) error) {
 	for id, row := range map[string]struct {
 		status        int32 // of the first delivery's requests; zero if there is no such delivery
 		want          error

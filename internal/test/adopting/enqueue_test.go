@@ -29,7 +29,7 @@ func TestEnqueueKeepsKey(t *testing.T) {
 	const body = `{"id":"order-1","amount":1799}`
 	charge := intent.POST("payments", "/charges", []byte(body)).WithHeader("Content-Type", "application/json").WithHeader(keyHeader, "charge-order-1")
 
-	check := func(t *testing.T, log store.Store) {
+	check := func(t *testing.T, log store.WorkerStore) {
 		payments := &service{hasKeys: true}
 		server := httptest.NewServer(payments)
 		defer server.Close()

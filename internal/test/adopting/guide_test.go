@@ -64,7 +64,7 @@ func chargeAfter(ctx context.Context, w *worker.Worker, order Order) error {
 	return err
 }
 
-func openWorker(ctx context.Context, log store.Store, client *http.Client, paymentsURL string) (*worker.Worker, error) {
+func openWorker(ctx context.Context, log store.WorkerStore, client *http.Client, paymentsURL string) (*worker.Worker, error) {
 	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"payments": {
 		Base:      paymentsURL,
 		Auth:      intentlog.Bearer(paymentsKey),

@@ -33,7 +33,7 @@ func flussCalls(ctx context.Context, fs *flag.FlagSet, args []string, r *report)
 	alone := &contest{work: "fluss-do", unit: "us"}
 	together := &contest{work: "fluss-do64", unit: "calls/s", higher: true}
 	var jobs atomic.Int64
-	for i, log := range []store.Store{st, memstore.New(nil)} {
+	for i, log := range []store.WorkerStore{st, memstore.New(nil)} {
 		w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"bank": {
 			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 				return &receipt.Receipt{Reference: "1"}, nil

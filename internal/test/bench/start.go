@@ -89,7 +89,7 @@ func start(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 }
 
 // fill appends ended jobs, and then open ones.
-func fill(ctx context.Context, st store.Store, events, open int) error {
+func fill(ctx context.Context, st store.WorkerStore, events, open int) error {
 	const perJob = 3
 	_, err := rate(events/perJob, 256, func(i int) error { return add(ctx, st, fmt.Sprintf("done-%09d", i), true) })
 	if err == nil {
@@ -99,7 +99,7 @@ func fill(ctx context.Context, st store.Store, events, open int) error {
 }
 
 // add appends a job in one step.
-func add(ctx context.Context, st store.Store, job string, over bool) error {
+func add(ctx context.Context, st store.WorkerStore, job string, over bool) error {
 	events := callOf(job)
 	x := store.Index{State: store.Ended}
 	if !over {
@@ -113,7 +113,7 @@ func add(ctx context.Context, st store.Store, job string, over bool) error {
 }
 
 // appendCall appends what a call does: its request, and then its receipt.
-func appendCall(ctx context.Context, st store.Store, job string) error {
+func appendCall(ctx context.Context, st store.WorkerStore, job string) error {
 	events := callOf(job)
 	_, err := st.Append(ctx, job, store.Head{}, events[:2], store.Index{Worker: "bench", Target: "bank", Wait: time.Minute})
 	if err == nil {
@@ -153,7 +153,7 @@ var sample = func() (s struct{ call, claim, request, digest, beforeAction, after
 }()
 
 // openLog opens a log by the URL of its server, or by the path of its file.
-func openLog(ctx context.Context, address string) (store.Store, error) {
+func openLog(ctx context.Context, address string) (store.WorkerStore, error) {
 	if strings.Contains(address, "://") {
 		return pgstore.Open(ctx, address, nil)
 	}

@@ -45,7 +45,7 @@ func (b *library) newJob() string {
 
 // measure applies a load to a worker on log. Each call is a job of its own. If countRows isn't
 // nil, it returns the number of rows that OnOutcome has committed.
-func (b *library) measure(ctx context.Context, log store.Store, l load, countRows func() (int, error)) (measurement, error) {
+func (b *library) measure(ctx context.Context, log store.WorkerStore, l load, countRows func() (int, error)) (measurement, error) {
 	service := l.serve()
 	defer service.Close()
 

@@ -55,7 +55,7 @@ func (m moment) history() store.History {
 // A call takes a random ID each time that it is replayed. So that it still recognizes its own
 // events, the tape stores them under an alias, and translates.
 type tape struct {
-	store.Store // the other methods are never called
+	store.WorkerStore // the other methods are never called
 
 	records   []store.Record
 	offset    time.Duration // of the store's clock from the local one

@@ -84,7 +84,7 @@ func TestFluss(t *testing.T) {
 }
 
 // check reads a restored log, and continues it.
-func check(t *testing.T, r frozen.Release, log store.Store) {
+func check(t *testing.T, r frozen.Release, log store.WorkerStore) {
 	require.Equal(t, r.Events(t), eventsOf(t, log))
 	require.Equal(t, r.File(t, "state.txt"), stateOf(t, log))
 
@@ -98,7 +98,7 @@ func check(t *testing.T, r frozen.Release, log store.Store) {
 
 // checkSQL is like check, and also waits for the outcome that the release left undelivered, and for
 // that of the action that it enqueued in SQL.
-func checkSQL(t *testing.T, r frozen.Release, log store.Store, outcomes *sync.Map) {
+func checkSQL(t *testing.T, r frozen.Release, log store.WorkerStore, outcomes *sync.Map) {
 	check(t, r, log)
 
 	for job, reference := range map[string]string{sqlOnly + "undelivered": "ch_1", sqlOnly + "enqueued": "ch_new"} {
@@ -110,7 +110,7 @@ func checkSQL(t *testing.T, r frozen.Release, log store.Store, outcomes *sync.Ma
 }
 
 // histories returns the jobs that all stores share, in order.
-func histories(t *testing.T, log store.Store) (all []store.History) {
+func histories(t *testing.T, log store.WorkerStore) (all []store.History) {
 	require.NoError(t, log.Scan(t.Context(), true, func(h store.History) error {
 		if !strings.HasPrefix(h.Job, sqlOnly) {
 			all = append(all, h)
@@ -121,7 +121,7 @@ func histories(t *testing.T, log store.Store) (all []store.History) {
 	return all
 }
 
-func eventsOf(t *testing.T, log store.Store) (all []store.Event) {
+func eventsOf(t *testing.T, log store.WorkerStore) (all []store.Event) {
 	for _, h := range histories(t, log) {
 		for _, r := range h.Records {
 			all = append(all, r.Event)
@@ -131,7 +131,7 @@ func eventsOf(t *testing.T, log store.Store) (all []store.Event) {
 }
 
 // stateOf describes what today's code concludes from each job's events and index entry.
-func stateOf(t *testing.T, log store.Store) string {
+func stateOf(t *testing.T, log store.WorkerStore) string {
 	entries, err := log.List(t.Context(), store.Filter{Limit: 1000})
 	require.NoError(t, err)
 	index := map[string]store.Entry{}
@@ -209,7 +209,7 @@ func (b *bank) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // continueLog runs a worker on the log, repeats a call that has ended, adds an action to its job,
 // and confirms every hold. It returns what was sent and what was held.
-func continueLog(t *testing.T, log store.Store) string {
+func continueLog(t *testing.T, log store.WorkerStore) string {
 	ctx := t.Context()
 	service := &bank{}
 	w, err := worker.Open(ctx, log, &worker.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {

@@ -214,7 +214,7 @@ func scenario(t *testing.T) []*job {
 }
 
 // write appends a job's events to a log, one at a time.
-func (j *job) write(log store.Store) {
+func (j *job) write(log store.WorkerStore) {
 	var head store.Head
 	for i, r := range j.Records {
 		index, err := history.IndexOf(&store.History{Job: j.Job, Records: j.Records[:i+1]})
@@ -227,7 +227,7 @@ func (j *job) write(log store.Store) {
 }
 
 // fill writes the scenario to an empty log, along with a deleted job and a heartbeat.
-func fill(t *testing.T, log store.Store) {
+func fill(t *testing.T, log store.WorkerStore) {
 	for _, j := range scenario(t) {
 		j.write(log)
 	}
@@ -241,7 +241,7 @@ func fill(t *testing.T, log store.Store) {
 }
 
 // writeUndelivered adds a job to a SQL log that queues outcomes, but has no callback to deliver them.
-func writeUndelivered(t *testing.T, log store.Store) {
+func writeUndelivered(t *testing.T, log store.WorkerStore) {
 	j := &job{t: t, History: store.History{Job: sqlOnly + "undelivered"}}
 	j.claim(billingClaim).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{Reference: "ch_1"}).write(log)
 }

@@ -58,13 +58,13 @@ var kinds = []kind{
 
 // Fill appends n jobs, a fifth for each service. Job i is JOB-i, such as invoice-0,
 // notice-1, order-2, parcel-3 and entry-4. Their intents are up to three days old.
-func Fill(ctx context.Context, log store.Store, n int) error {
+func Fill(ctx context.Context, log store.WorkerStore, n int) error {
 	return fill(ctx, log, n, func(i int) kind { return kinds[i%len(kinds)] })
 }
 
 // Outage appends the jobs payout-0 to payout-(n-1), which are held because the bank can't be
 // reached. Their targets are those of 1,000 tenants: bank/tenant-0000, bank/tenant-0001 and so on.
-func Outage(ctx context.Context, log store.Store, n int) error {
+func Outage(ctx context.Context, log store.WorkerStore, n int) error {
 	return fill(ctx, log, n, func(i int) kind {
 		return ofTenant("payout", i, history.Hold{Reason: receipt.ReasonUnreachable, Message: "connection refused", Unsent: true})
 	})
@@ -72,7 +72,7 @@ func Outage(ctx context.Context, log store.Store, n int) error {
 
 // Pending appends the jobs transfer-0 to transfer-(n-1), whose requests the bank has accepted with
 // the references po_0 and so on. Their targets are as for [Outage].
-func Pending(ctx context.Context, log store.Store, n int) error {
+func Pending(ctx context.Context, log store.WorkerStore, n int) error {
 	return fill(ctx, log, n, func(i int) kind { return ofTenant("transfer", i, history.Hold{}) })
 }
 
@@ -84,7 +84,7 @@ func ofTenant(job string, i int, hold history.Hold) kind {
 	return k
 }
 
-func fill(ctx context.Context, log store.Store, n int, kindOf func(i int) kind) error {
+func fill(ctx context.Context, log store.WorkerStore, n int, kindOf func(i int) kind) error {
 	const writers = 256 // Stores batch concurrent appends into one commit.
 	var next atomic.Int64
 	errs := make(chan error, writers)
@@ -104,7 +104,7 @@ func fill(ctx context.Context, log store.Store, n int, kindOf func(i int) kind) 
 	return <-errs
 }
 
-func add(ctx context.Context, log store.Store, k kind, i, n int) error {
+func add(ctx context.Context, log store.WorkerStore, k kind, i, n int) error {
 	job := fmt.Sprintf("%s-%d", k.job, i)
 	in := intent.POST(k.target, k.path, k.body(i))
 	in.Action = ids.Action(job, k.name)

@@ -34,7 +34,7 @@ const (
 // world is a worker's log, the service with its ledger, and the network in between.
 type world struct {
 	t            *testing.T
-	log          store.Store
+	log          store.WorkerStore
 	ledger       *fakeservice.Ledger
 	url          string
 	contract     receipt.Contract

@@ -24,7 +24,7 @@ import (
 // Run enqueues a backlog of emails in an empty log while their service answers 503. The service has
 // no idempotency keys, so every failed request needs manual review. Run checks that only a few
 // requests fail, and that all the others are delivered once the service is back.
-func Run(t *testing.T, log store.Store) {
+func Run(t *testing.T, log store.WorkerStore) {
 	const (
 		backlog  = 300
 		mostHeld = 75 // as promised in docs/guarantees.md

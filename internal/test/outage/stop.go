@@ -18,7 +18,7 @@ import (
 
 // Stop ends Worker.Run in the middle of a backlog in an empty log. It checks that the next worker sends the
 // rest, without waiting for the leases of the first.
-func Stop(t *testing.T, log store.Store) {
+func Stop(t *testing.T, log store.WorkerStore) {
 	const backlog = 200
 
 	var sent atomic.Int32

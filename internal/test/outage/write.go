@@ -14,18 +14,18 @@ import (
 )
 
 // firstWriteFails is a log on which the append that would begin a job times out.
-type firstWriteFails struct{ store.Store }
+type firstWriteFails struct{ store.WorkerStore }
 
 func (l firstWriteFails) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
 	if after.Events == 0 {
 		return time.Time{}, context.DeadlineExceeded
 	}
-	return l.Store.Append(ctx, job, after, events, x)
+	return l.WorkerStore.Append(ctx, job, after, events, x)
 }
 
 // Redeliver repeats a job that has ended, in an empty log whose first write for it times out. It checks
 // that the store takes the event that postpones the job's deletion, and that the job stays ended.
-func Redeliver(t *testing.T, log store.Store) {
+func Redeliver(t *testing.T, log store.WorkerStore) {
 	ctx := t.Context()
 	charge := intent.New("order", "charge", 1799)
 	claim, err := recovery.Record(ctx, log, charge, receipt.Contract{}, nil)

@@ -131,7 +131,11 @@ func (p *process) program(ctx context.Context, job string) {
 
 // decide resolves a hold, as an operator would.
 func (p *process) decide(job string) {
-	j, err := p.View(context.Background(), job)
+	h, err := p.log.View(context.Background(), job)
+	if err != nil {
+		return
+	}
+	j, err := history.Read(&h)
 	if err != nil || j.Open() == nil || j.Open().Status != history.Held {
 		return
 	}
@@ -151,8 +155,11 @@ func (p *process) deleteJob(job string) {
 	p.deleted[job] = true
 	p.mu.Unlock()
 	time.Sleep(store.MaxAppendDelay + 30*time.Second)
-	if p.truth(job).Over() {
-		_ = p.Delete(context.Background(), job)
+	if !p.truth(job).Over() {
+		return
+	}
+	if exists, _ := p.PrepareDelete(context.Background(), job); exists {
+		_ = p.log.Delete(context.Background(), job)
 	}
 }
 

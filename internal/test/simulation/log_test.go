@@ -107,7 +107,7 @@ var errNoResponse = errors.New("no response from the log")
 
 // handle is one process's connection to the log.
 type handle struct {
-	store.Store
+	store.WorkerStore
 	log   *log
 	over  chan struct{} // closed when the run ends
 	dies  bool          // the process crashes at a random step
@@ -124,7 +124,7 @@ type jobView struct {
 }
 
 func newHandle(l *log, over chan struct{}, dies bool) *handle {
-	return &handle{Store: l.truth.Reopen(), log: l, over: over, dies: dies, views: map[string]jobView{}}
+	return &handle{WorkerStore: l.truth.Reopen(), log: l, over: over, dies: dies, views: map[string]jobView{}}
 }
 
 // step may freeze the process, for a while or forever.
@@ -194,14 +194,14 @@ func (h *handle) Scan(ctx context.Context, all bool, fn func(store.History) erro
 	if err := h.step(); err != nil {
 		return err
 	}
-	return errors.Join(h.Store.Scan(ctx, all, fn), h.step())
+	return errors.Join(h.WorkerStore.Scan(ctx, all, fn), h.step())
 }
 
 func (h *handle) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
 	if err := h.step(); err != nil {
 		return nil, err
 	}
-	return h.Store.Due(ctx, limit, lease, skip)
+	return h.WorkerStore.Due(ctx, limit, lease, skip)
 }
 
 // Heartbeat takes no time, since workers hold a lock meanwhile.
@@ -212,7 +212,7 @@ func (h *handle) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.I
 	if dead || h.log.chance(4) {
 		return nil, errNoResponse
 	}
-	return h.Store.Heartbeat(ctx, me)
+	return h.WorkerStore.Heartbeat(ctx, me)
 }
 
 func (h *handle) Load(ctx context.Context, job string) (store.History, error) {
@@ -231,7 +231,7 @@ func (h *handle) read(ctx context.Context, job string, complete bool) (got store
 	if h.log.chance(20) {
 		return got, errNoResponse
 	}
-	got, err = h.Store.Load(ctx, job)
+	got, err = h.WorkerStore.Load(ctx, job)
 	if err != nil {
 		return got, err
 	}

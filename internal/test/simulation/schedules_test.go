@@ -21,7 +21,7 @@ import (
 // These tests cover schedules that the random runs rarely reach.
 
 // newEngine returns an engine that considers all other workers expired.
-func newEngine(log store.Store, name string, contract receipt.Contract, find func(), send func() (*receipt.Receipt, error)) *engine.Engine {
+func newEngine(log store.WorkerStore, name string, contract receipt.Contract, find func(), send func() (*receipt.Receipt, error)) *engine.Engine {
 	svc := &engine.Service{
 		Contract: contract, SendTimeout: time.Hour, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return send() },
 	}
@@ -51,7 +51,7 @@ func TestJobDeletedDuringPause(t *testing.T) {
 			_, err := quick.Do(t.Context(), "order-1", charge)
 			require.NoError(t, err)
 			time.Sleep(2 * store.MaxAppendDelay)
-			require.NoError(t, quick.Delete(t.Context(), "order-1"))
+			require.NoError(t, log.Delete(t.Context(), "order-1"))
 		}, send)
 		_, err := slow.Do(t.Context(), "order-1", charge)
 		require.ErrorIs(t, err, intentlog.ErrJobDeleted)

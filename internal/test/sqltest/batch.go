@@ -36,7 +36,7 @@ func (c *Transactions) Count() (n int) {
 }
 
 // Confirm records a confirmed action "charge" as the only one of a new job.
-func Confirm(t *testing.T, log store.Store, job string) {
+func Confirm(t *testing.T, log store.WorkerStore, job string) {
 	t.Helper()
 	action := ids.Action(job, "charge")
 	events := []store.Event{

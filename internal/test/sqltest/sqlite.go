@@ -81,7 +81,7 @@ func enqueue(ctx context.Context, db execer, job, action string, in intent.Inten
 }
 
 // begin appends the first event of a job.
-func begin(ctx context.Context, log store.Store, job, detail string) error {
+func begin(ctx context.Context, log store.WorkerStore, job, detail string) error {
 	_, err := log.Append(ctx, job, store.Head{}, []store.Event{{JobID: job, EventID: job, Step: 1, Detail: detail}}, store.Index{})
 	return err
 }

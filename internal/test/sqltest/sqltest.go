@@ -46,7 +46,7 @@ type OnOutcome func(ctx context.Context, insert func(row string) error, o store.
 
 // Store is a SQL store.
 type Store interface {
-	store.Store
+	store.WorkerStore
 	store.Purger
 	store.UndeliveredLister
 }
@@ -73,7 +73,7 @@ func eventually(t *testing.T, condition func() bool) {
 }
 
 // openWorker returns a worker whose service responds as the path of a request says.
-func openWorker(t *testing.T, log store.Store) *worker.Worker {
+func openWorker(t *testing.T, log store.WorkerStore) *worker.Worker {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		switch strings.TrimPrefix(r.URL.Path, "/mail") {
@@ -325,7 +325,7 @@ func noCallback(t *testing.T, l Log) {
 }
 
 // JobOf reads a job, and checks that its entry in the index is what its events say.
-func JobOf(t *testing.T, log store.Store, id string) *history.Job {
+func JobOf(t *testing.T, log store.WorkerStore, id string) *history.Job {
 	t.Helper()
 	h, err := log.Load(t.Context(), id)
 	require.NoError(t, err)

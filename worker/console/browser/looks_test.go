@@ -75,7 +75,7 @@ const brokenNames = `[...document.querySelectorAll(".id, .service > *")].filter(
 }).map(e => e.textContent)`
 
 // serve serves the console for a log, and returns its URL.
-func serve(t *testing.T, log store.Store, opts *worker.Options) (*worker.Worker, string) {
+func serve(t *testing.T, log store.WorkerStore, opts *worker.Options) (*worker.Worker, string) {
 	w, err := worker.Open(t.Context(), log, opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { w.Close() })

@@ -46,7 +46,7 @@ func (w *world) set(jobs ...string) {
 	}
 }
 
-func newWorld(t *testing.T, log store.Store) *world {
+func newWorld(t *testing.T, log store.WorkerStore) *world {
 	w := &world{ctx: open(t), keys: map[string]string{}, knows: map[string]bool{}}
 	services := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -120,11 +120,11 @@ func (w *world) group(t *testing.T, service, title string) {
 
 // TestNight walks through situations in which an operator could cause a duplicate payment.
 func TestNight(t *testing.T) {
-	for name, open := range map[string]func(*testing.T) (store.Store, error){
-		"sqlite": func(t *testing.T) (store.Store, error) {
+	for name, open := range map[string]func(*testing.T) (store.WorkerStore, error){
+		"sqlite": func(t *testing.T) (store.WorkerStore, error) {
 			return sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "intents.db"), nil)
 		},
-		"postgres": func(t *testing.T) (store.Store, error) {
+		"postgres": func(t *testing.T) (store.WorkerStore, error) {
 			url := pgtest.Run(t, nil).URL("postgres")
 			require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 			return pgstore.Open(t.Context(), url, nil)

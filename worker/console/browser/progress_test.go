@@ -16,20 +16,20 @@ import (
 
 // paused is a log that waits at the end of a scan, and before an append to its last job.
 type paused struct {
-	store.Store
+	store.WorkerStore
 	wait func()
 }
 
 func (p paused) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	defer p.wait()
-	return p.Store.Scan(ctx, all, fn)
+	return p.WorkerStore.Scan(ctx, all, fn)
 }
 
 func (p paused) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	if job == "invoice-2100" {
 		p.wait()
 	}
-	return p.Store.Append(ctx, job, after, events, index)
+	return p.WorkerStore.Append(ctx, job, after, events, index)
 }
 
 // The latest progress is visible while a page is still loading, and the result replaces it.

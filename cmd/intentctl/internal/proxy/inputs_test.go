@@ -144,7 +144,7 @@ func inputs() (all []input) {
 
 // way is one way to get a request into a log.
 type way struct {
-	log store.Store
+	log store.WorkerStore
 	// submit reports whether the input was refused as invalid. It returns any other failure.
 	submit func(input) (isRefused bool, err error)
 	// cannotExpress reports whether an input can't be submitted this way; it may be nil.
@@ -221,7 +221,7 @@ func TestAllWaysAcceptTheSame(t *testing.T) {
 }
 
 // verdictOf reports how much of an input was recorded.
-func verdictOf(t *testing.T, log store.Store, in input) verdict {
+func verdictOf(t *testing.T, log store.WorkerStore, in input) verdict {
 	events, err := log.Load(t.Context(), in.job)
 	require.NoError(t, err, in.what)
 	job, err := history.Read(&events)

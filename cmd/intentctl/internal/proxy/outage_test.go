@@ -25,7 +25,7 @@ import (
 // run in the simulated time of synctest.
 type simulation struct {
 	t        *testing.T
-	log      store.Store
+	log      store.WorkerStore
 	client   *http.Transport
 	respond  func(*http.Request) (status int, header http.Header)
 	requests atomic.Int32 // that reached the bank

@@ -59,7 +59,7 @@ const shutdownTimeout = time.Minute
 //
 // listenAddr defaults to 127.0.0.1:7777. logger may be nil. The address that the proxy listens on is
 // logged at level Info.
-func Serve(ctx context.Context, log store.Store, configFile, listenAddr string, logger *slog.Logger) error {
+func Serve(ctx context.Context, log store.WorkerStore, configFile, listenAddr string, logger *slog.Logger) error {
 	config, err := readConfig(configFile)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func Serve(ctx context.Context, log store.Store, configFile, listenAddr string, 
 	return serve(ctx, log, config, listener, safelog.New(logger))
 }
 
-func serve(ctx context.Context, log store.Store, config *config, listener net.Listener, logger *slog.Logger) error {
+func serve(ctx context.Context, log store.WorkerStore, config *config, listener net.Listener, logger *slog.Logger) error {
 	w, err := worker.Open(ctx, log, &worker.Options{Targets: config.targets, Retention: config.retention, Logger: logger})
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -43,7 +43,7 @@ import (
 const clientToken = "client-token"
 
 // start runs a proxy until stop is called or the test ends. targets are members of a JSON object.
-func start(t *testing.T, log store.Store, targets string) (url string, stop func()) {
+func start(t *testing.T, log store.WorkerStore, targets string) (url string, stop func()) {
 	t.Helper()
 	config, err := parseConfig([]byte(`{"token": "` + clientToken + `", "targets": {` + targets + `}}`))
 	require.NoError(t, err)
@@ -309,7 +309,7 @@ func TestExchanges(t *testing.T) {
 	}
 }
 
-func openWorker(t *testing.T, log store.Store, targets intentlog.Targets) *worker.Worker {
+func openWorker(t *testing.T, log store.WorkerStore, targets intentlog.Targets) *worker.Worker {
 	t.Helper()
 	w, err := worker.Open(t.Context(), log, &worker.Options{WorkerID: "test", Targets: targets})
 	require.NoError(t, err)
