@@ -97,7 +97,7 @@ func (e *HeldError) Error() string {
 
 	if e.Reason == receipt.ReasonUnclearRefusal {
 		text += "; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses), " +
-			"so check with the service whether any request took effect, and use Worker.Resolve or intentctl"
+			"so check with the service whether any request took effect, and use recovery.Resolve, Worker.Resolve or intentctl"
 	}
 	if e.Cause != nil && !strings.Contains(text, e.Cause.Error()) {
 		text += "; " + e.Cause.Error()

@@ -4,7 +4,7 @@
 //
 // You need three things:
 //
-//   - A log, which is a [store.Store], such as the one that sqlitestore.Open returns.
+//   - A log, which is a [store.Store], such as the one that sqlitestore.Open returns, or your own.
 //   - An [intent.Intent] for each request. It is recorded as an action, such as "charge", within a
 //     job, which is your unit of work, such as "order-1729". A job has one open action at a time.
 //   - A [receipt.Contract], which declares what the service guarantees.
@@ -88,7 +88,7 @@
 //     Recover polls for it, or you can pass it to [Report].
 //   - [intentlog.HeldError]: the action is still open, and Recover will decide about it. If it keeps
 //     deciding HoldUnknown, an operator must check at the service, and record the answer with
-//     "intentctl confirm" or "intentctl reject", or in the console.
+//     [Resolve], or with "intentctl confirm" or "intentctl reject".
 //
 // [intentlog.IsPermanent] reports whether trying again is pointless.
 //

@@ -2,6 +2,7 @@ package recovery_test
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"testing"
 
@@ -51,8 +52,12 @@ func TestApplyDuplicateEffect(t *testing.T) {
 	require.NoError(t, retry.Finish(t.Context(), &receipt.Receipt{Reference: "ch_2"}, nil))
 
 	hold := requireHeld(t, log, decisionOf(t, log, nil, nil), receipt.ReasonDuplicateEffect)
-	require.NotEmpty(t, hold.ID)
 	requireReceipt(t, log, "ch_1")
+
+	require.NoError(t, recovery.Resolve(t.Context(), log, hold.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "refunded ch_2"}))
+	decisions, err := recovery.Recover(t.Context(), log, nil, nil)
+	require.NoError(t, err)
+	require.Empty(t, decisions)
 }
 
 func TestApplyFailedAudit(t *testing.T) {
@@ -94,5 +99,36 @@ func TestRecoverUnlistedTarget(t *testing.T) {
 				require.Contains(t, hold.Message, strconv.Quote(in.Target))
 			})
 		}
+	}
+}
+
+func TestResolve(t *testing.T) {
+	for verdict, want := range map[intentlog.Verdict]string{
+		intentlog.Confirm: "confirmed []",
+		intentlog.Reject:  "no effect: rejected []",
+		intentlog.Resend:  "held: in_flight [order/charge: Retry]",
+	} {
+		t.Run(string(verdict), func(t *testing.T) {
+			ctx := t.Context()
+			log := plain{memstore.New(nil)}
+			record(t, log, order, receipt.Contract{})
+
+			var held *intentlog.HeldError
+			for range 2 { // The second pass has nothing to record, and nothing to postpone the job with.
+				_, err := decisionOf(t, log, nil, alone).Apply(ctx)
+				require.ErrorAs(t, err, &held)
+			}
+
+			require.ErrorIs(t, recovery.Resolve(ctx, log, held.ID, intentlog.Resolution{Verdict: verdict}), intent.ErrInvalid)
+			decision := intentlog.Resolution{Verdict: verdict, By: "ada", Why: "asked the bank"}
+			require.ErrorIs(t, recovery.Resolve(ctx, log, "", decision), intentlog.ErrNotHeld)
+			require.NoError(t, recovery.Resolve(ctx, log, held.ID, decision))
+			require.ErrorIs(t, recovery.Resolve(ctx, log, held.ID, decision), intentlog.ErrNotHeld)
+
+			next, err := recovery.Recover(ctx, log, nil, nil)
+			require.NoError(t, err)
+			_, err = recovery.Receipt(ctx, log, "order", "charge")
+			require.Equal(t, want, fmt.Sprint(outcomeOf(err), " ", next))
+		})
 	}
 }

@@ -249,3 +249,18 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 	_, err := engine.New(log, engine.Options{}).Cancel(ctx, job, name, c.By, c.Why)
 	return err
 }
+
+// Resolve records an operator's decision about a hold. hold is the ID field of an [intentlog.HeldError], as
+// [Decision.Apply] and [Receipt] return it. That field is empty if there is nothing to decide.
+//
+// Check with the service first, because decisions are final. If the hold has been resolved or replaced in the
+// meantime, Resolve does nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the error
+// matches [intent.ErrInvalid].
+//
+// Resolve itself sends nothing. After [intentlog.Resend], the next [Recover] decides Retry, unless its lookup
+// finds the request at the service. Resend is refused for an action that the service has accepted, that has
+// expired, or whose evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed
+// with [intentlog.Confirm].
+func Resolve(ctx context.Context, log store.Store, hold string, r intentlog.Resolution) error {
+	return engine.New(log, engine.Options{}).Resolve(ctx, engine.ResolutionOf(hold, r))
+}

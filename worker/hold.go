@@ -5,7 +5,6 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
-	"github.com/intentlog/intentlog/internal/history"
 )
 
 func holdsOf(outcomes []engine.Outcome) (holds []intentlog.Hold) {
@@ -58,7 +57,7 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolutio
 	}
 	defer leave()
 
-	decision := history.Resolution{Decision: string(r.Verdict), By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold}
+	decision := engine.ResolutionOf(hold, r)
 	if err := w.engine.Resolve(ctx, decision); err != nil {
 		return err
 	}

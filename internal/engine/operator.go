@@ -14,13 +14,18 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
+// ResolutionOf returns the detail that records a decision about a hold.
+func ResolutionOf(hold string, r intentlog.Resolution) history.Resolution {
+	return history.Resolution{Decision: string(r.Verdict), By: r.By, Reason: r.Why, Reference: r.Reference, Hold: hold}
+}
+
 // Resolve records an operator's decision about a held action. It sends no request and calls no
 // lookup. If the decision is [history.Retry], the next call to claim the job may send the recorded
 // request one more time.
 func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	job, ok := ids.Job(r.Hold)
 	if !ok {
-		return fmt.Errorf("%w: %q is not a hold ID; use the ID from Worker.Holds", intentlog.ErrNotHeld, r.Hold)
+		return fmt.Errorf("%w: %q is not a hold ID; use the ID from a HeldError or from Worker.Holds", intentlog.ErrNotHeld, r.Hold)
 	}
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
@@ -39,7 +44,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
 		case a == nil:
-			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from Worker.Holds", intentlog.ErrNotHeld, r.Hold)
+			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from Decision.Apply or Worker.Holds", intentlog.ErrNotHeld, r.Hold)
 		}
 
 		s := j.resolverOf(a)
