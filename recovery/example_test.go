@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"time"
@@ -61,24 +60,6 @@ func send(ctx context.Context, claim *recovery.Claim) error {
 	// In place of client.Do(req). It adds the idempotency key and the recorded body.
 	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
 	return err
-}
-
-func keepRecovering(ctx context.Context, log store.Store) {
-	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
-	opts := &recovery.Options{Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}}}
-	for ; ctx.Err() == nil; time.Sleep(time.Minute) {
-		decisions, err := recovery.Recover(ctx, log, lookup, opts)
-		if err != nil {
-			slog.Error("recovery failed", "error", err)
-		}
-		for _, d := range decisions { // Retry, Reconcile or HoldUnknown
-			claim, err := d.Apply(ctx)
-			if claim != nil {
-				err = send(ctx, claim) // the same key and bytes
-			}
-			slog.Info("recovery", "decision", d, "error", err) // Alert an operator if a hold lasts.
-		}
-	}
 }
 
 // A queue delivers the same order twice. The second delivery sends nothing, and gets the recorded

@@ -25,7 +25,7 @@ type Charge struct {
 	Amount int `json:"amount"`
 }
 
-// serve is the program of the README.
+// serve runs a shop with one handler, which charges an order.
 func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener net.Listener) error {
 	log, err := sqlitestore.Open(ctx, file, nil)
 	if err != nil {

@@ -24,8 +24,8 @@ func (lines lineWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// The README's handler gives each outcome its own answer, and logs nothing that the service said.
-func TestREADMEHandler(t *testing.T) {
+// The example's handler gives each outcome its own answer, and logs nothing that the service said.
+func TestExampleHandler(t *testing.T) {
 	mux := http.DefaultServeMux
 	logger := slog.Default()
 	t.Cleanup(func() {

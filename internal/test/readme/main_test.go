@@ -1,11 +1,11 @@
-package recovery_test
+package main
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,8 +16,21 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// The README's code gets a charge through an outage without a restart, and logs nothing that the service said.
-func TestREADMELoop(t *testing.T) {
+// service answers each request with a status and a body. With status 0, it never answers.
+type service func(*http.Request) (status int, body string)
+
+func (s service) RoundTrip(r *http.Request) (*http.Response, error) {
+	status, body := s(r)
+	if status == 0 {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+// simulate charges an order, which must be held at first, and then recovers for about ten minutes of
+// simulated time. It returns what the program has logged, and the outcome that a redelivery gets.
+func simulate(t *testing.T, s service) (_ string, outcome error) {
 	transport := http.DefaultTransport
 	logger := slog.Default()
 	t.Cleanup(func() {
@@ -27,61 +40,69 @@ func TestREADMELoop(t *testing.T) {
 
 	var logged strings.Builder
 	slog.SetDefault(slog.New(slog.NewJSONHandler(&logged, nil)))
-	paymentsURL = "https://payments.example"
+	http.DefaultTransport = s
+	payments.Base = "https://payments.example"
 
 	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		var charges []string
-		recovers := time.Now().Add(5 * time.Minute)
-		http.DefaultTransport = roundTrip(func(r *http.Request) (*http.Response, error) {
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case time.Now().Before(recovers):
-				return respond(http.StatusServiceUnavailable, `{"message":"can't charge DE89370400440532013000"}`), nil
-			case r.Method == http.MethodGet:
-				return respond(http.StatusNotFound, "{}"), nil
-			}
-			charges = append(charges, r.Header.Get("Idempotency-Key"))
-			return respond(http.StatusOK, `{"id":"ch_1","status":"paid"}`), nil
-		})
-
 		log := memstore.New(nil)
-		ctx, stop := context.WithCancel(t.Context())
-		var loop sync.WaitGroup
-		loop.Go(func() { keepRecovering(ctx, log) })
-		time.Sleep(time.Second)
-		require.Error(t, chargeOrder(ctx, log))
+		require.ErrorAs(t, chargeOrder(t.Context(), log, "order-1729"), new(*intentlog.HeldError))
 
-		time.Sleep(10 * time.Minute)
-		require.NoError(t, chargeOrder(ctx, log))
-		stop()
-		loop.Wait()
-		require.Equal(t, []string{"order-1729/charge"}, charges)
+		deadline := time.Now().Add(10*time.Minute - time.Second)
+		ctx, cancel := context.WithDeadline(t.Context(), deadline)
+		defer cancel()
+		keepRecovering(ctx, log)
+		require.Zero(t, time.Since(deadline), "the loop ends with its context")
+
+		outcome = chargeOrder(t.Context(), log, "order-1729")
 	})
-	require.Contains(t, logged.String(), "HoldUnknown")
-	require.NotContains(t, logged.String(), "DE89")
+	return logged.String(), outcome
+}
+
+// The README's code gets a charge through an outage without a restart, and logs nothing that the service said.
+func TestREADMELoop(t *testing.T) {
+	var requests int
+	var charges []string
+	logged, outcome := simulate(t, func(r *http.Request) (int, string) {
+		requests++
+		switch {
+		case requests <= 5:
+			return http.StatusServiceUnavailable, `{"message":"can't charge DE89370400440532013000"}`
+		case r.Method == http.MethodGet:
+			return http.StatusNotFound, "{}"
+		case requests == 7: // The first retry hangs.
+			return 0, ""
+		}
+		charges = append(charges, r.Header.Get("Idempotency-Key"))
+		return http.StatusOK, `{"id":"ch_1","status":"paid"}`
+	})
+	require.NoError(t, outcome)
+	require.Equal(t, []string{"order-1729/charge"}, charges)
+	require.Contains(t, logged, "HoldUnknown")
+	require.NotContains(t, logged, "DE89")
+	require.NotContains(t, logged, "needs manual review")
 }
 
 // The 402 is lost, and the lookup finds the declined charge.
 func TestREADMELostDecline(t *testing.T) {
-	transport := http.DefaultTransport
-	t.Cleanup(func() { http.DefaultTransport = transport })
-	paymentsURL = "https://payments.example"
-	http.DefaultTransport = roundTrip(func(r *http.Request) (*http.Response, error) {
+	_, outcome := simulate(t, func(r *http.Request) (int, string) {
 		if r.Method == http.MethodGet {
-			return respond(http.StatusOK, `{"id":"x","status":"declined"}`), nil
+			return http.StatusOK, `{"id":"x","status":"declined"}`
 		}
-		return nil, errReset
+		return 0, ""
+	})
+	require.ErrorIs(t, outcome, intentlog.ErrNoEffect)
+}
+
+func TestREADMEAlertsOperator(t *testing.T) {
+	logged, outcome := simulate(t, func(r *http.Request) (int, string) {
+		if r.Method == http.MethodGet {
+			return http.StatusNotFound, "{}"
+		}
+		return http.StatusBadRequest, `{"message":"can't charge DE89370400440532013000"}`
 	})
 
-	synctest.Test(t, func(t *testing.T) {
-		log := memstore.New(nil)
-		require.Equal(t, "held: transport", outcomeOf(chargeOrder(t.Context(), log)))
-
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		keepRecovering(ctx, log)
-		require.ErrorIs(t, chargeOrder(t.Context(), log), intentlog.ErrNoEffect)
-	})
+	var held *intentlog.HeldError
+	require.ErrorAs(t, outcome, &held)
+	require.Contains(t, logged, `"needs manual review","hold":{"id":"`+held.ID)
+	require.NotContains(t, logged, "DE89")
 }

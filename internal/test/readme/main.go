@@ -1,0 +1,90 @@
+// Command readme is the first program of the README, which is compiled and tested here.
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"os"
+	"os/signal"
+	"time"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+var payments = intentlog.Target{
+	Base: os.Getenv("PAYMENTS_URL"),
+	Contract: receipt.Contract{ // Declare only what the service documents.
+		KeyTTL:    24 * time.Hour,
+		Reference: "id",                                    // the field that identifies a charge
+		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
+		// A lookup finds declined charges too.
+		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
+	},
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	log, err := sqlitestore.Open(ctx, "intents.db", nil)
+	if err != nil {
+		panic(err)
+	}
+	defer log.Close()
+
+	slog.Info("charge", "error", chargeOrder(ctx, log, "order-1729"))
+	keepRecovering(ctx, log) // Nothing else retries. In a server, run it in a goroutine.
+}
+
+func chargeOrder(ctx context.Context, log store.Store, order string) error {
+	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction(order, "charge")
+	claim, err := recovery.Record(ctx, log, in, payments.Contract, nil)
+	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
+		return before.Err // Already recorded. Err is nil if the charge took effect.
+	}
+	if err != nil {
+		return err
+	}
+	return send(ctx, claim)
+}
+
+func send(ctx context.Context, claim *recovery.Claim) error {
+	req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, payments.Base+claim.Intent.Path, nil)
+	if err != nil {
+		return err
+	}
+	// In place of client.Do(req). It adds the idempotency key and the recorded body.
+	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
+	return err
+}
+
+func keepRecovering(ctx context.Context, log store.Store) {
+	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
+	for ctx.Err() == nil {
+		decisions, err := recovery.Recover(ctx, log, lookup, opts)
+		if err != nil {
+			slog.Error("recovery failed", "error", err)
+		}
+		for _, d := range decisions {
+			claim, err := d.Apply(ctx)
+			if claim != nil { // Retry, with the same key and bytes
+				err = send(ctx, claim)
+			}
+			slog.Info("recovery", "decision", d, "error", err)
+			if held, ok := errors.AsType[*intentlog.HeldError](err); ok && !held.AutoResolves {
+				slog.Error("needs manual review", "hold", held.Hold) // Alert an operator here.
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Minute):
+		}
+	}
+}
