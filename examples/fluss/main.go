@@ -1,6 +1,6 @@
-// Command fluss is a minimal program that keeps its log on Apache Fluss. It charges an order
-// through a stand-in payment service. Run it twice: the second run finds the receipt in the log,
-// and sends nothing. The file to copy is main.go.
+// Command fluss shows the three parts on Apache Fluss: an Intent, the Fluss Store, and Recover with a
+// lookup. It charges an order through a stand-in payment service that loses its response. Run it twice: the
+// second run finds the receipt in the log, and sends nothing. The file to copy is main.go.
 //
 //	go run ./examples/flusscluster    # in another terminal, unless you have a cluster
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123
@@ -12,16 +12,25 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"sync"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/flussstore"
-	"github.com/intentlog/intentlog/worker"
 )
+
+// contract declares what the payment service documents.
+var contract = receipt.Contract{
+	KeyTTL:      24 * time.Hour,
+	Reference:   "id",
+	ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
+}
 
 func main() {
 	if err := run(context.Background(), os.Args[1:], os.Stdout); err != nil {
@@ -44,31 +53,70 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, st.Close()) }()
 
-	// This stands in for a real payment service.
-	pay := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		fmt.Fprintln(stdout, "the payment service received a request with key", r.Header.Get("Idempotency-Key"))
-	}))
-	defer pay.Close()
+	payments := httptest.NewServer(paymentService(stdout))
+	defer payments.Close()
 
-	w, err := worker.Open(ctx, st, &worker.Options{
-		Targets: intentlog.Targets{"pay": {Base: pay.URL}},
-		Logger:  slog.Default(),
-		OnHold: func(ctx context.Context, holds []intentlog.Hold) { // In production, alert an operator.
-			for _, h := range holds {
-				slog.ErrorContext(ctx, "charge is held", "hold", h)
-			}
-		},
-	})
+	// Record the intent, and send it unless an earlier run has recorded it.
+	in := intent.POST("payments", "/charges", map[string]int{"amount": 1299}).WithAction("order-1729", "charge")
+	claim, err := recovery.Record(ctx, st, in, contract, nil)
+	if err != nil && !errors.As(err, new(*recovery.RecordedError)) {
+		return err
+	}
+	if claim != nil {
+		fmt.Fprintln(stdout, "sent:", send(ctx, payments.URL, claim))
+	}
+
+	// A real program does this in a loop, and alerts an operator to holds: see examples/recover.
+	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	targets := intentlog.Targets{"payments": {Base: payments.URL, Contract: contract}}
+	decisions, err := recovery.Recover(ctx, st, lookup, &recovery.Options{Targets: targets})
 	if err != nil {
 		return err
 	}
-	defer w.Close()
-	go w.Run(ctx) // Recover the requests that an earlier process left open.
+	for _, d := range decisions {
+		fmt.Fprintln(stdout, "decided:", d)
+		claim, err := d.Apply(ctx)
+		if claim != nil { // The decision is Retry.
+			err = send(ctx, payments.URL, claim)
+		}
+		if err != nil {
+			fmt.Fprintln(stdout, "not confirmed:", err)
+		}
+	}
 
-	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("pay", "/charges", map[string]int{"amount": 1299}))
+	r, err := recovery.Receipt(ctx, st, "order-1729", "charge")
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(stdout, "the order is charged: status", r.StatusCode)
+	fmt.Fprintln(stdout, "the order is charged:", r.Reference)
 	return nil
+}
+
+func send(ctx context.Context, base string, claim *recovery.Claim) error {
+	req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, base+claim.Intent.Path, nil)
+	if err != nil {
+		return err
+	}
+	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
+	return err
+}
+
+// paymentService stands in for a real service, behind a gateway that loses the responses to charges.
+func paymentService(stdout io.Writer) http.Handler {
+	var charged sync.Map // by idempotency key
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /charges", func(w http.ResponseWriter, r *http.Request) {
+		key := r.Header.Get("Idempotency-Key")
+		charged.Store(key, true)
+		fmt.Fprintln(stdout, "the payment service received a request with key", key)
+		w.WriteHeader(http.StatusGatewayTimeout)
+	})
+	mux.HandleFunc("GET /charges/{key}", func(w http.ResponseWriter, r *http.Request) {
+		if _, found := charged.Load(r.PathValue("key")); !found {
+			http.NotFound(w, r)
+			return
+		}
+		fmt.Fprint(w, `{"id":"ch_1","status":"paid"}`)
+	})
+	return mux
 }

@@ -14,8 +14,12 @@ func TestRunTwice(t *testing.T) {
 	args := []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.NewString()[:8]}
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), args, &out))
-	require.Equal(t, "the payment service received a request with key order-1729/charge\nthe order is charged: status 200\n", out.String())
+	require.Equal(t, `the payment service received a request with key order-1729/charge
+sent: action order-1729/charge is held (transport): status 504
+decided: order-1729/charge: Reconcile
+the order is charged: ch_1
+`, out.String())
 	out.Reset()
 	require.NoError(t, run(t.Context(), args, &out))
-	require.Equal(t, "the order is charged: status 200\n", out.String())
+	require.Equal(t, "the order is charged: ch_1\n", out.String())
 }
