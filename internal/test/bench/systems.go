@@ -17,7 +17,6 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -53,7 +52,7 @@ func (b *library) measure(ctx context.Context, log store.WorkerStore, l load, co
 	defer transport.CloseIdleConnections()
 
 	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{
-		"service": {Base: service.URL, Transport: transport, Contract: receipt.Contract{KeyTTL: receipt.Forever}},
+		"service": {Base: service.URL, Transport: transport, Contract: keysForever},
 	}})
 	if err != nil {
 		return measurement{}, err
