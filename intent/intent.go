@@ -35,7 +35,7 @@ var ErrInvalid = errors.New("invalid intent")
 // Functions that receive an Intent must not modify its Payload or Header.
 type Intent struct {
 	// Action is the action's ID, in the form JOB/NAME. By default it is also the idempotency key.
-	// Set it with [Intent.WithAction] for the low-level API. A Worker sets it from its arguments,
+	// Set it with [Intent.WithAction] for package recovery. A Worker sets it from its arguments,
 	// and refuses an Intent that already has a different one.
 	Action string `json:"action,omitempty"`
 
@@ -82,7 +82,7 @@ type alwaysTrue bool
 func (alwaysTrue) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
 
 // New returns an intent that has only an action ID and a payload, for a request that your program
-// sends itself with the low-level API, by any protocol. The payload is the [Canonical] JSON of body,
+// sends itself with package recovery, by any protocol. The payload is the [Canonical] JSON of body,
 // so equal values produce equal bytes. A []byte must therefore contain JSON; for other data, use an
 // [Intent] literal with a Payload, and call [Intent.WithAction].
 //

@@ -261,7 +261,7 @@ func TestDoubtInSecondFinish(t *testing.T) {
 	}
 }
 
-func TestWorkerChecksHoldOfLowLevelProgram(t *testing.T) {
+func TestWorkerChecksHoldFromPackageRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)

@@ -37,7 +37,7 @@ func (e entry) record() (*recovery.Claim, error) {
 	return recovery.Record(e.Context(), e.w.Log(), e.in.WithAction("order", "charge"), e.contract, nil)
 }
 
-// finish sends the action with the low-level API.
+// finish sends the action with package recovery.
 func (e entry) finish() error {
 	claim, err := e.record()
 	if err != nil {

@@ -98,7 +98,7 @@ func TestRunOnFluss(t *testing.T) {
 }
 
 // The first program is killed at each of its requests, before and after the service has handled it.
-// A second program then finishes the work. Each uses either the low-level API or a Worker.
+// A second program then finishes the work. Each uses either package recovery or a Worker.
 func TestKilledAtEachStep(t *testing.T) {
 	// The first request for each of the first two cases fails, so there are lookups and a retry.
 	const requests = 6

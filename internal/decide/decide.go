@@ -25,7 +25,7 @@ type Facts struct {
 	InDoubt      intentlog.InDoubt
 	PollInterval time.Duration // zero for an interval that grows
 	PendingLimit time.Duration
-	// OthersMayLookUp is set for the low-level API. Even if it wasn't given a lookup, a Worker on the
+	// OthersMayLookUp is set for package recovery. Even if it wasn't given a lookup, a Worker on the
 	// same log may have one.
 	OthersMayLookUp bool
 

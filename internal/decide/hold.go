@@ -43,8 +43,8 @@ func (f Facts) wasForbidden() bool {
 	return f.heldFor(receipt.ReasonAuth) && !h.Unsent && aboutRequest
 }
 
-// nobodyCanLookUp reports whether it is pointless for a worker to check the action's hold. The
-// low-level API can't know that, unless a worker has said so.
+// nobodyCanLookUp reports whether it is pointless for a worker to check the action's hold. Package
+// recovery can't know that, unless a worker has said so.
 func (f Facts) nobodyCanLookUp() bool {
 	if f.HasLookup {
 		return false

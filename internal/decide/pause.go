@@ -8,7 +8,7 @@ import (
 )
 
 // A service's Retry-After is recorded with the hold. It therefore outlasts a restart, and binds every
-// worker and the low-level API alike.
+// worker and package recovery alike.
 
 // pauseLeft returns what is left of the pause that was recorded with the action's hold.
 func (f Facts) pauseLeft() time.Duration {

@@ -13,7 +13,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file contains the two ways in which the low-level API gets a [Claim]: by applying a [Plan], and
+// This file contains the two ways in which package recovery gets a [Claim]: by applying a [Plan], and
 // by recording a new action.
 
 // Apply records the decision, provided that the job hasn't changed since the plan was made. It

@@ -16,7 +16,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Claim lets a program that uses the low-level API send one request. It is a resolver that has
+// Claim lets a program that uses package recovery send one request. It is a resolver that has
 // stopped just before its send. Either [Claim.Do] sends the request, or the program does and passes
 // the result to [Claim.Finish].
 type Claim struct {

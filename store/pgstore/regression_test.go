@@ -69,7 +69,7 @@ func TestRecordedLossStopsOtherProcesses(t *testing.T) {
 				return st
 			}
 			other := openWorker(t, unaware(), count)
-			lowLevel := unaware()
+			ownLoop := unaware()
 			recovering := unaware()
 			_, err := recovery.Recover(ctx, recovering, nil, nil)
 			require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestRecordedLossStopsOtherProcesses(t *testing.T) {
 					continue
 				}
 
-				claim, err := recovery.Record(ctx, lowLevel, payment.WithAction(job, "charge"), receipt.Contract{}, nil)
+				claim, err := recovery.Record(ctx, ownLoop, payment.WithAction(job, "charge"), receipt.Contract{}, nil)
 				errs = append(errs, err)
 				if claim != nil {
 					count()

@@ -259,7 +259,7 @@ func (x *explorer) moves(all []move, w *world) []move {
 			answers = x.findings(answers, w, c.seen, waiter.given)
 			answers = x.findings(answers, w, w.objects, waiter.given)
 			// A worker's lookup would time out, but a program may take any time to apply a decision.
-			timeMayPass = timeMayPass && x.api == viaLowLevel
+			timeMayPass = timeMayPass && x.api == viaRecover
 		}
 		for j, a := range answers {
 			if !slices.Contains(answers[:j], a) {

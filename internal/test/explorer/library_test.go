@@ -204,7 +204,7 @@ func (s setup) engine(log *tape, svc *engine.Service) *engine.Engine {
 		Alone:    true,
 		Services: func(context.Context, string) (*engine.Service, error) { return svc, nil },
 	})
-	if s.api != viaLowLevel {
+	if s.api != viaRecover {
 		e.Incarnation = "process" // New would allocate a large queue for it
 	}
 	return e

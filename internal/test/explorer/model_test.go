@@ -24,12 +24,12 @@ type setup struct {
 type api uint8
 
 const (
-	viaDo       api = iota // every call is Worker.Do
-	viaRun                 // Enqueue, then Worker.Run
-	viaLowLevel            // Record, Recover, Apply and Finish
+	viaDo      api = iota // every call is Worker.Do
+	viaRun                // Enqueue, then Worker.Run
+	viaRecover            // Record, Recover, Apply and Finish
 )
 
-func (a api) String() string { return [...]string{"Do", "Run", "LowLevel"}[a] }
+func (a api) String() string { return [...]string{"Do", "Run", "Recover"}[a] }
 
 func (s setup) String() string {
 	var names []string

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestExplore(t *testing.T) {
-	for _, via := range []api{viaDo, viaRun, viaLowLevel} {
+	for _, via := range []api{viaDo, viaRun, viaRecover} {
 		for _, s := range setups(via) {
 			t.Run(s.String(), func(t *testing.T) {
 				t.Parallel()
@@ -41,7 +41,7 @@ func setups(via api) []setup {
 		all = quickSetups()
 	}
 
-	if via == viaLowLevel { // It has no InDoubt.
+	if via == viaRecover { // It has no InDoubt.
 		all = slices.DeleteFunc(all, func(s setup) bool { return s.resends })
 	}
 	for i := range all {

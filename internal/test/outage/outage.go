@@ -1,6 +1,6 @@
 // Package outage takes a program through an outage of its service or its log, on a real store and in
 // real time.
-// The root package tests many more outages in simulated time.
+// Package worker tests many more outages in simulated time.
 package outage
 
 import (

@@ -1,6 +1,6 @@
 // Package simulation tests the library with many kinds of faults at once, in random combinations.
 //
-// Workers and programs that use the low-level API crash, freeze and take over each other's jobs.
+// Workers and programs that use package recovery crash, freeze and take over each other's jobs.
 // Callers time out, actions expire or are canceled, and operators resolve holds. The store loses and
 // delays appends. A gateway in front of the service sends its own error responses, before or after it
 // has forwarded a request. Webhooks are lost or delivered twice. TestFleet adds deployments, replicas

@@ -22,19 +22,19 @@ import (
 )
 
 // TestWorkers simulates each contract through the public API: workers with Run, takeovers and
-// retention, alongside programs that use the low-level API.
+// retention, alongside programs that use package recovery.
 func TestWorkers(t *testing.T) {
 	simulate(t, testenv.Sample(t, max(1, *runs/3)), func(w *world) {
 		w.run(func(i int) func(job string) {
 			if w.intN(3) == 0 {
-				return (&lowLevel{network{w, newHandle(w.log, w.over, w.intN(3) == 0)}}).call
+				return (&ownLoop{network{w, newHandle(w.log, w.over, w.intN(3) == 0)}}).call
 			}
 			return w.worker(fmt.Sprint("worker-", i), w.intN(3) == 0).call
 		})
 		last := w.worker("last", false)
 		for round := 0; len(w.open()) > 0; round++ {
 			require.Less(w, round, 100, "still open: %v", w.open())
-			if w.inDoubt != 0 { // The low-level API has no such setting.
+			if w.inDoubt != 0 { // Package recovery has no such setting.
 				_, _ = last.RunOnce(w.Context())
 			}
 			last.finish()
@@ -163,11 +163,11 @@ func (f *incarnation) resolveHolds() {
 	}
 }
 
-// lowLevel is a program that uses only the low-level API.
-type lowLevel struct{ network }
+// ownLoop is a program that uses only package recovery.
+type ownLoop struct{ network }
 
 // call makes one random call.
-func (p *lowLevel) call(job string) {
+func (p *ownLoop) call(job string) {
 	ctx, leave := context.WithTimeout(p.Context(), p.upTo(time.Minute))
 	defer leave()
 	opts := &recovery.Options{
@@ -194,7 +194,7 @@ func (p *lowLevel) call(job string) {
 	}
 }
 
-func (p *lowLevel) send(ctx context.Context, claim *recovery.Claim) {
+func (p *ownLoop) send(ctx context.Context, claim *recovery.Claim) {
 	req, err := http.NewRequest(claim.Intent.Method, bankURL+claim.Intent.Path, bytes.NewReader(claim.Intent.Payload))
 	require.NoError(p, err)
 	if p.intN(2) == 0 {
