@@ -107,7 +107,7 @@ linters:
         # A store never decides or sends.
         stores:
           list-mode: strict
-          files: ["${base-path}/store/*/*.go", "${base-path}/internal/sqlitedriver/*.go", "${base-path}/internal/sqlstore/*.go", "${base-path}/internal/browse/*.go", "!$test"]
+          files: ["${base-path}/store/*/*.go", "${base-path}/internal/sqlitedriver/*.go", "${base-path}/internal/sqlstore/*.go", "${base-path}/internal/storeadmin/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/backoff
@@ -119,7 +119,7 @@ linters:
             - github.com/intentlog/intentlog/receipt$
             - github.com/intentlog/intentlog/store$
             - github.com/intentlog/intentlog/internal/history
-            - github.com/intentlog/intentlog/internal/browse
+            - github.com/intentlog/intentlog/internal/storeadmin
             - github.com/intentlog/intentlog/internal/safelog
             - github.com/intentlog/intentlog/internal/sqlitedriver
             - github.com/intentlog/intentlog/internal/sqlstore

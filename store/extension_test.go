@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -53,7 +53,7 @@ func TestAs(t *testing.T) {
 			require.Equal(t, tt.want, has[store.UndeliveredLister](tt.log))
 			require.False(t, has[store.RetentionChecker](tt.log))
 
-			require.Equal(t, tt.want, browse.Of(tt.log).ViewAll != nil)
+			require.Equal(t, tt.want, storeadmin.Of(tt.log).ViewAll != nil)
 		})
 	}
 

@@ -14,7 +14,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
@@ -22,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/internal/runner"
 	"github.com/intentlog/intentlog/internal/safelog"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -146,7 +146,7 @@ func open(ctx context.Context, log store.WorkerStore, id string, opts *Options) 
 
 	logger := safelog.New(opts.Logger)
 	limits := limit.NewSet(logger)
-	targets, err := newTargets(opts, cmp.Or(opts.Retention, browse.Of(log).Retention), limits, logger)
+	targets, err := newTargets(opts, cmp.Or(opts.Retention, storeadmin.Of(log).Retention), limits, logger)
 	if err != nil {
 		return nil, err
 	}

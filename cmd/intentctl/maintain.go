@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -91,7 +91,7 @@ func reindexCommand(t *tool) *cobra.Command {
 				return fillSQLTables(ctx, t)
 			}
 			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error {
-				reindex := browse.Of(log).Reindex
+				reindex := storeadmin.Of(log).Reindex
 				if reindex == nil {
 					return errors.New("this kind of log has no index to rebuild")
 				}
@@ -382,7 +382,7 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 	}
 
 	// Workers may use the log again only now that the holds are in place.
-	if acceptLoss := browse.Of(log).AcceptLoss; acceptLoss != nil {
+	if acceptLoss := storeadmin.Of(log).AcceptLoss; acceptLoss != nil {
 		if err := acceptLoss(ctx); err != nil {
 			return err
 		}

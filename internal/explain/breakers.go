@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/limit"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -18,7 +18,7 @@ const staleHeartbeat = 2 * time.Minute
 // openBreakers returns the circuit breakers that running workers have reported as open for the
 // targets of q, oldest first. It finds none in a store that is implemented outside this module.
 func openBreakers(ctx context.Context, log store.WorkerStore, q Query) ([]limit.Breaker, error) {
-	listWorkers := browse.Of(log).Workers
+	listWorkers := storeadmin.Of(log).Workers
 	if listWorkers == nil {
 		return nil, nil
 	}

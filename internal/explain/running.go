@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -19,7 +19,7 @@ type Heartbeats map[string]time.Duration
 // ReadHeartbeats returns the heartbeats of the log's workers. It returns nil if the store doesn't offer
 // them or they can't be read, which [Overview.Warnings] reports.
 func ReadHeartbeats(ctx context.Context, log store.WorkerStore) Heartbeats {
-	listWorkers := browse.Of(log).Workers
+	listWorkers := storeadmin.Of(log).Workers
 	if listWorkers == nil {
 		return nil
 	}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -114,12 +114,12 @@ func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progr
 }
 
 // decisionIndex returns the log's index of decisions, if it has one and the search can use it.
-func (s Search) decisionIndex(log store.WorkerStore) (browse.Extras, bool) {
-	browser := browse.Of(log)
+func (s Search) decisionIndex(log store.WorkerStore) (storeadmin.Extras, bool) {
+	browser := storeadmin.Of(log)
 	return browser, browser.ScanResolved != nil && !s.OpenOnly && !s.Decided.IsZero()
 }
 
-func (s Search) scanDecisions(ctx context.Context, log browse.Extras, fn func(job string, d *Decision) error) error {
+func (s Search) scanDecisions(ctx context.Context, log storeadmin.Extras, fn func(job string, d *Decision) error) error {
 	return log.ScanResolved(ctx, s.Decided, func(r store.Record) error {
 		if d := decisionOf(&r); d != nil {
 			return fn(strings.Clone(r.JobID), d) // it may share memory with its event

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -138,7 +138,7 @@ func read(ctx context.Context, log store.WorkerStore, job string) *Timeline {
 
 // viewEach is like Store.Scan, but is meant for display, and works for a user who may only read.
 func viewEach(ctx context.Context, log store.WorkerStore, all bool, fn func(store.History) error) error {
-	if browser := browse.Of(log); browser.ViewEach != nil {
+	if browser := storeadmin.Of(log); browser.ViewEach != nil {
 		return browser.ViewEach(ctx, all, fn)
 	}
 	return log.Scan(ctx, all, fn)
@@ -152,7 +152,7 @@ const batchSize = 200
 func ReadAll(ctx context.Context, log store.WorkerStore, jobs ...string) []*Timeline {
 	all := make([]*Timeline, len(jobs))
 	var histories []store.History
-	if browser := browse.Of(log); browser.ViewAll != nil && len(jobs) > 1 {
+	if browser := storeadmin.Of(log); browser.ViewAll != nil && len(jobs) > 1 {
 		// If the batch fails, fall back to single reads, which show which job is the problem.
 		if viewed, err := browser.ViewAll(ctx, jobs); err == nil {
 			histories = viewed

@@ -1,7 +1,7 @@
-// Package browse defines the reads and repairs that are needed only for the console, intentctl and
+// Package storeadmin defines the reads and repairs that are needed only for the console, intentctl and
 // warnings. They are kept out of the stores' exported methods so that they can change whenever those
 // tools do.
-package browse
+package storeadmin
 
 import (
 	"context"

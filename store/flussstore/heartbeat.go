@@ -140,7 +140,7 @@ func (s *Store) beat(ctx context.Context, t table, me store.Incarnation) (others
 	return others, t.Delete(ctx, expired)
 }
 
-// listWorkers implements the Workers function of [browse.Extras]. Unlike Heartbeat, it measures
+// listWorkers implements the Workers function of [storeadmin.Extras]. Unlike Heartbeat, it measures
 // Silent by comparing this machine's clock with the worker's. That is good enough for display.
 func (s *Store) listWorkers(ctx context.Context) ([]store.Incarnation, error) {
 	if err := s.usable(ctx); err != nil {

@@ -155,7 +155,7 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 	return s.scanHistories(ctx, s.barrier, all, fn)
 }
 
-// viewEach is the ViewEach of [browse.Extras].
+// viewEach is the ViewEach of [storeadmin.Extras].
 func (s *Store) viewEach(ctx context.Context, all bool, fn func(store.History) error) error {
 	// Unlike View, it fails while a bucket is unreachable, because a search of the last known state
 	// would report that recent jobs don't exist.

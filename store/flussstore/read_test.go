@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -188,7 +188,7 @@ func TestLoadRegressedLog(t *testing.T) {
 // A search sees the same jobs as a scan without appending, and doesn't pass off an old state as the log.
 func TestViewEach(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
-		viewEach := browse.Of(another(t, fake)).ViewEach
+		viewEach := storeadmin.Of(another(t, fake)).ViewEach
 		for n := range 2 { // the second time, the reader has to catch up
 			begin(t, st, jobIn(0, n))
 			finish(t, st, jobIn(1, n), begin(t, st, jobIn(1, n)))

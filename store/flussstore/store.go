@@ -11,20 +11,20 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
-// browsable is an alias so that the embedded field is unexported.
-type browsable = browse.Offer
+// adminOffer is an alias so that the embedded field is unexported.
+type adminOffer = storeadmin.Offer
 
 // Store is a log in a Fluss table. It is safe for concurrent use, and many processes can share one
 // table.
 type Store struct {
-	browsable
+	adminOffer
 
 	client      client
 	log         table
@@ -123,7 +123,7 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	s.checkpoints = newSideTable(s.client, info, "checkpoints", checkpointsDescriptor(info, s.retention))
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
-	s.browsable = browse.NewOffer(browse.Extras{ViewEach: s.viewEach, Workers: s.listWorkers, Retention: s.retention})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{ViewEach: s.viewEach, Workers: s.listWorkers, Retention: s.retention})
 
 	// A side table that can't be described right now is checked again by watchProperties.
 	if err := s.checkProperties(ctx, info); errors.Is(err, ErrUnfit) {

@@ -17,7 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -47,7 +47,7 @@ func (d Late) Error() string {
 
 // Store is a handle on an in-memory log. It is safe for concurrent use.
 type Store struct {
-	browsable
+	adminOffer
 
 	log    *log
 	closed atomic.Bool
@@ -55,12 +55,12 @@ type Store struct {
 
 var _ store.WorkerStore = (*Store)(nil)
 
-// browsable is an alias so that the embedded field is unexported.
-type browsable = browse.Offer
+// adminOffer is an alias so that the embedded field is unexported.
+type adminOffer = storeadmin.Offer
 
 func newHandle(l *log) *Store {
 	s := &Store{log: l}
-	s.browsable = browse.NewOffer(browse.Extras{Workers: s.listWorkers})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{Workers: s.listWorkers})
 	return s
 }
 
@@ -290,7 +290,7 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 	})
 }
 
-// listWorkers implements the Workers function of [browse.Extras].
+// listWorkers implements the Workers function of [storeadmin.Extras].
 func (s *Store) listWorkers(ctx context.Context) ([]store.Incarnation, error) {
 	return do(ctx, s, "Workers", "", nil, func(l *log, now time.Time) ([]store.Incarnation, error) {
 		return l.incarnations(now), nil

@@ -18,7 +18,7 @@ LEFT JOIN LATERAL (SELECT {event} FROM {schema}.job_events WHERE job_id = h.job 
 WHERE event_type = 'HOLD_RESOLVED' AND commit_ms >= $1 ORDER BY commit_ms DESC`
 )
 
-// viewAll is the ViewAll of [browse.Extras].
+// viewAll is the ViewAll of [storeadmin.Extras].
 func (s *Store) viewAll(ctx context.Context, jobs []string) ([]store.History, error) {
 	readers := make([]reader, len(jobs))
 	all := make([]store.History, len(jobs))
@@ -41,7 +41,7 @@ func (s *Store) viewAll(ctx context.Context, jobs []string) ([]store.History, er
 	return all, nil
 }
 
-// scanResolved is the ScanResolved of [browse.Extras].
+// scanResolved is the ScanResolved of [storeadmin.Extras].
 func (s *Store) scanResolved(ctx context.Context, since time.Time, fn func(store.Record) error) error {
 	return s.run(ctx, s.readers, func(r row) error {
 		e, err := scanEvent(r)

@@ -40,7 +40,7 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 
 const workersSQL = `SELECT {server}, incarnation, worker, {now} - seen_ms, note FROM {schema}.workers`
 
-// listWorkers implements the Workers function of [browse.Extras].
+// listWorkers implements the Workers function of [storeadmin.Extras].
 func (s *Store) listWorkers(ctx context.Context) ([]store.Incarnation, error) {
 	workers, err := s.queryWorkers(ctx, step{sql: workersSQL})
 	if err != nil {

@@ -43,7 +43,7 @@ func lossError(event string) error {
 	return fmt.Errorf("%w: event %q is missing", store.ErrLogRegressed, event)
 }
 
-// acceptLoss is the AcceptLoss of [browse.Extras]. The store must have been opened with
+// acceptLoss is the AcceptLoss of [storeadmin.Extras]. The store must have been opened with
 // [Options.AllowRegressed]. If no loss is recorded, acceptLoss does nothing.
 func (s *Store) acceptLoss(ctx context.Context) error {
 	if err := s.run(ctx, s.readers, ignore, step{sql: acceptLossSQL}); err != nil {

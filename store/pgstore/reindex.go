@@ -25,7 +25,7 @@ RETURNING {server}`
 // reindexStep is the number of jobs updated in one transaction.
 const reindexStep = 200
 
-// reindex is the Reindex of [browse.Extras]. It reads all events, and may run concurrently with
+// reindex is the Reindex of [storeadmin.Extras]. It reads all events, and may run concurrently with
 // appends. If a job has fewer events than its index entry says, reindex returns [store.ErrCorrupt]
 // and keeps the entry, so that a later append can't hide the loss.
 func (s *Store) reindex(ctx context.Context, index func(store.History) (store.Index, error)) error {

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/sqlstore"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // Store is an open log. It is safe for concurrent use, and many processes may share one log.
 type Store struct {
-	browsable
+	adminOffer
 
 	opts        Options
 	idleTimeout time.Duration // limits the wait for a response; longer than the server's own timeout
@@ -50,8 +50,8 @@ type Store struct {
 	dispatcher *sqlstore.Dispatcher
 }
 
-// browsable keeps what only the console needs out of the exported API.
-type browsable = browse.Offer
+// adminOffer keeps what only the console and intentctl need out of the exported API.
+type adminOffer = storeadmin.Offer
 
 var (
 	_ store.WorkerStore       = (*Store)(nil)
@@ -99,7 +99,7 @@ func New(ctx context.Context, pool *pgxpool.Pool, opts *Options) (*Store, error)
 
 func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, error) {
 	s := &Store{}
-	s.browsable = browse.NewOffer(browse.Extras{
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers,
 		Reindex: s.reindex, AcceptLoss: s.acceptLoss,
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -256,7 +256,7 @@ func TestReindex(t *testing.T) {
 		i := store.Index{State: states[(h.Events+1)%4], Target: fmt.Sprint(h.Events), Wait: store.Never}
 		return i, nil
 	}
-	require.NoError(t, browse.Of(st).Reindex(t.Context(), index))
+	require.NoError(t, storeadmin.Of(st).Reindex(t.Context(), index))
 	all, err := st.List(t.Context(), store.Filter{Limit: 1000})
 	require.NoError(t, err)
 	require.Len(t, all, 300)
@@ -269,7 +269,7 @@ func TestReindex(t *testing.T) {
 	}
 
 	exec(t, s.URL("postgres"), fmt.Sprintf("DELETE FROM %q.job_events WHERE job_id = 'job-9' AND step > 1", schema))
-	require.ErrorIs(t, browse.Of(st).Reindex(t.Context(), index), store.ErrCorrupt, "it would hide the loss")
+	require.ErrorIs(t, storeadmin.Of(st).Reindex(t.Context(), index), store.ErrCorrupt, "it would hide the loss")
 }
 
 // TestReindexBesideWriters rebuilds the index of jobs that go on all the time. A
@@ -296,7 +296,7 @@ func TestReindexBesideWriters(t *testing.T) {
 	}()
 	other := open(t, asRole(s.URL("postgres")), schema)
 	for n := 0; ; n++ {
-		require.NoError(t, browse.Of(other).Reindex(t.Context(), index))
+		require.NoError(t, storeadmin.Of(other).Reindex(t.Context(), index))
 		select {
 		case <-done:
 			t.Log(n)

@@ -189,7 +189,7 @@ func (s *Store) View(ctx context.Context, job string) (_ store.History, err erro
 
 var errNoEvents = fmt.Errorf("%w: the index lists the job as open, but it has no events", store.ErrCorrupt)
 
-// viewAll is the ViewAll of [browse.Extras].
+// viewAll is the ViewAll of [storeadmin.Extras].
 func (s *Store) viewAll(ctx context.Context, jobs []string) (all []store.History, err error) {
 	defer wrap(&err, "load %d jobs", len(jobs))
 	found := map[string]store.History{}
@@ -295,7 +295,7 @@ func (d *damagedJobs) add(job string, err error) {
 	}
 }
 
-// scanResolved is the ScanResolved of [browse.Extras].
+// scanResolved is the ScanResolved of [storeadmin.Extras].
 func (s *Store) scanResolved(ctx context.Context, since time.Time, fn func(store.Record) error) error {
 	return s.read(ctx, func(r row) error {
 		e := scanEvent(r)

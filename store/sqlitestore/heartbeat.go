@@ -70,7 +70,7 @@ func scanWorker(r row, nowMS int64) (store.Incarnation, error) {
 	return worker, err
 }
 
-// listWorkers implements the Workers function of [browse.Extras].
+// listWorkers implements the Workers function of [storeadmin.Extras].
 func (s *Store) listWorkers(ctx context.Context) (workers []store.Incarnation, err error) {
 	defer wrap(&err, "list workers")
 

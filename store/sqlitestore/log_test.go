@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -143,7 +143,7 @@ func TestLoadCorruptRows(t *testing.T) {
 				require.NoError(t, err)
 				require.Zero(t, h.Events)
 				require.False(t, h.Deleted.After(h.Now))
-				_ = browse.Of(st).Reindex(t.Context(), func(store.History) (store.Index, error) { return active, nil }) // it may report a lost event
+				_ = storeadmin.Of(st).Reindex(t.Context(), func(store.History) (store.Index, error) { return active, nil }) // it may report a lost event
 				require.NoError(t, st.Verify(t.Context()))
 			})
 		}
@@ -174,7 +174,7 @@ func TestVerifyEndedJobLost(t *testing.T) {
 	end(t, st, "job", 3)
 	require.NoError(t, shell(path, "DELETE FROM intentlog_job_events"))
 	require.ErrorContains(t, st.Verify(t.Context()), "the log has 0 events, want 3")
-	require.ErrorIs(t, browse.Of(st).Reindex(t.Context(), nil), store.ErrCorrupt, "it reports the loss once")
+	require.ErrorIs(t, storeadmin.Of(st).Reindex(t.Context(), nil), store.ErrCorrupt, "it reports the loss once")
 	require.NoError(t, st.Verify(t.Context()))
 }
 
@@ -199,8 +199,8 @@ func TestReindex(t *testing.T) {
 		INSERT INTO intentlog_open_jobs VALUES ('ended-1', 2, 'active', '', '', '', 0, 0); UPDATE intentlog_job_events SET ends = 0 WHERE job_id = 'ended-2'`))
 
 	mine := errors.New("derive failed")
-	require.ErrorIs(t, browse.Of(st).Reindex(t.Context(), func(store.History) (store.Index, error) { return over, mine }), mine)
-	require.NoError(t, browse.Of(st).Reindex(t.Context(), derive))
+	require.ErrorIs(t, storeadmin.Of(st).Reindex(t.Context(), func(store.History) (store.Index, error) { return over, mine }), mine)
+	require.NoError(t, storeadmin.Of(st).Reindex(t.Context(), derive))
 	require.NoError(t, st.Verify(t.Context()))
 	got, err := st.List(t.Context(), store.Filter{})
 	require.NoError(t, err)
@@ -208,7 +208,7 @@ func TestReindex(t *testing.T) {
 
 	require.NoError(t, next(st, "held-7", 1, held))
 	require.NoError(t, shell(path, "DELETE FROM intentlog_job_events WHERE job_id = 'held-7' AND step = 2"))
-	require.ErrorContains(t, browse.Of(st).Reindex(t.Context(), derive), "held-7")
+	require.ErrorContains(t, storeadmin.Of(st).Reindex(t.Context(), derive), "held-7")
 	_, err = st.Load(t.Context(), "held-7")
 	require.ErrorIs(t, err, store.ErrCorrupt, "the loss is not hidden")
 	require.Len(t, load(t, st, "held-8"), 1, "the others are there")

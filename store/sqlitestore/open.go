@@ -15,9 +15,9 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/safelog"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -76,7 +76,7 @@ func newStore(opts *Options) *Store {
 	s := &Store{opts: *cmp.Or(opts, &Options{})}
 	s.opts.Logger = safelog.New(s.opts.Logger)
 	s.damagedJobs = faillog.Log{Logger: s.opts.Logger, Message: "damaged job skipped", Subject: "job"}
-	s.browsable = browse.NewOffer(browse.Extras{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex})
 	return s
 }
 

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/browse"
 	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/sqlstore"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -66,7 +66,7 @@ type Options struct {
 // Store is an open log. It is safe for concurrent use, and the processes of one host may
 // share a log.
 type Store struct {
-	browsable
+	adminOffer
 
 	opts       Options
 	path       string // of the database
@@ -83,8 +83,8 @@ type Store struct {
 	closed  atomic.Bool
 }
 
-// browsable keeps what only the console needs out of the exported API.
-type browsable = browse.Offer
+// adminOffer keeps what only the console and intentctl need out of the exported API.
+type adminOffer = storeadmin.Offer
 
 var (
 	_ store.WorkerStore       = (*Store)(nil)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/browse"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -21,7 +21,7 @@ func (l *log) audit() {
 		l.resolveInDoubt(names[i])
 	})
 	l.scan(false)
-	l.auditBrowser(l.scan(true))
+	l.auditViewAll(l.scan(true))
 	l.auditIndex()
 }
 
@@ -79,9 +79,9 @@ func (l *log) scan(all bool) map[string]store.History {
 	return seen
 }
 
-// auditBrowser compares the results of a [browse.Extras] with those of Scan.
-func (l *log) auditBrowser(scanned map[string]store.History) {
-	b := browse.Of(l.st)
+// auditViewAll compares the results of a [storeadmin.Extras] with those of Scan.
+func (l *log) auditViewAll(scanned map[string]store.History) {
+	b := storeadmin.Of(l.st)
 	if b.ViewAll == nil {
 		return
 	}
