@@ -74,7 +74,7 @@ func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 		err = s.countUndelivered(ctx, w.log)
 	}
 
-	for _, b := range w.limits.Breakers(w.engine.Worker) {
+	for _, b := range w.limits.Breakers(w.engine.Options.Worker) {
 		s.Breakers = append(s.Breakers, BreakerStats{
 			Worker: b.Worker, Target: b.Target, Endpoint: b.Endpoint, Since: b.Since, Waiting: b.Waiting(groups),
 		})

@@ -53,9 +53,9 @@ func encode(detail any) string {
 
 // workerClaim returns the claim under which the call may send requests.
 func (j *journal) workerClaim() history.Claim {
-	claim := history.Claim{Worker: j.Worker, Incarnation: j.Incarnation, Program: j.program}
-	if j.Lease != history.DefaultLease {
-		claim.LeaseMS = max(j.Lease.Milliseconds(), 1)
+	claim := history.Claim{Worker: j.engine.Options.Worker, Incarnation: j.engine.Options.Incarnation, Program: j.program}
+	if j.engine.Options.Lease != history.DefaultLease {
+		claim.LeaseMS = max(j.engine.Options.Lease.Milliseconds(), 1)
 	}
 	return claim
 }
@@ -88,7 +88,7 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 		return err
 	}
 
-	ctx, end := j.Trace(ctx, Span{Kind: "append", Events: len(batch)})
+	ctx, end := j.engine.Options.Trace(ctx, Span{Kind: "append", Events: len(batch)})
 	j.appended = true
 	err = j.write(ctx, after, batch, j.state.IndexAt(j.clock.earliest().UnixMilli()))
 	end(err)
@@ -99,8 +99,8 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	j.seen = j.state.Head
 	j.appendedAt = time.Now()
 	j.hasStrayAppend = false
-	if j.Appended != nil {
-		j.Appended(j.job, j.state.Last, j.clock.reading)
+	if j.engine.Options.Appended != nil {
+		j.engine.Options.Appended(j.job, j.state.Last, j.clock.reading)
 	}
 	return nil
 }
@@ -157,8 +157,8 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 
 	asked := time.Now()
 	var now time.Time
-	err := j.CallStore(ctx, func(ctx context.Context) (err error) {
-		now, err = j.store.Append(ctx, j.job, after, batch, index)
+	err := j.engine.CallStore(ctx, func(ctx context.Context) (err error) {
+		now, err = j.engine.store.Append(ctx, j.job, after, batch, index)
 		return err
 	})
 	if err != nil {
@@ -170,7 +170,7 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 	j.isAssumed = false
 	j.failures.reset()
 	if len(batch) > 0 {
-		j.appendErr.Store(nil)
+		j.engine.appendErr.Store(nil)
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 	failure = fmt.Errorf("the log didn't acknowledge the write: %w", failure)
 	j.failures.add()
 	if isTransient(failure) && ctx.Err() == nil {
-		j.appendErr.Store(&failure)
+		j.engine.appendErr.Store(&failure)
 	}
 
 	// An append is atomic, so if its first event is in the log, only the acknowledgment was lost.
@@ -201,7 +201,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 	if isStored {
 		j.hasStrayAppend = false
 		j.failures.reset()
-		j.appendErr.Store(nil)
+		j.engine.appendErr.Store(nil)
 		j.appendedAt = time.Time{} // The time of the append is unknown, so it must not count as recent.
 		return j.adopt(&h, asked)
 	}
@@ -239,7 +239,7 @@ func (j *journal) postponeDeletion(ctx context.Context) error {
 
 	// The claim has a journal of its own, because this call would take it for a sign that its append
 	// was stored.
-	other := j.newJournal(j.job)
+	other := j.engine.newJournal(j.job)
 	err := other.update(ctx, func() error {
 		if other.state.Index().State != store.Ended {
 			return nil
@@ -270,7 +270,7 @@ func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.
 // up.
 func (j *journal) hasFailedTooLong() bool {
 	patience := maxStoreCall
-	if j.Lifetime.Open.Err() != nil {
+	if j.engine.Options.Lifetime.Open.Err() != nil {
 		patience = maxWhileClosing
 	}
 	return time.Since(j.failures.first) > patience
@@ -305,7 +305,7 @@ func isTransient(err error) bool {
 // delayed the call.
 func (j *journal) withAppendError(err error) error {
 	if err != nil && j.failures.count > 0 {
-		return j.ExplainDelay(err)
+		return j.engine.ExplainDelay(err)
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 	if wasApplied {
 		return nil, actionError(p.s.action, fmt.Errorf("%w: the decision was already applied; call Recover again", store.ErrConflict))
 	}
-	return p.s.applyPlan(ctx, p.Decision, p.s.seen)
+	return p.s.applyPlan(ctx, p.Decision, p.s.journal.seen)
 }
 
 // errOutdated reports that a plan no longer fits its job.
@@ -44,12 +44,12 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 	var claim *Claim
 	var err error
 	if planned == decide.Send {
-		err = s.update(ctx, func() error { return s.claimPlanned(ctx, head) })
+		err = s.journal.update(ctx, func() error { return s.claimPlanned(ctx, head) })
 	}
 
 	// Decide again, because the idempotency key or the intent may have expired during that append.
 	if err == nil {
-		err = s.update(ctx, func() (err error) {
+		err = s.journal.update(ctx, func() (err error) {
 			claim, err = s.recordPlanned(ctx, planned, head)
 			return err
 		})
@@ -67,7 +67,7 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 // claimPlanned appends the claim for a planned request, unless the call already has it or the request
 // is no longer to be sent.
 func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 	next := decide.Next(s.facts(a))
 	switch {
 	case s.changedSince(head):
@@ -84,7 +84,7 @@ func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 // recordPlanned records the step that is due now. If that is the planned request, it returns the
 // claim for it instead.
 func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head store.Head) (*Claim, error) {
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 	next := decide.Next(s.facts(a))
 	switch {
 	case next.HasReceipt():
@@ -105,7 +105,7 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 
 // changedSince reports whether another call has appended to the job since it ended at head.
 func (s *resolver) changedSince(head store.Head) bool {
-	return s.state.Head != head && !s.madeClaim()
+	return s.journal.state.Head != head && !s.journal.madeClaim()
 }
 
 // Record records a new action, and returns the claim for its first request. If another call has

@@ -113,7 +113,7 @@ func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request
 	}
 
 	if expires := c.s.req.Expires; !expires.IsZero() {
-		outgoing.BeginBy = time.Now().Add(expires.Sub(c.s.clock.latest()))
+		outgoing.BeginBy = time.Now().Add(expires.Sub(c.s.journal.clock.latest()))
 	}
 	prepared, notSent := svc.prepare(ctx, outgoing)
 	if notSent != nil {
@@ -172,13 +172,13 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
 	if elapsed(c.issued) > moment {
-		err := s.update(ctx, func() error { return s.verify(ctx) })
+		err := s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
 		if err != nil {
 			return err
 		}
 	}
 
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 	if !s.mayBegin(a) || decide.Next(s.facts(a)).Verb != decide.Send {
 		return errors.New("the claim is no longer valid; call Recover")
 	}
@@ -194,9 +194,9 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)
 	s := c.s
 	s.noteResponse(c.grant, c.result)
-	s.resume()
-	err := s.update(ctx, func() error {
-		a := s.state.Action(s.action)
+	s.journal.resume()
+	err := s.journal.update(ctx, func() error {
+		a := s.journal.state.Action(s.action)
 		step, ok := c.nextStep(a)
 		if !ok {
 			return nil
@@ -232,7 +232,7 @@ func (c *Claim) nextStep(a *history.Action) (_ decide.Step, ok bool) {
 	}
 
 	if a.Grant != 0 {
-		return next, c.s.madeClaim() // Otherwise another call may be sending a request.
+		return next, c.s.journal.madeClaim() // Otherwise another call may be sending a request.
 	}
 
 	// The end of the request is already recorded, for example by a webhook that overtook the response.

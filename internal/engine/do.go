@@ -69,7 +69,7 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 // afterShutdown corrects the result of a call that shutdown has interrupted. A bare ErrClosed would
 // suggest that nothing will happen, but if the action is recorded, another worker will send it.
 func (e *Engine) afterShutdown(ctx context.Context, action string, out Outcome, err error) (Outcome, error) {
-	isInterrupted := errors.Is(err, intentlog.ErrClosed) || (err == nil && out.AutoResolves && e.Lifetime.Open.Err() != nil)
+	isInterrupted := errors.Is(err, intentlog.ErrClosed) || (err == nil && out.AutoResolves && e.Options.Lifetime.Open.Err() != nil)
 	if !isInterrupted {
 		return out, err
 	}
@@ -109,8 +109,8 @@ func checkNames(job, name string) error {
 // job is still cached.
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
-	svc, noTarget := j.Service(ctx, want.Target)
-	request, invalid := j.requestEvent(ctx, svc, want)
+	svc, noTarget := j.engine.Service(ctx, want.Target)
+	request, invalid := j.engine.requestEvent(ctx, svc, want)
 	invalid = cmp.Or(invalid, noTarget)
 	if needsRead(want, invalid) {
 		j.forget()
@@ -127,7 +127,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 			return Outcome{}, invalid
 		case j.state.Finished:
 			return Outcome{}, fmt.Errorf("action %q: %w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", want.Action, finishedError(j.state.End))
-		case j.Lifetime.Open.Err() != nil:
+		case j.engine.Options.Lifetime.Open.Err() != nil:
 			return Outcome{}, intentlog.ErrClosed
 		case j.isBlocked():
 			blocker, err := j.unblock(ctx, want.Action)
@@ -208,8 +208,8 @@ func (e *Engine) requestEvent(ctx context.Context, svc *Service, want *Request) 
 		want.Terms = req.Terms
 	}
 
-	if e.Traceparent != nil {
-		req.Trace = e.Traceparent(ctx)
+	if e.Options.Traceparent != nil {
+		req.Trace = e.Options.Traceparent(ctx)
 	}
 	detail, err := req.Encode()
 	return event{typ: store.ActionRequested, action: req.Action, digest: intent.Digest(req.Payload), detail: detail}, err

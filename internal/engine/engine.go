@@ -10,9 +10,8 @@
 // explains how grants are counted. An action's terms are the promises of its contract, as recorded
 // with the request.
 //
-// Three types embed each other. The [Engine] is shared by all calls, a journal is one call's view of
-// one job, and a resolver is that call's work on one action. So a method that is called on a resolver
-// (s) may belong to its journal (j) or to the engine (e).
+// State lives at three levels. The [Engine] (e) is shared by all calls, a journal (j) is one call's view of
+// one job, and a resolver (s) is that call's work on one action.
 //
 // To follow a call, read these files in order:
 //
@@ -95,8 +94,8 @@ type Trace func(ctx context.Context, s Span) (_ context.Context, end func(error)
 
 // Engine processes the jobs of one log. It is safe for concurrent use.
 type Engine struct {
-	Options
-	store store.Store
+	Options Options
+	store   store.Store
 
 	locks        jobLocks
 	doCache      cache         // jobs without an open action, for Do
@@ -109,15 +108,15 @@ type Engine struct {
 // New returns an Engine for a log.
 func New(log store.Store, opts Options) *Engine {
 	e := &Engine{Options: opts, store: log}
-	e.Lifetime = e.Lifetime.withDefaults()
-	e.locks.open = e.Lifetime.Open.Done()
-	e.Lease = cmp.Or(e.Lease, history.DefaultLease)
-	e.Logger = cmp.Or(e.Logger, slog.New(slog.DiscardHandler))
-	if e.Trace == nil {
-		e.Trace = func(ctx context.Context, _ Span) (context.Context, func(error)) { return ctx, func(error) {} }
+	e.Options.Lifetime = e.Options.Lifetime.withDefaults()
+	e.locks.open = e.Options.Lifetime.Open.Done()
+	e.Options.Lease = cmp.Or(e.Options.Lease, history.DefaultLease)
+	e.Options.Logger = cmp.Or(e.Options.Logger, slog.New(slog.DiscardHandler))
+	if e.Options.Trace == nil {
+		e.Options.Trace = func(ctx context.Context, _ Span) (context.Context, func(error)) { return ctx, func(error) {} }
 	}
 
-	if e.Incarnation != "" { // Without a heartbeat, claims simply expire with their lease.
+	if e.Options.Incarnation != "" { // Without a heartbeat, claims simply expire with their lease.
 		// If the queue overflows, later calls are dropped. Only the first calls that fail in an
 		// outage can have had their claims stored.
 		const maxUnreleased = 4096

@@ -28,7 +28,7 @@ import (
 //
 // So code that waits doesn't have to remember that the job may change in the meantime.
 type journal struct {
-	*Engine
+	engine  *Engine
 	job     string
 	program bool // the call runs the function of a Worker.Job
 	begun   time.Time
@@ -60,7 +60,7 @@ type journal struct {
 
 func (e *Engine) newJournal(job string) *journal {
 	now := time.Now()
-	return &journal{Engine: e, job: job, id: uuid.NewString(), begun: now, readAt: now}
+	return &journal{engine: e, job: job, id: uuid.NewString(), begun: now, readAt: now}
 }
 
 // assume starts a call from a guess about its job, so that the common case needs no read. The guess
@@ -104,12 +104,12 @@ func (j *journal) hasUnusedGrant(a *history.Action) bool {
 func (j *journal) free() bool {
 	claim := j.state.Claim
 	switch {
-	case j.state.Idle() || j.madeClaim() || j.Alone:
+	case j.state.Idle() || j.madeClaim() || j.engine.Options.Alone:
 		return true
-	case claim.Incarnation == "" || j.Ended == nil:
+	case claim.Incarnation == "" || j.engine.Options.Ended == nil:
 		return j.clock.earliest().Sub(time.UnixMilli(j.state.LastMS)) >= claim.Lease()
 	}
-	return claim.Incarnation == j.Incarnation || j.Ended(claim)
+	return claim.Incarnation == j.engine.Options.Incarnation || j.engine.Options.Ended(claim)
 }
 
 // transact runs an optimistic transaction on the job. It calls try, which examines j.state and may
@@ -169,8 +169,8 @@ func (j *journal) read(ctx context.Context) error {
 // load calls Store.Load, and checks that the history is complete. asked is when the read began.
 func (j *journal) load(ctx context.Context) (h store.History, asked time.Time, err error) {
 	asked = time.Now()
-	err = j.CallStore(ctx, func(ctx context.Context) (err error) {
-		h, err = j.store.Load(ctx, j.job)
+	err = j.engine.CallStore(ctx, func(ctx context.Context) (err error) {
+		h, err = j.engine.store.Load(ctx, j.job)
 		return err
 	})
 	switch {
@@ -224,7 +224,7 @@ func (j *journal) await(ctx context.Context) error {
 	head := j.state.Head
 	begun := time.Now()
 	for pause := minBackoff / 5; elapsed(begun) < maxOtherWorker; pause = min(2*pause, maxBackoff/2) {
-		if err := j.sleep(ctx, backoff.Jitter(pause), nil); err != nil {
+		if err := j.engine.sleep(ctx, backoff.Jitter(pause), nil); err != nil {
 			return err
 		}
 
@@ -272,7 +272,7 @@ func (j *journal) close() {
 
 func (j *journal) queueRelease() {
 	select {
-	case j.unreleased <- j:
+	case j.engine.unreleased <- j:
 	default:
 	}
 }

@@ -48,7 +48,7 @@ func EndWith(ctx, stage context.Context) (_ context.Context, cancel context.Canc
 // interruption returns why a call must not start anything new: its caller has left, or shutdown has
 // begun. It returns nil if the call may continue.
 func (e *Engine) interruption(ctx context.Context) error {
-	if e.Lifetime.Open.Err() != nil {
+	if e.Options.Lifetime.Open.Err() != nil {
 		return intentlog.ErrClosed
 	}
 	return ctx.Err()
@@ -66,7 +66,7 @@ func (e *Engine) sleep(ctx context.Context, d time.Duration, early <-chan struct
 	case <-time.After(d):
 	case <-early:
 	case <-ctx.Done():
-	case <-e.Lifetime.Open.Done():
+	case <-e.Options.Lifetime.Open.Done():
 	}
 	return e.interruption(ctx)
 }
@@ -78,21 +78,21 @@ func (e *Engine) sleep(ctx context.Context, d time.Duration, early <-chan struct
 // response.
 func (e *Engine) requestContext(ctx context.Context) (_ context.Context, detach func() bool) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	return ctx, context.AfterFunc(e.Lifetime.Requests, cancel)
+	return ctx, context.AfterFunc(e.Options.Lifetime.Requests, cancel)
 }
 
 // CallStore calls a method of the store with a time limit.
 func (e *Engine) CallStore(ctx context.Context, call func(context.Context) error) error {
-	if e.Lifetime.Log.Err() != nil {
+	if e.Options.Lifetime.Log.Err() != nil {
 		return intentlog.ErrClosed
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, maxStoreCall)
 	defer cancel()
-	defer context.AfterFunc(e.Lifetime.Log, cancel)()
+	defer context.AfterFunc(e.Options.Lifetime.Log, cancel)()
 
 	err := protect.Call("the store", func() error { return call(ctx) })
-	if err != nil && e.Lifetime.Log.Err() != nil {
+	if err != nil && e.Options.Lifetime.Log.Err() != nil {
 		return intentlog.ErrClosed
 	}
 	return err

@@ -51,8 +51,8 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		if err := s.facts(a).CheckDecision(r.Decision); err != nil {
 			return actionError(a.ID, err)
 		}
-		if s.isOtherSending(a) && !s.free() {
-			return s.await(ctx)
+		if s.journal.isOtherSending(a) && !s.journal.free() {
+			return s.journal.await(ctx)
 		}
 
 		return j.append(ctx, history.Claim{}, eventAbout(a, store.HoldResolved, r))
@@ -78,8 +78,8 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 	defer unlock()
 
 	return e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
-		if a.Status.Open() && a.Sent == 0 && !s.free() {
-			return decide.Step{}, s.await(ctx)
+		if a.Status.Open() && a.Sent == 0 && !s.journal.free() {
+			return decide.Step{}, s.journal.await(ctx)
 		}
 
 		return decide.Cancel(s.facts(a), by, why)

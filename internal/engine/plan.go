@@ -64,7 +64,7 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 	}
 
 	timeout = cmp.Or(timeout, maxLookup)
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 	_ = s.findService(ctx, a) // history.Read has validated the request.
 
 	// Two cases can't be decided from the log alone. If the contract has a ParseObject, a failed

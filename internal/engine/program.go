@@ -124,7 +124,7 @@ func (p *Program) needsClaim() bool { return !p.j.state.Finished && !p.j.state.P
 // another worker is processing the job, it waits instead, and returns errStartOver or [intentlog.ErrJobBusy].
 func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	j := p.j
-	if err := j.interruption(ctx); err != nil {
+	if err := j.engine.interruption(ctx); err != nil {
 		return j.withAppendError(err)
 	}
 
@@ -150,7 +150,7 @@ func runLock(job string) string { return "code of " + job }
 
 // lockJob waits until no other call in this process is processing the job, and locks it.
 func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func(), err error) {
-	ctx, unlock, err = p.j.locks.Lock(ctx, p.j.job)
+	ctx, unlock, err = p.j.engine.locks.Lock(ctx, p.j.job)
 	if err != nil {
 		return ctx, nil, err
 	}
@@ -220,7 +220,7 @@ func (p *Program) Do(ctx context.Context, want Request) (Outcome, error) {
 				continue
 			}
 		}
-		return p.j.afterShutdown(ctx, ids.Action(p.j.job, want.Name), out, err)
+		return p.j.engine.afterShutdown(ctx, ids.Action(p.j.job, want.Name), out, err)
 	}
 }
 
@@ -242,7 +242,7 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 // name, together with the cancellation. See [history.Action.IsPlaceholder].
 func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, error) {
 	j := p.j
-	out, err := j.Engine.Cancel(ctx, j.job, name, by, why)
+	out, err := j.engine.Cancel(ctx, j.job, name, by, why)
 	if !errors.Is(err, intentlog.ErrNotRecorded) {
 		return out, err
 	}
@@ -258,7 +258,7 @@ func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, er
 	if err != nil {
 		return Outcome{}, actionError(a.ID, err)
 	}
-	return j.Engine.Cancel(ctx, j.job, name, by, why)
+	return j.engine.Cancel(ctx, j.job, name, by, why)
 }
 
 // OpenError reports that an open action, or another worker, blocks the job.
@@ -289,7 +289,7 @@ func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Co
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return none, p.j.ExplainDelay(ctx.Err())
+		return none, p.j.engine.ExplainDelay(ctx.Err())
 	}
 }
 
@@ -437,7 +437,7 @@ func (p *Program) End(ctx context.Context) {
 	defer p.unlock()
 	p.ended.Store(true)
 
-	ctx, unlock, err := p.j.locks.LockPatiently(context.WithoutCancel(ctx), p.j.job)
+	ctx, unlock, err := p.j.engine.locks.LockPatiently(context.WithoutCancel(ctx), p.j.job)
 	if err != nil {
 		return
 	}

@@ -26,7 +26,7 @@ func (s *resolver) record(ctx context.Context, a *history.Action, step decide.St
 	if step.Resolve != "" {
 		r := history.Resolution{Decision: step.Resolve, By: history.BySetting, Reason: inDoubtReasons[s.svc.InDoubt], Hold: a.HoldID}
 		if len(events) > 0 {
-			r.Hold = s.nextID()
+			r.Hold = s.journal.nextID()
 		}
 
 		events = append(events, eventAbout(a, store.HoldResolved, r))
@@ -35,8 +35,8 @@ func (s *resolver) record(ctx context.Context, a *history.Action, step decide.St
 		return s.postpone(ctx, step)
 	}
 
-	claim := s.workerClaim()
-	if a != s.state.Open() { // A late receipt must not take the next action's grant.
+	claim := s.journal.workerClaim()
+	if a != s.journal.state.Open() { // A late receipt must not take the next action's grant.
 		claim = history.Claim{}
 	}
 	if err := s.appendStep(ctx, claim, events); err != nil {
@@ -44,20 +44,20 @@ func (s *resolver) record(ctx context.Context, a *history.Action, step decide.St
 	}
 
 	if step.Resolve == history.GiveUp { // There may be no caller to tell, and OnHold isn't called.
-		s.Logger.WarnContext(ctx, "action abandoned", "action", s.action, "target", s.req.Target, "reason", string(step.Reason))
+		s.engine.Options.Logger.WarnContext(ctx, "action abandoned", "action", s.action, "target", s.req.Target, "reason", string(step.Reason))
 	}
 	return nil
 }
 
 // appendStep appends events about the action, and logs if they contradict earlier ones.
 func (s *resolver) appendStep(ctx context.Context, claim history.Claim, events []event) error {
-	lastHold := s.state.Action(s.action).HoldID
-	if err := s.append(ctx, claim, events...); err != nil {
+	lastHold := s.journal.state.Action(s.action).HoldID
+	if err := s.journal.append(ctx, claim, events...); err != nil {
 		return err
 	}
 
-	if a := s.state.Action(s.action); a.Contradiction != nil && a.HoldID != lastHold {
-		s.Logger.ErrorContext(ctx, "contradictory evidence",
+	if a := s.journal.state.Action(s.action); a.Contradiction != nil && a.HoldID != lastHold {
+		s.engine.Options.Logger.ErrorContext(ctx, "contradictory evidence",
 			"action", s.action, "reason", string(a.Contradiction.Reason), "message", a.Contradiction.Message)
 	}
 	return nil
@@ -70,14 +70,14 @@ type postponer interface {
 
 // postpone schedules the next check. A plain [store.Store] has no schedule, and Recover checks all its jobs.
 func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
-	log, hasSchedule := store.As[postponer](s.store)
+	log, hasSchedule := store.As[postponer](s.engine.store)
 	if step.Manual || !hasSchedule {
 		return nil
 	}
 
 	// After an error, the job is due again when its lease ends, and the outcome is still true.
-	_ = s.CallStore(ctx, func(ctx context.Context) error {
-		return log.Postpone(ctx, s.job, s.state.Events, step.Wait)
+	_ = s.engine.CallStore(ctx, func(ctx context.Context) error {
+		return log.Postpone(ctx, s.journal.job, s.journal.state.Events, step.Wait)
 	})
 	return nil
 }
@@ -85,7 +85,7 @@ func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
 // eventsOf returns the events that record a step.
 func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 	// If the call doesn't hold the claim, append prepends a new one, under which nothing was sent.
-	unsent := !s.hasClaim() || a.Grant == 0 || s.hasUnusedGrant(a)
+	unsent := !s.journal.hasClaim() || a.Grant == 0 || s.journal.hasUnusedGrant(a)
 	f := s.facts(a)
 
 	switch step.Verb {
@@ -149,11 +149,11 @@ func ceilMillis(d time.Duration) int64 { return (d + time.Millisecond - 1).Milli
 func (s *resolver) recordOrphan(ctx context.Context) Outcome {
 	uncanceled := context.WithoutCancel(ctx)
 	got := s.response.Receipt
-	again := s.newJournal(s.job).newResolver(s.action, forRun)
-	err := again.update(uncanceled, func() error {
-		a := again.state.Action(s.action)
+	again := s.engine.newJournal(s.journal.job).newResolver(s.action, forRun)
+	err := again.journal.update(uncanceled, func() error {
+		a := again.journal.state.Action(s.action)
 		if a == nil || a.Digest != got.Digest || s.svc.checkSame(a, &Request{Request: s.req}) != nil {
-			return fmt.Errorf("job %q: %w", s.job, intentlog.ErrJobDeleted)
+			return fmt.Errorf("job %q: %w", s.journal.job, intentlog.ErrJobDeleted)
 		}
 
 		// The response belongs to a claim of the history that was lost, and to none of this one.
@@ -171,7 +171,7 @@ func (s *resolver) recordOrphan(ctx context.Context) Outcome {
 		return again.record(uncanceled, a, next)
 	})
 	if err != nil {
-		s.Logger.WarnContext(ctx, "deleted job took effect", "action", s.action, "reference", got.Reference)
+		s.engine.Options.Logger.WarnContext(ctx, "deleted job took effect", "action", s.action, "reference", got.Reference)
 	}
 
 	out := Outcome{Request: requestOf(s.req), Status: history.Confirmed, Receipt: got, Decision: decide.Send, IsOwnResponse: true}

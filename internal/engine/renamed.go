@@ -94,7 +94,7 @@ func (p *Program) awaitOther(ctx context.Context, refusal *RenamedError) error {
 		if time.Since(begun) >= patience {
 			return refusal
 		}
-		if err := p.j.sleep(ctx, interval, nil); err != nil {
+		if err := p.j.engine.sleep(ctx, interval, nil); err != nil {
 			return actionError(refusal.Action, err)
 		}
 	}

@@ -42,19 +42,19 @@ func (e *Engine) Report(ctx context.Context, job, name string, object []byte) (O
 func (s *resolver) report(ctx context.Context, a *history.Action, report *decide.Result) (decide.Step, error) {
 	step, err := decide.Report(s.facts(a), report)
 	switch {
-	case err != nil || step.Verb == decide.Done || !s.isOtherSending(a):
+	case err != nil || step.Verb == decide.Done || !s.journal.isOtherSending(a):
 		return step, err
-	case s.Busy(s.job):
-		_, unlock, err := s.locks.Lock(ctx, s.job)
+	case s.engine.Busy(s.journal.job):
+		_, unlock, err := s.engine.locks.Lock(ctx, s.journal.job)
 		if err != nil {
 			return decide.Step{}, err
 		}
 
 		unlock()
-		s.forget()
+		s.journal.forget()
 		return decide.Step{}, errStartOver
-	case !s.free():
-		return decide.Step{}, s.await(ctx)
+	case !s.journal.free():
+		return decide.Step{}, s.journal.await(ctx)
 	}
 	return step, nil // The worker that sent the other request is gone.
 }

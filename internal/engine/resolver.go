@@ -28,11 +28,12 @@ const (
 // resolver takes one open action as far as it can. It asks [decide.Next] what to do, does it, and asks
 // again.
 type resolver struct {
-	*journal
-	action string
-	role   role
-	begun  time.Time // when the resolver began, which may be long after journal.begun
-	steps  int       // steps completed so far; see [resolver.secureClaim]
+	engine  *Engine
+	journal *journal
+	action  string
+	role    role
+	begun   time.Time // when the resolver began, which may be long after journal.begun
+	steps   int       // steps completed so far; see [resolver.secureClaim]
 
 	client     *httpcall.Client // the SDK that waits for the response; may be nil
 	isSDKRetry bool             // see Request.IsSDKRetry
@@ -49,12 +50,12 @@ type resolver struct {
 	askedAt          time.Time
 	keyReplaced      bool // by any of this call's requests; see [decide.Result]
 
-	attempts
+	attempts  attempts
 	postponed bool // see Outcome.Postponed
 }
 
 func (j *journal) newResolver(action string, r role) *resolver {
-	return &resolver{journal: j, action: action, role: r, begun: time.Now()}
+	return &resolver{engine: j.engine, journal: j, action: action, role: r, begun: time.Now()}
 }
 
 // run takes steps until the action has an outcome, or must be left to a later call.
@@ -62,9 +63,9 @@ func (j *journal) newResolver(action string, r role) *resolver {
 // When ctx ends, run sends no further request. It still waits for a request in flight, and
 // records what it has learned.
 func (s *resolver) run(ctx context.Context) (Outcome, error) {
-	for failures := 0; ; s.steps++ {
+	for waitsForLog := 0; ; s.steps++ {
 		done, err := s.step(ctx)
-		isLogUnavailable := s.state == nil && isTransient(err) // After a failed append, there is no state until a read succeeds.
+		isLogUnavailable := s.journal.state == nil && isTransient(err) // After a failed append, there is no state until a read succeeds.
 
 		// The loop continues unless a case returns. After errStartOver it continues even if done is true.
 		switch {
@@ -81,9 +82,9 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 		case isLogUnavailable && ((s.response != nil && s.response.Receipt != nil) || s.keyReplaced):
 			// The log is unavailable, and only this process knows the service's verdict, or that the key
 			// can't make a retry safe. That is worth waiting for as long as the worker lives.
-			_ = backoff.Sleep(s.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, failures))
-			s.failures.reset()
-			failures++
+			_ = backoff.Sleep(s.engine.Options.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, waitsForLog))
+			s.journal.failures.reset()
+			waitsForLog++
 
 		case done || err != nil:
 			return s.outcome(), err
@@ -95,11 +96,11 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 // only gather evidence, and a later step records what follows from it.
 func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	uncanceled := context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)) // Results are recorded even if the caller has left.
-	if err := s.read(uncanceled); err != nil {
+	if err := s.journal.read(uncanceled); err != nil {
 		return true, err
 	}
 
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 
 	// A caller doesn't poll a pending action, because Worker.Run does that at the contract's pace. It
 	// only deals with evidence that it has gathered itself.
@@ -118,7 +119,7 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		return true, nil
 	case leavesToRun && next.Verb == decide.LookUp && !s.response.Is(decide.Rejected):
 		return true, nil
-	case !next.HasReceipt() && !s.free(): // A receipt is recorded even if the job is claimed.
+	case !next.HasReceipt() && !s.journal.free(): // A receipt is recorded even if the job is claimed.
 		return false, s.yield(ctx)
 	case next.Verb == decide.Send || next.Verb == decide.LookUp:
 		return s.contactService(ctx, a, next.Verb)
@@ -131,8 +132,8 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		return true, err
 	}
 	if next.Resolve == history.Retry { // InDoubt has allowed another request.
-		s.backoffCause = nil
-		s.sends = 0
+		s.attempts.backoffCause = nil
+		s.attempts.sends = 0
 		return false, nil
 	}
 	return true, nil
@@ -140,14 +141,14 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 
 // contactService sends the request or calls the lookup, unless the call must wait or stop first.
 func (s *resolver) contactService(ctx context.Context, a *history.Action, verb decide.Verb) (done bool, err error) {
-	if cause := s.interruption(ctx); cause != nil {
-		return true, errors.Join(s.leaveForLater(ctx, a), s.withAppendError(cause))
+	if cause := s.engine.interruption(ctx); cause != nil {
+		return true, errors.Join(s.leaveForLater(ctx, a), s.journal.withAppendError(cause))
 	}
 
 	switch {
 	case verb == decide.Send && s.hasSentEnough():
 		return true, s.leaveForLater(ctx, a)
-	case s.backoffCause != nil: // The last try failed. After the wait, the next step decides again.
+	case s.attempts.backoffCause != nil: // The last try failed. After the wait, the next step decides again.
 		return s.backOff(ctx, a)
 	case verb == decide.Send:
 		return false, s.send(ctx, a)
@@ -159,23 +160,23 @@ func (s *resolver) contactService(ctx context.Context, a *history.Action, verb d
 // lookUpWhenAllowed calls the lookup as soon as the target's rate limit allows.
 func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) error {
 	if wait := s.svc.Limiter.ReserveLookup(); wait > 0 {
-		err := s.releasingGrantIfSlow(ctx, a, func() { _ = s.sleep(ctx, wait, nil) })
-		if err != nil || s.interruption(ctx) != nil {
+		err := s.releasingGrantIfSlow(ctx, a, func() { _ = s.engine.sleep(ctx, wait, nil) })
+		if err != nil || s.engine.interruption(ctx) != nil {
 			return err
 		}
 	}
 
-	ctx, detach := s.requestContext(ctx)
+	ctx, detach := s.engine.requestContext(ctx)
 	defer detach()
-	s.lookUp(ctx, s.state.Action(s.action), maxLookup)
+	s.lookUp(ctx, s.journal.state.Action(s.action), maxLookup)
 	return nil
 }
 
 // lookUp asks the service about the action.
 func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.Duration) {
 	r := s.request(a)
-	ctx, endSpan := s.Trace(ctx, s.span("lookup"))
-	s.askedAt = s.clock.earliest()
+	ctx, endSpan := s.engine.Options.Trace(ctx, s.span("lookup"))
+	s.askedAt = s.journal.clock.earliest()
 	s.lookup = s.svc.lookUp(ctx, r, s.req.Missing, timeout)
 	if s.lookup.Is(decide.Absent) && (s.keyReplaced || a.KeyReplaced) {
 		// The lookup may have asked for a key that the service never got. "No record" would invite an
@@ -187,16 +188,16 @@ func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.D
 }
 
 func (s *resolver) span(kind string) Span {
-	return Span{Kind: kind, Action: s.action, Target: s.req.Target, Attempt: s.state.Attempt, First: s.req.Trace}
+	return Span{Kind: kind, Action: s.action, Target: s.req.Target, Attempt: s.journal.state.Attempt, First: s.req.Trace}
 }
 
 // yield leaves the job to the worker that is processing it, and waits if the role allows that.
 func (s *resolver) yield(ctx context.Context) error {
 	s.lookup = nil
 	if s.role == forRun {
-		return s.busyError()
+		return s.journal.busyError()
 	}
-	return s.await(ctx)
+	return s.journal.await(ctx)
 }
 
 // findService loads the action's request and its service.
@@ -209,14 +210,14 @@ func (s *resolver) findService(ctx context.Context, a *history.Action) (err erro
 	}
 
 	if s.svc == nil && s.noTarget == nil {
-		s.svc, s.noTarget = s.Service(ctx, s.req.Target)
+		s.svc, s.noTarget = s.engine.Service(ctx, s.req.Target)
 	}
 	if !a.NeedsTerms {
 		s.req.Terms = a.Terms // Another call may have just recorded them.
 	} else if s.svc != nil && !s.svc.TrustLog { // An enqueued action gets its terms from the current contract.
 		s.noTarget = s.svc.setTerms(&s.req)
 		if s.noTarget == nil {
-			s.noTarget = s.svc.checkKeyUnused(s.state, s.req)
+			s.noTarget = s.svc.checkKeyUnused(s.journal.state, s.req)
 		}
 		if s.noTarget != nil {
 			s.svc = nil
@@ -230,21 +231,21 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 	const defaultPendingLimit = 7 * 24 * time.Hour
 	f := decide.Facts{
 		Action: a, Expires: s.req.Expires, Terms: s.svc.terms(a, s.req), NoTarget: s.noTarget, PendingLimit: defaultPendingLimit,
-		Unused: s.hasUnusedGrant(a), Response: s.response, Lookup: s.lookup, AskedAt: s.askedAt,
-		Now: s.clock.latest(), Jitter: rand.Float64(), IgnoresPause: s.isSDKRetry,
-		JobDisputed: s.state.Disputed() != nil, OthersMayLookUp: s.Incarnation == "",
+		Unused: s.journal.hasUnusedGrant(a), Response: s.response, Lookup: s.lookup, AskedAt: s.askedAt,
+		Now: s.journal.clock.latest(), Jitter: rand.Float64(), IgnoresPause: s.isSDKRetry,
+		JobDisputed: s.journal.state.Disputed() != nil, OthersMayLookUp: s.engine.Options.Incarnation == "",
 	}
 
 	if s.lookup == nil {
-		f.AskedAt = s.clock.earliest()
+		f.AskedAt = s.journal.clock.earliest()
 	}
 	if s.keyReplaced {
 		f.Terms = f.Terms.WithoutKey() // The next hold records that.
 	}
-	if last := time.UnixMilli(s.state.LastMS); f.Now.Before(last) {
+	if last := time.UnixMilli(s.journal.state.LastMS); f.Now.Before(last) {
 		f.Now = last
 	}
-	if s.clock.setBack {
+	if s.journal.clock.setBack {
 		f.LocalNow = time.Now()
 	}
 	if s.svc != nil {
@@ -262,7 +263,7 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 func (s *resolver) request(a *history.Action) receipt.Request {
 	r := requestOf(s.req)
 	f := s.facts(a)
-	r.Attempt = s.state.Attempt
+	r.Attempt = s.journal.state.Attempt
 	r.MayHaveArrived = f.MayHaveArrived()
 	// Once the pending object has failed, a lookup must search for another instead of polling it.
 	if a.Accepted != "" && !a.HasFailed(a.Reference) {
@@ -277,11 +278,11 @@ func (s *resolver) request(a *history.Action) receipt.Request {
 
 // outcome returns the state of the action, including what the resolver knows beyond the log.
 func (s *resolver) outcome() Outcome {
-	if s.state == nil {
+	if s.journal.state == nil {
 		return Outcome{}
 	}
 
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 	req := s.req
 	if req.Action == "" {
 		req, _ = a.Request() // history.Read has validated it.
@@ -289,7 +290,7 @@ func (s *resolver) outcome() Outcome {
 	req.Terms = a.Terms // The resolver may have chosen terms that it never recorded.
 	own := s.ownReceipt(a)
 
-	out := recordedWith(s.state, a, req, own)
+	out := recordedWith(s.journal.state, a, req, own)
 	out.Postponed = s.postponed
 	out.Lookup = s.lookup
 	out.NoTarget = s.noTarget
@@ -335,7 +336,7 @@ func (s *resolver) ownReceipt(a *history.Action) *receipt.Receipt {
 	// A webhook or an operator may have named the object that the response doesn't name.
 	own := *s.response.Receipt
 	if own.Reference == "" && cmp.Or(a.Reference, a.OperatorReference) != "" {
-		own.Reference = Recorded(s.state, a).Receipt.Reference
+		own.Reference = Recorded(s.journal.state, a).Receipt.Reference
 	}
 	return &own
 }

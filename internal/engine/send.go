@@ -38,10 +38,10 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	switch {
 	case err != nil:
 		return err
-	case s.interruption(ctx) != nil:
+	case s.engine.interruption(ctx) != nil:
 		return nil // The next step notices that too, and ends the call.
 	case notSent != nil:
-		s.backoffCause = notSent
+		s.attempts.backoffCause = notSent
 		return nil
 	}
 
@@ -51,8 +51,8 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	}
 
 	// Decide once more, because the idempotency key or the intent may have expired in the meantime.
-	a = s.state.Action(s.action)
-	if !s.mayBegin(a) || decide.Next(s.facts(a)).Verb != decide.Send || s.interruption(ctx) != nil {
+	a = s.journal.state.Action(s.action)
+	if !s.mayBegin(a) || decide.Next(s.facts(a)).Verb != decide.Send || s.engine.interruption(ctx) != nil {
 		return nil
 	}
 
@@ -77,7 +77,7 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 		Backlog:   s.role == forRun,
 
 		FirstOfCall:   s.role == forCaller && s.response == nil,
-		HadRetryAfter: a.HadRetryAfter || s.hadRetryAfter,
+		HadRetryAfter: a.HadRetryAfter || s.attempts.hadRetryAfter,
 	}
 }
 
@@ -90,16 +90,16 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 		return httpcall.Outgoing{}
 	}
 
-	out := httpcall.Outgoing{Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing, Client: s.client, Location: s.redirect}
+	out := httpcall.Outgoing{Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing, Client: s.client, Location: s.attempts.redirect}
 	if !s.req.Expires.IsZero() {
-		out.BeginBy = time.Now().Add(s.req.Expires.Sub(s.clock.latest()))
+		out.BeginBy = time.Now().Add(s.req.Expires.Sub(s.journal.clock.latest()))
 	}
 	return out
 }
 
 // acquirePermit waits until the target's limits admit a request. If they don't, it returns why.
 func (s *resolver) acquirePermit(ctx context.Context, req limit.Request) (_ *limit.Permit, notSent *decide.Result) {
-	ctx, cancel := EndWith(ctx, s.Lifetime.Open)
+	ctx, cancel := EndWith(ctx, s.engine.Options.Lifetime.Open)
 	defer cancel()
 
 	permit, err := s.svc.Limiter.Acquire(ctx, req)
@@ -119,7 +119,7 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 	}
 
 	// Auth may be fetching a token that other calls need too, so the caller can't cancel it.
-	ctx, cancel := EndWith(context.WithoutCancel(ctx), s.Lifetime.Open)
+	ctx, cancel := EndWith(context.WithoutCancel(ctx), s.engine.Options.Lifetime.Open)
 	defer cancel()
 
 	prepared, notSent := s.svc.prepare(ctx, out)
@@ -141,9 +141,9 @@ const moment = 100 * time.Millisecond
 func (s *resolver) secureClaim(ctx context.Context) error {
 	// The append that recorded a new action is such a confirmation, so a call without trouble needs
 	// no further round trip.
-	isJustRecorded := s.steps == 0 && elapsed(s.appendedAt) < moment
+	isJustRecorded := s.steps == 0 && elapsed(s.journal.appendedAt) < moment
 
-	a := s.state.Action(s.action)
+	a := s.journal.state.Action(s.action)
 	switch {
 	case !s.mayBegin(a):
 		next := decide.Next(s.facts(a))
@@ -154,45 +154,45 @@ func (s *resolver) secureClaim(ctx context.Context) error {
 	case isJustRecorded:
 		return nil
 	default:
-		return s.verify(ctx)
+		return s.journal.verify(ctx)
 	}
 }
 
 // appendClaim appends the events that give this call a grant for one request. Usually that is a new
 // claim. For a held action it is the resolution of the hold, preceded by a claim if the call lacks one.
 func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
-	claim := s.workerClaim()
+	claim := s.journal.workerClaim()
 	claim.Absent = next.ProvenAbsent
 	if a.NeedsTerms {
 		claim.Terms = &s.req.Terms
 	}
 	if a.Status != history.Held {
-		return s.append(ctx, claim)
+		return s.journal.append(ctx, claim)
 	}
 
 	resolution := history.Resolution{Decision: history.Retry, By: history.ByLookup, Reason: next.Message, Hold: a.HoldID}
-	return s.append(ctx, claim, eventAbout(a, store.HoldResolved, resolution))
+	return s.journal.append(ctx, claim, eventAbout(a, store.HoldResolved, resolution))
 }
 
 // mayBegin reports whether the log lets this call begin a request: it holds the job's claim and an
 // unused grant, and the action's terms are recorded.
 func (s *resolver) mayBegin(a *history.Action) bool {
-	return s.hasClaim() && s.hasUnusedGrant(a) && !a.NeedsTerms
+	return s.journal.hasClaim() && s.journal.hasUnusedGrant(a) && !a.NeedsTerms
 }
 
 // transmit hands the request to the service, and notes the result.
 func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *httpcall.Prepared) *decide.Result {
 	request := s.request(a)
-	ctx, detach := s.requestContext(ctx)
+	ctx, detach := s.engine.requestContext(ctx)
 	defer detach()
-	ctx, endSpan := s.Trace(ctx, s.span("send"))
+	ctx, endSpan := s.engine.Options.Trace(ctx, s.span("send"))
 
 	// The grant counts as used until a result proves otherwise. User code can end this goroutine
 	// before there is one, and whatever is recorded then must not say that nothing was sent.
-	usedBefore := s.usedGrant
-	s.usedGrant = a.Grant
+	usedBefore := s.journal.usedGrant
+	s.journal.usedGrant = a.Grant
 	result, redirect := s.svc.send(ctx, prepared, request)
-	s.usedGrant = usedBefore // There is a result now, so noteResponse decides.
+	s.journal.usedGrant = usedBefore // There is a result now, so noteResponse decides.
 	s.noteResponse(a.Grant, result)
 	s.noteAttempt(result, redirect)
 
@@ -205,7 +205,7 @@ func (s *resolver) transmit(ctx context.Context, a *history.Action, prepared *ht
 func (s *resolver) noteResponse(grant int32, result *decide.Result) {
 	s.response = result
 	if result.Proof != decide.Unprocessed {
-		s.usedGrant = grant
+		s.journal.usedGrant = grant
 		s.keyReplaced = s.keyReplaced || result.KeyReplaced
 		s.lookup = nil // It was made before this request.
 	}
@@ -218,7 +218,7 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 	failure := limit.Result{Failure: result.Reason, IsOutage: status >= 500 || isUnanswered, RetryAfter: result.RetryAfter}
 
 	switch {
-	case s.redirect != nil:
+	case s.attempts.redirect != nil:
 		return limit.Result{Answered: true}
 	case refusesCredentials(result) && !s.usesTargetCredentials():
 		return limit.Result{} // Other callers may have given their SDKs better ones.

@@ -41,12 +41,12 @@ type Service struct {
 
 // Service returns the service of a target.
 func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err error) {
-	if e.Services == nil {
+	if e.Options.Services == nil {
 		return nil, fmt.Errorf("%w: %q", intentlog.ErrUnknownTarget, target)
 	}
 
 	err = protect.Call("FindTarget", func() (err error) {
-		svc, err = e.Services(context.WithoutCancel(ctx), target)
+		svc, err = e.Options.Services(context.WithoutCancel(ctx), target)
 		return err
 	})
 	if _, panicked := errors.AsType[*protect.PanicError](err); panicked {

@@ -42,34 +42,34 @@ type attempts struct {
 func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 	const maxRedirects = 5
 
-	s.hadRetryAfter = s.hadRetryAfter || result.RetryAfter > 0
-	s.redirect = redirect
-	s.backoffCause = nil
+	s.attempts.hadRetryAfter = s.attempts.hadRetryAfter || result.RetryAfter > 0
+	s.attempts.redirect = redirect
+	s.attempts.backoffCause = nil
 	switch {
-	case redirect != nil && s.redirects < maxRedirects:
-		s.redirects++
+	case redirect != nil && s.attempts.redirects < maxRedirects:
+		s.attempts.redirects++
 	case refusesCredentials(result) && s.canReauthenticate():
-		s.reauthenticated = true // The token may have expired on the way, so Auth gets one more try.
+		s.attempts.reauthenticated = true // The token may have expired on the way, so Auth gets one more try.
 	case result.Proof == decide.Unprocessed && result.Reason == receipt.ReasonUnreachable:
-		s.backoffCause = result
+		s.attempts.backoffCause = result
 	default: // This includes a success, after which there is no next request to delay.
-		s.backoffCause = result
-		s.sends++
+		s.attempts.backoffCause = result
+		s.attempts.sends++
 	}
 }
 
 func (s *resolver) canReauthenticate() bool {
-	return !s.reauthenticated && (s.svc.HTTP == nil || s.svc.HTTP.Auth != nil)
+	return !s.attempts.reauthenticated && (s.svc.HTTP == nil || s.svc.HTTP.Auth != nil)
 }
 
 // hasSentEnough reports whether any further request is left to a later call.
 func (s *resolver) hasSentEnough() bool {
 	const defaultMaxSends = 3
-	if s.client.HasStream() || s.sends >= cmp.Or(max(s.svc.MaxSends, 0), defaultMaxSends) {
+	if s.client.HasStream() || s.attempts.sends >= cmp.Or(max(s.svc.MaxSends, 0), defaultMaxSends) {
 		return true
 	}
 
-	cause := s.backoffCause
+	cause := s.attempts.backoffCause
 	if cause == nil {
 		return false
 	}
@@ -77,7 +77,7 @@ func (s *resolver) hasSentEnough() bool {
 	// An SDK retries by itself, and its caller expects the SDK's own timing.
 	const backoffsForSDK = 2
 	sdkMayRetry := s.client != nil && cause.Proof == decide.Unprocessed
-	if sdkMayRetry && (cause.Response.StatusCode != 0 || s.backoffs >= backoffsForSDK) {
+	if sdkMayRetry && (cause.Response.StatusCode != 0 || s.attempts.backoffs >= backoffsForSDK) {
 		return true
 	}
 
@@ -88,15 +88,15 @@ func (s *resolver) hasSentEnough() bool {
 // backOff waits before the next attempt. If the call can't wait that long, it leaves the action to
 // a later call and reports that it is done.
 func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, err error) {
-	wait := s.backoffFor(s.backoffCause)
-	if !s.mayWait(ctx, wait, s.backoffCause) {
+	wait := s.backoffFor(s.attempts.backoffCause)
+	if !s.mayWait(ctx, wait, s.attempts.backoffCause) {
 		return true, s.leaveForLater(ctx, a)
 	}
 
 	// Before a long sleep, record a hold to give an unused grant back: see [maxClaimedWait]. After the
 	// sleep, appendClaim resolves that hold to get a new grant.
-	delay := delayOf(s.backoffCause)
-	if s.hasUnusedGrant(a) && (delay != nil || elapsed(s.appendedAt)+wait > maxClaimedWait) {
+	delay := delayOf(s.attempts.backoffCause)
+	if s.journal.hasUnusedGrant(a) && (delay != nil || elapsed(s.journal.appendedAt)+wait > maxClaimedWait) {
 		if err := s.leaveForLater(ctx, a); err != nil {
 			return false, err
 		}
@@ -106,9 +106,9 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 	if delay != nil {
 		breakerClosed = delay.Closed
 	}
-	if s.sleep(ctx, wait, breakerClosed) == nil {
-		s.backoffCause = nil
-		s.backoffs++
+	if s.engine.sleep(ctx, wait, breakerClosed) == nil {
+		s.attempts.backoffCause = nil
+		s.attempts.backoffs++
 	}
 	return false, nil
 }
@@ -127,24 +127,24 @@ func (s *resolver) awaitHold(ctx context.Context, hold decide.Step) bool {
 	}
 
 	wait := s.backoffFor(cause)
-	if !s.mayWait(ctx, wait, cause) || s.sleep(ctx, wait, nil) != nil {
+	if !s.mayWait(ctx, wait, cause) || s.engine.sleep(ctx, wait, nil) != nil {
 		return false
 	}
 	s.lookup = nil
-	s.backoffCause = nil
-	s.backoffs++
+	s.attempts.backoffCause = nil
+	s.attempts.backoffs++
 	return true
 }
 
 // backoffFor returns how long to wait after a failure.
 func (s *resolver) backoffFor(cause *decide.Result) time.Duration {
-	wait := max(cause.RetryAfter, backoff.Exponential(minBackoff, maxBackoff, s.backoffs))
+	wait := max(cause.RetryAfter, backoff.Exponential(minBackoff, maxBackoff, s.attempts.backoffs))
 	if delay := delayOf(cause); delay != nil {
 		wait = delay.Wait
 	}
 
 	// The call wakes up in time to record an expiry.
-	if left := s.req.Expires.Sub(s.clock.latest()); left > 0 {
+	if left := s.req.Expires.Sub(s.journal.clock.latest()); left > 0 {
 		wait = min(wait, left)
 	}
 	return wait
@@ -174,9 +174,9 @@ func delayOf(result *decide.Result) *limit.DelayError {
 // a hold with the time of its next check. If the call has a grant, that event says whether it was used.
 func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	ctx = context.WithoutCancel(ctx)
-	hasGrant := a.Grant != 0 && s.madeClaim()
+	hasGrant := a.Grant != 0 && s.journal.madeClaim()
 
-	cause := cmp.Or(s.backoffCause, s.response)
+	cause := cmp.Or(s.attempts.backoffCause, s.response)
 	switch {
 	case cause == nil && !hasGrant:
 		return nil
@@ -196,7 +196,7 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 		if delay.Closed != nil { // The breaker may close at any time.
 			later.Wait = min(later.Wait, s.rereadInterval(a))
 		}
-		if left := s.req.Expires.Sub(s.clock.latest()); left > 0 {
+		if left := s.req.Expires.Sub(s.journal.clock.latest()); left > 0 {
 			later.Wait = min(later.Wait, left)
 		}
 	}
@@ -214,7 +214,7 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 // with the action's age, so that the backlog of a dead service puts little load on the log. It shrinks
 // again before the expiry, so that the action doesn't sleep through its last chance.
 func (s *resolver) rereadInterval(a *history.Action) time.Duration {
-	now := s.clock.latest()
+	now := s.journal.clock.latest()
 	interval := now.Sub(time.UnixMilli(a.RequestedMS)) / 10
 	if !s.req.Expires.IsZero() {
 		interval = min(interval, s.req.Expires.Sub(now)/2)
@@ -228,7 +228,7 @@ func (s *resolver) rereadInterval(a *history.Action) time.Duration {
 // A timer does that on another goroutine, so wait must not use the journal. Both have finished when
 // releasingGrantIfSlow returns, and the error is that of giving the grant back.
 func (s *resolver) releasingGrantIfSlow(ctx context.Context, a *history.Action, wait func()) (err error) {
-	if !s.hasUnusedGrant(a) {
+	if !s.journal.hasUnusedGrant(a) {
 		wait()
 		return nil
 	}
@@ -239,12 +239,12 @@ func (s *resolver) releasingGrantIfSlow(ctx context.Context, a *history.Action, 
 		defer func() { released <- err }()
 
 		uncanceled := context.WithoutCancel(ctx)
-		noWorker := history.Claim{Program: s.program}
-		err = s.append(uncanceled, noWorker)
+		noWorker := history.Claim{Program: s.journal.program}
+		err = s.journal.append(uncanceled, noWorker)
 		if errors.Is(err, errStartOver) {
 			// An Enqueue changes the job without ending the grant, so try again. The conflict is
 			// still reported, because the caller's view of the action is out of date.
-			err = cmp.Or(s.release(uncanceled, noWorker), err)
+			err = cmp.Or(s.journal.release(uncanceled, noWorker), err)
 		}
 	})
 	defer func() {

@@ -71,7 +71,7 @@ func (r *Runner) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
 
-	ctx, stop := engine.EndWith(ctx, r.Engine.Lifetime.Open)
+	ctx, stop := engine.EndWith(ctx, r.Engine.Options.Lifetime.Open)
 	defer stop()
 
 	if r.OnHold != nil {
@@ -95,7 +95,7 @@ func (r *Runner) resume(ctx context.Context) {
 	var jobs errgroup.Group
 	jobs.SetLimit(perTarget)
 	// If the listing fails, the scheduler picks the jobs up when their leases expire.
-	_ = engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Worker}, func(e store.Entry) {
+	_ = engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Options.Worker}, func(e store.Entry) {
 		jobs.Go(func() error {
 			if ctx.Err() == nil {
 				r.recoverJob(ctx, e.Job, false, func(Result, string) bool { return true })
@@ -165,7 +165,7 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 
 	begin := func(job string) {
 		calls.Go(func() error {
-			if ctx.Err() == nil && r.Engine.Lifetime.Open.Err() == nil {
+			if ctx.Err() == nil && r.Engine.Options.Lifetime.Open.Err() == nil {
 				fn(job)
 			}
 			return nil
@@ -227,7 +227,7 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		}
 
 		wantsNext := found(Result{out, err}, nextTarget)
-		if !hasNext || !wantsNext || ctx.Err() != nil || r.Engine.Lifetime.Open.Err() != nil {
+		if !hasNext || !wantsNext || ctx.Err() != nil || r.Engine.Options.Lifetime.Open.Err() != nil {
 			return false
 		}
 	}

@@ -92,7 +92,7 @@ func (s *scheduler) round(ctx context.Context) (more bool) {
 	// If a stop interrupted Due, it might lease jobs without returning them, and nobody could release those.
 	graceful, cancel := s.withGrace(ctx)
 	defer cancel()
-	due, _ := s.Log.Due(graceful, room, s.Engine.Lease, skip) // After an error, the next round tries again.
+	due, _ := s.Log.Due(graceful, room, s.Engine.Options.Lease, skip) // After an error, the next round tries again.
 	for _, entry := range due {
 		s.begin(ctx, entry)
 	}
@@ -203,7 +203,7 @@ func (s *scheduler) begin(ctx context.Context, entry store.Entry) {
 		})
 
 		switch {
-		case ctx.Err() != nil || s.Engine.Lifetime.Open.Err() != nil:
+		case ctx.Err() != nil || s.Engine.Options.Lifetime.Open.Err() != nil:
 			// Run is stopping, perhaps while the job was still waiting for its turn to send.
 			s.release(ctx, entry, 0)
 		case isBusy && entry.State == store.Active && entry.Worker == "":
@@ -223,7 +223,7 @@ func (s *scheduler) release(ctx context.Context, entry store.Entry, wait time.Du
 
 // withGrace returns a context that outlasts ctx by stopGrace, unless the worker's shutdown ends first.
 func (s *scheduler) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	graceful, cancel := engine.EndWith(context.WithoutCancel(ctx), s.Engine.Lifetime.Log)
+	graceful, cancel := engine.EndWith(context.WithoutCancel(ctx), s.Engine.Options.Lifetime.Log)
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })
 	return graceful, func() {
 		stop()

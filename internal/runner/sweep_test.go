@@ -44,7 +44,7 @@ func BenchmarkSweep(b *testing.B) {
 			require.NoError(b, holds.Outage(b.Context(), log, n))
 
 			logger := slog.New(slog.DiscardHandler)
-			r := New(Options{Engine: engine.New(log, engine.Options{}), Logger: logger, Heartbeat: &engine.Heartbeat{
+			r := New(Options{Log: log, Engine: engine.New(log, engine.Options{}), Logger: logger, Heartbeat: &engine.Heartbeat{
 				Log: log, Me: store.Incarnation{Worker: "alerts", ID: "1"}, Expiry: time.Minute, Logger: logger,
 				Note: func() string { return "" }, OnOthers: func([]store.Incarnation) {},
 			}})

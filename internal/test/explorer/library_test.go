@@ -205,7 +205,7 @@ func (s setup) engine(log *tape, svc *engine.Service) *engine.Engine {
 		Services: func(context.Context, string) (*engine.Service, error) { return svc, nil },
 	})
 	if s.api != viaRecover {
-		e.Incarnation = "process" // New would allocate a large queue for it
+		e.Options.Incarnation = "process" // New would allocate a large queue for it
 	}
 	return e
 }
