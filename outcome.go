@@ -171,8 +171,8 @@ func (e *RejectedError) Is(target error) bool { return target == ErrNoEffect }
 // Verdict is an operator's conclusion about a held action.
 type Verdict string
 
-// These are the verdicts that recovery.Resolve and Worker.Resolve accept. Their values appear in the log and in error
-// messages.
+// These are the verdicts that recovery.Resolve and Worker.Resolve accept. Their values appear in the log
+// and in error messages.
 const (
 	Confirm Verdict = "confirm" // the request took effect; the job continues
 	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again

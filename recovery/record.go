@@ -215,8 +215,8 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 	return out.Err()
 }
 
-// Receipt returns an action's recorded outcome: a receipt if the request took effect, and otherwise one of the errors listed at [Claim.Finish]. It records
-// no events, and sends nothing.
+// Receipt returns an action's recorded outcome: a receipt if the request took effect, and otherwise one
+// of the errors listed at [Claim.Finish]. It records no events, and sends nothing.
 //
 // [Recover] lists only open actions, so use Receipt if your program may have died after an action ended,
 // and before it updated its own data. If the action isn't recorded, the error matches

@@ -16,15 +16,17 @@
 // # Writing a store
 //
 // To keep the log in another database, implement the four methods of [Store], and check them with package
-// [storetest]. That is enough for package recovery. The [MySQL example] is such a store, and says what it lacks.
+// [storetest]. That is enough for package recovery. The [MySQL example] is such a store, and says what it
+// lacks.
 //
 // Two tables will do. One has a row for each [Record]. The other has a row for each job, with its [Head] and
 // whether it is open, which Append locks, compares and updates in the transaction that inserts the events.
 // Return that Head with each history, instead of deriving it from the events that you have read. The library
 // then notices if a row is missing, and holds only that job.
 //
-// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail can have up
-// to [MaxDetail] bytes, including NULs. Take all times from one clock, preferably the database's, to the millisecond.
+// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail can
+// have up to [MaxDetail] bytes, including NULs. Take all times from one clock, preferably the database's,
+// to the millisecond.
 //
 // # Extensions
 //
@@ -54,7 +56,8 @@ import (
 	"time"
 )
 
-// Store is a log of job histories, and is all that package recovery needs. Its methods must be safe for concurrent use.
+// Store is a log of job histories, and is all that package recovery needs. Its methods must be safe for
+// concurrent use.
 //
 // A failed read must be reported as an error, never as an empty or shorter history. The library
 // would otherwise conclude that a request was never sent, and send it again.

@@ -29,9 +29,9 @@ import (
 // empty; if it is set, it must be JOB/NAME.
 //
 // While the service is unreachable or busy, Do keeps trying for up to 20 seconds, or until it has sent
-// Target.MaxSends requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also waits out a
-// longer Retry-After that ends before it. If another worker is processing the job, Do waits for up to
-// a minute.
+// Target.MaxSends requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also
+// waits out a longer Retry-After that ends before it. If another worker is processing the job, Do waits
+// for up to a minute.
 //
 // Calls for the same job run one at a time. If an earlier action of the job has no outcome, Do first
 // tries to resolve that one. If it can't, it records and sends nothing, and returns the earlier
@@ -148,10 +148,10 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 // new action for a job that [Worker.Job] has finished, and Run sends it.
 //
 // Enqueueing the same request again does nothing and returns nil, while a different request under the
-// same name returns [intentlog.ErrMismatch]. If a job canceled the action before it was recorded, Enqueue returns
-// a [intentlog.RejectedError]. After any other error the action may or may not be recorded, so call Enqueue again,
-// unless [intentlog.IsPermanent] is true. The target doesn't have to be known to this worker, because another one
-// may send the request.
+// same name returns [intentlog.ErrMismatch]. If a job canceled the action before it was recorded, Enqueue
+// returns a [intentlog.RejectedError]. After any other error the action may or may not be recorded, so
+// call Enqueue again, unless [intentlog.IsPermanent] is true. The target doesn't have to be known to this
+// worker, because another one may send the request.
 //
 // On Fluss, Enqueue blocks while a request of the same job is in flight.
 func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {

@@ -38,8 +38,8 @@ func (w *Worker) Holds(ctx context.Context) ([]intentlog.Hold, error) {
 }
 
 // Resolve records an operator's decision about the hold with the given ID. If the hold has already
-// been resolved, it does nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the error matches
-// intent.ErrInvalid.
+// been resolved, it does nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the
+// error matches intent.ErrInvalid.
 //
 // [intentlog.Resend] is refused for an action that the service has accepted, that has expired, or whose
 // evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with

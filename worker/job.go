@@ -51,15 +51,15 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // For that to work, fn must request the same actions under the same names in every run. Get anything
 // that could differ, such as the time or a model's answer, from [Compute].
 //
-// The job finishes when no action is open and fn returns nil, a [intentlog.RejectedError], [intentlog.ErrAbandoned] or an
-// error from [GiveUp]. Later calls return the same result without running fn. After any other error
-// the job is unfinished, and you must call Job again.
+// The job finishes when no action is open and fn returns nil, a [intentlog.RejectedError],
+// [intentlog.ErrAbandoned] or an error from [GiveUp]. Later calls return the same result without running
+// fn. After any other error the job is unfinished, and you must call Job again.
 //
 // An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
 // would finish the job, Job first tries to complete that action. But if fn has given up, or the action is
 // held and no worker is retrying it at that moment, Job leaves it to [Worker.Run]. If the action stays open,
-// Job returns its [intentlog.HeldError] or [intentlog.PendingError]. An open action may still take effect, so fn must withdraw
-// it with [Worker.Cancel] before it reports it as failed.
+// Job returns its [intentlog.HeldError] or [intentlog.PendingError]. An open action may still take
+// effect, so fn must withdraw it with [Worker.Cancel] before it reports it as failed.
 //
 // The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
 // Do, Call or Enqueue for that name returned an error that isn't permanent, such as [intentlog.ErrClosed] or a
@@ -131,9 +131,10 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 // effect are not undone.
 //
 // A job can't end while it has an open action, or a step without a final answer, as described at
-// Worker.Job. Worker.Job then returns that step's error, such as a [intentlog.HeldError], and the next call runs the
-// function again. To give up at once, first call [Worker.Cancel] for such an action. If you want its effect,
-// as with an enqueued refund, let [Worker.Run] complete it and then call Worker.Job again.
+// Worker.Job. Worker.Job then returns that step's error, such as a [intentlog.HeldError], and the next
+// call runs the function again. To give up at once, first call [Worker.Cancel] for such an action. If you
+// want its effect, as with an enqueued refund, let [Worker.Run] complete it and then call Worker.Job
+// again.
 //
 // GiveUp never returns nil, even if err is nil.
 func GiveUp(err error) error {

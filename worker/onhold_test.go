@@ -226,26 +226,6 @@ func TestOnHoldThatHangsIsLogged(t *testing.T) {
 	})
 }
 
-// mortal is a process's connection to the log, which it loses when it dies.
-type mortal struct {
-	store.WorkerStore
-	isDead atomic.Bool
-}
-
-func (m *mortal) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
-	if m.isDead.Load() {
-		return time.Time{}, store.ErrClosed
-	}
-	return m.WorkerStore.Append(ctx, job, after, events, x)
-}
-
-func (m *mortal) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
-	if m.isDead.Load() {
-		return nil, store.ErrClosed
-	}
-	return m.WorkerStore.Heartbeat(ctx, me)
-}
-
 // More emails are held than one call of OnHold can take, and all of them are newer than the payout.
 func TestOnHoldPutsDecisionsFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

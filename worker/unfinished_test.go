@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,26 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
+
+// mortal is a process's connection to the log, which it loses when it dies.
+type mortal struct {
+	store.WorkerStore
+	isDead atomic.Bool
+}
+
+func (m *mortal) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
+	if m.isDead.Load() {
+		return time.Time{}, store.ErrClosed
+	}
+	return m.WorkerStore.Append(ctx, job, after, events, x)
+}
+
+func (m *mortal) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
+	if m.isDead.Load() {
+		return nil, store.ErrClosed
+	}
+	return m.WorkerStore.Heartbeat(ctx, me)
+}
 
 func TestUnfinishedAfterCrash(t *testing.T) {
 	// crash runs a job on a worker named "pod", which dies as soon as the function starts.

@@ -334,7 +334,8 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
 	return cmd
 }
 
-// holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it only counts them.
+// holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it only
+// counts them.
 func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool) error {
 	var jobs, unfinished []string
 	var unreadable []error
@@ -356,7 +357,8 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 		return err
 	}
 
-	// The command list would show some of these as running, while the log has recent heartbeats of their workers.
+	// The command list would show some of these as running, while the log has recent heartbeats of their
+	// workers.
 	if len(unfinished) > 0 {
 		slices.Sort(unfinished)
 		t.printf("%s may have sent requests that the log has lost. Check with the services, and use intentctl give-up on each that has:\n",

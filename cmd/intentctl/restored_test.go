@@ -87,7 +87,8 @@ func workerSending(t *testing.T, f file, send func(receipt.Request) error) *work
 	return w
 }
 
-// backupWithCharge returns a backup that was made while the job was running, with its charge in the given state.
+// backupWithCharge returns a backup that was made while the job was running, with its charge in the given
+// state.
 func backupWithCharge(t *testing.T, state string) file {
 	live := filled(t, 0)
 	path := filepath.Join(t.TempDir(), "backup.db")

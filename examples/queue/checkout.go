@@ -33,7 +33,8 @@ func targets(paymentsURL, paymentsKey, mailURL string) intentlog.Targets {
 
 		// The mail service has no keys, so an email with an unknown outcome is held for manual review. If
 		// a duplicate is better than that, set InDoubt to AtLeastOnce. If the service can look up an email,
-		// set Lookup, ParseObject, and SettlesWithin so that "not found" allows a retry: see examples/payouts/bank.go.
+		// set Lookup, ParseObject, and SettlesWithin so that "not found" allows a retry: see
+		// examples/payouts/bank.go.
 		"mail": {Base: mailURL, Timeout: timeout, Contract: receipt.Contract{
 			HTTP: receipt.HTTP{FinalStatuses: []int{400}},
 		}},

@@ -1,4 +1,4 @@
-// Command recover shows package recovery, for programs that make their own HTTP calls and choose
+// Command recover shows Intent, Store and Recover, for programs that make their own HTTP calls and choose
 // when to run recovery. The file to copy is tickets.go.
 //
 //	go run ./examples/recover

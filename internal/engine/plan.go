@@ -14,7 +14,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file is the first part of a recovery with package recovery: it decides, and records nothing.
+// This file serves recovery.Recover: it decides, and records nothing.
 // apply.go records the decision, and claim.go sends the request.
 
 // Plan is a decision about one action that hasn't been applied yet.

@@ -11,7 +11,7 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// This example uses the store directly. Most programs pass it to worker.Open instead.
+// This example uses the store directly. Most programs pass it to package recovery or worker instead.
 func Example() {
 	dir, err := os.MkdirTemp("", "intents")
 	if err != nil {

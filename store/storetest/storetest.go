@@ -11,7 +11,8 @@
 //
 // Nothing else may write to the log during the test. The suite tolerates slow calls, failed appends
 // and the delays that the interface permits. It skips the cases of a WorkerStore if the store isn't one,
-// the deletion cases if Delete returns errors.ErrUnsupported, and the purge case if the store isn't a [store.Purger].
+// the deletion cases if Delete returns errors.ErrUnsupported, and the purge case if the store isn't a
+// [store.Purger].
 //
 // The suite can't crash your database or break its connections. Your store needs its own tests to show
 // that acknowledged events survive a crash, and that a read which breaks off returns an error.
