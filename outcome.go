@@ -58,7 +58,9 @@ func (h Hold) LogValue() slog.Value {
 }
 
 // HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it. Alert
-// an operator if AutoResolves is false, or if the hold lasts; a Worker does that through its OnHold.
+// an operator if Decision.Apply returns one whose AutoResolves is false, or if the hold lasts. A Worker does
+// that through its OnHold.
+//
 // Decision.Apply also returns a HeldError for a confirmed action that has a duplicate or fails an audit.
 //
 // Don't retry under another name, because the request could then take effect twice. That is true even

@@ -120,11 +120,13 @@ func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
 			err = c.send(ctx, claim)
 		}
 
+		// If a retry is held, the next pass looks it up, which may settle it without an operator.
 		held, isHeld := errors.AsType[*intentlog.HeldError](err)
+		needsReview := claim == nil && isHeld && !held.AutoResolves
 		switch {
 		case err == nil:
 			c.logger.InfoContext(ctx, "created", "decision", decision)
-		case isHeld && !held.AutoResolves, intentlog.IsPermanent(err): // There is no OnHold, so alert on this.
+		case needsReview, intentlog.IsPermanent(err): // There is no OnHold, so alert on this.
 			c.logger.ErrorContext(ctx, "needs an operator", "decision", decision, "error", err)
 		default:
 			c.logger.WarnContext(ctx, "still open", "decision", decision, "error", err)

@@ -21,10 +21,10 @@ import (
 var payments = intentlog.Target{
 	Base: os.Getenv("PAYMENTS_URL"),
 	Contract: receipt.Contract{ // Declare only what the service documents.
-		KeyTTL:    24 * time.Hour,
+		KeyTTL:    24 * time.Hour,                          // how long it deduplicates by Idempotency-Key
 		Reference: "id",                                    // the field that identifies a charge
-		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
-		// A lookup finds declined charges too.
+		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // refusals without an effect; a 400 would need review
+		// Without this, a declined charge that the lookup finds would count as paid.
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 	},
 }
@@ -65,22 +65,22 @@ func send(ctx context.Context, claim *recovery.Claim) error {
 }
 
 func keepRecovering(ctx context.Context, log store.Store) {
-	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound) // 404 means "no such charge"
 	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
 	for ctx.Err() == nil {
 		decisions, err := recovery.Recover(ctx, log, lookup, opts)
-		if err != nil {
+		if err != nil && ctx.Err() == nil {
 			slog.Error("recovery failed", "error", err)
 		}
 		for _, d := range decisions {
 			claim, err := d.Apply(ctx)
+			if held, ok := errors.AsType[*intentlog.HeldError](err); ok && !held.AutoResolves {
+				slog.Error("needs manual review", "hold", held.Hold) // Alert an operator, once for each action.
+			}
 			if claim != nil { // Retry, with the same key and bytes
 				err = send(ctx, claim)
 			}
 			slog.Info("recovery", "decision", d, "error", err)
-			if held, ok := errors.AsType[*intentlog.HeldError](err); ok && !held.AutoResolves {
-				slog.Error("needs manual review", "hold", held.Hold) // Alert an operator here.
-			}
 		}
 		select {
 		case <-ctx.Done():

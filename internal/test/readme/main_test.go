@@ -106,3 +106,15 @@ func TestREADMEAlertsOperator(t *testing.T) {
 	require.Contains(t, logged, `"needs manual review","hold":{"id":"`+held.ID)
 	require.NotContains(t, logged, "DE89")
 }
+
+// The request is lost, and its retry is declined. The next lookup settles that without an operator.
+func TestREADMEDeclinedRetry(t *testing.T) {
+	statuses := []int{0, http.StatusNotFound, http.StatusPaymentRequired, http.StatusOK}
+	requests := 0
+	logged, outcome := simulate(t, func(*http.Request) (int, string) {
+		requests++
+		return statuses[requests-1], `{"id":"x","status":"declined"}`
+	})
+	require.ErrorIs(t, outcome, intentlog.ErrNoEffect)
+	require.NotContains(t, logged, "needs manual review")
+}
