@@ -124,7 +124,15 @@ func (s *plainStore) Scan(ctx context.Context, all bool, fn func(store.History) 
 			s.mistake == "an error is an empty scan" && ctx.Err() != nil:
 			return nil
 		}
-		if err := fn(s.history(j.records[0].JobID, j.records)); err != nil {
+
+		h := s.history(j.records[0].JobID, j.records)
+		switch s.mistake {
+		case "Scan has the time of a commit":
+			h.Now = time.UnixMilli(j.records[len(j.records)-1].CommitMS)
+		case "Scan has another time zone":
+			h.Now = h.Now.Add(time.Hour)
+		}
+		if err := fn(h); err != nil {
 			return err
 		}
 	}
@@ -145,21 +153,23 @@ func TestPlainStore(t *testing.T) {
 // Each mistake is caught by a case whose requirement describes it.
 func TestCheckBrokenPlainStores(t *testing.T) {
 	for mistake, in := range map[string]string{
-		"no conflict check":            "append/stale_head",
-		"Load omits the last event":    "append/acknowledged",
-		"Load stops at 1000":           "load/long_history",
-		"an error is an empty history": "load/failure",
-		"an error is an empty scan":    "load/failure",
-		"job IDs ignore case":          "append/job_IDs",
-		"job IDs are cut at 64 bytes":  "append/job_IDs",
-		"CommitMS is in seconds":       "append/commit_time",
-		"all times are seconds":        "append/commit_time",
-		"times are rounded to seconds": "append/commit_time",
-		"held jobs aren't open":        "scan/every_state",
-		"pending jobs aren't open":     "scan/every_state",
-		"Scan misses the last job":     "scan/open_or_all",
-		"Scan stops at 100":            "scan/many_jobs",
-		"Scan stops at 1000":           "scan/many_jobs",
+		"no conflict check":             "append/stale_head",
+		"Load omits the last event":     "append/acknowledged",
+		"Load stops at 1000":            "load/long_history",
+		"an error is an empty history":  "load/failure",
+		"an error is an empty scan":     "load/failure",
+		"job IDs ignore case":           "append/job_IDs",
+		"job IDs are cut at 64 bytes":   "append/job_IDs",
+		"CommitMS is in seconds":        "append/commit_time",
+		"all times are seconds":         "append/commit_time",
+		"times are rounded to seconds":  "append/commit_time",
+		"Scan has the time of a commit": "load/current_time",
+		"Scan has another time zone":    "load/current_time",
+		"held jobs aren't open":         "scan/every_state",
+		"pending jobs aren't open":      "scan/every_state",
+		"Scan misses the last job":      "scan/open_or_all",
+		"Scan stops at 100":             "scan/many_jobs",
+		"Scan stops at 1000":            "scan/many_jobs",
 	} {
 		t.Run(mistake, func(t *testing.T) {
 			require.Contains(t, storetest.Failed(t, in, func() storetest.Harness { return newPlainStore(mistake) }), in)
