@@ -474,3 +474,29 @@ func TestClaimDoLongResponse(t *testing.T) {
 		})
 	}
 }
+
+// The request's deadline passes while Do waits for the log to confirm the claim. That must not cost a review.
+func TestClaimDoDeadlineDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var until time.Time
+		log := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
+			if time.Now().Before(until) {
+				return errReset, nil
+			}
+			return nil, nil
+		}})
+		claim := record(t, log, order, receipt.Contract{})
+		time.Sleep(time.Second)
+		until = time.Now().Add(3 * time.Second)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		client, sent := countingClient()
+		_, err := claim.Do(client, newRequest(t, "POST", chargesURL, nil).WithContext(ctx))
+		require.Error(t, err)
+		require.Zero(t, sent.Load())
+
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, recovery.Retry, decisionOf(t, log, nil, nil).Kind)
+	})
+}

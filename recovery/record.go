@@ -205,7 +205,7 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //   - [intentlog.HeldError]: the action stays open until [Recover] decides about it.
 //   - Any other error: the result couldn't be recorded. Finish may be called again.
 //
-// Finish records the result even if ctx is canceled, and gives up after 30 seconds. While another
+// Finish records the result even if ctx is canceled, and gives up within 30 seconds. While another
 // process that has taken over the job is sending a request, Finish records only a receipt.
 func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) error {
 	out, err := c.claim.Finish(ctx, r, sendErr)
@@ -251,7 +251,8 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 }
 
 // Resolve records an operator's decision about a hold. hold is the ID field of an [intentlog.HeldError], as
-// [Decision.Apply] and [Receipt] return it. That field is empty if there is nothing to decide.
+// [Decision.Apply] and [Receipt] return it. That field is empty if no hold is recorded, as for an audit's
+// finding, a damaged job, or a target that you must first add to Options.Targets.
 //
 // Check with the service first, because decisions are final. If the hold has been resolved or replaced in the
 // meantime, Resolve does nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the error

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -172,8 +173,11 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
 	if elapsed(c.issued) > moment {
-		err := s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
-		if err != nil {
+		// If ctx ended this check during an outage, the log would never learn that nothing was sent.
+		uncanceled, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxStoreCall)
+		defer cancel()
+		err := s.journal.update(uncanceled, func() error { return s.journal.verify(uncanceled) })
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 	}
