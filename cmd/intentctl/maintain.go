@@ -317,9 +317,10 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  1. Stop all workers, and the queues that deliver jobs.
  2. With SQLite, delete the file next to the log whose name ends in -acked.
  3. Run this command with --yes. Workers then accept the log again.
- 4. Check what the services did, resolve the holds, and report the results of pending requests.
- 5. Use "intentctl give-up" on each unfinished job that got further than the log shows. Jobs that
-    began after the backup are missing, so check those too before you let a queue redeliver them.
+ 4. Check what the services did, resolve all holds, and report the results of pending requests.
+    If the program's OnOutcome enqueues requests, let it do so without a worker, and repeat step 3.
+ 5. Use "intentctl give-up" on each job that step 3 printed, if it got further than the log shows.
+    Any other job that got further, or that is missing from the log, must not be redelivered.
  6. Start the workers. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
@@ -389,6 +390,6 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 			return err
 		}
 	}
-	t.printf("%s put on hold. To see them: intentctl list --reason restored\n", explain.Count(requests, "request was", "requests were"))
+	t.printf("%s put on hold. To see all holds: intentctl list\n", explain.Count(requests, "request was", "requests were"))
 	return nil
 }

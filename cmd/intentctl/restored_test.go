@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"io"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
@@ -15,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
@@ -65,6 +69,38 @@ func TestRestoreRunbook(t *testing.T) {
 			require.ErrorIs(t, w.Job(ctx, "order", chargeAndPayOut), intentlog.ErrGivenUp, "a redelivery")
 		})
 	}
+}
+
+// The program's OnOutcome enqueues the payout, which the restored log doesn't have yet.
+func TestRestoreRunbookWithOnOutcome(t *testing.T) {
+	ctx := t.Context()
+	f := filled(t, 0)
+	payOut := func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+		query, args, err := sqlitestore.Enqueue(o.Job, "payout", intent.POST("bank", "/payouts", 1500))
+		if err == nil {
+			_, err = tx.ExecContext(ctx, query, args...)
+		}
+		return err
+	}
+	program, err := sqlitestore.Open(ctx, f.path, &sqlitestore.Options{OnOutcome: payOut})
+	require.NoError(t, err)
+	defer program.Close()
+	_, err = recovery.Record(ctx, program, orderCharge.WithAction("order", "charge"), receipt.Contract{}, nil)
+	require.NoError(t, err)
+
+	for _, name := range []string{"charge", "payout"} {
+		require.Eventually(t, func() bool {
+			_, err := recovery.Receipt(ctx, program, "order", name)
+			return errors.As(err, new(*intentlog.HeldError))
+		}, time.Minute, 10*time.Millisecond)
+		require.Contains(t, f.run(ctx, exitOK, "restored --yes"), "1 request was put on hold")
+		f.run(ctx, exitOK, "confirm order/"+name+" --by ada --why statement")
+	}
+
+	continued, err := bankWorker(t, f).RunOnce(ctx)
+	require.NoError(t, err)
+	require.Empty(t, continued)
+	require.Contains(t, f.run(ctx, exitFailure, "give-up order --by ada --why statement"), "remove it from your queue")
 }
 
 var orderCharge = intent.POST("bank", "/charges", 1799)

@@ -66,8 +66,10 @@ func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
 			return fmt.Errorf("%w: action %q is %s; %s", store.ErrJobOpen, open.ID, open.Status, HowToEnd(open))
 		case j.state.End.GivenUp:
 			return nil
-		case j.state.Over():
+		case j.state.Finished:
 			return fmt.Errorf("%w, so there is nothing to give up", intentlog.ErrJobDone)
+		case j.state.Over():
+			return fmt.Errorf("%w, so there is nothing to give up; a redelivery could still add actions, so remove it from your queue", intentlog.ErrJobDone)
 		}
 		return j.append(ctx, history.Claim{}, completedEvent(GivenUp(by, reason)))
 	})
