@@ -181,6 +181,11 @@ linters:
           deny:
             - { pkg: github.com/intentlog/intentlog/recovery, desc: share code through the root or the engine }
             - { pkg: github.com/intentlog/intentlog/store/, desc: the program chooses its store }
+        worker-tools:
+          list-mode: lax
+          files: ["${base-path}/worker/*/*.go", "${base-path}/internal/explain/*.go", "${base-path}/internal/webui/*.go", "!$test"]
+          deny:
+            - { pkg: github.com/intentlog/intentlog/recovery, desc: share code through the root or the engine }
         # Only tests, examples and test tools may use the test tools.
         shipped:
           list-mode: lax

@@ -156,7 +156,7 @@ func chargeInJob(ctx context.Context, j *worker.Job) error {
 	return err
 }
 
-// Store.View may miss another process's events, so it is no basis for reporting a rejection.
+// WorkerStore.View may miss another process's events, so it is no basis for reporting a rejection.
 func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 	runBubble(t, "later_action_is_open", func(t *testing.T) {
 		svc := (&fakeService{}).next(refuse, throttle, throttle, throttle)

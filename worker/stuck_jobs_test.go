@@ -243,7 +243,7 @@ func TestEveryReasonIsTestedForAnExit(t *testing.T) {
 		tested[job.reason] = true
 	}
 
-	source, err := os.ReadFile("receipt/reason.go")
+	source, err := os.ReadFile("../receipt/reason.go")
 	require.NoError(t, err)
 	declared := regexp.MustCompile(`Reason = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
 	require.NotEmpty(t, declared)

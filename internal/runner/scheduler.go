@@ -116,7 +116,7 @@ type pendingPoll struct {
 
 // pollPending starts a batch of the due lookups of pending actions, for targets that are resting.
 //
-// Store.Due returns pending jobs only after all others, and the backlog of a resting target never
+// WorkerStore.Due returns pending jobs only after all others, and the backlog of a resting target never
 // runs out. Without this, a payout would not be polled for as long as one endpoint is down.
 func (s *scheduler) pollPending(ctx context.Context, resting []string) {
 	maps.DeleteFunc(s.polls, func(_ string, p pendingPoll) bool { return time.Since(p.at) > time.Minute })
@@ -213,7 +213,7 @@ func (s *scheduler) begin(ctx context.Context, entry store.Entry) {
 	})
 }
 
-// release makes a job due after wait, so that it doesn't sit out the whole lease of Store.Due. It does
+// release makes a job due after wait, so that it doesn't sit out the whole lease of WorkerStore.Due. It does
 // nothing if an append has already replaced that lease.
 func (s *scheduler) release(ctx context.Context, entry store.Entry, wait time.Duration) {
 	ctx, cancel := s.withGrace(ctx)
