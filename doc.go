@@ -15,7 +15,8 @@
 //
 // # Decisions
 //
-// If a request's outcome is unknown, recovery makes one of three decisions:
+// Recovery is your loop around Recover, or a Worker's Run. If a request's outcome is unknown, it makes
+// one of three decisions:
 //
 //   - Reconcile: the request took effect, so record its receipt.
 //   - Retry: the [receipt.Contract] makes another request safe, so send the same bytes with the same key.
@@ -40,11 +41,12 @@
 //
 // # Errors
 //
-// A nil error means that the request took effect. [ErrNoEffect] means that it didn't and never will,
-// so it is safe to try again under a new name. [receipt.ErrPending] means that the service has
-// accepted the request and will report the result later. After any other error the outcome may be
-// unknown: call again with the same names. Recovery also continues the action, but only if it was
-// recorded before the error. [IsPermanent] reports whether calling again is pointless.
+// Claim.Do, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil means that
+// the request took effect. [ErrNoEffect] means that it didn't and never will, so it is safe to try again
+// under a new name. [receipt.ErrPending] means that the service has accepted the request and will report
+// the result later. After any other error the outcome may be unknown: call again with the same names.
+// Recovery also continues the action, but only if it was recorded before the error. [IsPermanent] reports
+// whether calling again is pointless.
 //
 // [guides]: https://github.com/intentlog/intentlog/blob/main/docs/README.md
 package intentlog

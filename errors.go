@@ -25,7 +25,8 @@ var (
 	// ErrMismatch reports that a different request is already recorded under this name. The new
 	// request wasn't sent, but the recorded one may have been, even earlier in the same Worker.Call.
 	// recovery.Receipt or Worker.Receipt returns its outcome. Try again under a new name only if every
-	// attempt so far has ended in ErrNoEffect.
+	// attempt so far has ended in ErrNoEffect. Claim.Do also returns it for an http.Request that doesn't
+	// match its claim, and the action then stays open.
 	ErrMismatch = errors.New("already recorded with a different request")
 	// ErrJobDeleted reports that the job was deleted during the call, or lost events
 	// because an older copy of the log was restored.
@@ -41,7 +42,7 @@ var (
 	// ErrNotRecorded reports that the action is not in the log. Receipt returns it too.
 	// It doesn't match [ErrNoEffect], because another call may record the action at any time.
 	ErrNotRecorded = errors.New("the action is not recorded")
-	// ErrNotHeld reports that the hold has already been resolved, or never existed.
+	// ErrNotHeld reports that the hold has already been resolved or replaced, or never existed.
 	ErrNotHeld = errors.New("no such hold")
 	// ErrTooLate reports that an action can't be canceled, because a request may have arrived.
 	ErrTooLate = errors.New("a request may have arrived")
@@ -102,7 +103,8 @@ var (
 //
 // It is true for [ErrNoEffect], [ErrAbandoned], [ErrMismatch], [ErrJobDone] and
 // [intent.ErrInvalid], for example. It is false for nil, for the errors of a context or a store,
-// and for a [HeldError] or [PendingError] that isn't combined with a permanent error.
+// and for a [HeldError] or [PendingError] that isn't combined with a permanent error. If
+// recovery.Record returns a RecordedError, go by its Err field, which is nil for a success.
 //
 // After a permanent error, a queue consumer should acknowledge or dead-letter the message, unless the
 // error is also a HeldError or a PendingError. After any other error the queue must keep the message,

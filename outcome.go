@@ -73,7 +73,8 @@ type HeldError struct {
 	Hold
 
 	// Waiting is the ID of the requested action, if this call didn't send it because an earlier action
-	// of the job is held or another caller is processing the job.
+	// of the job is held or another caller is processing the job. This call didn't record it either, so
+	// call again later.
 	Waiting string `json:"waiting,omitempty"`
 
 	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there was

@@ -52,11 +52,11 @@ type Target struct {
 	Auth func(*http.Request) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
 	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
-	// Defaults to http.DefaultTransport.
+	// Defaults to http.DefaultTransport. Claim.Do uses the client that you pass to it instead.
 	Transport http.RoundTripper
 
 	// Only a Worker uses the remaining fields.
-
+	//
 	// InDoubt says what to do with an action whose outcome can't be determined. Defaults to holding
 	// the action until an operator decides.
 	InDoubt InDoubt
@@ -70,7 +70,7 @@ type Target struct {
 	// outcome, return one of the errors of package receipt, such as [receipt.ErrRejected]. Any other
 	// error leaves the outcome unknown.
 	//
-	// If Send is set, the fields for HTTP are ignored: Base, Auth, Transport, MaxDuration and
+	// If Send is set, the Worker ignores the fields for HTTP: Base, Auth, Transport, MaxDuration and
 	// MaxResponse. A Lookup then needs its own client, because Request.Get returns an error. Create the
 	// target's intents with a literal, such as intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)

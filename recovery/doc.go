@@ -100,4 +100,5 @@
 //
 // The log's format and the rules are the same as a Worker's, so either can finish what the other
 // started. Finished jobs stay in the log until you remove them, for example with "intentctl expire".
+// The command intentctl works only with the stores of this module.
 package recovery

@@ -254,9 +254,9 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 // [Decision.Apply] and [Receipt] return it. That field is empty if no hold is recorded, as for an audit's
 // finding, a damaged job, or a target that you must first add to Options.Targets.
 //
-// Check with the service first, because decisions are final. If the hold has been resolved or replaced in the
-// meantime, Resolve does nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the error
-// matches [intent.ErrInvalid].
+// Check with the service first, and allow for a request that may still be on its way, because decisions
+// are final. If the hold has been resolved or replaced in the meantime, Resolve does nothing and returns
+// [intentlog.ErrNotHeld]. If a field of r is invalid, the error matches [intent.ErrInvalid].
 //
 // Resolve itself sends nothing. After [intentlog.Resend], the next [Recover] decides Retry, unless its lookup
 // finds the request at the service. Resend is refused for an action that the service has accepted, that has

@@ -21,12 +21,14 @@
 //
 // Two tables will do. One has a row for each [Record]. The other has a row for each job, with its [Head] and
 // whether it is open, which Append locks, compares and updates in the transaction that inserts the events.
-// Return that Head with each history, instead of deriving it from the events that you have read. The library
-// then notices if a row is missing, and holds only that job.
+// For a new job, let the primary key refuse the second writer. Read both tables in one snapshot, and return the
+// Head from the job's row instead of deriving it from the events. The library then notices if an event is
+// missing, and holds only that job.
 //
-// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail can
-// have up to [MaxDetail] bytes, including NULs. Take all times from one clock, preferably the database's,
-// to the millisecond.
+// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail is
+// UTF-8 of up to [MaxDetail] bytes, and may contain NULs. Take all times from one clock, preferably the
+// database's, to the millisecond, because they decide when leases and idempotency keys expire. If that
+// clock is set back, reuse the job's previous CommitMS.
 //
 // # Extensions
 //

@@ -14,6 +14,9 @@
 // the deletion cases if Delete returns errors.ErrUnsupported, and the purge case if the store isn't a
 // [store.Purger].
 //
+// Some mistakes, such as an ignored error from a commit, show only if calls happen to overlap or to be
+// canceled at the right moment. So run the suite repeatedly, with -count, and on more than one CPU.
+//
 // The suite can't crash your database or break its connections. Your store needs its own tests to show
 // that acknowledged events survive a crash, and that a read which breaks off returns an error.
 package storetest
@@ -39,7 +42,7 @@ type Harness struct {
 	Reopen func() (store.Store, error)
 
 	// Another opens a second handle while Store is open, like another process. If it is nil,
-	// the test uses only Store.
+	// the test uses only Store, and can't notice a lock that works only within one process.
 	Another func() (store.Store, error)
 }
 
