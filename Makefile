@@ -9,7 +9,7 @@ NEWEST_GO ?= go1.27.3
 OTHER_POSTGRES ?=
 
 # These are separate modules, so that users of the library don't inherit their dependencies.
-modules := examples/mcp examples/queue examples/webhook worker/console/browser worker/otelintentlog
+modules := examples/mcp examples/mysql examples/queue examples/webhook worker/console/browser worker/otelintentlog
 slow_modules := $(addprefix internal/test/,arrowgo bench/peers drivertest ormtest sdktest)
 
 # $(call each,MODULES,COMMAND) runs a command in each module.

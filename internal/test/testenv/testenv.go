@@ -45,6 +45,7 @@ const (
 	PyFluss  Name = "pyfluss"  // the official Python client of Fluss
 	Python   Name = "python"   // python3 with the packages requests and psycopg2
 	Postgres Name = "postgres" // a PostgreSQL server
+	MariaDB  Name = "mariadb"  // a MariaDB server
 	Chromium Name = "chromium" // the browser, for pages that are tested in it
 	Promtool Name = "promtool" // Prometheus's checker for alert rules
 	Root     Name = "root"     // the privileges of root, for mounts and power-cut devices
@@ -52,7 +53,7 @@ const (
 	Time     Name = "time"     // more than some seconds; see Long
 )
 
-var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, Chromium, Promtool, Root, Ptrace, Time}
+var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, MariaDB, Chromium, Promtool, Root, Ptrace, Time}
 
 // Feature skips the test if probe returns an error, or fails it if the feature is
 // required. With -short it skips optional features without probing, because a probe may

@@ -1,0 +1,107 @@
+package mysql
+
+import (
+	"crypto/rand"
+	"database/sql"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/test/testenv"
+)
+
+// patience limits the wait for something that must happen. Only a failing test reaches it.
+const patience = 3 * time.Minute
+
+// server is a MariaDB server that belongs to one test, and listens only on a Unix socket.
+type server struct {
+	command []string
+	dir     string
+	dsn     string // without the name of a database
+	kill    func() // sends SIGKILL, and waits for the server to die
+}
+
+func newServer(t *testing.T, flags ...string) *server {
+	testenv.SkipOnWindows(t, "there is no shell to supervise the server")
+	var program string
+	testenv.Feature(t, testenv.MariaDB, func() (err error) {
+		program, err = exec.LookPath("/usr/sbin/mariadbd") // usually only in root's PATH
+		if err != nil {
+			program, err = exec.LookPath("mariadbd")
+		}
+		return err
+	})
+
+	dir, err := os.MkdirTemp("", "mariadb") // The path of t.TempDir can be too long for a socket.
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+
+	socket := filepath.Join(dir, "socket")
+	s := &server{dir: dir, dsn: "root@unix(" + socket + ")/", command: []string{
+		program, "--no-defaults", "--datadir=" + dir, "--tmpdir=" + dir, "--socket=" + socket, "--skip-networking",
+		"--skip-grant-tables", "--innodb-log-file-size=32M", "--innodb-use-native-aio=0",
+	}}
+	if os.Getuid() == 0 {
+		s.command = append(s.command, "--user=root")
+	}
+
+	// InnoDB's new files survive a kill only after one clean shutdown.
+	out, err := exec.Command(program, append(s.command[1:], "--bootstrap")...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	s.command = append(s.command, "--log-error=error.log", "--log-bin=binlog", "--sync-binlog=1")
+	s.command = append(s.command, flags...)
+	s.start(t)
+	return s
+}
+
+// start starts the server, and waits until it answers.
+func (s *server) start(t *testing.T) {
+	// A subshell kills the server when its input is closed, which also happens if the test process dies.
+	const script = `exec 3<&0; (read -r line <&3; kill -KILL $$) & exec "$@"`
+	cmd := exec.Command("sh", append([]string{"-c", script, "sh"}, s.command...)...)
+	input, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	s.kill = func() {
+		input.Close()
+		cmd.Wait()
+	}
+	t.Cleanup(s.kill)
+
+	db, err := sql.Open("mysql", s.dsn)
+	require.NoError(t, err)
+	defer db.Close()
+	for begun := time.Now(); db.Ping() != nil; time.Sleep(20 * time.Millisecond) {
+		if time.Since(begun) > patience {
+			text, _ := os.ReadFile(filepath.Join(s.dir, "error.log"))
+			t.Fatalf("the server didn't start:\n%s", text)
+		}
+	}
+}
+
+// newDatabase creates an empty database, and returns its DSN.
+func (s *server) newDatabase(t *testing.T) string {
+	name := "log_" + rand.Text()
+	execute(t, s.dsn, "CREATE DATABASE "+name)
+	return s.dsn + name
+}
+
+func execute(t *testing.T, dsn, statements string) {
+	db, err := sql.Open("mysql", dsn+"?multiStatements=true&autocommit=1")
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Exec(statements)
+	require.NoError(t, err)
+}
+
+func open(t *testing.T, dsn string) *Store {
+	log, err := Open(t.Context(), dsn)
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	return log
+}
