@@ -68,7 +68,8 @@ type Store interface {
 	// any process before the call. For an unknown job, it returns a History that has only Job and Now (and
 	// Deleted, if the store deletes jobs), and a nil error.
 	//
-	// To be sure of that, a store may have to write, as the Fluss store does. The same goes for Scan.
+	// Load must return only durable events, because the library trusts it after an Append has failed. To be
+	// sure of all this, a store may have to write, in Load and in Scan, as the Fluss store does.
 	Load(ctx context.Context, job string) (History, error)
 
 	// Append atomically adds events to a job, provided that the job's history still ends at after,

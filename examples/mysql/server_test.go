@@ -53,7 +53,7 @@ func newServer(t *testing.T, flags ...string) *server {
 	out, err := exec.Command(program, append(s.command[1:], "--bootstrap")...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
-	s.command = append(s.command, "--log-error=error.log", "--log-bin=binlog", "--sync-binlog=1")
+	s.command = append(s.command, "--log-error=error.log")
 	s.command = append(s.command, flags...)
 	s.start(t)
 	return s

@@ -48,6 +48,7 @@ var schema = []string{
 		last_event_id VARBINARY(320) NOT NULL DEFAULT '',
 		commit_ms     BIGINT NOT NULL DEFAULT 0,
 		is_open       BOOLEAN NOT NULL DEFAULT TRUE,
+		load_count    BIGINT NOT NULL DEFAULT 0,
 		INDEX (is_open)
 	) ENGINE = InnoDB`,
 	`CREATE TABLE IF NOT EXISTS intentlog_events (
@@ -120,10 +121,6 @@ func Open(ctx context.Context, dsn string) (*Store, error) {
 }
 
 // setUp checks that commits are durable, and creates the tables.
-//
-// The binary log must be on, and must not filter out this database. Without it, InnoDB shows a commit to
-// readers before it is on disk. After an Append that timed out, the library could then find its events
-// with Load and send the request, and a crash could still erase them.
 func setUp(ctx context.Context, db *sql.DB) error {
 	var flush, logBin, syncBinlog int64
 	err := db.QueryRowContext(ctx, `SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog`).Scan(&flush, &logBin, &syncBinlog)
@@ -132,9 +129,7 @@ func setUp(ctx context.Context, db *sql.DB) error {
 		return err
 	case flush != 1 && flush != 3: // MariaDB's 3 syncs too.
 		return fmt.Errorf("%w: commits aren't synced; set innodb_flush_log_at_trx_commit = 1 on the server", store.ErrNotDurableEnough)
-	case logBin != 1:
-		return fmt.Errorf("%w: commits are visible before they are synced; start the server with --log-bin --sync-binlog=1", store.ErrNotDurableEnough)
-	case syncBinlog != 1:
+	case logBin == 1 && syncBinlog != 1:
 		return fmt.Errorf("%w: the binary log isn't synced; set sync_binlog = 1 on the server", store.ErrNotDurableEnough)
 	}
 
@@ -158,7 +153,22 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 	if err != nil {
 		return store.History{}, err
 	}
-	return readHistory(ctx, tx, job, now)
+	h, err := readHistory(ctx, tx, job, now)
+	if err != nil || h.Events == 0 {
+		return h, err
+	}
+
+	// InnoDB can show a commit to readers before it is on disk. After an Append that timed out, the library
+	// could find its events here and send the request, and a crash could still erase them. Committing a
+	// change of our own syncs all earlier commits too. It needs a fresh snapshot, but the same connection, so
+	// that it fails if the server has crashed since the read.
+	if _, err := tx.ExecContext(ctx, `COMMIT AND CHAIN`); err != nil {
+		return store.History{}, err
+	}
+	if _, err := tx.ExecContext(ctx, `UPDATE intentlog_jobs SET load_count = load_count + 1 WHERE job_id = ?`, job); err != nil {
+		return store.History{}, err
+	}
+	return h, tx.Commit()
 }
 
 // Append adds events to a job if its history still ends at after.

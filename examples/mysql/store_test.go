@@ -41,16 +41,34 @@ func TestOpenRefusesUnsyncedCommits(t *testing.T) {
 	for flag, advice := range map[string]string{
 		"--innodb-flush-log-at-trx-commit=0": "set innodb_flush_log_at_trx_commit = 1",
 		"--innodb-flush-log-at-trx-commit=2": "set innodb_flush_log_at_trx_commit = 1",
-		"--sync-binlog=0":                    "set sync_binlog = 1",
-		"--sync-binlog=100":                  "set sync_binlog = 1",
-		"--skip-log-bin":                     "--log-bin",
+		"--log-bin --sync-binlog=0":          "set sync_binlog = 1",
+		"--log-bin --sync-binlog=100":        "set sync_binlog = 1",
 	} {
 		t.Run(flag, func(t *testing.T) {
-			_, err := Open(t.Context(), newServer(t, flag).newDatabase(t))
+			_, err := Open(t.Context(), newServer(t, strings.Fields(flag)...).newDatabase(t))
 			require.ErrorIs(t, err, store.ErrNotDurableEnough)
 			require.ErrorContains(t, err, advice)
 		})
 	}
+}
+
+// A commit that is visible, but not on disk yet, must survive a crash once Load has returned it.
+func TestLoadReturnsDurableEvents(t *testing.T) {
+	s := newServer(t, "--innodb-flush-log-at-timeout=2700")
+	log := open(t, s.newDatabase(t))
+
+	execute(t, s.dsn, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // This stands in for a slow sync.
+	_, err := appendOne(t.Context(), log, "job", store.Head{})
+	require.NoError(t, err)
+	execute(t, s.dsn, "SET GLOBAL innodb_flush_log_at_trx_commit = 1")
+	_, err = log.Load(t.Context(), "job")
+	require.NoError(t, err)
+
+	s.kill()
+	s.start(t)
+	h, err := log.Load(t.Context(), "job")
+	require.NoError(t, err)
+	require.Len(t, h.Records, 1)
 }
 
 func TestDamagedJob(t *testing.T) {
