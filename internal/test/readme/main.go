@@ -75,7 +75,7 @@ func keepRecovering(ctx context.Context, log store.Store) {
 		for _, d := range decisions {
 			claim, err := d.Apply(ctx)
 			if held, ok := errors.AsType[*intentlog.HeldError](err); ok && !held.AutoResolves {
-				slog.Error("needs manual review", "hold", held.Hold) // Alert an operator, once for each action.
+				slog.Error("needs manual review", "hold", held.Hold) // Alert an operator. This repeats on every pass.
 			}
 			if claim != nil { // Retry, with the same key and bytes
 				err = send(ctx, claim)
