@@ -318,7 +318,7 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  2. With SQLite, delete the file next to the log whose name ends in -acked.
  3. Run this command with --yes. Workers then accept the log again.
  4. Check what the services did, resolve all holds, and report the results of pending requests.
-    If the program's OnOutcome enqueues requests, let it do so without a worker, and repeat step 3.
+    If an outcome makes the program enqueue requests, let it do so without a worker, and repeat from step 3.
  5. Use "intentctl give-up" on each job that step 3 printed, if it got further than the log shows.
     Any other job that got further, or that is missing from the log, must not be redelivered.
  6. Start the workers. If the program saves a bookmark of the log, discard that first.`,
