@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -90,11 +91,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,
 // because it appends a marker row to each bucket to be sure that it reads the log to its end.
 //
-// lookup is called for each action whose request may have arrived, for up to 8 actions at a time. If it
-// is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.
-//
-// Recover returns only when all lookups have, so a service whose lookups hang delays the decisions about
-// every other service. To avoid that, run a loop for each service, or use a Worker.
+// lookup is called for the actions whose requests may have arrived, in random order, for up to 8 at a time.
+// If it is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.
 //
 // A lookup can ask only one service. If opts.Targets has several, set the Contract.Lookup of each
 // and pass nil. Recover returns an error if it is given a lookup together with several targets, or with
@@ -111,6 +109,23 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // If the log can't be read completely, or if ctx is canceled, Recover returns an error and no
 // decisions. If the store's Scan stops at a damaged job with [store.ErrCorrupt], that counts as such an
 // error with [Options.Audit], or if [store.As] finds no List method to read the other jobs by.
+//
+// # Outages and rate limits
+//
+// Recover never sleeps. If 24 lookups of one target in a row time out, or are told to wait for more than a
+// second, it skips that target's remaining lookups and treats them as throttled, so that other services
+// aren't kept waiting. It never skips the lookup for an audit, or for an action that an operator wants resent.
+// A throttled lookup leaves an existing hold as it is.
+//
+// If a retry gets a 429, Recover later decides Retry again without another lookup, as long as the
+// idempotency key is valid or the request is Repeatable. Even so, lookups can use up a rate limit that they
+// share with writes. Recovery can stall in two cases:
+//
+//   - There are more pending actions and holds awaiting review than the limit allows lookups, and Recover
+//     looks them up on every pass. Use a Worker, which checks old ones less and less often.
+//   - The service has no idempotency keys, the contract relies on SettlesWithin, and the backlog is at least
+//     as large as the limit. Pause for one period of the limit between Recover and the first Apply. Or use a
+//     Worker with Target.PerSecond at half the limit, which helps only if the service allows short bursts.
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
 	if err := opts.check(); err != nil {
@@ -166,18 +181,23 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine, opts *Optio
 
 // decideAll runs the lookups of the plans concurrently, and returns the decisions worth reporting.
 func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration) ([]Decision, error) {
-	const maxLookups = 8
-	var lookups errgroup.Group
-	lookups.SetLimit(maxLookups)
+	// A rate limit lets only the first lookups through. In a fixed order, those could be the same old
+	// holds on every pass.
+	rand.Shuffle(len(plans), func(i, j int) { plans[i], plans[j] = plans[j], plans[i] })
 
+	const maxLookups = 8
+	var group errgroup.Group
+	group.SetLimit(maxLookups)
+
+	lookups := engine.NewLookups(timeout)
 	matters := make([]bool, len(plans))
 	for i, p := range plans {
-		lookups.Go(func() error {
-			matters[i] = ctx.Err() == nil && p.Decide(ctx, timeout)
+		group.Go(func() error {
+			matters[i] = ctx.Err() == nil && p.Decide(ctx, lookups)
 			return nil
 		})
 	}
-	if err := cmp.Or(lookups.Wait(), ctx.Err()); err != nil {
+	if err := cmp.Or(group.Wait(), ctx.Err()); err != nil {
 		return nil, err
 	}
 
@@ -349,11 +369,10 @@ func decisionOf(p *engine.Plan) Decision {
 // [Reconcile], an [intentlog.HeldError] for [HoldUnknown], and so on.
 //
 // Test the claim, not the Kind, to know whether to send. Apply checks the decision again, and if the
-// idempotency key or the intent has expired in the meantime, it records and returns that outcome in
-// place of a claim.
+// idempotency key or the intent has expired in the meantime, it returns an error in place of a claim.
 //
-// If the job has changed since [Recover] read it, or if the decision was applied before, the error
-// matches [store.ErrConflict]; call Recover again. So if two processes recover at the same time,
+// If the decision is out of date, for example because the job has changed or the decision was already
+// applied, the error matches [store.ErrConflict]; call Recover again. So if two processes recover at the same time,
 // only one of them gets a claim. A receipt is recorded even if the job has changed, and so is a failure
 // that the lookup found, unless another request is being sent.
 //

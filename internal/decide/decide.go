@@ -137,7 +137,7 @@ func (f Facts) next() Step {
 	case !f.MayHaveArrived():
 		return f.whileUnsent()
 	}
-	return f.abandonIfExpired(f.whileInDoubt())
+	return f.keepHoldIfThrottled(f.abandonIfExpired(f.whileInDoubt()))
 }
 
 // whileUnsent decides about an action of which no request was processed.
@@ -167,7 +167,7 @@ func (f Facts) whileInDoubt() Step {
 		return f.hold(receipt.ReasonUnknownTarget)
 	case refusal == receipt.ReasonConflict || f.Lookup.Is(Conflict):
 		return f.hold(receipt.ReasonConflict) // A lookup would find the other request's effect.
-	case f.HasLookup && f.Lookup == nil:
+	case f.HasLookup && f.Lookup == nil && !f.resumesRetry():
 		return Step{Verb: LookUp}
 	case f.Lookup.Is(Rejected):
 		return f.failure(f.Lookup, history.FromLookup)

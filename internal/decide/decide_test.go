@@ -97,6 +97,14 @@ var (
 	forbidden  = value{"403", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonForbidden) }}
 	redirected = value{"302", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnexpectedResponse) }}
 
+	throttledRetry = value{"429", func(_ *Facts, a *history.Action) {
+		sent(a, 1)
+		held(a, receipt.ReasonThrottled)
+		a.Throttled = true
+	}}
+	inReview = value{"in review", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnsafeRetry) }}
+	notAsked = value{"not asked", func(f *Facts, _ *history.Action) { f.HasLookup = true }}
+
 	logs = column{"log", []value{
 		unsent, once, retried, forced,
 		{"sending", func(_ *Facts, a *history.Action) { sent(a, 0); a.Grant = 2 }},
@@ -112,7 +120,7 @@ var (
 	}}
 	lookups = column{"lookup", []value{
 		{"none", func(*Facts, *history.Action) {}},
-		{"not asked", func(f *Facts, _ *history.Action) { f.HasLookup = true }},
+		notAsked,
 		lookup("found", nil), lookup("pending", receipt.ErrPending), lookup("failed", receipt.ErrRejected), lookup("absent", receipt.ErrAbsent),
 		lookup("in flight", receipt.ErrInFlight), lookup("conflict", receipt.ErrConflict), lookup("can't", receipt.ReasonNoLookup), lookup("error", errReset),
 	}}
@@ -225,6 +233,9 @@ func TestGolden(t *testing.T) {
 		{"What follows from a response, without a lookup", []column{responses, {"before", []value{unsent, once}}, contracts}, next},
 		{"What InDoubt adds, without a promise", []column{{"log", []value{once, refused, pending}}, lookups, expiries, settings}, next},
 		{"What InDoubt adds after a 403 or a 302, without a lookup", []column{{"log", []value{forbidden, redirected}}, expiries, settings}, next},
+		{"What a rate limit changes", []column{
+			{"lookup", []value{notAsked, lookup("throttled", receipt.ReasonThrottled)}}, {"log", []value{once, throttledRetry, inReview}}, expiries, contracts,
+		}, next},
 		{"What follows from a report", []column{reports, endedLogs, contracts}, func(f Facts) string {
 			report := f.Lookup
 			f.Lookup = nil

@@ -147,7 +147,7 @@ func (f Facts) holdWait(reason receipt.Reason) time.Duration {
 		wait = min(wait, max(left/2, first))
 	}
 
-	wait = f.jitter(wait)
+	wait = max(f.jitter(wait), f.lookupPause())
 	if f.Response != nil {
 		wait = max(wait, f.Response.RetryAfter)
 	}

@@ -93,6 +93,9 @@ func (r *Result) Failed() bool {
 // be nil.
 func (r *Result) isUnclear() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonUnclearRefusal }
 
+// isThrottled reports whether a lookup was turned away because of a rate limit. r may be nil.
+func (r *Result) isThrottled() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonThrottled }
+
 // NotSent returns the result of a request that was never sent.
 func NotSent(reason receipt.Reason, err error) *Result {
 	return &Result{Proof: Unprocessed, Reason: reason, Err: Mark(err, receipt.ErrUnprocessed)}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -55,15 +54,13 @@ func (e *Engine) Plans(h *store.History, asked time.Time, audit bool) (plans []*
 }
 
 // Decide completes the plan, calling the lookup if necessary. It sends no request and records
-// nothing. It returns false if the plan is an audit that found nothing wrong. timeout limits the
-// lookup, and zero selects the default.
-func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool) {
+// nothing. It returns false if the plan is an audit that found nothing wrong.
+func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	s := p.s
 	if s == nil {
 		return true
 	}
 
-	timeout = cmp.Or(timeout, maxLookup)
 	a := s.journal.state.Action(s.action)
 	_ = s.findService(ctx, a) // history.Read has validated the request.
 
@@ -79,12 +76,12 @@ func (p *Plan) Decide(ctx context.Context, timeout time.Duration) (matters bool)
 		p.holdUnrecorded(receipt.ReasonUnknownTarget, "the action is enqueued, or its contract has a ParseObject: pass the contract in Options.Targets")
 		return true
 	case a.Status == history.Confirmed:
-		return p.audit(ctx, a, timeout)
+		return p.audit(ctx, a, lookups.timeout) // Skipping this lookup would raise a false alarm.
 	}
 
 	next := decide.Next(s.facts(a))
 	if next.Verb == decide.LookUp {
-		s.lookUp(ctx, a, timeout)
+		lookups.ask(ctx, s, a)
 		next = decide.Next(s.facts(a))
 	}
 

@@ -78,6 +78,9 @@ type Action struct {
 	Holds  int // number of holds
 	// HadRetryAfter reports that one of the holds has recorded a pause that the service asked for.
 	HadRetryAfter bool
+	// Throttled reports that the last hold is for a request that was turned away with status 429, and that
+	// Sent hasn't grown since.
+	Throttled bool
 
 	// Accepted is the detail of ACTION_PENDING; empty if the action was never pending.
 	Accepted     string

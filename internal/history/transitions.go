@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -26,6 +27,7 @@ func (a *Action) endGrant(r *store.Record, unsent bool) {
 		a.Sent++
 		a.LastSendMS = r.CommitMS
 		a.Allowed = false
+		a.Throttled = false
 	case a.Sent == 0:
 		a.FirstSendMS = 0 // the service has not seen the key yet
 	}
@@ -99,6 +101,7 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	a.HeldMS = r.CommitMS
 	a.Holds++
 	a.HadRetryAfter = a.HadRetryAfter || h.RetryAfterMS > 0
+	a.Throttled = h.Code == http.StatusTooManyRequests && h.Unsent && h.From == ""
 	if a.Status.Open() {
 		a.Status = Held
 		a.Hold = h

@@ -163,7 +163,7 @@ func (a answer) values() (*receipt.Receipt, error) {
 	case noAnswer:
 		return nil, errors.New("timeout")
 	case throttled:
-		return nil, receipt.ErrUnprocessed
+		return nil, &receipt.ResponseError{Response: receipt.Response{StatusCode: http.StatusTooManyRequests}, Err: receipt.ErrUnprocessed}
 	case refused:
 		return nil, receipt.ErrRejected
 	case absent:
@@ -310,7 +310,7 @@ func (s setup) claim(ctx context.Context, log *tape, e *engine.Engine, svc *engi
 	if len(plans) == 0 {
 		return nil, err
 	}
-	plans[0].Decide(ctx, endless)
+	plans[0].Decide(ctx, engine.NewLookups(endless))
 	return plans[0].Apply(ctx)
 }
 
@@ -486,6 +486,7 @@ func reduce(a history.Action) history.Action {
 		a.ObjectAfterProof = ""
 		a.Void = 0
 		a.Allowed = false
+		a.Throttled = false
 		a.By = ""
 		a.Why = ""
 	}

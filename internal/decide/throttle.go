@@ -1,0 +1,54 @@
+package decide
+
+import (
+	"time"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/history"
+)
+
+// Many services count lookups and writes against the same rate limit. These rules keep recovery from
+// spending all of that limit on lookups.
+
+// resumesRetry reports whether the next request merely repeats a retry that was turned away with status 429,
+// and so needs no lookup of its own. That lookup would use up the quota again, and the retry would get
+// another 429, until the key expired.
+//
+// This only skips the lookup. The request must still be safe for one of the usual reasons. If it won't be
+// by the end of the pause, a lookup is the only way left to learn the outcome.
+func (f Facts) resumesRetry() bool {
+	staysSafe := f.Terms.Repeatable || f.KeyLeft() > f.pauseLeft()
+	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe
+}
+
+// keepHoldIfThrottled takes the step for an action in doubt, and leaves an existing hold as it is if the
+// only news is a throttled lookup. Otherwise the hold would change with every other check: the log would
+// grow, alerts would come and go, and an operator's decision would name a hold that has been replaced.
+func (f Facts) keepHoldIfThrottled(step Step) Step {
+	replacesHold := step.Verb == Hold && step.Resolve == "" && f.Action.Status == history.Held
+	hasOtherNews := f.Response != nil && !f.Response.Is(Unprocessed)
+
+	// AtLeastOnce doesn't wait for lookups, so its resends keep their schedule, and must be able to run out.
+	isResending := f.InDoubt == intentlog.AtLeastOnce && reasons[f.Action.Hold.Reason].transient
+
+	if replacesHold && f.Lookup.isThrottled() && !hasOtherNews && !isResending {
+		return f.keepHold()
+	}
+	return step
+}
+
+// lookupPause returns how long a throttled lookup delays the action's next check. It always leaves time for
+// a retry before the key or the intent expires.
+func (f Facts) lookupPause() time.Duration {
+	if !f.Lookup.isThrottled() {
+		return 0
+	}
+
+	pause := f.Lookup.RetryAfter
+	for _, left := range []time.Duration{f.KeyLeft(), f.Expires.Sub(f.Now)} {
+		if left > 0 {
+			pause = min(pause, left/2)
+		}
+	}
+	return pause
+}

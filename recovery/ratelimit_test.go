@@ -1,0 +1,457 @@
+package recovery_test
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/time/rate"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+)
+
+type gateway = func(*http.Request) *http.Response
+
+func tooManyRequests(wait time.Duration) *http.Response {
+	resp := respond(http.StatusTooManyRequests, "{}")
+	resp.Header.Set("Retry-After", fmt.Sprint(math.Ceil(wait.Seconds())))
+	return resp
+}
+
+// fixedWindow admits 30 requests in each minute, whatever their methods.
+func fixedWindow() gateway {
+	var mu sync.Mutex
+	used := map[time.Time]int{}
+	return func(*http.Request) *http.Response {
+		mu.Lock()
+		defer mu.Unlock()
+		end := time.Now().Truncate(time.Minute).Add(time.Minute)
+		used[end]++
+		if used[end] > 30 {
+			return tooManyRequests(time.Until(end))
+		}
+		return nil
+	}
+}
+
+// tokenBucket admits one request for each interval, and saves up to burst of them.
+func tokenBucket(interval time.Duration, burst int) gateway {
+	bucket := rate.NewLimiter(rate.Every(interval), burst)
+	return func(*http.Request) *http.Response {
+		if bucket.Allow() {
+			return nil
+		}
+		return tooManyRequests(time.Duration((1 - bucket.Tokens()) * float64(interval)))
+	}
+}
+
+// thirtyAMinute has two kinds of limit with the same rate.
+var thirtyAMinute = map[string]func() gateway{
+	"fixed window": fixedWindow,
+	"token bucket": func() gateway { return tokenBucket(2*time.Second, 30) },
+}
+
+// throttle turns away all requests with one method.
+func throttle(method string, wait time.Duration) gateway {
+	return func(r *http.Request) *http.Response {
+		if r.Method == method {
+			return tooManyRequests(wait)
+		}
+		return nil
+	}
+}
+
+func hang(r *http.Request) *http.Response {
+	<-r.Context().Done()
+	return nil
+}
+
+// 150 lookups and 150 retries need ten minutes' worth of the limit.
+func TestRateLimitBacklog(t *testing.T) {
+	for name, limit := range thirtyAMinute {
+		withBothAPIs(t, name, func(_ *testing.T, s *shop) {
+			s.gateway = limit()
+			jobs := s.place("order", 150, errReset)
+			s.start()
+			s.requirePaidWithin(20*time.Minute, jobs)
+		})
+	}
+}
+
+// A retry that directly follows its lookup never gets through this limit.
+func TestRateLimitWithoutBurst(t *testing.T) {
+	for _, guarantee := range []string{"KeyTTL", "Repeatable"} {
+		withBothAPIs(t, guarantee, func(t *testing.T, s *shop) {
+			if guarantee == "Repeatable" {
+				s.target.Contract.KeyTTL = 0
+				s.target.Contract.Repeatable = true
+			}
+			s.gateway = tokenBucket(time.Second, 1)
+			jobs := s.place("order", 1, errReset)
+			s.start()
+			s.requirePaidWithin(2*time.Minute, jobs)
+			require.Equal(t, []string{"GET", "POST", "POST"}, s.received())
+		})
+	}
+}
+
+// A retry is turned away, and the first request then turns out to have arrived after all. Each row lacks
+// one of the conditions for skipping the lookup, so the next check finds the charge.
+func TestLookupAfterThrottledRetry(t *testing.T) {
+	for name, row := range map[string]struct{ before, after func(*shop) }{
+		"no key": {before: func(s *shop) {
+			s.target.Contract.KeyTTL = 0
+			s.target.Contract.SettlesWithin = time.Second
+		}},
+		"key ends during the pause": {before: func(s *shop) {
+			s.target.Contract.KeyTTL = 30 * time.Minute
+			s.gateway = throttle("POST", time.Hour)
+		}},
+		"intent expired": {before: func(s *shop) { s.expires = time.Now().Add(2 * time.Minute) }},
+		"another status": {before: func(s *shop) {
+			s.gateway = func(r *http.Request) *http.Response {
+				if r.Method == "POST" {
+					return respond(http.StatusUnauthorized, "{}")
+				}
+				return nil
+			}
+		}},
+		"429 proves nothing": {before: func(s *shop) { s.target.Contract.HTTP.RetryStatuses = []int{401} }},
+		"crash during a later retry": {after: func(s *shop) {
+			claim, err := decisionOf(s.t, s.log, nil, s.options()).Apply(s.t.Context())
+			require.NotNil(s.t, claim, "%v", err)
+		}},
+	} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			s.gateway = throttle("POST", time.Minute)
+			if row.before != nil {
+				row.before(s)
+			}
+			job := s.place("order", 1, errReset)[0]
+			time.Sleep(time.Minute)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			require.Equal(t, []string{"GET", "POST"}, s.received())
+
+			time.Sleep(2 * time.Minute)
+			if row.after != nil {
+				row.after(s)
+			}
+			time.Sleep(2 * time.Minute)
+
+			s.charges[job+"/charge"] = 1
+			s.requests = nil
+			require.NoError(t, s.recoverOnce(t.Context()))
+			require.Equal(t, []string{"GET"}, s.received())
+			require.NoError(t, s.outcome(job))
+		})
+	}
+}
+
+// The key expires after Recover has decided on a retry without a lookup.
+func TestThrottledRetryOutlivesKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.gateway = throttle("POST", 0)
+		s.place("order", 1, errReset)
+		require.NoError(t, s.recoverOnce(t.Context()))
+
+		d := decisionOf(t, s.log, nil, s.options())
+		require.Equal(t, recovery.Retry, d.Kind)
+		time.Sleep(24 * time.Hour)
+		claim, err := d.Apply(t.Context())
+		require.Nil(t, claim)
+		require.Error(t, err)
+		require.Equal(t, receipt.ReasonKeyExpired, decisionOf(t, s.log, nil, s.options()).Reason)
+	})
+}
+
+func TestThrottledLookupAllowsNoRetry(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.gateway = throttle("GET", 2*time.Second)
+		for i := range 40 { // The process has crashed, so the first holds come from the lookups.
+			record(t, s.log, charge.WithAction(fmt.Sprint("order-", i), "charge"), s.target.Contract)
+		}
+		s.start()
+		time.Sleep(10 * time.Minute)
+		require.NotContains(t, s.received(), "POST")
+		require.Equal(t, receipt.ReasonThrottled, s.hold("order-0").Reason)
+	})
+}
+
+func TestThrottledLookupKeepsHold(t *testing.T) {
+	for reason, settles := range map[receipt.Reason]time.Duration{receipt.ReasonUnsafeRetry: 0, receipt.ReasonInFlight: 24 * time.Hour} {
+		withBothAPIs(t, string(reason), func(t *testing.T, s *shop) {
+			var lookups atomic.Int32
+			s.gateway = func(*http.Request) *http.Response {
+				if lookups.Add(1)%2 == 0 {
+					return tooManyRequests(time.Minute)
+				}
+				return nil
+			}
+			s.target.Contract.KeyTTL = 0
+			s.target.Contract.SettlesWithin = settles
+			job := s.place("order", 1, errReset)[0]
+			require.NoError(t, s.recoverOnce(t.Context()))
+			first := s.hold(job)
+			require.Equal(t, reason, first.Reason)
+
+			s.start()
+			time.Sleep(time.Hour)
+			require.Greater(t, lookups.Load(), int32(4))
+			require.Equal(t, first, s.hold(job))
+		})
+	}
+}
+
+// The first lookup is told to wait for an hour.
+func TestRunFollowsRetryAfterOfLookup(t *testing.T) {
+	for name, row := range map[string]struct{ keyTTL, expires, wait time.Duration }{
+		"in full":            {24 * time.Hour, 24 * time.Hour, time.Hour},
+		"half of the key":    {20 * time.Minute, 24 * time.Hour, 9 * time.Minute}, // without the Margin
+		"half of the intent": {24 * time.Hour, 10 * time.Minute, 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newShop(t)
+				s.usesWorker = true
+				s.target.Contract.KeyTTL = row.keyTTL
+				s.expires = time.Now().Add(row.expires)
+				s.gateway = func(*http.Request) *http.Response {
+					if len(s.received()) == 1 {
+						return tooManyRequests(time.Hour)
+					}
+					return nil
+				}
+				jobs := s.place("order", 1, errReset)
+				s.start()
+
+				time.Sleep(row.wait - 5*time.Second)
+				require.Len(t, s.received(), 1)
+				s.requirePaidWithin(10*time.Second, jobs)
+			})
+		})
+	}
+}
+
+func TestRecoverWithHangingTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.gateway = hang
+		s.place("order", 2000, errReset)
+		opts := s.options()
+		opts.Targets["mail"] = intentlog.Target{Contract: receipt.Contract{Lookup: finds(nil, 0)}}
+		for i := range 50 {
+			in := intent.POST("mail", "/emails", i).WithAction(fmt.Sprint("welcome-", i), "email")
+			_ = record(t, s.log, in, receipt.Contract{}).Finish(t.Context(), nil, errReset)
+		}
+
+		begun := time.Now()
+		decisions, err := recovery.Recover(t.Context(), s.log, nil, opts)
+		require.NoError(t, err)
+		t.Log(time.Since(begun))
+		require.Less(t, time.Since(begun), time.Minute)
+
+		require.Len(t, decisions, 2050)
+		require.True(t, slices.IsSortedFunc(decisions, func(a, b recovery.Decision) int { return strings.Compare(a.Intent.Action, b.Intent.Action) }))
+		want := map[string]recovery.Kind{"mail": recovery.Reconcile, "payments": recovery.HoldUnknown}
+		for _, d := range decisions {
+			require.Equal(t, want[d.Intent.Target], d.Kind)
+		}
+	})
+}
+
+func TestRecoverStopsAsking(t *testing.T) {
+	var answers atomic.Int32
+	for name, row := range map[string]struct {
+		setUp func(*shop)
+		stops bool
+	}{
+		"timeouts":      {func(s *shop) { s.gateway = hang }, true},
+		"long pauses":   {func(s *shop) { s.gateway = throttle("GET", 2*time.Second) }, true},
+		"short pauses":  {func(s *shop) { s.gateway = throttle("GET", time.Second) }, false},
+		"quick errors":  {func(s *shop) { s.target.Contract.Lookup = finds(errReset, 0) }, false},
+		"own timeouts":  {func(s *shop) { s.target.Contract.Lookup = finds(os.ErrDeadlineExceeded, 5*time.Second) }, true},
+		"opaque errors": {func(s *shop) { s.target.Contract.Lookup = finds(errReset, 10*time.Second) }, true},
+		"not in a row": {func(s *shop) {
+			s.gateway = func(*http.Request) *http.Response {
+				if answers.Add(1)%8 == 0 {
+					return nil
+				}
+				return tooManyRequests(time.Minute)
+			}
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newShop(t)
+				row.setUp(s)
+				s.place("order", 100, errReset)
+				decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
+				require.NoError(t, err)
+
+				asked := 0
+				for _, d := range decisions {
+					_, err := d.Apply(t.Context())
+					if held, ok := err.(*intentlog.HeldError); !ok || !held.LastChecked.IsZero() {
+						asked++
+					}
+				}
+				if row.stops {
+					require.InDelta(t, 28, asked, 4, "24, and those that were in flight")
+				} else {
+					require.Equal(t, 100, asked)
+				}
+			})
+		})
+	}
+}
+
+// A skipped audit would be a false alarm, and a skipped lookup before a resend could cause a second charge.
+func TestRecoverKeepsAskingForOperators(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.gateway = func(r *http.Request) *http.Response {
+			if strings.HasPrefix(keyOf(r), "stuck") {
+				return tooManyRequests(time.Minute)
+			}
+			return nil
+		}
+		s.place("stuck", 1000, errReset)
+		for _, job := range s.place("audited", 10, nil) {
+			s.charges[job+"/charge"] = 1
+		}
+		for _, job := range s.place("resent", 10, errReset) {
+			s.charges[job+"/charge"] = 1
+			resend := intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "not on the statement"}
+			require.NoError(t, recovery.Resolve(t.Context(), s.log, s.hold(job).ID, resend))
+		}
+
+		opts := s.options()
+		opts.Audit = true
+		decisions, err := recovery.Recover(t.Context(), s.log, nil, opts)
+		require.NoError(t, err)
+		require.Less(t, len(s.received()), 1000)
+		require.Len(t, decisions, 1010)
+		for _, d := range decisions[:10] {
+			require.Equal(t, recovery.Reconcile, d.Kind)
+		}
+	})
+}
+
+// The old holds come first by both age and name, and are enough to use up the limit.
+func TestOldHoldsDontStarveNewOrders(t *testing.T) {
+	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
+		s.gateway = fixedWindow()
+		s.place("a", 60, receipt.ReasonUnclearRefusal)
+		time.Sleep(time.Hour)
+		jobs := s.place("b", 5, errReset)
+		for _, job := range jobs {
+			s.charges[job+"/charge"] = 1
+		}
+		s.start()
+		s.requirePaidWithin(time.Hour, jobs)
+	})
+}
+
+// Pausing a target after a throttled lookup, or sleeping in Recover, would drain more backlogs. These are
+// the programs that would pay for it.
+func TestLookupsDelayNobodyElse(t *testing.T) {
+	withBothAPIs(t, "intents that expire", func(_ *testing.T, s *shop) {
+		s.gateway = throttle("GET", time.Hour)
+		s.place("old", 50, errReset)
+		s.start()
+		time.Sleep(10 * time.Second)
+
+		s.expires = time.Now().Add(90 * time.Second)
+		s.requirePaidWithin(time.Minute, s.place("new", 20, receipt.ErrUnprocessed))
+	})
+
+	withBothAPIs(t, "cron job with a deadline", func(t *testing.T, s *shop) {
+		s.gateway = fixedWindow()
+		jobs := s.place("order", 60, errReset)
+		for range 20 {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			require.NoError(t, s.recoverOnce(ctx))
+			require.NoError(t, ctx.Err())
+			cancel()
+			time.Sleep(time.Minute)
+		}
+		s.requirePaidWithin(0, jobs)
+	})
+
+	for name, broken := range map[string]gateway{"thirty lookups hang": hang, "thirty lookups are throttled": throttle("GET", 10*time.Minute)} {
+		withBothAPIs(t, name, func(_ *testing.T, s *shop) {
+			s.gateway = func(r *http.Request) *http.Response {
+				if strings.HasPrefix(keyOf(r), "broken") {
+					return broken(r)
+				}
+				return nil
+			}
+			s.place("broken", 30, errReset)
+			jobs := s.place("healthy", 100, errReset)
+			s.start()
+			s.requirePaidWithin(time.Minute, jobs)
+		})
+	}
+}
+
+// These are the two stalls that the documentation of Recover admits, and their remedies.
+func TestRateLimitRemedies(t *testing.T) {
+	manyHolds := func(s *shop) []string {
+		s.place("held", 30, receipt.ReasonUnclearRefusal)
+		s.place("pending", 30, receipt.ErrPending)
+		return s.place("order", 5, errReset)
+	}
+	noKeys := func(s *shop) []string {
+		s.target.Contract.KeyTTL = 0
+		s.target.Contract.SettlesWithin = time.Second
+		return s.place("order", 60, errReset)
+	}
+
+	for name, row := range map[string]struct {
+		backlog func(*shop) []string
+		remedy  func(*shop)
+	}{
+		"many holds":         {manyHolds, nil},
+		"many holds, Worker": {manyHolds, func(s *shop) { s.usesWorker = true }},
+		"no keys":            {noKeys, nil},
+		"no keys, pause":     {noKeys, func(s *shop) { s.beforeApply = time.Minute }},
+		"no keys, PerSecond": {noKeys, func(s *shop) {
+			s.usesWorker = true
+			s.target.PerSecond = 0.25
+		}},
+	} {
+		for kind, limit := range thirtyAMinute {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newShop(t)
+					s.gateway = limit()
+					jobs := row.backlog(s)
+					if row.remedy == nil {
+						s.start()
+						time.Sleep(30 * time.Minute)
+						require.True(t, slices.ContainsFunc(jobs, func(job string) bool { return s.outcome(job) != nil }), "stalled")
+						return
+					}
+
+					row.remedy(s)
+					s.start()
+					s.requirePaidWithin(time.Hour, jobs)
+				})
+			})
+		}
+	}
+}
