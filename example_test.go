@@ -53,7 +53,7 @@ func Example() {
 	}
 
 	// Recover decides what to do. Call it at startup, and then about once a minute.
-	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	targets := intentlog.Targets{"payments": {Base: payments.URL, Contract: contract}}
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{Targets: targets})
 	if err != nil {

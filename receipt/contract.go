@@ -27,6 +27,9 @@ import (
 //   - [ErrInFlight], [ErrPending], [ErrConflict] or [ErrRejected], as those errors describe.
 //   - [ReasonNoLookup], if this kind of request can't be looked up. The library then retries if the
 //     contract allows that, and otherwise holds the action.
+//   - An error that matches both ErrAbsent and ReasonNoLookup, if the lookup found nothing but may be
+//     unable to see the effect. Where no retry is safe, the action waits until [Contract.SettlesWithin] has
+//     passed. Otherwise this counts as ReasonNoLookup.
 //   - Any other error, if the lookup failed. The library asks again later, and meanwhile holds the
 //     action, unless it is pending or its target's InDoubt is AtLeastOnce.
 //
@@ -38,10 +41,15 @@ import (
 // For a long-running operation, return r.Pending.Reference again. The created resource's ID would
 // look like a second effect, and be held as a duplicate.
 //
-// Three mistakes make a Lookup unsafe. One is to return a failed object, such as a declined charge,
-// without a ParseObject that recognizes it. Another is to accept an object that merely mentions the action's
-// ID, such as the refund of a charge, and that this request didn't create. The third is to return
-// ErrAbsent based on data that lags behind the service's writes, such as a search index.
+// These mistakes make a Lookup unsafe:
+//
+//   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes it.
+//   - Accepting an object that mentions the action's ID but that this request didn't create, such as the
+//     refund of a charge.
+//   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search index.
+//   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key contains a
+//     slash, and many routers answer 404 to it even if it is escaped. Put the key in the query, or set
+//     HTTP.Key to [UUIDKey].
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)

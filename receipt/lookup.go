@@ -2,6 +2,7 @@ package receipt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -11,10 +12,15 @@ import (
 // LookupByKey returns a [Lookup] for a service that can fetch an object by the idempotency key of the
 // request that created it:
 //
-//	receipt.LookupByKey("/tickets/{key}", http.StatusNotFound)
+//	receipt.LookupByKey("/tickets/lookup?key={key}", http.StatusNotFound)
 //
 // The lookup sends a GET to path, relative to the target's Base and with the target's credentials.
-// {key} is replaced with the escaped key, so the slash in order-1729/charge is sent as %2F.
+// {key} is replaced with the escaped key.
+//
+// If the service takes the key in the path instead of the query, set HTTP.Key to [UUIDKey]. The default
+// key, such as order-1729/charge, contains a slash. Routers such as Gin, Flask and FastAPI decode that
+// slash before they match the path, and answer 404 even if the object exists. So if a key with a slash is in
+// the path, finding nothing proves nothing, and the error matches both [ErrAbsent] and [ReasonNoLookup].
 //
 // absent is the status that the service documents for an object that doesn't exist, usually 404. If
 // a gateway or a mistyped path can produce that status too, set HTTP.FromService to tell them apart.
@@ -55,6 +61,10 @@ func LookupByKey(path string, absent int) Lookup {
 		// Get returns no response unless it is complete and from the service.
 		resp, err := r.Get(ctx, target)
 		switch {
+		case resp.StatusCode == absent && strings.Contains(path, placeholder) && strings.Contains(r.Key, "/"):
+			return nil, withMessage(errors.Join(ErrAbsent, ReasonNoLookup),
+				"status %d proves nothing, because many routers can't match a key that contains a slash; "+
+					"put the key in the lookup's query, or set HTTP.Key to receipt.UUIDKey for new actions", absent)
 		case resp.StatusCode == absent:
 			return nil, ErrAbsent
 		case err != nil:

@@ -52,7 +52,7 @@
 // your [ReceiptLookup], and returns a [Decision] for each open action: [Retry], [Reconcile] (record
 // the receipt that the lookup found) or [HoldUnknown] (send nothing).
 //
-//	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+//	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
 //		Targets: intentlog.Targets{
 //			"payments": {Base: paymentsURL, Auth: intentlog.Bearer(token), Contract: contract},

@@ -20,7 +20,7 @@ import (
 // that the service has stored, and Recover compares them with the action's.
 func ExampleReceiptLookup() {
 	lookup := func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-		resp, err := r.Get(ctx, "/charges/"+url.PathEscape(r.Key))
+		resp, err := r.Get(ctx, "/charges/lookup?key="+url.QueryEscape(r.Key))
 		var found struct{ ID, Key, SHA256, Error string }
 		_ = json.Unmarshal(resp.Body, &found) // Any other body leaves the fields empty.
 

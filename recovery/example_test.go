@@ -87,7 +87,7 @@ func ExampleRecover() {
 		panic(err)
 	}
 
-	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
 		Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}},
 		Alone:   true, // This process has sent nothing yet, and there is no other. Omit this in a loop.

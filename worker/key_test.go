@@ -359,7 +359,7 @@ func TestTransportChangesTheKey(t *testing.T) {
 		}
 	}
 	fresh := func(h http.Header) { h.Set(keyHeader, uuid.NewString()) }
-	settles := receipt.Contract{SettlesWithin: time.Second, Lookup: receipt.LookupByKey("/payments/{key}", http.StatusNotFound)}
+	settles := receipt.Contract{SettlesWithin: time.Second, Lookup: receipt.LookupByKey("/payments?key={key}", http.StatusNotFound)}
 	settles.HTTP.KeyHeader = keyHeader
 
 	for name, row := range map[string]struct {

@@ -67,7 +67,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}
 
 	// A real program does this in a loop, and alerts an operator to holds: see examples/recover.
-	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	targets := intentlog.Targets{"payments": {Base: payments.URL, Contract: contract}}
 	decisions, err := recovery.Recover(ctx, st, lookup, &recovery.Options{Targets: targets})
 	if err != nil {
@@ -111,8 +111,8 @@ func paymentService(stdout io.Writer) http.Handler {
 		fmt.Fprintln(stdout, "the payment service received a request with key", key)
 		w.WriteHeader(http.StatusGatewayTimeout)
 	})
-	mux.HandleFunc("GET /charges/{key}", func(w http.ResponseWriter, r *http.Request) {
-		if _, found := charged.Load(r.PathValue("key")); !found {
+	mux.HandleFunc("GET /charges/lookup", func(w http.ResponseWriter, r *http.Request) {
+		if _, found := charged.Load(r.FormValue("key")); !found {
 			http.NotFound(w, r)
 			return
 		}

@@ -41,7 +41,7 @@ func TestKills(t *testing.T) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /{child}/charges", s.serveCharge)
-	mux.HandleFunc("GET /{child}/charges/{key}", s.serveLookup)
+	mux.HandleFunc("GET /{child}/charges/lookup", s.serveLookup)
 	mux.HandleFunc("GET /{child}/outcomes/{order}", s.serveOutcome)
 	var q queue
 	mux.Handle("GET /{child}/next", &q)
@@ -173,7 +173,7 @@ func runChild(t *testing.T, url, dsn string) {
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 	}
 	lookup := bare
-	lookup.Lookup = receipt.LookupByKey("/charges/{key}", http.StatusNotFound)
+	lookup.Lookup = receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	dedup := lookup
 	dedup.KeyTTL = time.Hour
 	opts := &recovery.Options{Lease: time.Second, Targets: intentlog.Targets{

@@ -117,7 +117,7 @@ func (s *service) process(o order, key string) (c charge, isLost bool) {
 func (s *service) serveLookup(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, ok := s.byKey[r.PathValue("key")]
+	c, ok := s.byKey[r.FormValue("key")]
 	if !ok {
 		http.NotFound(w, r)
 		return

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync"
 )
 
@@ -41,10 +40,10 @@ func (d *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// keyOf returns the idempotency key from a lookup's path, or else from the request's header.
+// keyOf returns the idempotency key from a lookup's query, or else from the request's header.
 func keyOf(r *http.Request) string {
-	if key, isLookup := strings.CutPrefix(r.URL.Path, "/tickets/"); isLookup {
-		return key
+	if r.Method == http.MethodGet {
+		return r.URL.Query().Get("key")
 	}
 	return r.Header.Get("Idempotency-Key")
 }

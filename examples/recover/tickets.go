@@ -28,7 +28,7 @@ var contract = receipt.Contract{
 
 // lookup is the recovery.ReceiptLookup. It asks the help desk for the ticket that was created with a key.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-	resp, err := r.Get(ctx, "/tickets/"+url.PathEscape(r.Key))
+	resp, err := r.Get(ctx, "/tickets/lookup?key="+url.QueryEscape(r.Key))
 	var ticket struct{ ID, Key, SHA256, Error string }
 	_ = json.Unmarshal(resp.Body, &ticket) // Any other body leaves the fields empty.
 

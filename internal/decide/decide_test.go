@@ -236,6 +236,9 @@ func TestGolden(t *testing.T) {
 		{"What a rate limit changes", []column{
 			{"lookup", []value{notAsked, lookup("throttled", receipt.ReasonThrottled)}}, {"log", []value{once, throttledRetry, inReview}}, expiries, contracts,
 		}, next},
+		{"What follows if a lookup that may be blind finds nothing", []column{
+			{"lookup", []value{lookup("blind", errors.Join(receipt.ErrAbsent, receipt.ReasonNoLookup))}}, {"log", []value{once}}, expiries, contracts, settings,
+		}, next},
 		{"What follows from a report", []column{reports, endedLogs, contracts}, func(f Facts) string {
 			report := f.Lookup
 			f.Lookup = nil

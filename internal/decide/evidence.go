@@ -40,6 +40,10 @@ func (f Facts) weigh(r *Result) *Result {
 	case r.Is(Confirmed) && f.cannotJudge():
 		return &Result{Reason: receipt.ReasonUnknownTarget, Err: errCannotJudge, Response: r.Response}
 
+	case r.MayBeBlind() && (f.Terms.Settles == 0 || f.hasSettled()):
+		// Until now it was worth waiting for the effect to appear. But the end of that wait proves nothing.
+		return &Result{Reason: receipt.ReasonNoLookup, Err: r.Err}
+
 	case r.Is(Pending) && f.hasFailed(r.Receipt.Reference):
 		// The snapshot is stale, but it may still show which request the failed object belongs to.
 		err := Mark(fmt.Errorf("%.80q has failed", r.Receipt.Reference), receipt.ErrRejected)

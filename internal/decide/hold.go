@@ -108,7 +108,7 @@ func (f Facts) heldFor(reason receipt.Reason) bool {
 // lookupMessage returns what the lookup adds to the reason of a hold, in words for the log.
 func (f Facts) lookupMessage() string {
 	switch {
-	case f.Lookup.Is(Absent):
+	case f.Lookup.Is(Absent) && !f.Lookup.MayBeBlind():
 		return "no record"
 	case f.Lookup.Is(InFlight):
 		return "still in progress"

@@ -61,6 +61,8 @@ func Audit(f Facts) (reason receipt.Reason, message string) {
 		return receipt.ReasonRejected, found.Message()
 	case found.Proof == Pending:
 		return receipt.ReasonInFlight, "the action is confirmed, but the service says that it is pending"
+	case found.MayBeBlind():
+		return receipt.ReasonNoLookup, found.Message()
 	case found.Proof == Absent && f.Terms.KeyTTL > 0 && f.KeyLeft() <= 0:
 		return receipt.ReasonKeyExpired, "no record: the service may have deleted the idempotency key"
 	case found.Proof == Absent:

@@ -63,8 +63,11 @@ func (f Facts) allowed() bool { return f.Action.Allowed && !f.mayBeSending() }
 
 // provenAbsent reports whether the lookup has found nothing, at a time when no request could arrive
 // any more.
-func (f Facts) provenAbsent() bool {
-	if !f.Lookup.Is(Absent) || f.Terms.Settles == 0 || f.mayBeSending() {
+func (f Facts) provenAbsent() bool { return f.Lookup.Is(Absent) && f.hasSettled() }
+
+// hasSettled reports whether SettlesWithin had passed for all requests when the lookup began.
+func (f Facts) hasSettled() bool {
+	if f.Terms.Settles == 0 || f.mayBeSending() {
 		return false
 	}
 	return f.AskedAt.After(time.UnixMilli(f.Action.LastSendMS).Add(f.Terms.Settles))

@@ -93,6 +93,10 @@ func (r *Result) Failed() bool {
 // be nil.
 func (r *Result) isUnclear() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonUnclearRefusal }
 
+// MayBeBlind reports whether a lookup has found nothing, but might not have seen the effect even if it
+// exists. Such an absence never becomes final. r may be nil.
+func (r *Result) MayBeBlind() bool { return r.Is(Absent) && errors.Is(r.Err, receipt.ReasonNoLookup) }
+
 // isThrottled reports whether a lookup was turned away because of a rate limit. r may be nil.
 func (r *Result) isThrottled() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonThrottled }
 

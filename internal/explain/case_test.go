@@ -177,7 +177,7 @@ func TestLookupStatusIsLabeled(t *testing.T) {
 		w.WriteHeader(http.StatusGatewayTimeout)
 	}))
 	defer bank.Close()
-	contract := receipt.Contract{Lookup: receipt.LookupByKey("/payouts/{key}", http.StatusNotFound)}
+	contract := receipt.Contract{Lookup: receipt.LookupByKey("/payouts/lookup?key={key}", http.StatusNotFound)}
 	target := intentlog.Target{Base: bank.URL, Contract: contract}
 	w := open(t, memstore.New(nil), target)
 

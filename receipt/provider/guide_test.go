@@ -36,7 +36,7 @@ var payments = receipt.Contract{
 var payouts = receipt.Contract{
 	KeyTTL:    24 * time.Hour,
 	Reference: "id",
-	Lookup:    receipt.LookupByKey("/payouts/{key}", http.StatusNotFound),
+	Lookup:    receipt.LookupByKey("/payouts/lookup?key={key}", http.StatusNotFound),
 	ParseObject: receipt.ByField("status", map[string]error{
 		"paid":       nil,
 		"processing": receipt.ErrPending,

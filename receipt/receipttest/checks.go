@@ -270,6 +270,8 @@ func checkLookupFinds(p *probe) (result, string) {
 		r, response := p.createEffect()
 		for range lookupsPerRound {
 			switch found := p.lookUp(r); {
+			case found.MayBeBlind():
+				return failed, "the lookup didn't find an existing effect: " + found.Message()
 			case found.Is(decide.Absent):
 				return failed, "the lookup returned ErrAbsent for an existing effect; if its data can lag, return receipt.ReasonNoLookup instead"
 			case found.Reason == receipt.ReasonNoLookup:

@@ -109,6 +109,21 @@ func TestProbeLookupDeclines(t *testing.T) {
 	require.False(t, report.Lookup)
 }
 
+// The router answers 404 to any path with an escaped slash.
+func TestProbeSlashInLookupPath(t *testing.T) {
+	report, err := probe(t, honest, func(target *intentlog.Target, _ *receipttest.Options) {
+		target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			r.Get = func(context.Context, string) (receipt.Response, error) {
+				return receipt.Response{StatusCode: http.StatusNotFound}, receipt.ReasonUnexpectedResponse
+			}
+			return receipt.LookupByKey("/{key}", http.StatusNotFound)(ctx, r)
+		}
+	})
+	require.NoError(t, err)
+	require.Contains(t, names(report.Failed), "lookup after a request")
+	require.Contains(t, report.String(), "UUIDKey")
+}
+
 func TestProbeBrokenServices(t *testing.T) {
 	for _, row := range []struct {
 		violation violation

@@ -65,7 +65,7 @@ func send(ctx context.Context, claim *recovery.Claim) error {
 }
 
 func keepRecovering(ctx context.Context, log store.Store) {
-	lookup := receipt.LookupByKey("/charges/{key}", http.StatusNotFound) // 404 means "no such charge"
+	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound) // 404 means "no such charge"
 	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
 	for ctx.Err() == nil {
 		decisions, err := recovery.Recover(ctx, log, lookup, opts)
