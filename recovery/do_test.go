@@ -500,3 +500,47 @@ func TestClaimDoDeadlineDuringOutage(t *testing.T) {
 		require.Equal(t, recovery.Retry, decisionOf(t, log, nil, nil).Kind)
 	})
 }
+
+// During a switchover, the old primary first refuses writes, and then goes away.
+func TestClaimDoDuringSwitchover(t *testing.T) {
+	for readOnly := time.Second; readOnly < 3*time.Second; readOnly += 100 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			var begun time.Time
+			log := memstore.New(&memstore.Options{Fault: func(method, _ string, _ []store.Event) (before, after error) {
+				since := time.Since(begun)
+				if since < readOnly+3*time.Second && (method == "Append" || since >= readOnly) {
+					return errReset, nil
+				}
+				return nil, nil
+			}})
+			claim := record(t, log, order, receipt.Contract{})
+			begun = time.Now()
+
+			client, sent := countingClient()
+			_, err := claim.Do(client, newRequest(t, "POST", chargesURL, nil))
+			require.NoError(t, err)
+			require.EqualValues(t, 1, sent.Load())
+		})
+	}
+}
+
+func TestSecondFinishWaitsForLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var until time.Time
+		log := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
+			if time.Now().Before(until) {
+				return errReset, nil
+			}
+			return nil, nil
+		}})
+		claim := record(t, log, order, receipt.Contract{})
+		until = time.Now().Add(75 * time.Second)
+
+		for range 2 {
+			begun := time.Now()
+			require.ErrorIs(t, claim.Finish(t.Context(), nil, nil), errReset)
+			require.Equal(t, 30*time.Second, time.Since(begun))
+		}
+		require.NoError(t, claim.Finish(t.Context(), nil, nil))
+	})
+}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -173,11 +172,8 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
 	if elapsed(c.issued) > moment {
-		// If ctx ended this check during an outage, the log would never learn that nothing was sent.
-		uncanceled, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxStoreCall)
-		defer cancel()
-		err := s.journal.update(uncanceled, func() error { return s.journal.verify(uncanceled) })
-		if err := cmp.Or(err, ctx.Err()); err != nil {
+		err := s.journal.update(ctx, func() error { return s.journal.verify(ctx) })
+		if err != nil {
 			return err
 		}
 	}
@@ -198,8 +194,30 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)
 	s := c.s
 	s.noteResponse(c.grant, c.result)
+
+	// A transaction gives up as soon as it can't read the job, which happens in any switchover. But only this
+	// process knows the result, so it keeps trying until the time limit.
+	for tries := 0; ; tries++ {
+		err := c.appendResult(ctx)
+		if err == nil {
+			break
+		}
+		if !isTransient(err) || backoff.Sleep(ctx, backoff.Exponential(minBackoff, maxBackoff, tries)) != nil {
+			return Outcome{}, actionError(s.action, err)
+		}
+	}
+
+	c.unclaimed = false
+	out := s.outcome()
+	out.Cause = c.cause
+	return out, nil
+}
+
+// appendResult runs the transaction that records the request's result.
+func (c *Claim) appendResult(ctx context.Context) error {
+	s := c.s
 	s.journal.resume()
-	err := s.journal.update(ctx, func() error {
+	return s.journal.update(ctx, func() error {
 		a := s.journal.state.Action(s.action)
 		step, ok := c.nextStep(a)
 		if !ok {
@@ -207,14 +225,6 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 		}
 		return s.record(ctx, a, step)
 	})
-	if err != nil {
-		return Outcome{}, actionError(s.action, err)
-	}
-
-	c.unclaimed = false
-	out := s.outcome()
-	out.Cause = c.cause
-	return out, nil
 }
 
 // nextStep returns the step that records the request's result, or false if there is nothing to record.
