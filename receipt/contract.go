@@ -342,10 +342,11 @@ func checkPatterns(patterns []string) error {
 //		"failed":     receipt.ErrRejected,
 //	})
 //
-// A value that isn't in the map leaves the outcome unknown.
+// Write numbers and Booleans as they appear in JSON, such as "200" or "true". A value that isn't in the
+// map leaves the outcome unknown.
 func ByField(field string, outcomes map[string]error) func(Request, []byte) (string, error) {
 	return func(_ Request, object []byte) (string, error) {
-		value := httpbody.Field(object, field)
+		value := httpbody.Scalar(object, field)
 		outcome, known := outcomes[value]
 		switch {
 		case !known:

@@ -119,3 +119,16 @@ func TestByField(t *testing.T) {
 		}
 	}
 }
+
+func TestByFieldBoolean(t *testing.T) {
+	c := receipt.Contract{Reference: "ok", ParseObject: receipt.ByField("ok", map[string]error{"true": nil, "false": receipt.ErrRejected})}
+	for object, want := range map[string]error{`{"ok":true}`: nil, `{"ok": false }`: receipt.ErrRejected} {
+		got, err := c.Judge(receipt.Request{}, receipt.Response{StatusCode: 200, Body: []byte(object)})
+		require.ErrorIs(t, err, want)
+		require.Empty(t, got.Reference, "a Boolean identifies nothing")
+	}
+	for _, object := range []string{`{"ok":null}`, `{}`, `{"ok":[false]}`, `false`} {
+		_, err := c.ParseObject(receipt.Request{}, []byte(object))
+		require.ErrorIs(t, err, receipt.ReasonUnexpectedResponse, object)
+	}
+}

@@ -87,9 +87,7 @@ func inflate(body io.Reader) (io.Reader, error) {
 // Field returns the text of a string or number field in a JSON document, or "" if there is no such
 // field. Dots separate the names of nested fields and the indexes of arrays, as in "payments.0.id".
 func Field(doc []byte, path string) string {
-	for name := range strings.SplitSeq(path, ".") {
-		doc = member(doc, name)
-	}
+	doc = valueAt(doc, path)
 
 	var text string
 	if json.Unmarshal(doc, &text) == nil {
@@ -98,6 +96,21 @@ func Field(doc []byte, path string) string {
 	var number json.Number
 	_ = json.Unmarshal(doc, &number) // other values have no text
 	return number.String()
+}
+
+// Scalar is like [Field], but also returns a Boolean, as "true" or "false".
+func Scalar(doc []byte, path string) string {
+	if value := string(valueAt(doc, path)); value == "true" || value == "false" {
+		return value
+	}
+	return Field(doc, path)
+}
+
+func valueAt(doc []byte, path string) []byte {
+	for name := range strings.SplitSeq(path, ".") {
+		doc = member(doc, name)
+	}
+	return doc
 }
 
 // member returns a field of a JSON object or an element of an array, or nil if there is none.
