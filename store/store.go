@@ -23,7 +23,12 @@
 // whether it is open, which Append locks, compares and updates in the transaction that inserts the events.
 // For a new job, let the primary key refuse the second writer. Read both tables in one snapshot, and return the
 // Head from the job's row instead of deriving it from the events. The library then notices if an event is
-// missing, and holds only that job.
+// missing, and holds only that job. So if you can't decode an event's row, leave that row out. Returning
+// [ErrCorrupt] from Scan instead would stop the recovery of all jobs.
+//
+// Nothing notices if a whole job is lost, and storetest can't check for it. The job then looks new, and
+// its requests are sent again. So the database must never drop or hide data by itself: no eviction, as in a
+// Redis that is configured as a cache, no TTL, and no reads from a replica that can lag.
 //
 // Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail is
 // UTF-8 of up to [MaxDetail] bytes, and may contain NULs. Take all times from one clock, preferably the
