@@ -34,6 +34,14 @@ var (
 	// It is also returned if a deletion can't be ruled out: the call was delayed for more than a minute
 	// before it could record anything, and some job that was active in that time has been deleted already.
 	ErrJobDeleted = errors.New("job was deleted")
+	// ErrJobDone reports that the job has already finished, as it does when the function of
+	// Worker.Job returns nil. The call sent nothing. Unless the error also matches [ErrGivenUp], use a
+	// new job ID for the new action only, because rerunning the whole job under it would repeat its effects.
+	ErrJobDone = errors.New("job has finished")
+	// ErrGivenUp reports that the job was ended for good, by "intentctl give-up", worker.GiveUp or
+	// Worker.GiveUp. Some of its actions may have taken effect, including ones that a restored log has lost, so
+	// don't repeat them under another job ID. Such an error also matches [ErrJobDone].
+	ErrGivenUp = errors.New("the job was given up")
 )
 
 // If Resolve, Cancel or Report returns one of these errors, it hasn't changed the action. Package recovery
@@ -74,13 +82,6 @@ var (
 	// ErrNoRequest reports that the function of a Worker.Call returned nil without making
 	// its request. The SDK may have sent it with another HTTP client.
 	ErrNoRequest = errors.New("the function made no matching request with the worker's client")
-	// ErrJobDone reports that the job has already finished, as it does when the function of
-	// Worker.Job returns nil. The call sent nothing. Use a new job ID for the new action
-	// only, because rerunning the whole job under it would repeat its effects.
-	ErrJobDone = errors.New("job has finished")
-	// ErrGivenUp reports that the job was ended by worker.GiveUp or Worker.GiveUp. Some of its actions
-	// may have taken effect: Worker.Actions lists them. Such an error also matches [ErrJobDone].
-	ErrGivenUp = errors.New("the job was given up")
 	// ErrJobCycle reports a deadlock: the functions of two jobs call each other's
 	// jobs.
 	ErrJobCycle = errors.New("jobs wait for each other")

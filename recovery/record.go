@@ -30,6 +30,7 @@ import (
 //   - If an earlier action of the job is still open, the error is that action's
 //     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].
+//   - If an operator has given up the job, the error matches [intentlog.ErrGivenUp].
 //   - If the store failed, the intent may have been recorded anyway. Call Record again, and leave it
 //     to [Recover] if it was.
 func Record(ctx context.Context, log store.Store, in intent.Intent, contract receipt.Contract, opts *Options) (*Claim, error) {

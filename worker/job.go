@@ -151,9 +151,12 @@ func (e *finalError) Unwrap() error { return e.error }
 // that took effect are not undone. If the function is still running, its next new action or
 // computation fails with ErrGivenUp.
 //
+// GiveUp also accepts a job that [Worker.Do] or recovery.Record has created, whose new actions then fail
+// in the same way. Use that after restoring a backup. Giving up is final, but doesn't stop Enqueue.
+//
 // A nil error means that the job is given up, by this call or an earlier one. If the job has an
 // open action, the error matches [store.ErrJobOpen]: end that action first, with [Worker.Cancel] or
-// [Worker.Resolve]. If the job has ended in another way the error matches [intentlog.ErrJobDone], and if it
+// [Worker.Resolve]. If its function has already finished, the error matches [intentlog.ErrJobDone], and if it
 // isn't in the log, [intentlog.ErrNotRecorded].
 func (w *Worker) GiveUp(ctx context.Context, job string, c intentlog.Cancellation) error {
 	leave, err := w.enter()

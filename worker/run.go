@@ -45,7 +45,8 @@ func (w *Worker) Wake() { w.runner.Wake() }
 // RunOnce does once what [Worker.Run] does continuously, for the given jobs: it looks up the
 // outcomes of their open actions, sends requests again where that is safe, and records the results.
 // Without arguments, it processes all jobs that no other call or running worker is processing. To
-// see what it would do without doing it, call recovery.Recover with the same Targets.
+// see what it would do without doing it, call recovery.Recover with the same Targets. Like Recover,
+// and unlike Run, it also continues the holds that "intentctl restored" has made.
 //
 // RunOnce returns each action that was open, with its outcome, sorted by action ID. For a job that
 // can't be read, it returns an Action that has only Job and Err. If ctx ends early, RunOnce returns

@@ -18,6 +18,9 @@ func giveUpCommand(t *tool) *cobra.Command {
 		Short: "End a job whose code will never finish",
 		Long: "End a job whose code will never finish. This can't be undone.\n" + explain.GiveUpEffect + `
 
+After a restore, use this on any job that got further than the log shows, even if it looks done.
+The job then refuses new actions, except those that the program enqueues.
+
 If the job has an open action, cancel it or resolve its hold first.
 To see which jobs are waiting for their code to run, use "intentctl list --state waiting".`,
 		Example: `  intentctl give-up agent-run-17 --by ada --why "it fails at the same step every time"`,

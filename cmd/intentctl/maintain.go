@@ -319,8 +319,9 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
  3. Run this command with --yes. Workers then accept the log again.
  4. Check what the services did, resolve all holds, and report the results of pending requests.
     If an outcome makes the program enqueue requests, let it do so without a worker, and repeat from step 3.
- 5. Use "intentctl give-up" on each job that step 3 printed, if it got further than the log shows.
-    Any other job that got further, or that is missing from the log, must not be redelivered.
+ 5. Use "intentctl give-up" on each job that got further than the log shows. Step 3 prints those whose
+    code hadn't finished, but check the others too, even if they look done. Giving up doesn't stop enqueuing, and
+    can't protect a job that is missing from the log, so don't redeliver such work.
  6. Start the workers. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {

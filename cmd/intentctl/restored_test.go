@@ -100,7 +100,50 @@ func TestRestoreRunbookWithOnOutcome(t *testing.T) {
 	continued, err := bankWorker(t, f).RunOnce(ctx)
 	require.NoError(t, err)
 	require.Empty(t, continued)
-	require.Contains(t, f.run(ctx, exitFailure, "give-up order --by ada --why statement"), "remove it from your queue")
+}
+
+// The restored log has only the charge of an order that has also been paid out, and no Worker.Job ran it.
+func TestGiveUpAfterRestore(t *testing.T) {
+	for _, api := range []string{"Record", "Do"} {
+		t.Run(api, func(t *testing.T) {
+			ctx := t.Context()
+			f := filled(t, 0)
+			w := workerSending(t, f, func(receipt.Request) error { return nil })
+			perform := func(name string) error {
+				if api == "Do" {
+					_, err := w.Do(ctx, "order", name, orderCharge)
+					return err
+				}
+
+				claim, err := recovery.Record(ctx, f.Store, orderCharge.WithAction("order", name), receipt.Contract{}, nil)
+				if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
+					return before.Err
+				}
+				if err != nil {
+					return err
+				}
+				return claim.Finish(ctx, nil, nil)
+			}
+			require.NoError(t, perform("charge"))
+
+			f.run(ctx, exitOK, "restored --yes")
+			f.run(ctx, exitOK, "give-up order --by ada --why statement")
+			require.Contains(t, f.run(ctx, exitOK, "trace order"), "ada gave up the job")
+
+			require.NoError(t, perform("charge"), "a recorded action keeps its outcome")
+			err := perform("payout")
+			require.ErrorIs(t, err, intentlog.ErrGivenUp)
+			require.NotErrorIs(t, err, intentlog.ErrNoEffect)
+			require.NotContains(t, err.Error(), "new job ID")
+
+			require.NoError(t, w.Enqueue(ctx, "order", "refund", orderCharge))
+			sent, err := w.RunOnce(ctx)
+			require.NoError(t, err)
+			require.Len(t, sent, 1, "giving up doesn't stop Enqueue")
+			require.NoError(t, sent[0].Err)
+			require.ErrorIs(t, perform("payout"), intentlog.ErrGivenUp)
+		})
+	}
 }
 
 var orderCharge = intent.POST("bank", "/charges", 1799)

@@ -135,7 +135,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		case invalid != nil:
 			return decide.Mark(invalid, intentlog.ErrNoEffect)
 		case j.state.Finished:
-			return actionError(in.Action, fmt.Errorf("%w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", intentlog.ErrJobDone))
+			return newActionError(in.Action, j.state.End)
 		case !j.free():
 			return j.blocked(in.Action).Err()
 		case j.state.Blocker() != nil:

@@ -126,7 +126,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		case invalid != nil:
 			return Outcome{}, invalid
 		case j.state.Finished:
-			return Outcome{}, fmt.Errorf("action %q: %w; use a new job ID for this action only: rerunning the whole job under it would repeat its effects", want.Action, finishedError(j.state.End))
+			return Outcome{}, newActionError(want.Action, j.state.End)
 		case j.engine.Options.Lifetime.Open.Err() != nil:
 			return Outcome{}, intentlog.ErrClosed
 		case j.isBlocked():

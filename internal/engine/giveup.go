@@ -35,8 +35,17 @@ func finishedError(end history.End) error {
 	return decide.Mark(fmt.Errorf("%w%s", intentlog.ErrGivenUp, detail), intentlog.ErrJobDone)
 }
 
-// GiveUp ends a job whose function hasn't finished. It returns nil if the job is given up
-// afterward, whoever did that.
+// newActionError returns the error for a new action of a finished job.
+func newActionError(action string, end history.End) error {
+	advice := "use a new job ID for this action only: rerunning the whole job under it would repeat its effects"
+	if end.GivenUp { // After a restore, that may have been done to stop this very action from being repeated.
+		advice = "that is final, so stop delivering the job"
+	}
+	return fmt.Errorf("action %q: %w; %s", action, finishedError(end), advice)
+}
+
+// GiveUp ends a job for good, so that it accepts no new action, except from Enqueue. It returns nil if the
+// job is given up afterward, whoever did that.
 //
 // GiveUp doesn't wait for a function that is still running, because a function that hangs or
 // loops would then have no way out. That is safe: no request is in flight while no action is open,
@@ -68,8 +77,6 @@ func (e *Engine) GiveUp(ctx context.Context, job, by, reason string) error {
 			return nil
 		case j.state.Finished:
 			return fmt.Errorf("%w, so there is nothing to give up", intentlog.ErrJobDone)
-		case j.state.Over():
-			return fmt.Errorf("%w, so there is nothing to give up; a redelivery could still add actions, so remove it from your queue", intentlog.ErrJobDone)
 		}
 		return j.append(ctx, history.Claim{}, completedEvent(GivenUp(by, reason)))
 	})

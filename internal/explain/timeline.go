@@ -311,7 +311,7 @@ const CancelEffect = "The request hasn't reached the service, and won't be sent.
 // GiveUpEffect says what happens when an operator gives up a job.
 const GiveUpEffect = "Its code won't run again, and the job can be deleted. Anything it has already done stays in effect."
 
-// CanGiveUp reports whether an operator can give up the job: it has no open action, but its code
+// CanGiveUp reports whether to offer giving up the job: it has no open action, but its code
 // hasn't finished.
 func (t *Timeline) CanGiveUp() bool {
 	return t.Err == nil && t.Job.Open() == nil && !t.Job.Over()
