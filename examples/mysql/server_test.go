@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,6 +90,22 @@ func (s *server) newDatabase(t *testing.T) string {
 	name := "log_" + rand.Text()
 	execute(t, s.dsn, "CREATE DATABASE "+name)
 	return s.dsn + name
+}
+
+// newShop creates a database with the log's tables, and returns the DSN of a user who can only read and
+// write rows.
+func (s *server) newShop(t *testing.T) string {
+	// So far the server has no accounts. The script that creates their tables is installed along with it.
+	scripts, _ := filepath.Glob(filepath.Join(s.command[0], "../../share/*/*_system_tables.sql"))
+	require.NotEmpty(t, scripts)
+	script, err := os.ReadFile(scripts[0])
+	require.NoError(t, err)
+
+	execute(t, s.dsn, "CREATE DATABASE IF NOT EXISTS mysql; USE mysql;\n"+string(script))
+	execute(t, s.dsn, `FLUSH PRIVILEGES; CREATE DATABASE shop; CREATE USER root@localhost, shop@localhost;
+		GRANT ALL ON *.* TO root@localhost; GRANT SELECT, INSERT, UPDATE ON shop.* TO shop@localhost`)
+	open(t, s.dsn+"shop")
+	return strings.Replace(s.dsn, "root@", "shop@", 1) + "shop"
 }
 
 func execute(t *testing.T, dsn, statements string) {

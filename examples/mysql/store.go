@@ -85,7 +85,8 @@ var _ store.Store = (*Store)(nil)
 
 // Open connects to a database, and creates the tables if they don't exist. It ignores the session
 // variables and timeouts in dsn. If the server's current settings could lose a commit in a crash, it
-// returns [store.ErrNotDurableEnough].
+// returns [store.ErrNotDurableEnough], and for a read-only server, [store.ErrReadOnly]. Once the tables
+// exist, the user needs only SELECT, INSERT and UPDATE.
 func Open(ctx context.Context, dsn string) (*Store, error) {
 	cfg, err := mysql.ParseDSN(dsn)
 	if err != nil {
@@ -94,6 +95,7 @@ func Open(ctx context.Context, dsn string) (*Store, error) {
 	cfg.Timeout = timeout
 	cfg.ReadTimeout = timeout // A context can't interrupt a commit.
 	cfg.WriteTimeout = timeout
+	cfg.RejectReadOnly = true // After a failover, drop the connections to the old primary.
 
 	seconds := fmt.Sprint(timeout.Seconds())
 	cfg.Params = map[string]string{
@@ -123,16 +125,23 @@ func Open(ctx context.Context, dsn string) (*Store, error) {
 // setUp checks that commits are durable, and creates the tables.
 func setUp(ctx context.Context, db *sql.DB) error {
 	var flush, logBin, syncBinlog int64
-	err := db.QueryRowContext(ctx, `SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog`).Scan(&flush, &logBin, &syncBinlog)
-	switch {
+	var readOnly string
+	row := db.QueryRowContext(ctx, `SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog, @@read_only`)
+	switch err := row.Scan(&flush, &logBin, &syncBinlog, &readOnly); {
 	case err != nil:
 		return err
+	case readOnly != "0" && readOnly != "OFF":
+		return fmt.Errorf("%w: connect to the primary", store.ErrReadOnly)
 	case flush != 1 && flush != 3: // MariaDB's 3 syncs too.
 		return fmt.Errorf("%w: commits aren't synced; set innodb_flush_log_at_trx_commit = 1 on the server", store.ErrNotDurableEnough)
 	case logBin == 1 && syncBinlog != 1:
 		return fmt.Errorf("%w: the binary log isn't synced; set sync_binlog = 1 on the server", store.ErrNotDurableEnough)
 	}
 
+	// CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
+	if _, err := db.ExecContext(ctx, `SELECT 1 FROM intentlog_jobs, intentlog_events LIMIT 0`); err == nil {
+		return nil
+	}
 	for _, statement := range schema {
 		if _, err := db.ExecContext(ctx, statement); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -50,6 +51,40 @@ func TestOpenRefusesUnsyncedCommits(t *testing.T) {
 			require.ErrorContains(t, err, advice)
 		})
 	}
+}
+
+func TestOpenWithoutCreatePrivilege(t *testing.T) {
+	s := newServer(t)
+	dsn := s.newShop(t)
+	_, err := appendOne(t.Context(), open(t, dsn), "job", store.Head{})
+	require.NoError(t, err)
+
+	execute(t, s.dsn, "DROP TABLE shop.intentlog_events")
+	_, err = Open(t.Context(), dsn)
+	require.ErrorContains(t, err, "CREATE command denied")
+}
+
+// The address moves to another server, while the pool is still connected to the old primary.
+func TestFailover(t *testing.T) {
+	old := newServer(t)
+	dsn := old.newShop(t)
+	promoted := newServer(t)
+	promoted.newShop(t)
+
+	primary := old
+	mysql.RegisterDialContext("primary", func(context.Context, string) (net.Conn, error) {
+		return net.Dial("unix", filepath.Join(primary.dir, "socket"))
+	})
+	log := open(t, strings.Replace(dsn, "@unix", "@primary", 1))
+
+	execute(t, old.dsn, "SET GLOBAL read_only = ON")
+	primary = promoted
+	in := intent.POST("payments", "/charges", 1).WithAction("order", "charge")
+	_, err := recovery.Record(t.Context(), log, in, receipt.Contract{}, nil)
+	require.NoError(t, err)
+
+	_, err = Open(t.Context(), dsn)
+	require.ErrorIs(t, err, store.ErrReadOnly)
 }
 
 // A commit that is visible, but not on disk yet, must survive a crash once Load has returned it.
