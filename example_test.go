@@ -17,44 +17,37 @@ import (
 
 // The response to a charge is lost. Recover asks the service, and finds that the card was charged.
 func Example() {
-	payments := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			panic(http.ErrAbortHandler) // The connection breaks after the charge.
 		}
 		fmt.Fprint(w, `{"id":"ch_1","status":"paid"}`)
 	}))
-	defer payments.Close()
+	defer server.Close()
 
-	contract := receipt.Contract{
+	payments := intentlog.Target{Base: server.URL, Contract: receipt.Contract{
 		KeyTTL:      24 * time.Hour,
 		Reference:   "id",
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
-	}
+	}}
 
 	// An Intent describes the request, and a Store records it before it is sent.
 	ctx := context.Background()
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
 	log := memstore.New(nil) // Use sqlitestore.Open for a log that survives a crash.
-	claim, err := recovery.Record(ctx, log, in, contract, nil)
+	claim, err := recovery.Record(ctx, log, in, payments, nil)
 	if err != nil {
 		panic(err)
 	}
 
-	send := func(claim *recovery.Claim) error {
-		req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, payments.URL+claim.Intent.Path, nil)
-		if err != nil {
-			return err
-		}
-		_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
-		return err
-	}
-	if held, ok := errors.AsType[*intentlog.HeldError](send(claim)); ok {
+	_, err = claim.Send(ctx)
+	if held, ok := errors.AsType[*intentlog.HeldError](err); ok {
 		fmt.Println("held:", held.Reason)
 	}
 
 	// Recover decides what to do. Call it at startup, and then about once a minute.
 	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
-	targets := intentlog.Targets{"payments": {Base: payments.URL, Contract: contract}}
+	targets := intentlog.Targets{"payments": payments}
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{Targets: targets})
 	if err != nil {
 		panic(err)
@@ -62,7 +55,7 @@ func Example() {
 	for _, d := range decisions {
 		claim, err := d.Apply(ctx)
 		if claim != nil { // The decision is Retry.
-			err = send(claim)
+			_, err = claim.Send(ctx)
 		}
 		fmt.Println(d, "paid:", err == nil)
 	}

@@ -17,17 +17,16 @@ import (
 // URLs, so someone who can write to the log can't make your program send its credentials to another host.
 type Targets map[string]Target
 
-// Target describes one service. recovery.Recover uses only its first four fields: the Contract to decide,
-// and the others to send lookups. A Worker uses them for the requests of actions too.
+// Target describes one service. Pass the same value to recovery.Record and recovery.Recover, or give it to a
+// Worker. Only a Worker uses the last six fields.
 type Target struct {
 	// Contract declares what the service guarantees, such as how long it remembers idempotency keys.
 	// The zero Contract declares nothing, so a request that may have arrived is never retried. To choose
 	// one, see https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
-	// Defaults to the contract's HTTP.Base; one of the two is required for a lookup that calls
-	// Request.Get, and by a Worker unless Send is set. Several
-	// targets may have the same Base.
+	// Defaults to the contract's HTTP.Base. Unless Send is set, one of the two is required by Claim.Send, by a
+	// Worker, and by a lookup that calls Request.Get. Several targets may have the same Base.
 	//
 	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. Base isn't
 	// recorded, but a response that quotes it may be. As in net/http, user:password@ becomes basic
@@ -36,11 +35,10 @@ type Target struct {
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
 	// If it fetches a token, it must return when the request's context ends. Defaults to no credentials.
-	// Claim.Do doesn't call it, so add the credentials to that request yourself.
+	// Claim.Send, lookups and a Worker call it. Claim.Do doesn't, so add the credentials to that request yourself.
 	//
-	// After a 401, a Worker immediately calls Auth again and retries once. If Auth changes the idempotency
-	// key, or the value of a header in the intent other than Content-Type, the Worker holds the action
-	// without sending it.
+	// If Auth changes the idempotency key, or the value of a header in the intent other than Content-Type,
+	// the action is held without being sent. After a 401, a Worker immediately calls Auth again and retries once.
 	//
 	// With Worker.Call, Auth always signs the action and replaces any credential that the SDK
 	// put in the same place, because retries and lookups must use the same account and may run
@@ -54,47 +52,45 @@ type Target struct {
 	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
 	// Defaults to http.DefaultTransport. Claim.Do uses the client that you pass to it instead.
 	Transport http.RoundTripper
-
-	// Only a Worker uses the remaining fields.
-	//
-	// InDoubt says what to do with an action whose outcome can't be determined. Defaults to holding
-	// the action until an operator decides.
-	InDoubt InDoubt
-	// Equivalent reports whether a request means the same as the one recorded under its name,
-	// although their bytes differ. Set it if a release changes how a body is encoded, which would
-	// otherwise cause [ErrMismatch]. The worker always sends the recorded bytes. Defaults to
-	// requiring equal requests.
-	Equivalent func(saved, now intent.Intent) bool
+	// Timeout is how long a request waits without receiving any data from the service. For the Send function,
+	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
+	// Claim.Do uses the timeouts of your client and request instead.
+	Timeout time.Duration
+	// MaxDuration limits a whole request, including a streamed response. Defaults to 1 hour. It doesn't
+	// apply to Claim.Do.
+	MaxDuration time.Duration
 	// Send performs the target's actions in place of an HTTP request, for protocols such as SMTP or
 	// gRPC. A nil error means that the action took effect; the receipt may be nil. To report another
 	// outcome, return one of the errors of package receipt, such as [receipt.ErrRejected]. Any other
 	// error leaves the outcome unknown.
 	//
-	// If Send is set, the Worker ignores the fields for HTTP: Base, Auth, Transport, MaxDuration and
+	// If Send is set, the fields for HTTP are ignored: Base, Auth, Transport, MaxDuration and
 	// MaxResponse. A Lookup then needs its own client, because Request.Get returns an error. Create the
 	// target's intents with a literal, such as intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
+	// Equivalent reports whether a request means the same as the one recorded under its name,
+	// although their bytes differ. Set it if a release changes how a body is encoded, which would
+	// otherwise cause [ErrMismatch]. It is always the recorded bytes that are sent. Defaults to
+	// requiring equal requests.
+	Equivalent func(saved, now intent.Intent) bool
 
-	// Timeout is how long the worker waits without receiving any data from the service. For Send, it
-	// limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests.
-	Timeout time.Duration
-	// MaxDuration limits a whole request, including a streamed response. Defaults to
-	// 1 hour.
-	MaxDuration time.Duration
-	// MaxSends limits how many times one call sends an action's request. Further retries are left to
+	// InDoubt (Worker only) says what to do with an action whose outcome can't be determined. Defaults to
+	// holding the action until an operator decides.
+	InDoubt InDoubt
+	// MaxSends (Worker only) limits how many times one call sends an action's request. Further retries are left to
 	// Worker.Run. A request that couldn't connect doesn't count. Defaults to 3.
 	MaxSends int
-	// Parallel limits the number of concurrent requests to the target, across all workers of the log,
+	// Parallel (Worker only) limits the number of concurrent requests to the target, across all workers of the log,
 	// although each worker may always send one. Defaults to 64 for each worker.
 	//
 	// After startup, the first request is sent alone, and the others wait up to a second for its
 	// response.
 	Parallel int
-	// PerSecond limits the rate of requests to the target, across all workers of the log. Lookups
+	// PerSecond (Worker only) limits the rate of requests to the target, across all workers of the log. Lookups
 	// have a separate limit of the same size, so that polling can't crowd out requests. Defaults to
 	// no limit.
 	PerSecond float64
-	// BreakerThreshold is the number of consecutive failures that open the circuit breaker of an
+	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit breaker of an
 	// endpoint. While it is open, the worker sends only an occasional probe, and all other actions
 	// wait unsent, so that an outage doesn't turn a whole backlog into manual work. A request that ends
 	// with [receipt.ErrInFlight] isn't a failure. Defaults to 5. A negative value turns the breaker off.
@@ -107,7 +103,7 @@ type Target struct {
 	// an endpoint always fail, its healthy ones are held too. For details, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#outages.
 	BreakerThreshold int
-	// MaxResponse is the size of the largest response body to record in a receipt, in bytes. A larger response
+	// MaxResponse (Worker only) is the size of the largest response body to record in a receipt, in bytes. A larger response
 	// is recorded without its body. Defaults to 256 KiB. Values above 1 MiB are treated as 1 MiB. For an error
 	// response, the limit is always 64 KiB.
 	MaxResponse int64

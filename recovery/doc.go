@@ -23,7 +23,7 @@
 //	}
 //	in := intent.POST("payments", "/charges", charge).WithAction("order-1729", "charge")
 //
-//	claim, err := recovery.Record(ctx, log, in, contract, nil)
+//	claim, err := recovery.Record(ctx, log, in, intentlog.Target{Contract: contract}, nil)
 //	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 //		return before.Err // An earlier call recorded it. Nil means that it took effect.
 //	}

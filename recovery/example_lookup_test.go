@@ -39,7 +39,7 @@ func ExampleReceiptLookup() {
 	ctx := context.Background()
 	log := memstore.New(nil)
 	in := intent.POST("payments", "/charges", 1799).WithAction("order-1729", "charge")
-	if _, err := recovery.Record(ctx, log, in, contract, nil); err != nil {
+	if _, err := recovery.Record(ctx, log, in, intentlog.Target{Contract: contract}, nil); err != nil {
 		panic(err)
 	}
 

@@ -17,8 +17,8 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// paymentsURL is the URL of the service. The examples start a fake one.
-var paymentsURL string
+// payments describes the service. The examples start a fake one, and set its Base.
+var payments = intentlog.Target{Auth: intentlog.Bearer("secret"), Contract: contract}
 
 func startPayments() (stop func()) {
 	mux := http.NewServeMux() // It answers all lookups with 404.
@@ -28,7 +28,7 @@ func startPayments() (stop func()) {
 		fmt.Fprint(w, `{"id":"ch_1","status":"paid"}`)
 	})
 	server := httptest.NewServer(mux)
-	paymentsURL = server.URL
+	payments.Base = server.URL
 	return server.Close
 }
 
@@ -42,23 +42,14 @@ var contract = receipt.Contract{
 
 func chargeOrder(ctx context.Context, log store.Store) error {
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
-	claim, err := recovery.Record(ctx, log, in, contract, nil)
+	claim, err := recovery.Record(ctx, log, in, payments, nil)
 	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 		return before.Err // Already recorded. Err is nil if the charge took effect.
 	}
 	if err != nil {
 		return err
 	}
-	return send(ctx, claim)
-}
-
-func send(ctx context.Context, claim *recovery.Claim) error {
-	req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, paymentsURL+claim.Intent.Path, nil)
-	if err != nil {
-		return err
-	}
-	// In place of client.Do(req). It adds the idempotency key and the recorded body.
-	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
+	_, err = claim.Send(ctx)
 	return err
 }
 
@@ -83,13 +74,13 @@ func ExampleRecover() {
 	ctx := context.Background()
 	log := memstore.New(nil)
 	in := intent.POST("payments", "/charges", 1799).WithAction("order-1729", "charge")
-	if _, err := recovery.Record(ctx, log, in, contract, nil); err != nil {
+	if _, err := recovery.Record(ctx, log, in, payments, nil); err != nil {
 		panic(err)
 	}
 
 	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
-		Targets: intentlog.Targets{"payments": {Base: paymentsURL, Contract: contract}},
+		Targets: intentlog.Targets{"payments": payments},
 		Alone:   true, // This process has sent nothing yet, and there is no other. Omit this in a loop.
 	})
 	if err != nil {
@@ -99,7 +90,7 @@ func ExampleRecover() {
 	for _, d := range decisions {
 		claim, err := d.Apply(ctx)
 		if claim != nil {
-			err = send(ctx, claim)
+			_, err = claim.Send(ctx)
 		}
 		fmt.Println(d.Kind, err)
 	}

@@ -285,6 +285,10 @@ func TestRecoverStopsAsking(t *testing.T) {
 		"quick errors":  {func(s *shop) { s.target.Contract.Lookup = finds(errReset, 0) }, false},
 		"own timeouts":  {func(s *shop) { s.target.Contract.Lookup = finds(os.ErrDeadlineExceeded, 5*time.Second) }, true},
 		"opaque errors": {func(s *shop) { s.target.Contract.Lookup = finds(errReset, 10*time.Second) }, true},
+		"Target.Timeout": {func(s *shop) {
+			s.gateway = hang
+			s.target.Timeout = 5 * time.Second
+		}, true},
 		"not in a row": {func(s *shop) {
 			s.gateway = func(*http.Request) *http.Response {
 				if answers.Add(1)%8 == 0 {

@@ -17,28 +17,33 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Record writes an intent to the log, along with the contract's guarantees for it, and returns the
-// claim for its first request. in.Action must be set; see [intent.Intent.WithAction]. opts may be
-// nil, and only its Lease and Alone are used.
+// Record writes an intent to the log, and returns the claim for its first request. in.Action must be set;
+// see [intent.Intent.WithAction]. opts may be nil, and only its Lease and Alone are used.
+//
+// target describes the service that in.Target names. Pass the same one to [Recover], because the log keeps
+// only its name and the guarantees of its contract. If you send with [Claim.Do] or [Claim.Finish], a target
+// with only a Contract is enough.
 //
 // A nil error means that this call has recorded the intent durably, and that you should send the
 // request now. If Record returns an error, don't send it:
 //
 //   - If the action is already recorded, as after a redelivery, the error is a [*RecordedError] that
 //     holds its outcome. This is the case even if the action took effect.
-//   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch].
+//   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch]. To accept
+//     differences that don't matter, set target.Equivalent.
 //   - If an earlier action of the job is still open, the error is that action's
 //     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].
 //   - If an operator has given up the job, the error matches [intentlog.ErrGivenUp].
 //   - If the store failed, the intent may have been recorded anyway. Call Record again, and leave it
 //     to [Recover] if it was.
-func Record(ctx context.Context, log store.Store, in intent.Intent, contract receipt.Contract, opts *Options) (*Claim, error) {
-	if err := cmp.Or(checkContract(contract), opts.check(), checkLog(log)); err != nil {
+func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
+	svc, err := engine.NewService(target)
+	if err := cmp.Or(checkContract(target.Contract), err, opts.check(), checkLog(log)); err != nil {
 		return nil, fmt.Errorf("record %q: %w", in.Action, err)
 	}
 
-	claim, before, err := opts.engine(log, nil).Record(ctx, in, &engine.Service{Contract: contract})
+	claim, before, err := opts.engine(log, nil).Record(ctx, in, svc)
 	switch {
 	case err != nil:
 		return nil, err
@@ -102,9 +107,16 @@ func (e *RecordedError) Unwrap() error { return e.Err }
 // A Claim is the permission to send one request of an action. It comes from [Record] or
 // [Decision.Apply]. Its Intent is the request to send, and its Key is the idempotency key.
 //
-// For HTTP, call [Claim.Do]. For any other protocol, send the request yourself and call
-// [Claim.Finish]. Do so promptly: recovery assumes that every claim sent a request, unless one of
-// these methods records that it didn't.
+// There are three ways to use a claim:
+//
+//   - [Claim.Send] sends the request with the target's URL and credentials.
+//   - [Claim.Do] sends it with your own http.Client and http.Request.
+//   - [Claim.Finish] records the result of a request that you have sent by other means.
+//
+// Call one of them promptly, because recovery assumes that an unfinished claim has sent its request.
+//
+// Retry an action the same way that you first sent it. The log doesn't keep the URL or the credentials
+// that you passed to Do, so a retry with Send might reach another account, where the key is unknown.
 type Claim struct {
 	receipt.Request
 	claim *engine.Claim
@@ -117,49 +129,39 @@ func claimOf(c *engine.Claim) *Claim {
 	return &Claim{c.Request, c}
 }
 
-// Do takes the place of client.Do(req). It sends the request once, applies the contract to the
-// response, and records the result. If the request took effect, Do returns a receipt that holds the
-// response; there is no body to close. Otherwise it returns one of the errors listed at
-// [Claim.Finish]. If client is nil, Do uses [http.DefaultClient].
+// Send sends the recorded request once, applies the contract to the response, and records the result. It
+// uses the Base, Auth, Transport, Timeout and MaxDuration of the target that you passed to [Record], or to
+// [Recover] in Options.Targets. If that target has a Send function, it calls that instead.
 //
-// The receipt includes a body of up to 16 MiB. The log records it only if the encoded receipt fits in
-// 1 MiB, which is about 750 KiB of binary data, so save a larger body yourself.
+// If the request took effect, Send returns a receipt that holds the response. Otherwise it returns one of
+// the errors listed at [Claim.Finish]. The receipt includes a body of up to 16 MiB, but the log keeps only
+// bodies of up to about 1 MiB (750 KiB if they are binary), so save a larger one yourself.
 //
-// req supplies the URL, the credentials and the context. Do adds the idempotency key, the recorded
-// headers and the recorded payload, so req.Body may be nil or [http.NoBody].
+// Send follows no redirects and never retries, even after a 401. It sends nothing if ctx has already ended,
+// if Auth fails, if the target has no Base, or if the claim is no longer valid. It then returns an
+// [intentlog.HeldError] and records that nothing was sent, so Recover can offer the request again.
 //
-// req must match the intent. If its method, body or query differs, if it has another value for a
-// recorded or significant header, or if its path doesn't end with the intent's Path, Do sends nothing
-// and the error matches [intentlog.ErrMismatch]. The action stays open, and [Recover] will offer it
-// again. Bodies are compared by their content, so the whitespace and the order of fields
-// in JSON don't matter, unless req is signed. If the recorded Content-Type is application/json, req may
-// add charset=utf-8.
+// Canceling ctx interrupts an HTTP request, which leaves its outcome unknown. It doesn't interrupt a
+// target's Send function, which only Timeout limits.
 //
-// The query may add parameters that are named like credentials, such as api_key. If it has a parameter
-// named sig or signature, it may also add timestamp, nonce or expires. But the values in the body must match,
-// so a fresh nonce there is a mismatch. For such a service, record the request without its nonce, send it
-// yourself, and call [Claim.Finish].
+// If the result couldn't be recorded because the log is unavailable, call Send again. A second call records
+// the result of the first, and never sends.
+func (c *Claim) Send(ctx context.Context) (*receipt.Receipt, error) {
+	return receiptOf(c.claim.Send(ctx))
+}
+
+// Do is like [Claim.Send], but takes the place of client.Do(req) in a program that builds its own requests.
+// If client is nil, Do uses [http.DefaultClient]. The client's Transport must not retry.
 //
-// If the intent's Path is empty, req may have any URL. An intent from [intent.New] allows any method too,
-// and is sent as application/json unless req has a Content-Type. The URL isn't recorded, so a Worker's
-// retry goes to Target.Base instead. A response that quotes the URL may still be recorded.
+// req supplies the URL, the credentials and the context. Do uses only the target's Contract, and never
+// calls its Auth. It adds the idempotency key, the recorded headers and the recorded payload, so req.Body
+// may be nil. The receipt holds the response, and there is no body to close.
 //
-// If req has an idempotency key, it must be the claim's Key. To use your own key, put it in the
-// intent's Header before you call [Record]. Any other key is a mismatch too. If the action was recorded
-// with the default key and none of its requests may have arrived, Do also holds it for an operator,
-// because your program may have sent the other key before it used intentlog.
+// req must [match the intent]. If it doesn't, Do sends nothing, the error matches [intentlog.ErrMismatch],
+// and the action stays open. To use an idempotency key of your own, put it in the intent's Header before you
+// call [Record].
 //
-// Unlike client.Do, which resends a POST with an Idempotency-Key if a reused connection breaks, Do
-// sends at most one request, and it follows no redirects. If net/http reports that nothing was
-// sent, Do records that, which makes a retry safe with any contract. A Transport that retries on its
-// own isn't supported: if Do notices a second request, it tries to stop it, and treats any result
-// but a success as unknown.
-//
-// If the store fails while Do is recording the result, call Do again. A second call records the
-// result of the first, and never sends. Do also sends nothing if the claim is no longer valid, for
-// example because another process has taken over the job.
-//
-// Do needs the contract. For a claim from [Decision.Apply], pass it to Recover in Options.Targets.
+// [match the intent]: https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#how-a-request-must-match-its-intent
 func (c *Claim) Do(client *http.Client, req *http.Request) (*receipt.Receipt, error) {
 	if req.Body != nil {
 		// The body is read to compare it with the record. If it is a pipe whose writer has stalled,
@@ -184,7 +186,7 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 }
 
 // Finish records the result of a request that you sent yourself, for example by SMTP or gRPC. For
-// HTTP prefer [Claim.Do], because an http.Client may resend a request without telling you.
+// HTTP prefer [Claim.Send] or [Claim.Do], because an http.Client may silently resend a request.
 //
 // Send only one request per claim, even if it has an idempotency key, and turn off your client's
 // retries. Otherwise Finish could take the rejection of a second request as proof that the action

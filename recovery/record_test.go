@@ -32,7 +32,7 @@ var (
 
 func record(t *testing.T, log store.Store, in intent.Intent, c receipt.Contract) *recovery.Claim {
 	t.Helper()
-	claim, err := recovery.Record(t.Context(), log, in, c, nil)
+	claim, err := recovery.Record(t.Context(), log, in, intentlog.Target{Contract: c}, nil)
 	require.NoError(t, err)
 	return claim
 }
@@ -84,7 +84,7 @@ func TestFinish(t *testing.T) {
 			cancel()
 			require.Equal(t, row.want, outcomeOf(claim.Finish(ended, nil, row.result)))
 
-			again, err := recovery.Record(t.Context(), log, order, receipt.Contract{}, nil)
+			again, err := recovery.Record(t.Context(), log, order, intentlog.Target{}, nil)
 			require.Nil(t, again)
 			var before *recovery.RecordedError
 			require.ErrorAs(t, err, &before)
@@ -168,7 +168,7 @@ func TestRecordRefuses(t *testing.T) {
 	for want, in := range map[error]intent.Intent{
 		intent.ErrInvalid: charge, intentlog.ErrMismatch: other, intentlog.ErrNoEffect: expired,
 	} {
-		claim, err := recovery.Record(t.Context(), log, in, keys, nil)
+		claim, err := recovery.Record(t.Context(), log, in, intentlog.Target{Contract: keys}, nil)
 		require.ErrorIs(t, err, want)
 		require.Nil(t, claim)
 	}
@@ -216,7 +216,9 @@ func TestOneClaim(t *testing.T) {
 			all.Wait()
 			return n.Load()
 		}
-		require.EqualValues(t, 1, claims(func(int) (*recovery.Claim, error) { return recovery.Record(t.Context(), log, order, keys, nil) }))
+		require.EqualValues(t, 1, claims(func(int) (*recovery.Claim, error) {
+			return recovery.Record(t.Context(), log, order, intentlog.Target{Contract: keys}, nil)
+		}))
 		decisions := []recovery.Decision{decisionOf(t, log, nil, alone), decisionOf(t, log, nil, alone)}
 		require.EqualValues(t, 1, claims(func(i int) (*recovery.Claim, error) { return decisions[i%2].Apply(t.Context()) }))
 	})
@@ -226,7 +228,7 @@ func TestOneClaim(t *testing.T) {
 func TestLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := memstore.New(nil)
-		_, err := recovery.Record(t.Context(), log, order, receipt.Contract{}, &recovery.Options{Lease: 5 * time.Minute})
+		_, err := recovery.Record(t.Context(), log, order, intentlog.Target{}, &recovery.Options{Lease: 5 * time.Minute})
 		require.NoError(t, err)
 		w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"payments": {Base: "https://pay.example"}}})
 		require.NoError(t, err)
@@ -347,7 +349,7 @@ func TestPendingAndReport(t *testing.T) {
 	require.Equal(t, recovery.Rejected, decisionOf(t, log, finds(receipt.ErrRejected, 0), opts).Kind)
 	require.ErrorIs(t, recovery.Cancel(t.Context(), log, "order", "charge", intentlog.Cancellation{}), intentlog.ErrTooLate)
 	require.NoError(t, recovery.Report(t.Context(), log, "order", "charge", contract, []byte(`{"id":"po_1","state":"failed"}`)))
-	_, err = recovery.Record(t.Context(), log, order, contract, nil)
+	_, err = recovery.Record(t.Context(), log, order, intentlog.Target{Contract: contract}, nil)
 	require.ErrorIs(t, err, intentlog.ErrNoEffect)
 }
 

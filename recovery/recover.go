@@ -17,7 +17,6 @@ import (
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
-	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -42,17 +41,13 @@ type Options struct {
 	// Recover then examines every open job at once. Otherwise it skips jobs whose lease hasn't ended.
 	Alone bool
 
-	// Targets holds the current contract of each service, under the target name that its intents
-	// use ("" for intent.New). Set it if you use [Claim.Do] for retries, or a lookup that calls
-	// Request.Get, as [receipt.LookupByKey] does. A guarantee, such as KeyTTL, applies only if both the
-	// recorded contract and the current one declare it.
+	// Targets describes each service, under the name that its intents use ("" for intent.New). Most programs
+	// must set it, because [Claim.Send], [Claim.Do] and [receipt.LookupByKey] all need it. If a contract has
+	// changed since an action was recorded, only the guarantees that both versions declare apply.
 	//
 	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget]. Nothing is
 	// looked up or recorded for it, because another program may own that target. Programs or loops that
 	// share a log should ignore that reason for each other's targets.
-	//
-	// Recover uses only a target's Contract and, for lookups, its Base, Auth and Transport. It ignores
-	// InDoubt, and has no backoff, rate limit or circuit breaker, because those belong to a Worker.
 	//
 	// If Targets is nil, Recover decides about all actions by the guarantees that were recorded with
 	// them. The rest of a contract isn't in the log, so the lookup must set the receipt's Reference
@@ -64,7 +59,8 @@ type Options struct {
 	// the service doesn't confirm. It reads the whole log, so run it only occasionally.
 	Audit bool
 
-	// Timeout limits each lookup. Defaults to 10 seconds.
+	// Timeout limits each lookup. Defaults to 10 seconds. A lookup's HTTP requests are also subject to the
+	// target's own Timeout.
 	Timeout time.Duration
 }
 
@@ -269,15 +265,11 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 			return nil, fmt.Errorf("target %q has its own lookup; set Contract.Lookup to the one that you want, and pass a nil lookup", name)
 		}
 
-		all[name] = &engine.Service{Contract: t.Contract}
-		err := t.Contract.Check()
-		if err == nil && cmp.Or(t.Base, t.Contract.HTTP.Base) != "" {
-			all[name].HTTP = &httpcall.Service{Contract: t.Contract, Base: t.Base, Auth: t.Auth, Transport: t.Transport}
-			err = all[name].HTTP.Check()
-		}
-		if err != nil {
+		svc, err := engine.NewService(t)
+		if err := cmp.Or(t.Contract.Check(), err); err != nil {
 			return nil, fmt.Errorf("target %q: %w", name, err)
 		}
+		all[name] = svc
 	}
 
 	// Without Targets, only the recorded guarantees are known. They don't say which rejections the

@@ -153,7 +153,7 @@ func TestRecoverWithDamagedJob(t *testing.T) {
 	require.NoError(t, err)
 	defer log.Close()
 	for _, job := range []string{"a", "b", "c"} {
-		_, err := recovery.Record(t.Context(), log, intent.New(job, "charge", 1799), keys, nil)
+		_, err := recovery.Record(t.Context(), log, intent.New(job, "charge", 1799), intentlog.Target{Contract: keys}, nil)
 		require.NoError(t, err)
 	}
 	db, err := sql.Open("sqlite", path)
@@ -180,7 +180,7 @@ func TestRecoverWithDamagedJob(t *testing.T) {
 func TestShortDurationsAreRefused(t *testing.T) {
 	for _, d := range []time.Duration{60, -time.Minute} {
 		log := memstore.New(nil)
-		_, err := recovery.Record(t.Context(), log, order, keys, &recovery.Options{Lease: d})
+		_, err := recovery.Record(t.Context(), log, order, intentlog.Target{Contract: keys}, &recovery.Options{Lease: d})
 		require.ErrorContains(t, err, "Lease is "+d.String())
 		require.Zero(t, headOf(t, log))
 

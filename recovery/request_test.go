@@ -151,7 +151,7 @@ func TestRecordOwnKey(t *testing.T) {
 	claim := record(t, log, order.WithHeader(keyHeader, "mine"), keys)
 	require.Equal(t, "mine", claim.Key)
 
-	_, err := recovery.Record(t.Context(), log, order.WithHeader(keyHeader, "yours"), keys, alone)
+	_, err := recovery.Record(t.Context(), log, order.WithHeader(keyHeader, "yours"), intentlog.Target{Contract: keys}, alone)
 	require.ErrorIs(t, err, intentlog.ErrMismatch)
 	require.NotErrorIs(t, err, intentlog.ErrNoEffect)
 
@@ -163,7 +163,7 @@ func TestRecordOwnKey(t *testing.T) {
 	_, err = found.Apply(t.Context())
 	require.NoError(t, err)
 
-	_, err = recovery.Record(t.Context(), log, charge.WithAction("order", "again").WithHeader(keyHeader, "mine"), keys, alone)
+	_, err = recovery.Record(t.Context(), log, charge.WithAction("order", "again").WithHeader(keyHeader, "mine"), intentlog.Target{Contract: keys}, alone)
 	require.ErrorIs(t, err, intent.ErrInvalid)
 	require.ErrorIs(t, err, intentlog.ErrNoEffect)
 }
@@ -172,7 +172,7 @@ func TestRequestWithoutBody(t *testing.T) {
 	capture := intent.POST("payments", "/charges", nil).WithAction("order", "charge")
 
 	t.Run("Record", func(t *testing.T) {
-		_, err := recovery.Record(t.Context(), memstore.New(nil), capture, receipt.Contract{}, nil)
+		_, err := recovery.Record(t.Context(), memstore.New(nil), capture, intentlog.Target{}, nil)
 		require.ErrorIs(t, err, intent.ErrInvalid)
 		require.ErrorContains(t, err, "KeyHeader")
 	})

@@ -155,8 +155,7 @@ func (s *shop) recoverOnce(ctx context.Context) error {
 	time.Sleep(s.beforeApply)
 	for _, d := range decisions {
 		if claim, _ := d.Apply(ctx); claim != nil {
-			req, _ := http.NewRequestWithContext(ctx, "POST", s.target.Base+"/charges", nil)
-			_, _ = claim.Do(&http.Client{Transport: s}, req)
+			_, _ = claim.Send(ctx)
 		}
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -52,7 +53,7 @@ func TestIncompleteHistory(t *testing.T) {
 
 	_, err = recovery.Receipt(t.Context(), log, "order", "charge")
 	require.ErrorIs(t, err, store.ErrCorrupt)
-	_, err = recovery.Record(t.Context(), log, order, keys, nil)
+	_, err = recovery.Record(t.Context(), log, order, intentlog.Target{Contract: keys}, nil)
 	require.ErrorIs(t, err, store.ErrCorrupt)
 }
 

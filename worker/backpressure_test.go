@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -49,7 +50,7 @@ func TestBackpressureRespectsDeadline(t *testing.T) {
 			})
 		},
 		"Claim": func(ctx context.Context, w *worker.Worker) error {
-			claim, err := recovery.Record(ctx, w.Log(), pay(1).WithAction("order", "charge"), keysForDay, nil)
+			claim, err := recovery.Record(ctx, w.Log(), pay(1).WithAction("order", "charge"), intentlog.Target{Contract: keysForDay}, nil)
 			if err != nil {
 				return err
 			}

@@ -119,7 +119,7 @@ func TestDelayedWriteDoesNotRestartDeletedJob(t *testing.T) {
 		},
 		"Record": func(t *testing.T, f fixture) {
 			doLongAgo(t, f)
-			_, err := recovery.Record(t.Context(), f.log, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
+			_, err := recovery.Record(t.Context(), f.log, pay(1).WithAction("order", "charge"), intentlog.Target{}, nil)
 			before := new(recovery.RecordedError)
 			require.ErrorAs(t, err, &before)
 			require.NoError(t, before.Err)

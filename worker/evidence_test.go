@@ -224,7 +224,7 @@ func TestGoexitInParseObject(t *testing.T) {
 	})
 	runBubble(t, "Finish", func(t *testing.T) {
 		st := memstore.New(nil)
-		claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), exiting, nil)
+		claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), intentlog.Target{Contract: exiting}, nil)
 		require.NoError(t, err)
 
 		var wg sync.WaitGroup
@@ -247,7 +247,7 @@ func TestDoubtInSecondFinish(t *testing.T) {
 	} {
 		runBubble(t, first.Error(), func(t *testing.T) {
 			st := memstore.New(nil)
-			claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
+			claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), intentlog.Target{}, nil)
 			require.NoError(t, err)
 			require.Error(t, claim.Finish(t.Context(), nil, first))
 
@@ -264,7 +264,7 @@ func TestDoubtInSecondFinish(t *testing.T) {
 func TestWorkerChecksHoldFromPackageRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
-		claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
+		claim, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), intentlog.Target{}, nil)
 		require.NoError(t, err)
 		require.Error(t, claim.Finish(t.Context(), nil, errReset))
 
@@ -407,7 +407,7 @@ func TestDisputeBlocksNewActions(t *testing.T) {
 
 		_, err := w.Do(t.Context(), "order", "second-card", pay(2))
 		require.Equal(t, receipt.ReasonContradicted, heldFor(err))
-		_, err = recovery.Record(t.Context(), st, pay(2).WithAction("order", "second-card"), payouts(), nil)
+		_, err = recovery.Record(t.Context(), st, pay(2).WithAction("order", "second-card"), intentlog.Target{Contract: payouts()}, nil)
 		require.Equal(t, receipt.ReasonContradicted, heldFor(err))
 		hold := onlyHold(t, w, receipt.ReasonContradicted)
 		require.ErrorContains(t, w.Resolve(t.Context(), hold.ID, byAda(intentlog.Resend)), "confirm or reject it")

@@ -34,7 +34,7 @@ func (e entry) do() error {
 }
 
 func (e entry) record() (*recovery.Claim, error) {
-	return recovery.Record(e.Context(), e.w.Log(), e.in.WithAction("order", "charge"), e.contract, nil)
+	return recovery.Record(e.Context(), e.w.Log(), e.in.WithAction("order", "charge"), intentlog.Target{Contract: e.contract}, nil)
 }
 
 // finish sends the action with package recovery.

@@ -74,7 +74,7 @@ func TestJobDoesNotReturnOverturnedRejection(t *testing.T) {
 
 func TestClaimSeesOverturnedRejection(t *testing.T) {
 	log := memstore.New(nil)
-	claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), judgesPayments, nil)
+	claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), intentlog.Target{Contract: judgesPayments}, nil)
 	require.NoError(t, err)
 	require.ErrorIs(t, claim.Finish(t.Context(), nil, receipt.ErrRejected), intentlog.ErrNoEffect)
 

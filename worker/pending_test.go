@@ -489,7 +489,7 @@ func TestCancel(t *testing.T) {
 	})
 	runBubble(t, "claim_of_a_dead_process", func(t *testing.T) {
 		st := memstore.New(nil)
-		_, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
+		_, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), intentlog.Target{}, nil)
 		require.NoError(t, err)
 		time.Sleep(time.Hour)
 		w := open(t, st, "w", answering(nil).target(receipt.Contract{}))

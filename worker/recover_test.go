@@ -271,7 +271,7 @@ func TestOwnLoopNeedsParseObject(t *testing.T) {
 		lookup := func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 			return &receipt.Receipt{Reference: "po_1", Response: receipt.Response{Body: []byte(payout("po_1", "failed"))}}, nil
 		}
-		_, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), contract, nil)
+		_, err := recovery.Record(t.Context(), st, pay(1).WithAction("order", "charge"), intentlog.Target{Contract: contract}, nil)
 		require.NoError(t, err)
 		decisions, err := recovery.Recover(t.Context(), st, lookup, &recovery.Options{Alone: true})
 		require.NoError(t, err)

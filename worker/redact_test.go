@@ -209,7 +209,7 @@ func TestClientErrorIsRecordedWithoutURL(t *testing.T) {
 		"Lookup": do(answering(nil).target(receipt.Contract{Lookup: lookupThatReturns(failure)})),
 		"Auth":   do(intentlog.Target{Base: bankURL, Auth: func(*http.Request) error { return failure }}),
 		"Finish": func(t *testing.T, log store.WorkerStore) {
-			claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), receipt.Contract{}, nil)
+			claim, err := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), intentlog.Target{}, nil)
 			require.NoError(t, err)
 			_ = claim.Finish(t.Context(), nil, failure)
 		},

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/httpcall"
@@ -90,31 +89,13 @@ func (all *targets) newService(name string, t intentlog.Target) (*engine.Service
 		}
 	}
 
-	svc := &engine.Service{
-		Contract:    t.Contract,
-		Send:        t.Send,
-		SendTimeout: t.Timeout,
-		InDoubt:     t.InDoubt,
-		MaxSends:    t.MaxSends,
-		Equivalent:  t.Equivalent,
-	}
-
-	err := cmp.Or(
-		t.Contract.Check(),
-		duration.Check("Timeout", t.Timeout, time.Millisecond),
-		duration.Check("MaxDuration", t.MaxDuration, time.Millisecond),
-	)
-	if t.InDoubt > intentlog.AtMostOnce {
+	svc, err := engine.NewService(t)
+	err = cmp.Or(t.Contract.Check(), err)
+	switch {
+	case t.InDoubt > intentlog.AtMostOnce:
 		err = fmt.Errorf("InDoubt has the unknown value %d; use AtLeastOnce, AtMostOnce or zero", t.InDoubt)
-	}
-	if err == nil && t.Send == nil {
-		svc.HTTP = &httpcall.Service{
-			Contract: t.Contract, Base: t.Base, Auth: t.Auth, Transport: t.Transport,
-			Timeout: t.Timeout, MaxDuration: t.MaxDuration, MaxResponse: t.MaxResponse,
-			OnReplacedCredential: func(ctx context.Context, credential string) { all.warnReplacedCredential(ctx, name, credential) },
-			OnReplacedKey:        func(ctx context.Context) { all.warnReplacedKey(ctx, name) },
-		}
-		err = svc.HTTP.Check()
+	case err == nil && svc.HTTP == nil && svc.Send == nil:
+		err = httpcall.ErrNoBase
 	}
 	if err != nil {
 		return nil, fmt.Errorf("target %q: %w", name, err)
@@ -122,8 +103,12 @@ func (all *targets) newService(name string, t intentlog.Target) (*engine.Service
 
 	all.warnShortRetention(name, t.Contract)
 
+	svc.InDoubt = t.InDoubt
+	svc.MaxSends = t.MaxSends
 	config := limit.Config{Parallel: t.Parallel, PerSecond: t.PerSecond, BreakerThreshold: t.BreakerThreshold}
 	if svc.HTTP != nil {
+		svc.HTTP.OnReplacedCredential = func(ctx context.Context, credential string) { all.warnReplacedCredential(ctx, name, credential) }
+		svc.HTTP.OnReplacedKey = func(ctx context.Context) { all.warnReplacedKey(ctx, name) }
 		config.Host = svc.HTTP.Host()
 	}
 	svc.Limiter = all.limits.Limiter(name, config)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -59,7 +60,7 @@ func TestSameRequestsAccepted(t *testing.T) {
 			_, errs["Do"] = open(t, memstore.New(nil), "w", target).Do(t.Context(), r.job, r.name, in)
 			_, _, errs["SQLite"] = sqlitestore.Enqueue(r.job, r.name, in)
 			_, _, errs["PostgreSQL"] = pgstore.Enqueue("", r.job, r.name, in)
-			_, errs["Record"] = recovery.Record(t.Context(), memstore.New(nil), in.WithAction(r.job, r.name), receipt.Contract{}, nil)
+			_, errs["Record"] = recovery.Record(t.Context(), memstore.New(nil), in.WithAction(r.job, r.name), intentlog.Target{}, nil)
 			w := open(t, memstore.New(nil), "w", target)
 			errs["Call"] = w.Call(t.Context(), r.job, r.name, intent.Match("bank", "/{path...}"), func(ctx context.Context) error {
 				return send(ctx, w, r.method+" "+r.path, r.body, "X-Note", r.header)

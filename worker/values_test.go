@@ -49,14 +49,14 @@ func publicValues(t *testing.T) map[string]any {
 		actions, err := w.Actions(t.Context(), job)
 		require.NoError(t, err)
 		values[job+" Action"] = actions[0]
-		_, values[job+" RecordedError"] = recovery.Record(t.Context(), w.Log(), in.WithAction(job, "charge"), contract, nil)
+		_, values[job+" RecordedError"] = recovery.Record(t.Context(), w.Log(), in.WithAction(job, "charge"), intentlog.Target{Contract: contract}, nil)
 	}
 
 	values["Hold"] = mustHolds(t, w)[0]
 	decisions, err := recovery.Recover(t.Context(), w.Log(), nil, &recovery.Options{Targets: intentlog.Targets{"bank": {Contract: contract}}})
 	require.NoError(t, err)
 	values["Decision"] = decisions[1]
-	values["Claim"], err = recovery.Record(t.Context(), w.Log(), in.WithAction("new", "charge"), contract, nil)
+	values["Claim"], err = recovery.Record(t.Context(), w.Log(), in.WithAction("new", "charge"), intentlog.Target{Contract: contract}, nil)
 	require.NoError(t, err)
 	values["History"], err = w.Log().Load(t.Context(), "confirmed")
 	require.NoError(t, err)
@@ -163,7 +163,7 @@ func TestLoggedErrorsOmitServiceMessage(t *testing.T) {
 		return fmt.Errorf("checkout: %w", chargeInJob(ctx, j))
 	})
 	ofCall := w.Call(t.Context(), "other", "charge", anyPOST, func(ctx context.Context) error { return send(ctx, w, "POST /payments", "a=1") })
-	_, ofRecord := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), contract, nil)
+	_, ofRecord := recovery.Record(t.Context(), log, pay(1).WithAction("order", "charge"), intentlog.Target{Contract: contract}, nil)
 
 	for _, err := range []error{ofJob, w.Job(t.Context(), "order", chargeInJob), ofCall, ofRecord} {
 		require.ErrorContains(t, err, "DE89")

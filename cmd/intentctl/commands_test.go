@@ -407,7 +407,7 @@ func TestDeleteRecentJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		log := filled(t, 0)
-		claim, err := recovery.Record(ctx, log, intent.New("order", "charge", 1799), receipt.Contract{}, nil)
+		claim, err := recovery.Record(ctx, log, intent.New("order", "charge", 1799), intentlog.Target{}, nil)
 		require.NoError(t, err)
 		require.NoError(t, claim.Finish(ctx, nil, nil))
 		time.Sleep(time.Minute)

@@ -60,7 +60,7 @@ func TestOperationsDoc(t *testing.T) {
 		crash := func(job string) { // a process records a request, and is never heard of again
 			in := payout
 			in.Action = job + "/payout"
-			_, err := recovery.Record(ctx, log, in, receipt.Contract{}, &recovery.Options{Lease: time.Second})
+			_, err := recovery.Record(ctx, log, in, intentlog.Target{}, &recovery.Options{Lease: time.Second})
 			require.NoError(t, err)
 			_, err = w.RunOnce(ctx, job)
 			require.NoError(t, err)

@@ -85,7 +85,7 @@ func TestRestoreRunbookWithOnOutcome(t *testing.T) {
 	program, err := sqlitestore.Open(ctx, f.path, &sqlitestore.Options{OnOutcome: payOut})
 	require.NoError(t, err)
 	defer program.Close()
-	_, err = recovery.Record(ctx, program, orderCharge.WithAction("order", "charge"), receipt.Contract{}, nil)
+	_, err = recovery.Record(ctx, program, orderCharge.WithAction("order", "charge"), intentlog.Target{}, nil)
 	require.NoError(t, err)
 
 	for _, name := range []string{"charge", "payout"} {
@@ -115,7 +115,7 @@ func TestGiveUpAfterRestore(t *testing.T) {
 					return err
 				}
 
-				claim, err := recovery.Record(ctx, f.Store, orderCharge.WithAction("order", name), receipt.Contract{}, nil)
+				claim, err := recovery.Record(ctx, f.Store, orderCharge.WithAction("order", name), intentlog.Target{}, nil)
 				if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 					return before.Err
 				}

@@ -53,22 +53,24 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, st.Close()) }()
 
-	payments := httptest.NewServer(paymentService(stdout))
-	defer payments.Close()
+	server := httptest.NewServer(paymentService(stdout))
+	defer server.Close()
+	payments := intentlog.Target{Base: server.URL, Contract: contract}
 
 	// Record the intent, and send it unless an earlier run has recorded it.
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1299}).WithAction("order-1729", "charge")
-	claim, err := recovery.Record(ctx, st, in, contract, nil)
+	claim, err := recovery.Record(ctx, st, in, payments, nil)
 	if err != nil && !errors.As(err, new(*recovery.RecordedError)) {
 		return err
 	}
 	if claim != nil {
-		fmt.Fprintln(stdout, "sent:", send(ctx, payments.URL, claim))
+		_, err := claim.Send(ctx)
+		fmt.Fprintln(stdout, "sent:", err)
 	}
 
 	// A real program does this in a loop, and alerts an operator to holds: see examples/recover.
 	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
-	targets := intentlog.Targets{"payments": {Base: payments.URL, Contract: contract}}
+	targets := intentlog.Targets{"payments": payments}
 	decisions, err := recovery.Recover(ctx, st, lookup, &recovery.Options{Targets: targets})
 	if err != nil {
 		return err
@@ -77,7 +79,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		fmt.Fprintln(stdout, "decided:", d)
 		claim, err := d.Apply(ctx)
 		if claim != nil { // The decision is Retry.
-			err = send(ctx, payments.URL, claim)
+			_, err = claim.Send(ctx)
 		}
 		if err != nil {
 			fmt.Fprintln(stdout, "not confirmed:", err)
@@ -90,15 +92,6 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}
 	fmt.Fprintln(stdout, "the order is charged:", r.Reference)
 	return nil
-}
-
-func send(ctx context.Context, base string, claim *recovery.Claim) error {
-	req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, base+claim.Intent.Path, nil)
-	if err != nil {
-		return err
-	}
-	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
-	return err
 }
 
 // paymentService stands in for a real service, behind a gateway that loses the responses to charges.

@@ -195,7 +195,7 @@ func runChild(t *testing.T, url, dsn string) {
 			for range time.Tick(20 * time.Millisecond) {
 				o := get("/next")
 				in := intent.POST(o.target(), "/charges", o).WithAction(o.job(), "charge")
-				if claim, err := recovery.Record(ctx, log, in, opts.Targets[o.target()].Contract, opts); err == nil {
+				if claim, err := recovery.Record(ctx, log, in, opts.Targets[o.target()], opts); err == nil {
 					send(claim)
 				}
 			}

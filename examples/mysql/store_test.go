@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -80,7 +81,7 @@ func TestFailover(t *testing.T) {
 	execute(t, old.dsn, "SET GLOBAL read_only = ON")
 	primary = promoted
 	in := intent.POST("payments", "/charges", 1).WithAction("order", "charge")
-	_, err := recovery.Record(t.Context(), log, in, receipt.Contract{}, nil)
+	_, err := recovery.Record(t.Context(), log, in, intentlog.Target{}, nil)
 	require.NoError(t, err)
 
 	_, err = Open(t.Context(), dsn)
@@ -121,7 +122,7 @@ func TestDamagedJob(t *testing.T) {
 			log := open(t, dsn)
 			record := func(job string) error {
 				in := intent.POST("payments", "/charges", 1).WithAction(job, "charge")
-				_, err := recovery.Record(t.Context(), log, in, receipt.Contract{KeyTTL: time.Hour}, nil)
+				_, err := recovery.Record(t.Context(), log, in, intentlog.Target{Contract: receipt.Contract{KeyTTL: time.Hour}}, nil)
 				return err
 			}
 			require.NoError(t, record("damaged"))

@@ -198,7 +198,7 @@ func TestLookup(t *testing.T) {
 			defer server.Close()
 
 			log := memstore.New(nil)
-			_, err := recovery.Record(t.Context(), log, in, contract, nil)
+			_, err := recovery.Record(t.Context(), log, in, intentlog.Target{Contract: contract}, nil)
 			require.NoError(t, err)
 			targets := intentlog.Targets{"desk": {Base: server.URL, Contract: contract}}
 			decisions, err := recovery.Recover(t.Context(), log, lookup, &recovery.Options{Targets: targets, Alone: true})

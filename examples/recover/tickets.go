@@ -52,12 +52,17 @@ type deskClient struct {
 	logger *slog.Logger
 }
 
+// target describes the help desk. Its Base is for the lookup, because send builds its own requests.
+func (c deskClient) target() intentlog.Target {
+	return intentlog.Target{Base: c.url, Contract: contract}
+}
+
 // createTicket records the request in the log, and then sends it. It returns nil if the ticket was
 // created, either by this call or by an earlier one for the same job. After an error, call it again
 // later, unless intentlog.IsPermanent is true: recovery continues only requests that were recorded.
 func (c deskClient) createTicket(ctx context.Context, job, subject string) error {
 	in := intent.POST("desk", "/tickets", map[string]string{"subject": subject}).WithAction(job, "ticket")
-	claim, err := recovery.Record(ctx, c.log, in, contract, nil)
+	claim, err := recovery.Record(ctx, c.log, in, c.target(), nil)
 	if recorded, ok := errors.AsType[*recovery.RecordedError](err); ok {
 		return recorded.Err // An earlier call recorded this ticket, so report that call's outcome.
 	}
@@ -107,7 +112,7 @@ func (c deskClient) keepRecovering(ctx context.Context, interval time.Duration) 
 // no other process uses the log.
 func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
 	decisions, err := recovery.Recover(ctx, c.log, lookup, &recovery.Options{
-		Targets: intentlog.Targets{"desk": {Base: c.url, Contract: contract}},
+		Targets: intentlog.Targets{"desk": c.target()},
 		Alone:   alone,
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,8 @@ import (
 )
 
 // Claim lets a program that uses package recovery send one request. It is a resolver that has
-// stopped just before its send. Either [Claim.Do] sends the request, or the program does and passes
-// the result to [Claim.Finish].
+// stopped just before its send. Either [Claim.Send] or [Claim.Do] sends the request, or the program
+// does and passes the result to [Claim.Finish].
 type Claim struct {
 	Request receipt.Request
 
@@ -27,9 +28,9 @@ type Claim struct {
 	grant  int32
 	issued time.Time
 
-	result   *decide.Result // nil until Do or Finish is called
-	sentByDo bool
-	cause    error // see Outcome.Cause
+	result *decide.Result // nil until Send, Do or Finish is called
+	isOwn  bool           // the result comes from Send or Do
+	cause  error          // see Outcome.Cause
 
 	// unclaimed reports that a doubt has followed a result which said that the request had no effect,
 	// and that the doubt isn't recorded yet.
@@ -43,19 +44,31 @@ func (s *resolver) newClaim(a *history.Action) *Claim {
 	return &Claim{Request: s.request(a), s: s, grant: a.Grant, issued: time.Now()}
 }
 
-// Do sends the claim's request with the program's client, records the result, and returns the
-// action's outcome. If the claim has been used, Do only records that result, in case the log failed.
+// Send sends the claim's request with the target's settings, records the result, and returns the
+// action's outcome.
+func (c *Claim) Send(ctx context.Context) (Outcome, error) {
+	return c.use(ctx, func() *decide.Result { return c.sendWithTarget(ctx) })
+}
+
+// Do is like Send, but uses the program's own client and request.
 func (c *Claim) Do(client *http.Client, req *http.Request) (Outcome, error) {
+	return c.use(req.Context(), func() *decide.Result { return c.sendWithClient(client, req) })
+}
+
+// use calls send and records its result. If the claim has been used before, it only records that earlier
+// result, in case the log failed.
+func (c *Claim) use(ctx context.Context, send func() *decide.Result) (Outcome, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if c.result == nil {
 		// The program's transport may end this goroutine, and the request may have been sent by then.
 		c.result = &decide.Result{Reason: receipt.ReasonTransport, Err: ErrGoexit}
-		c.sentByDo = true
-		c.result = c.send(req.Context(), client, req)
+		c.isOwn = true
+		c.result = send()
+		c.cause = cmp.Or(c.cause, ctx.Err())
 	}
-	return c.record(req.Context())
+	return c.record(ctx)
 }
 
 // Finish records the result of a request that the program has sent, and returns the action's outcome.
@@ -63,8 +76,8 @@ func (c *Claim) Finish(ctx context.Context, got *receipt.Receipt, sendErr error)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	// After Do, the program knows nothing about the request that the claim doesn't.
-	if !c.sentByDo {
+	// After Send or Do, the program knows nothing about the request that the claim doesn't.
+	if !c.isOwn {
 		c.interpret(got, sendErr)
 	}
 	return c.record(ctx)
@@ -99,9 +112,43 @@ func (c *Claim) addResult(result *decide.Result) {
 	}
 }
 
-// send sends the request once, and returns what that has proved. It follows the order of
-// [resolver.send] and uses the same HTTP code, but has no limiter to ask for a permit.
-func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request) *decide.Result {
+// sendWithTarget sends the request as the target says, and returns what that has proved.
+func (c *Claim) sendWithTarget(ctx context.Context) *decide.Result {
+	svc := *c.s.svc
+	c.cause = cmp.Or(c.checkTarget(), ctx.Err())
+	if c.cause != nil {
+		return decide.NotSent(receipt.ReasonUnreachable, c.cause)
+	}
+
+	if svc.HTTP != nil {
+		svc.HTTP = svc.HTTP.WithLongResponses()
+		return c.sendHTTP(ctx, &svc, httpcall.Outgoing{Request: c.Request, Significant: c.s.req.Header})
+	}
+
+	if err := c.checkValid(ctx); err != nil {
+		return decide.NotSent(receipt.ReasonUnreachable, err)
+	}
+	// Many clients ignore their context and succeed anyway. If ctx ended the wait, that success would be lost.
+	return svc.callSend(context.WithoutCancel(ctx), c.Request)
+}
+
+// checkTarget returns an error if the target doesn't say how to send the request.
+func (c *Claim) checkTarget() error {
+	switch svc, in := c.s.svc, c.Request.Intent; {
+	case svc.Send != nil:
+		return nil
+	case svc.TrustLog:
+		return fmt.Errorf("Claim.Send needs target %q: pass it to Recover in Options.Targets", in.Target)
+	case in.Method == "":
+		return errors.New("the intent has no HTTP method; send it with Claim.Do or set Target.Send, and build new intents with intent.POST")
+	case svc.HTTP == nil:
+		return fmt.Errorf("Claim.Send needs a URL for target %q: set Target.Base, or use Claim.Do", in.Target)
+	}
+	return nil
+}
+
+// sendWithClient sends the program's own request, and returns what that has proved.
+func (c *Claim) sendWithClient(client *http.Client, req *http.Request) *decide.Result {
 	svc, outgoing, err := c.serviceFor(client, req)
 	if err != nil {
 		c.cause = err
@@ -111,7 +158,12 @@ func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request
 		}
 		return decide.NotSent(receipt.ReasonUnreachable, err)
 	}
+	return c.sendHTTP(req.Context(), svc, outgoing)
+}
 
+// sendHTTP sends one HTTP request. It follows the order of [resolver.send] and uses the same HTTP code, but
+// has no limiter to ask for a permit.
+func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Outgoing) *decide.Result {
 	if expires := c.s.req.Expires; !expires.IsZero() {
 		outgoing.BeginBy = time.Now().Add(expires.Sub(c.s.journal.clock.latest()))
 	}
@@ -121,16 +173,14 @@ func (c *Claim) send(ctx context.Context, client *http.Client, req *http.Request
 	}
 
 	if err := c.checkValid(ctx); err != nil {
-		c.cause = ctx.Err()
 		return decide.NotSent(receipt.ReasonUnreachable, err)
 	}
 
 	result, redirect := svc.send(ctx, prepared, c.Request)
 	if redirect != nil {
-		// A Worker trusts a redirect within the target's Base. Here there is no Base to go by.
+		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it forever.
 		result.Proof = decide.Unknown
 	}
-	c.cause = ctx.Err()
 	return result
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall"
@@ -37,6 +38,27 @@ type Service struct {
 	MaxSends   int                                 // for one action in one call; defaults to 3
 	Equivalent func(saved, now intent.Intent) bool // compares requests with different bytes; may be nil
 	Limiter    *limit.Limiter                      // may be nil
+}
+
+// NewService validates a target and converts it, for both a Worker and package recovery. A Worker then adds
+// InDoubt and its limits. The caller checks the contract, because recovery.Record accepts one whose Lookup
+// is supplied later.
+func NewService(t intentlog.Target) (*Service, error) {
+	err := cmp.Or(duration.Check("Timeout", t.Timeout, time.Millisecond), duration.Check("MaxDuration", t.MaxDuration, time.Millisecond))
+	if err != nil {
+		return nil, err
+	}
+
+	svc := &Service{Contract: t.Contract, Send: t.Send, SendTimeout: t.Timeout, Equivalent: t.Equivalent}
+	if t.Send != nil || cmp.Or(t.Base, t.Contract.HTTP.Base) == "" {
+		return svc, nil
+	}
+
+	svc.HTTP = &httpcall.Service{
+		Contract: t.Contract, Base: t.Base, Auth: t.Auth, Transport: t.Transport,
+		Timeout: t.Timeout, MaxDuration: t.MaxDuration, MaxResponse: t.MaxResponse,
+	}
+	return svc, svc.HTTP.Check()
 }
 
 // Service returns the service of a target.

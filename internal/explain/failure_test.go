@@ -91,7 +91,7 @@ func TestFailureOfSilentService(t *testing.T) {
 func TestFailureAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, memstore.New(nil), intentlog.Target{Send: lose})
-		_, err := recovery.Record(t.Context(), w.Log(), intent.POST("bank", "/", 1799).WithAction("j", "pay"), receipt.Contract{}, nil)
+		_, err := recovery.Record(t.Context(), w.Log(), intent.POST("bank", "/", 1799).WithAction("j", "pay"), intentlog.Target{}, nil)
 		require.NoError(t, err)
 		time.Sleep(time.Hour)
 		require.Equal(t, "unrecorded", recovered(t, w).Failure())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +40,9 @@ type Service struct {
 	isOwnClient bool // the Service comes from [Own], so a Target's options don't apply
 }
 
+// ErrNoBase reports that a base URL is missing or incomplete.
+var ErrNoBase = errors.New(`the base must be an absolute http or https URL; set the target's Base to one such as "https://api.example.com"`)
+
 // Check validates the settings and fills in the defaults.
 func (s *Service) Check() error {
 	u, err := url.Parse(cmp.Or(s.Base, s.Contract.HTTP.Base))
@@ -46,7 +50,7 @@ func (s *Service) Check() error {
 	case err != nil:
 		return errors.New("the base URL is malformed") // err quotes the URL, which may be a secret.
 	case (u.Scheme != "http" && u.Scheme != "https") || u.Host == "":
-		return errors.New(`the base must be an absolute http or https URL; set the target's Base to one such as "https://api.example.com"`)
+		return ErrNoBase
 	}
 	s.base = u
 	s.prefix = strings.TrimSuffix(u.EscapedPath(), "/")
@@ -78,6 +82,14 @@ func (s *Service) checkGuarantees() error {
 		}
 	}
 	return nil
+}
+
+// WithLongResponses returns a copy of the service whose receipts keep any body that fits in memory. For a
+// claim, the receipt is the program's only copy of the response. history.EncodeReceipt limits what is recorded.
+func (s *Service) WithLongResponses() *Service {
+	long := *s
+	long.MaxResponse = maxKept
+	return &long
 }
 
 // Below reports whether u is under the service's base URL. It returns the rest of the path and query,
@@ -202,14 +214,23 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 	defer timer.stop()
 	resp, err := s.Transport.RoundTrip(req)
 	if err != nil {
-		return receipt.Response{}, decide.Mark(withoutURL(timer.cause(err)), receipt.ReasonTransport)
+		return receipt.Response{}, lookupFailure(withoutURL(timer.cause(err)), timer)
 	}
 
 	got, err := newResponseReader(resp, timer, true).readAll()
 	if err != nil {
-		return receipt.Response{}, decide.Mark(fmt.Errorf("status %d: %w", resp.StatusCode, err), receipt.ReasonTransport)
+		return receipt.Response{}, lookupFailure(fmt.Errorf("status %d: %w", resp.StatusCode, err), timer)
 	}
 	return s.judgeLookup(got)
+}
+
+// lookupFailure returns the error of a Get without a complete response. Recover counts timeouts, so the
+// error shows whether it was one.
+func lookupFailure(err error, timer *idleTimer) error {
+	if timer.expired.Load() != nil {
+		err = decide.Mark(err, os.ErrDeadlineExceeded)
+	}
+	return decide.Mark(err, receipt.ReasonTransport)
 }
 
 // judgeLookup returns the results of Get for a complete response.

@@ -165,8 +165,6 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	if err := s.Check(); err != nil {
 		return nil, Outgoing{}, err
 	}
-	// The receipt is the program's only copy of the response. history.EncodeReceipt limits what is recorded.
-	s.MaxResponse = maxKept
 
 	// Where both have a header, [Differs] has found them equal.
 	header := http.Header{}
@@ -194,7 +192,7 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 			return nil, Outgoing{}, err
 		}
 	}
-	return s, Outgoing{Request: r}, nil
+	return s.WithLongResponses(), Outgoing{Request: r}, nil
 }
 
 // clientTransport sends a request with an http.Client, so that its Transport, Jar and Timeout apply.

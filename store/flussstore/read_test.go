@@ -7,12 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/storeadmin"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -176,7 +176,7 @@ func TestLoadRegressedLog(t *testing.T) {
 					require.ErrorIs(t, do(t.Context(), st), store.ErrLogRegressed, "for good")
 					_, err := st.Append(t.Context(), jobIn(0, 0), kept, nil, store.Index{})
 					require.ErrorIs(t, err, store.ErrLogRegressed, "the check before a request is sent")
-					_, err = recovery.Record(t.Context(), st, intent.POST("bank", "/", 1).WithAction(jobIn(0, 60), "pay"), receipt.Contract{}, nil)
+					_, err = recovery.Record(t.Context(), st, intent.POST("bank", "/", 1).WithAction(jobIn(0, 60), "pay"), intentlog.Target{}, nil)
 					require.ErrorIs(t, err, store.ErrLogRegressed)
 					begin(t, st, jobIn(1, 0)) // the other bucket is sound
 				})

@@ -435,7 +435,7 @@ func TestTableWithShortRetention(t *testing.T) {
 		require.ErrorIs(t, err, flussstore.ErrUnfit)
 		require.ErrorContains(t, err, "intentlog.retention")
 
-		_, err = recovery.Record(t.Context(), st, intent.New("order", "charge", 1), receipt.Contract{}, nil)
+		_, err = recovery.Record(t.Context(), st, intent.New("order", "charge", 1), intentlog.Target{}, nil)
 		require.ErrorIs(t, err, flussstore.ErrUnfit)
 	})
 }

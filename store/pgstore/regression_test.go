@@ -89,7 +89,7 @@ func TestRecordedLossStopsOtherProcesses(t *testing.T) {
 					continue
 				}
 
-				claim, err := recovery.Record(ctx, ownLoop, payment.WithAction(job, "charge"), receipt.Contract{}, nil)
+				claim, err := recovery.Record(ctx, ownLoop, payment.WithAction(job, "charge"), intentlog.Target{}, nil)
 				errs = append(errs, err)
 				if claim != nil {
 					count()

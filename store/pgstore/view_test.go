@@ -66,7 +66,7 @@ func TestActionsView(t *testing.T) {
 					return err
 				})
 			case 3:
-				_, _ = recovery.Record(ctx, st, in.WithAction(job, name), receipt.Contract{}, nil)
+				_, _ = recovery.Record(ctx, st, in.WithAction(job, name), intentlog.Target{}, nil)
 			case 4, 8:
 				j := sqltest.JobOf(t, st, job)
 				if a := cmp.Or(j.Urgent(), j.Open()); a != nil {

@@ -180,24 +180,33 @@ func withWorker(t *testing.T, sc scenario, client *http.Client, base string) err
 	return err
 }
 
-func withClaim(t *testing.T, sc scenario, client *http.Client, base string) error {
+func withDo(t *testing.T, sc scenario, client *http.Client, base string) error {
+	target := intentlog.Target{Contract: setups[sc.setup].contract}
+	return withClaim(t, sc, target, func(c *recovery.Claim) (*receipt.Receipt, error) { return c.Do(client, sc.request(t, base)) })
+}
+
+func withSend(t *testing.T, sc scenario, client *http.Client, base string) error {
+	target := intentlog.Target{Base: base, Transport: client.Transport, Contract: setups[sc.setup].contract}
+	return withClaim(t, sc, target, func(c *recovery.Claim) (*receipt.Receipt, error) { return c.Send(t.Context()) })
+}
+
+func withClaim(t *testing.T, sc scenario, target intentlog.Target, send func(*recovery.Claim) (*receipt.Receipt, error)) error {
 	log := memstore.New(nil)
-	contract := setups[sc.setup].contract
-	claim, err := recovery.Record(t.Context(), log, sc.intent(), contract, nil)
+	claim, err := recovery.Record(t.Context(), log, sc.intent(), target, nil)
 	if err != nil {
 		return err
 	}
-	_, err = claim.Do(client, sc.request(t, base))
+	_, err = send(claim)
 	if err == nil || sc.fault == "none" {
 		return err
 	}
 
-	decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Targets: intentlog.Targets{"payments": {Contract: contract}}})
+	decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Targets: intentlog.Targets{"payments": target}})
 	require.NoError(t, err)
 	require.Len(t, decisions, 1)
 	claim, err = decisions[0].Apply(t.Context())
 	if claim != nil {
-		_, err = claim.Do(client, sc.request(t, base))
+		_, err = send(claim)
 	}
 	return err
 }
@@ -262,7 +271,7 @@ func TestWithAndWithoutLibrary(t *testing.T) {
 			t.Parallel()
 			before, _ := sc.run(t, withoutLibrary)
 
-			for name, charge := range map[string]program{"Worker.Do": withWorker, "Claim.Do": withClaim} {
+			for name, charge := range map[string]program{"Worker.Do": withWorker, "Claim.Do": withDo, "Claim.Send": withSend} {
 				effects, err := sc.run(t, charge)
 				require.LessOrEqual(t, effects, max(before, 1), "%s: %v", name, err)
 

@@ -96,7 +96,7 @@ func withNewLog(ctx context.Context, kind string, use func(store.WorkerStore) er
 
 func (b *recoveryBench) record(ctx context.Context, log store.Store) (*recovery.Claim, error) {
 	in := intent.POST("service", "/", payload).WithAction(b.library.newJob(), "post")
-	return recovery.Record(ctx, log, in, keysForever, nil)
+	return recovery.Record(ctx, log, in, intentlog.Target{Contract: keysForever}, nil)
 }
 
 // calls compares the rate of Record and Claim.Do with that of Worker.Do.

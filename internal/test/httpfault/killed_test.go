@@ -17,20 +17,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
-// TestMain runs a worker if the first argument is "worker". The other arguments are the
+// TestMain makes a call if the first argument is "worker" or "claim". The other arguments are the
 // log, the service's URL, the number of request bytes to send, and a URL to block on
 // after that.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 6 && os.Args[1] == "worker" {
-		err := halfway(os.Args[2], os.Args[3], os.Args[4], os.Args[5])
+	if len(os.Args) == 6 && (os.Args[1] == "worker" || os.Args[1] == "claim") {
+		err := halfway(os.Args[1], os.Args[2], os.Args[3], os.Args[4], os.Args[5])
 		fmt.Fprintln(os.Stderr, "the worker was not killed:", err)
 		os.Exit(1)
 	}
@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 }
 
 // halfway makes the call and blocks after it has sent a part of the request.
-func halfway(log, url, cut, wait string) error {
+func halfway(api, log, url, cut, wait string) error {
 	ctx := context.Background()
 	n, err := strconv.Atoi(cut)
 	if err != nil {
@@ -52,13 +52,21 @@ func halfway(log, url, cut, wait string) error {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 		return halfConn{conn, n, wait}, err
 	}
-	w, err := worker.Open(ctx, st, &worker.Options{WorkerID: "tickets-0", Targets: intentlog.Targets{"tickets": {
-		Base: url, Contract: receipt.Protocol("/receipts/", receipt.Forever), Transport: &http.Transport{DialContext: dial},
-	}}})
+	tickets := intentlog.Target{Base: url, Contract: receipt.Protocol("/receipts/", receipt.Forever), Transport: &http.Transport{DialContext: dial}}
+
+	if api == "claim" {
+		claim, err := recovery.Record(ctx, st, followup.WithAction(job, "followup"), tickets, nil)
+		if err == nil {
+			_, err = claim.Send(ctx)
+		}
+		return err
+	}
+
+	w, err := worker.Open(ctx, st, &worker.Options{WorkerID: "tickets-0", Targets: intentlog.Targets{"tickets": tickets}})
 	if err != nil {
 		return err
 	}
-	_, err = w.Do(ctx, job, "followup", intent.POST("tickets", "/followups", []byte(payload)))
+	_, err = w.Do(ctx, job, "followup", followup)
 	return err
 }
 
@@ -83,37 +91,41 @@ func (c halfConn) Write(b []byte) (int, error) {
 
 func TestDoKilledMidRequest(t *testing.T) {
 	for where, cut := range map[string]int{"in its first line": 10, "in its head": 60, "in its body": -5} {
-		t.Run(where, func(t *testing.T) {
-			w := newWorld(t)
-			path := filepath.Join(t.TempDir(), "log.db")
-			exe, err := os.Executable()
-			require.NoError(t, err)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			half := proctest.NewBarrier()
-			waits := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { defer half.Pass()() }))
-			defer waits.Close()
-			defer half.Open()
-			c, err := proctest.Start(nil, exe, "worker", path, w.url, strconv.Itoa(cut), waits.URL)
-			require.NoError(t, err)
-			defer c.Close()
-			require.NoError(t, c.Reached(ctx, half))
-			require.NoError(t, c.Kill())
-			require.Zero(t, w.effects())
+		for _, api := range []string{"worker", "claim"} {
+			t.Run(where+"/"+api, func(t *testing.T) {
+				w := newWorld(t)
+				w.usesClaims = api == "claim"
+				path := filepath.Join(t.TempDir(), "log.db")
+				exe, err := os.Executable()
+				require.NoError(t, err)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				half := proctest.NewBarrier()
+				waits := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { defer half.Pass()() }))
+				defer waits.Close()
+				defer half.Open()
+				c, err := proctest.Start(nil, exe, api, path, w.url, strconv.Itoa(cut), waits.URL)
+				require.NoError(t, err)
+				defer c.Close()
+				require.NoError(t, c.Reached(ctx, half))
+				require.NoError(t, c.Kill())
+				require.Zero(t, w.effects())
 
-			st, err := sqlitestore.Open(t.Context(), path, nil)
-			require.NoError(t, err)
-			defer st.Close()
-			w.log = st
-			second := w.open(20 * time.Second)
-			decisions, err := second.RunOnce(t.Context())
-			require.NoError(t, err)
-			require.NoError(t, second.Close())
-			require.Len(t, decisions, 1)
-			require.NoError(t, decisions[0].Err)
-			require.True(t, decisions[0].MayHaveArrived)
-			require.Equal(t, 1, w.effects())
-			w.verify()
-		})
+				st, err := sqlitestore.Open(t.Context(), path, nil)
+				require.NoError(t, err)
+				defer st.Close()
+				w.log = st
+				var held *intentlog.HeldError
+				_, err = recovery.Receipt(t.Context(), st, job, "followup")
+				require.ErrorAs(t, err, &held)
+				require.True(t, held.MayHaveArrived)
+
+				second := w.open(20 * time.Second)
+				require.Equal(t, []error{nil}, second.recoverOnce())
+				require.NoError(t, second.Close())
+				require.Equal(t, 1, w.effects())
+				w.verify()
+			})
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/faultproxy"
+	"github.com/intentlog/intentlog/recovery"
 )
 
 // faults are the failures of one frame. Delayed frames wait until the channel is
@@ -104,16 +105,18 @@ func TestDoNetworkFaults(t *testing.T) {
 	})
 	for _, fault := range faults {
 		for _, place := range places {
-			for variant := range 4 {
+			for variant := range 8 {
 				ever := variant&1 != 0
 				after := variant&2 != 0
+				usesClaims := variant&4 != 0
 				if after && !fault.late {
 					continue
 				}
-				name := fmt.Sprintf("%s/%s/ever=%t/late-after-recovery=%t", fault.name, place.name, ever, after)
+				name := fmt.Sprintf("%s/%s/ever=%t/late-after-recovery=%t/claims=%t", fault.name, place.name, ever, after, usesClaims)
 				t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
 					t.Parallel()
 					w := newWorld(t)
+					w.usesClaims = usesClaims
 					later := make(chan struct{})
 					requests := 0
 					responses := 0
@@ -159,12 +162,11 @@ func TestDoNetworkFaults(t *testing.T) {
 
 					second := w.open(20 * time.Second)
 					defer second.Close()
-					decisions, err := second.RunOnce(t.Context())
-					require.NoError(t, err)
+					outcomes := second.recoverOnce()
 					deliver(after)
 
-					require.Equal(t, 1, w.effects(), "first %v, then %v", called, decisions)
-					r, err := second.Receipt(t.Context(), job, "followup")
+					require.Equal(t, 1, w.effects(), "first %v, then %v", called, outcomes)
+					r, err := recovery.Receipt(t.Context(), w.log, job, "followup")
 					require.NoError(t, err)
 					require.Equal(t, "followup-1", r.Reference)
 					w.verify()

@@ -24,53 +24,55 @@ func inFlight(status string) faultproxy.Action {
 }
 
 func TestDoInFlightThenConfirmed(t *testing.T) {
-	w := newWorld(t)
-	responses := 0
-	w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
-		if !f.Response {
+	withBothAPIs(t, func(t *testing.T, w *world) {
+		responses := 0
+		w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
+			if !f.Response {
+				return faultproxy.Action{}
+			}
+			responses++
+			switch responses {
+			case 1: // the effect exists, but the service reports it as in flight
+				return inFlight("409 Conflict")
+			case 2, 3: // so does its lookup
+				return inFlight("202 Accepted")
+			}
 			return faultproxy.Action{}
-		}
-		responses++
-		switch responses {
-		case 1: // the effect exists, but the service reports it as in flight
-			return inFlight("409 Conflict")
-		case 2, 3: // so does its lookup
-			return inFlight("202 Accepted")
-		}
-		return faultproxy.Action{}
+		})
+		l := w.open(20 * time.Second)
+		r, err := l.do()
+		require.NoError(t, err)
+		require.Equal(t, "followup-1", r.Reference)
+		require.Equal(t, 4, responses)
+		require.Equal(t, 1, w.effects())
+		require.NoError(t, l.Close())
+		w.verify()
 	})
-	l := w.open(20 * time.Second)
-	r, err := l.do()
-	require.NoError(t, err)
-	require.Equal(t, "followup-1", r.Reference)
-	require.Equal(t, 4, responses)
-	require.Equal(t, 1, w.effects())
-	require.NoError(t, l.Close())
-	w.verify()
 }
 
 func TestDoInFlightForever(t *testing.T) {
 	testenv.Long(t) // it waits for as long as a call does
 	t.Parallel()
-	w := newWorld(t)
-	w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
-		switch {
-		case f.Response && f.N == 1:
-			return inFlight("409 Conflict")
-		case f.Response:
-			return inFlight("202 Accepted")
-		}
-		return faultproxy.Action{}
+	withBothAPIs(t, func(t *testing.T, w *world) {
+		w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
+			switch {
+			case f.Response && f.N == 1:
+				return inFlight("409 Conflict")
+			case f.Response:
+				return inFlight("202 Accepted")
+			}
+			return faultproxy.Action{}
+		})
+		l := w.open(20 * time.Second)
+		_, err := l.do()
+		held, ok := errors.AsType[*intentlog.HeldError](err)
+		require.True(t, ok, "%v", err)
+		require.Equal(t, receipt.ReasonInFlight, held.Reason)
+		require.NoError(t, l.Close())
+		snap, err := w.ledger.Snapshot(t.Context())
+		require.NoError(t, err)
+		require.Len(t, snap.Sends(), 1)
 	})
-	l := w.open(20 * time.Second)
-	_, err := l.do()
-	held, ok := errors.AsType[*intentlog.HeldError](err)
-	require.True(t, ok, "%v", err)
-	require.Equal(t, receipt.ReasonInFlight, held.Reason)
-	require.NoError(t, l.Close())
-	snap, err := w.ledger.Snapshot(t.Context())
-	require.NoError(t, err)
-	require.Len(t, snap.Sends(), 1)
 }
 
 func TestDoStatus422(t *testing.T) {
@@ -93,7 +95,7 @@ func TestDoStatus422(t *testing.T) {
 		})
 		l := w.open(20 * time.Second)
 		for _, sends := range c.sends {
-			_, err := l.Do(t.Context(), job, "followup", refused)
+			_, err := l.worker.Do(t.Context(), job, "followup", refused)
 			require.Equal(t, c.final, errors.Is(err, intentlog.ErrNoEffect), "%s: %v", c.why, err)
 			if !c.final {
 				require.ErrorAs(t, err, new(*intentlog.HeldError), c.why)
@@ -109,25 +111,25 @@ func TestDoStatus422(t *testing.T) {
 
 // The ledger detects a duplicate effect, so the other tests can fail.
 func TestDoServiceIgnoresKeys(t *testing.T) {
-	w := newWorld(t)
-	require.NoError(t, w.ledger.IgnoreKeys())
-	later := make(chan struct{})
-	w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
-		if post(f) {
-			return faultproxy.Action{Hold: later, Cut: true}
-		}
-		return faultproxy.Action{Drop: true, Cut: true}
+	withBothAPIs(t, func(t *testing.T, w *world) {
+		require.NoError(t, w.ledger.IgnoreKeys())
+		later := make(chan struct{})
+		w.proxy.SetHook(func(f faultproxy.Frame) faultproxy.Action {
+			if post(f) {
+				return faultproxy.Action{Hold: later, Cut: true}
+			}
+			return faultproxy.Action{Drop: true, Cut: true}
+		})
+		first := w.open(20 * time.Second)
+		_, err := first.do()
+		require.ErrorAs(t, err, new(*intentlog.HeldError))
+		require.NoError(t, first.Close())
+		w.proxy.SetHook(nil)
+		second := w.open(20 * time.Second)
+		second.recoverOnce()
+		require.NoError(t, second.Close())
+		close(later)
+		w.arrived(first.who, 1)
+		require.Equal(t, 2, w.effects())
 	})
-	first := w.open(20 * time.Second)
-	_, err := first.do()
-	require.ErrorAs(t, err, new(*intentlog.HeldError))
-	require.NoError(t, first.Close())
-	w.proxy.SetHook(nil)
-	second := w.open(20 * time.Second)
-	_, err = second.RunOnce(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, second.Close())
-	close(later)
-	w.arrived(first.who, 1)
-	require.Equal(t, 2, w.effects())
 }

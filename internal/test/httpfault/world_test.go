@@ -3,6 +3,7 @@ package httpfault
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -20,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/fakeservice"
 	"github.com/intentlog/intentlog/internal/test/faultproxy"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
@@ -41,6 +43,7 @@ type world struct {
 	served       chan string // the caller of each finished request
 	proxy        *faultproxy.Proxy
 	incarnations int
+	usesClaims   bool // the program uses package recovery instead of a Worker
 }
 
 func newWorld(t *testing.T) *world {
@@ -65,33 +68,93 @@ func newWorld(t *testing.T) *world {
 	}
 }
 
-// incarnation is one incarnation of the worker.
-type incarnation struct {
-	*worker.Worker
-	who string
-	w   *world
+// withBothAPIs runs a test once with a Worker, and once with Claim.Send and Recover.
+func withBothAPIs(t *testing.T, test func(*testing.T, *world)) {
+	for _, api := range []string{"Worker", "Send"} {
+		t.Run(api, func(t *testing.T) {
+			w := newWorld(t)
+			w.usesClaims = api == "Send"
+			test(t, w)
+		})
+	}
 }
 
-// open starts a worker with the given request timeout.
+// incarnation is one run of the program.
+type incarnation struct {
+	worker  *worker.Worker // nil if the program uses claims
+	targets intentlog.Targets
+	who     string
+	w       *world
+}
+
+// open starts the program with the given request timeout.
 func (w *world) open(timeout time.Duration) *incarnation {
 	w.t.Helper()
 	w.incarnations++
 	who := fmt.Sprintf("incarnation-%d", w.incarnations)
 	wire := &http.Transport{DialContext: w.proxy.Dial}
 	w.t.Cleanup(wire.CloseIdleConnections)
-	opened, err := worker.Open(w.t.Context(), w.log, &worker.Options{
-		WorkerID: "tickets-0",
-		Targets: intentlog.Targets{"tickets": {
-			Base: w.url, Auth: intentlog.Bearer(who), Contract: w.contract, Transport: observed{wire, w}, Timeout: timeout,
-		}},
-	})
-	require.NoError(w.t, err)
-	return &incarnation{opened, who, w}
+	l := &incarnation{who: who, w: w, targets: intentlog.Targets{"tickets": {
+		Base: w.url, Auth: intentlog.Bearer(who), Contract: w.contract, Transport: observed{wire, w}, Timeout: timeout,
+	}}}
+
+	if !w.usesClaims {
+		var err error
+		l.worker, err = worker.Open(w.t.Context(), w.log, &worker.Options{WorkerID: "tickets-0", Targets: l.targets})
+		require.NoError(w.t, err)
+	}
+	return l
 }
 
-// do makes the call.
+func (l *incarnation) Close() error {
+	if l.worker == nil {
+		return nil
+	}
+	return l.worker.Close()
+}
+
+var followup = intent.POST("tickets", "/followups", []byte(payload))
+
+// do makes the call. A claim sends only once, so a few passes of recovery take the place of a Worker's retries.
 func (l *incarnation) do() (*receipt.Receipt, error) {
-	return l.Do(l.w.t.Context(), job, "followup", intent.POST("tickets", "/followups", []byte(payload)))
+	ctx := l.w.t.Context()
+	if l.worker != nil {
+		return l.worker.Do(ctx, job, "followup", followup)
+	}
+
+	claim, err := recovery.Record(ctx, l.w.log, followup.WithAction(job, "followup"), l.targets["tickets"], nil)
+	require.NoError(l.w.t, err)
+	if got, err := claim.Send(ctx); !errors.As(err, new(*intentlog.HeldError)) {
+		return got, err
+	}
+	for range 3 {
+		l.recoverOnce()
+	}
+	return recovery.Receipt(ctx, l.w.log, job, "followup")
+}
+
+// recoverOnce makes one pass of recovery, and returns the outcomes of the actions that were open.
+func (l *incarnation) recoverOnce() (outcomes []error) {
+	t := l.w.t
+	if l.worker != nil {
+		actions, err := l.worker.RunOnce(t.Context())
+		require.NoError(t, err)
+		for _, a := range actions {
+			outcomes = append(outcomes, a.Err)
+		}
+		return outcomes
+	}
+
+	decisions, err := recovery.Recover(t.Context(), l.w.log, nil, &recovery.Options{Targets: l.targets, Alone: true})
+	require.NoError(t, err)
+	for _, d := range decisions {
+		claim, err := d.Apply(t.Context())
+		if claim != nil {
+			_, err = claim.Send(t.Context())
+		}
+		outcomes = append(outcomes, err)
+	}
+	return outcomes
 }
 
 // observed fails the test if a request is sent before it is recorded, or with a
@@ -153,8 +216,7 @@ func (w *world) verify() {
 		require.Equal(w.t, action, s.Key)
 	}
 	again := w.open(20 * time.Second)
-	_, err = again.RunOnce(w.t.Context())
-	require.NoError(w.t, err)
+	require.Empty(w.t, again.recoverOnce())
 	require.NoError(w.t, again.Close())
 	after, err := w.log.Load(w.t.Context(), job)
 	require.NoError(w.t, err)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 )
@@ -28,11 +28,11 @@ func (l firstWriteFails) Append(ctx context.Context, job string, after store.Hea
 func Redeliver(t *testing.T, log store.WorkerStore) {
 	ctx := t.Context()
 	charge := intent.New("order", "charge", 1799)
-	claim, err := recovery.Record(ctx, log, charge, receipt.Contract{}, nil)
+	claim, err := recovery.Record(ctx, log, charge, intentlog.Target{}, nil)
 	require.NoError(t, err)
 	require.NoError(t, claim.Finish(ctx, nil, nil))
 
-	_, err = recovery.Record(ctx, firstWriteFails{log}, charge, receipt.Contract{}, nil)
+	_, err = recovery.Record(ctx, firstWriteFails{log}, charge, intentlog.Target{}, nil)
 	var before *recovery.RecordedError
 	require.ErrorAs(t, err, &before)
 	require.NoError(t, before.Err)

@@ -20,6 +20,7 @@ import (
 
 var payments = intentlog.Target{
 	Base: os.Getenv("PAYMENTS_URL"),
+	Auth: intentlog.Bearer(os.Getenv("PAYMENTS_KEY")),
 	Contract: receipt.Contract{ // Declare only what the service documents.
 		KeyTTL:    24 * time.Hour,                          // how long it deduplicates by Idempotency-Key
 		Reference: "id",                                    // the field that identifies a charge
@@ -44,23 +45,14 @@ func main() {
 
 func chargeOrder(ctx context.Context, log store.Store, order string) error {
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction(order, "charge")
-	claim, err := recovery.Record(ctx, log, in, payments.Contract, nil)
+	claim, err := recovery.Record(ctx, log, in, payments, nil)
 	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 		return before.Err // Already recorded. Err is nil if the charge took effect.
 	}
 	if err != nil {
 		return err
 	}
-	return send(ctx, claim)
-}
-
-func send(ctx context.Context, claim *recovery.Claim) error {
-	req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, payments.Base+claim.Intent.Path, nil)
-	if err != nil {
-		return err
-	}
-	// In place of client.Do(req). It adds the idempotency key and the recorded body.
-	_, err = claim.Do(&http.Client{Timeout: 30 * time.Second}, req)
+	_, err = claim.Send(ctx)
 	return err
 }
 
@@ -78,7 +70,7 @@ func keepRecovering(ctx context.Context, log store.Store) {
 				slog.Error("needs manual review", "hold", held.Hold) // Alert an operator. This repeats on every pass.
 			}
 			if claim != nil { // Retry, with the same key and bytes
-				err = send(ctx, claim)
+				_, err = claim.Send(ctx)
 			}
 			slog.Info("recovery", "decision", d, "error", err)
 		}

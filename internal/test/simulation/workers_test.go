@@ -176,7 +176,7 @@ func (p *ownLoop) call(job string) {
 	}
 	if name := p.anyName(); p.intN(2) == 0 {
 		in := p.request(name).WithAction(job, name)
-		claim, err := recovery.Record(ctx, p.log, in, p.contract(), opts)
+		claim, err := recovery.Record(ctx, p.log, in, intentlog.Target{Contract: p.contract()}, opts)
 		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 			p.checkError(in.Action, before.Err)
 		} else if err == nil {
