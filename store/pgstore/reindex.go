@@ -11,10 +11,10 @@ import (
 // against concurrent appends. An append to an open job deletes the row first, so the update finds
 // nothing, and an append to a job without a row waits for the lock of lockSQL.
 var reindexSQL = `WITH ` + declare(headTypes+indexTypes) + `k AS MATERIALIZED (
-  SELECT m.*, l.commit_ms, coalesce(nullif(m.since, 0), l.commit_ms) AS since_ms, {now} + nullif(m.wait, -1) AS due_ms
+  SELECT m.*, last_event.commit_ms, coalesce(nullif(m.since, 0), last_event.commit_ms) AS since_ms, {now} + nullif(m.wait, -1) AS due_ms
   FROM unnest($1, $2, $3, $4, $5, $6, $7, $8, $9) AS m(job_id, step, tag, state, worker, target, reason, since, wait),
-    LATERAL (SELECT step, event_id, commit_ms FROM {schema}.job_events WHERE job_id = m.job_id ORDER BY step DESC LIMIT 1) l
-  WHERE l.step = m.step AND ` + tagSQL + ` = m.tag),
+    LATERAL (SELECT step, event_id, commit_ms FROM {schema}.job_events WHERE job_id = m.job_id ORDER BY step DESC LIMIT 1) last_event
+  WHERE last_event.step = m.step AND ` + tagSQL + ` = m.tag),
 u AS (UPDATE {schema}.open_jobs o SET ({entry}) = (SELECT {entry} FROM k WHERE k.job_id = o.job_id)
   WHERE job_id = ANY(ARRAY(SELECT job_id FROM k WHERE state <> 'ended'))),
 d AS (DELETE FROM {schema}.open_jobs WHERE job_id = ANY(ARRAY(SELECT job_id FROM k WHERE state = 'ended')))
