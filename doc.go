@@ -7,7 +7,7 @@
 //   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads that log,
 //     asks the service what happened, and decides what to do.
 //
-// To call these parts from your own loop, with your own HTTP client, use package
+// To call these parts from your own loop, use package
 // [github.com/intentlog/intentlog/recovery], as the example does. To have them run for you, use a Worker
 // from package [github.com/intentlog/intentlog/worker]. This package defines what the two share: the
 // errors that report an outcome, and the [Target] that describes a service. The [guides] explain how to
@@ -41,7 +41,7 @@
 //
 // # Errors
 //
-// Claim.Do, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil means that
+// Claim.Send, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil means that
 // the request took effect. [ErrNoEffect] means that it didn't and never will, so it is safe to try again
 // under a new name. [receipt.ErrPending] means that the service has accepted the request and will report
 // the result later. After any other error the outcome may be unknown: call again with the same names.

@@ -100,7 +100,7 @@ func (e *HeldError) Error() string {
 
 	if e.Reason == receipt.ReasonUnclearRefusal {
 		text += "; the contract doesn't declare this response final (for a 4xx status, see HTTP.FinalStatuses), " +
-			"so check with the service whether any request took effect, and use recovery.Resolve, Worker.Resolve or intentctl"
+			"so check with the service whether any request took effect, and record the answer with Resolve or intentctl"
 	}
 	if e.Cause != nil && !strings.Contains(text, e.Cause.Error()) {
 		text += "; " + e.Cause.Error()
@@ -111,10 +111,14 @@ func (e *HeldError) Error() string {
 // Unwrap returns Cause.
 func (e *HeldError) Unwrap() error { return e.Cause }
 
-// LogValue returns the error's text without Message, in which the service may have quoted the payload.
+// LogValue returns the error's text without Message, in which the service may have quoted the payload. It
+// shows the status code of Response instead, if there is one.
 func (e *HeldError) LogValue() slog.Value {
 	short := *e
 	short.Message = ""
+	if status := e.Response.StatusCode; status != 0 {
+		short.Message = fmt.Sprint("status ", status)
+	}
 	return slog.StringValue(short.Error())
 }
 

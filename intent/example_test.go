@@ -45,7 +45,7 @@ func ExampleIntent_Check() {
 	fmt.Println(err)
 	// Output:
 	// true
-	// invalid intent: header "Authorization" may carry a credential, which can't be recorded; set it in Target.Auth
+	// invalid intent: header "Authorization" may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do
 }
 
 // Canonical returns the same bytes for equal values.

@@ -120,8 +120,9 @@ type Contract struct {
 	// The wait counts from the recorded end of the request. After a crash, that is when a Worker takes
 	// the job over, or when a decision about it is first applied, even a HoldUnknown.
 	//
-	// To learn the outcome but never send late, give the intent an Expires that passes before this wait
-	// ends. The action is then held with [ReasonInFlight] until its absence is final, and rejected.
+	// If you would rather have a lost request fail than be sent again, give the intent an Expires that passes
+	// before this wait ends. The action is held with [ReasonInFlight] during the wait, and is then rejected
+	// if the lookup still finds nothing.
 	//
 	// It requires a Lookup. Few services document such a limit, and a guess risks a duplicate. The
 	// default, zero, means that a request can take effect at any later time.
@@ -156,14 +157,14 @@ type Contract struct {
 	// that says "status": "processing". [ByField] builds the function for the common case.
 	//
 	// object is the body of a 2xx response, the Body of a receipt from Lookup, or the object passed
-	// to Worker.Report. The error is one of the following:
+	// to recovery.Report or Worker.Report. The error is one of the following:
 	//
 	//   - nil: the request took effect.
 	//   - [ErrPending]: the service has accepted the request, and the result comes later.
 	//   - [ErrRejected]: the object has failed, and can't succeed without a new request.
 	//   - [ReasonUnclearRefusal]: the object has stopped in a state that only an operator can judge,
 	//     such as "blocked". A pending action is held at once.
-	//   - Any other error: the outcome is unknown. A pending action stays pending, and the worker logs
+	//   - Any other error: the outcome is unknown. A pending action stays pending, and a Worker logs
 	//     that its polls fail.
 	//
 	// reference is the service's ID for the object. Return "" to use the field that Reference names.
@@ -172,7 +173,7 @@ type Contract struct {
 	// ParseObject must then return an error if the object's state belongs to a different attempt.
 	// See [Request.Reported].
 	//
-	// If ParseObject is nil, every object counts as an effect, and Worker.Report can't be used.
+	// If ParseObject is nil, every object counts as an effect, and Report can't be used.
 	ParseObject func(r Request, object []byte) (reference string, err error)
 
 	// PendingLimit is how long an action may stay pending before it is held with [ReasonOverdue], so
@@ -181,7 +182,7 @@ type Contract struct {
 
 	// PollInterval is the time between calls of Lookup for a pending action. By default it grows
 	// with the action's age, to at most a quarter of the time spent pending, and stays between 5
-	// seconds and an hour.
+	// seconds and an hour. Only a Worker uses it: recovery.Recover polls every pending action on each call.
 	PollInterval time.Duration
 
 	// Where returns a hint for the operator who reviews a hold: a link to the request in the
@@ -262,7 +263,7 @@ func (c Contract) Key(action string) string {
 // millisecond. Zero is always valid.
 //
 // Check doesn't know whether a target uses HTTP, so it accepts Replays without HTTP.FromService,
-// for example. worker.Open refuses that for an HTTP target.
+// for example. Those three functions refuse that for a target with a base URL.
 func (c Contract) Check() error {
 	err := cmp.Or(duration.Check("PendingLimit", c.PendingLimit, time.Second), duration.Check("PollInterval", c.PollInterval, time.Millisecond))
 	if err != nil {

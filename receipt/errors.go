@@ -30,7 +30,7 @@ var (
 	// ErrPending reports that the service has accepted the request and will produce the result
 	// later, as with a payout in progress. Return it together with a receipt that holds the
 	// service's Reference. A pending action is never sent again; its result arrives by a Lookup or
-	// by Worker.Report.
+	// by a webhook that you pass to recovery.Report or Worker.Report.
 	ErrPending = errors.New("action is pending")
 
 	// ErrConflict reports that the service has seen the action's idempotency key with a different

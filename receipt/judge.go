@@ -18,7 +18,7 @@ import (
 // answers: a receipt if the request took effect, and otherwise a [*ResponseError]. With [ErrPending]
 // or [ErrRejected] it may return both.
 //
-// A Worker and recovery.Claim.Do call Judge for you. Call it yourself in a Target's Send, or to test
+// Claim.Send, Claim.Do and a Worker call Judge for you. Call it yourself in a Target's Send, or to test
 // a contract. resp must be complete, with its body decompressed and any trailers merged into Header.
 //
 // The first rule that applies decides:

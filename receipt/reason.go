@@ -5,13 +5,13 @@ package receipt
 //
 // A reason doesn't say whether the action took effect. For example, [ReasonExpired] is given both for
 // a request that expired unsent, and for one that may have arrived before it expired. The errors of
-// Worker.Do therefore never match a Reason with errors.Is. Read the Reason field of
+// Claim.Send and Worker.Do therefore never match a Reason with errors.Is. Read the Reason field of
 // intentlog.HeldError or intentlog.RejectedError instead.
 type Reason string
 
 // These are the reasons for holds, grouped by what resolves them.
 const (
-	// A running worker retries these, if the contract or the log makes that safe.
+	// Recovery retries these, if the contract or the log makes that safe.
 	ReasonTransport   Reason = "transport"   // connection error, timeout or 5xx status
 	ReasonThrottled   Reason = "throttled"   // the service asked for a retry later, as with status 429
 	ReasonUnreachable Reason = "unreachable" // the last request was never sent
@@ -19,7 +19,7 @@ const (
 	ReasonAuth        Reason = "auth"        // status 401, 403 or 407, or Target.Auth failed
 
 	// These resolve themselves once the configuration is corrected.
-	ReasonUnknownTarget      Reason = "unknown_target"      // the worker has no target that accepts the request
+	ReasonUnknownTarget      Reason = "unknown_target"      // the program has no target that accepts the request
 	ReasonNewerVersion       Reason = "newer_version"       // the job was written by a newer version of this library
 	ReasonMissingCredentials Reason = "missing_credentials" // the request had a secret that Target.Auth doesn't set
 

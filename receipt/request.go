@@ -39,7 +39,7 @@ type Request struct {
 	Pending *Receipt `json:"pending,omitempty"`
 
 	// Reported is true while Contract.ParseObject judges an object that was passed to
-	// Worker.Report. Unlike a response, such an object may belong to a different request, and
+	// Report. Unlike a response, such an object may belong to a different request, and
 	// unlike the result of a lookup, it may be out of date. ParseObject should return an error if
 	// it can't attribute the object to this request.
 	Reported bool `json:"reported,omitempty"`

@@ -86,7 +86,7 @@
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will.
 //   - [intentlog.PendingError]: the service has accepted the request, and the result comes later.
 //     Recover polls for it, or you can pass it to [Report].
-//   - [intentlog.HeldError]: the action is still open, and Recover will decide about it. If it keeps
+//   - [intentlog.HeldError]: the action is still open, and Recover will decide on it. If it keeps
 //     deciding HoldUnknown, an operator must check at the service, and record the answer with
 //     [Resolve], or with "intentctl confirm" or "intentctl reject".
 //

@@ -132,3 +132,31 @@ func TestResolve(t *testing.T) {
 		})
 	}
 }
+
+// A program without a Worker must be able to follow the advice in its errors.
+func TestErrorsNameNoWorker(t *testing.T) {
+	ctx := t.Context()
+	log := memstore.New(nil)
+	refusal := func(in intent.Intent) error {
+		target := intentlog.Target{Contract: receipt.Contract{HTTP: receipt.HTTP{SecretFields: []string{"pin"}}}}
+		_, err := recovery.Record(ctx, log, in, target, nil)
+		return err
+	}
+	other := intent.POST("payments", "/charges", 2).WithAction("order", "charge")
+	resolution := intentlog.Resolution{Verdict: intentlog.Confirm, By: "ada", Why: "checked"}
+
+	claim := record(t, log, order, keys)
+	errs := []error{refusal(other), refusal(charge.WithAction("order", "next")), recovery.Resolve(ctx, log, "order", resolution)}
+	errs = append(errs, claim.Finish(ctx, nil, receipt.ErrRejected), refusal(other))
+	for _, err := range errs {
+		require.NotRegexp(t, "(?i)worker", err.Error())
+	}
+
+	for _, in := range []intent.Intent{
+		charge.WithHeader("Authorization", "secret"),
+		intent.POST("payments", "/charges?api_key=secret", 1),
+		intent.POST("payments", "/charges", map[string]int{"pin": 1234}),
+	} {
+		require.Regexp(t, "Target.Auth.*Claim.Do", refusal(in.WithAction("new", "charge")).Error())
+	}
+}

@@ -205,7 +205,7 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will. A rejected retry usually
 //     doesn't prove that, since the first request may have arrived.
 //   - [intentlog.PendingError]: the service has accepted the request, and the result comes later.
-//   - [intentlog.HeldError]: the action stays open until [Recover] decides about it.
+//   - [intentlog.HeldError]: the action stays open until [Recover] decides on it.
 //   - Any other error: the result couldn't be recorded. Finish may be called again.
 //
 // Finish records the result even if ctx is canceled, and gives up within 30 seconds. While another

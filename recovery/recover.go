@@ -49,7 +49,7 @@ type Options struct {
 	// looked up or recorded for it, because another program may own that target. Programs or loops that
 	// share a log should ignore that reason for each other's targets.
 	//
-	// If Targets is nil, Recover decides about all actions by the guarantees that were recorded with
+	// If Targets is nil, Recover decides on all actions by the guarantees that were recorded with
 	// them. The rest of a contract isn't in the log, so the lookup must set the receipt's Reference
 	// itself. An action whose contract has a ParseObject, or that was enqueued and never started,
 	// can't be decided that way, and gets HoldUnknown with [receipt.ReasonUnknownTarget].

@@ -127,7 +127,7 @@ func (j *Job) answer(s step, err error) error {
 // withdraw calls cancel, which cancels an action, and notes its result.
 //
 // The cancellation is a step of its own. If it failed and the function ignored that, the end of the job
-// would send an action that the function takes for withdrawn.
+// would send an action that the function believes it has withdrawn.
 func (j *Job) withdraw(name string, cancel func() error) error {
 	cancellation := step{name: name, kind: cancellationStep}
 	j.answers.set(answer{step: cancellation}, true)

@@ -137,7 +137,7 @@ func (all *targets) warnOnce(ctx context.Context, target, message string, args .
 }
 
 // warnShortRetention warns if jobs are deleted while the service still knows their keys. A job that is
-// delivered again after that looks new, so the worker takes its old key for a fresh one, and may retry
+// delivered again after that looks new, so the worker mistakes its old key for a fresh one, and may retry
 // after the service has forgotten it. FindTarget may return thousands of targets with the same contract,
 // so there is one warning for each value of KeyTTL.
 func (all *targets) warnShortRetention(target string, c receipt.Contract) {

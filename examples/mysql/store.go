@@ -8,7 +8,7 @@
 //
 // It has no protection after a restore from a backup, or after a failover that loses commits. The log is
 // then missing the latest requests, nothing notices, and they can take effect a second time. Stop your
-// program, and check those requests at each service before you restart it. For the same reason, always
+// program, and check those requests with each service before you restart it. For the same reason, always
 // connect to a single primary, never to a replica.
 //
 // It works only with package recovery, and not with a Worker, the console or intentctl. To close a hold
@@ -18,7 +18,7 @@
 // # Damaged jobs
 //
 // If an open job has lost some of its events, recovery.Recover holds that job and continues with the others.
-// Resolve can't close such a hold. Check at the service what happened, and then take the job out of recovery:
+// Resolve can't close such a hold. Ask the service what happened, and then take the job out of recovery:
 //
 //	UPDATE intentlog_jobs SET is_open = FALSE WHERE job_id = 'order-1729';
 //

@@ -76,12 +76,12 @@ func (s expiredLeases) Load(ctx context.Context, job string) (store.History, err
 	return h, err
 }
 
-const wantOutput = `level=WARN msg="not created yet" error="action case-1/ticket is held (transport)"
-level=WARN msg="not created yet" error="action case-2/ticket is held (transport)"
-level=WARN msg="not created yet" error="action case-3/ticket is held (transport)"
+const wantOutput = `level=WARN msg="not created yet" error="action case-1/ticket is held (transport): status 504"
+level=WARN msg="not created yet" error="action case-2/ticket is held (transport): status 504"
+level=WARN msg="not created yet" error="action case-3/ticket is held (transport): status 504"
 level=INFO msg=created decision="case-1/ticket: Reconcile"
 level=INFO msg=created decision="case-2/ticket: Retry"
-level=WARN msg="still open" decision="case-3/ticket: HoldUnknown (transport)" error="action case-3/ticket is held (transport)"
+level=WARN msg="still open" decision="case-3/ticket: HoldUnknown (transport)" error="action case-3/ticket is held (transport): status 504"
 level=INFO msg=created decision="case-3/ticket: Retry"
 `
 

@@ -140,7 +140,7 @@ func (f Facts) next() Step {
 	return f.keepHoldIfThrottled(f.abandonIfExpired(f.whileInDoubt()))
 }
 
-// whileUnsent decides about an action of which no request was processed.
+// whileUnsent decides on an action of which no request was processed.
 func (f Facts) whileUnsent() Step {
 	switch {
 	case f.JobDisputed:
@@ -153,7 +153,7 @@ func (f Facts) whileUnsent() Step {
 	return f.send("no request was processed")
 }
 
-// whileInDoubt decides about an action whose request may have arrived. The order of the cases
+// whileInDoubt decides on an action whose request may have arrived. The order of the cases
 // matters: the first group rules out another request, and the second lists what makes one safe.
 func (f Facts) whileInDoubt() Step {
 	f.Lookup = f.lookupInDoubt()
@@ -198,7 +198,7 @@ func (f Facts) whileInDoubt() Step {
 	return f.stuck(f.whyUnsafe())
 }
 
-// whilePending decides about an action that the service has accepted. It is never sent again,
+// whilePending decides on an action that the service has accepted. It is never sent again,
 // whatever the lookup says.
 func (f Facts) whilePending() Step {
 	a := f.Action

@@ -16,7 +16,7 @@ import (
 // about the object of an earlier request. So the rules rely only on what stays true: an object that
 // has failed stays failed, and an object that was named exists.
 
-var errCannotJudge = errors.New("the action needs a Contract.ParseObject, which this worker's contract lacks; add it, or leave the action to a worker that has it")
+var errCannotJudge = errors.New("the action needs a Contract.ParseObject, which this process's contract lacks; add it, or leave the action to a process that has it")
 
 // weighEvidence discounts the caller's results where the log shows that they can't be trusted.
 func (f Facts) weighEvidence() Facts {
@@ -74,7 +74,7 @@ func (f Facts) receive(r *Result, from string) (_ Step, isNews bool) {
 	return Step{}, false
 }
 
-// success decides about an object that has succeeded.
+// success decides on an object that has succeeded.
 func (f Facts) success(r *Result, from string) (_ Step, isNews bool) {
 	a := f.Action
 	reference := r.Receipt.Reference
@@ -128,7 +128,7 @@ func (f Facts) rivalOf(reference string) string {
 	return ""
 }
 
-// acceptance decides about a pending object of an open action.
+// acceptance decides on a pending object of an open action.
 func (f Facts) acceptance(r *Result, from string) (_ Step, isNews bool) {
 	a := f.Action
 	reference := r.Receipt.Reference
@@ -151,7 +151,7 @@ func (f Facts) acceptance(r *Result, from string) (_ Step, isNews bool) {
 	return step, isNewObject || step.AfterProof
 }
 
-// lateAcceptance decides about a pending object of an action that has ended or is disputed. If
+// lateAcceptance decides on a pending object of an action that has ended or is disputed. If
 // nobody knew of that object, it may become an effect that nobody expects.
 func (f Facts) lateAcceptance(r *Result, from string) (_ Step, isNews bool) {
 	a := f.Action
@@ -231,7 +231,7 @@ func (f Facts) endsWait(r *Result) bool {
 	return r.Is(Rejected) && (!f.Action.IsOther(r.Receipt.Reference) || f.isOnlyObject(r))
 }
 
-// failure decides about an object of the action that has failed at the service.
+// failure decides on an object of the action that has failed at the service.
 func (f Facts) failure(evidence *Result, from string) Step {
 	if f.isOnlyObject(evidence) {
 		return rejection(evidence, from)

@@ -9,7 +9,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file decides about actions for which no retry is known to be safe, by the target's InDoubt.
+// This file decides on actions for which no retry is known to be safe, by the target's InDoubt.
 
 // askOperator is the default InDoubt, which holds the action for manual review.
 const askOperator intentlog.InDoubt = 0

@@ -42,7 +42,7 @@ func Report(f Facts, report *Result) (Step, error) {
 	return f.addFailures(step), nil
 }
 
-// reportedUnclear decides about a report of a state that only an operator can judge. Like a poll, it
+// reportedUnclear decides on a report of a state that only an operator can judge. Like a poll, it
 // holds a pending action. The report may be stale, but a later result still ends the hold.
 func (f Facts) reportedUnclear(report *Result) (Step, error) {
 	switch a := f.Action; {
@@ -59,7 +59,7 @@ func (f Facts) reportedUnclear(report *Result) (Step, error) {
 	return Step{}, Mark(err, receipt.ReasonUnexpectedResponse)
 }
 
-// reportedFailure decides about a report that an object has failed.
+// reportedFailure decides on a report that an object has failed.
 func (f Facts) reportedFailure(report *Result) (Step, error) {
 	a := f.Action
 	reference := report.Receipt.Reference

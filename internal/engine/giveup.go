@@ -101,5 +101,5 @@ func HowToEnd(a *history.Action) string {
 	case a.Status == history.Held:
 		return "confirm or reject it first"
 	}
-	return "try again once a worker has recorded its outcome"
+	return "try again once its outcome is recorded"
 }

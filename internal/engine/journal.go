@@ -240,7 +240,15 @@ func (j *journal) await(ctx context.Context) error {
 }
 
 func (j *journal) busyError() error {
-	return fmt.Errorf("%w: worker %s is processing %q; try again later", intentlog.ErrJobBusy, j.state.Claim.Worker, j.job)
+	return fmt.Errorf("%w: %s is processing %q; try again later", intentlog.ErrJobBusy, j.claimant(), j.job)
+}
+
+// claimant names the holder of the job's claim, for a message. Only a Worker has a name worth showing.
+func (j *journal) claimant() string {
+	if j.state.Claim.Incarnation == "" {
+		return "another call"
+	}
+	return "worker " + j.state.Claim.Worker
 }
 
 // release replaces the call's claim with one that names no worker, so that others can take the job.

@@ -170,7 +170,7 @@ func (j *journal) blocked(wanted string) Outcome {
 		out = Recorded(j.state, a)
 	}
 	out.Reason = receipt.ReasonInFlight
-	out.Message = "worker " + j.state.Claim.Worker + " is processing the job"
+	out.Message = j.claimant() + " is processing the job"
 	return out.blocking(wanted)
 }
 

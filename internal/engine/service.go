@@ -135,7 +135,8 @@ func (s *Service) hasKey(a *history.Action, key string) bool {
 func (s *Service) admit(req *history.Request) error {
 	for _, name := range s.Contract.HTTP.SecretFields {
 		if httpbody.MayHaveField(req.AsSent().Header, req.Payload, name) {
-			return fmt.Errorf("%w %q: the body may contain the secret field %q, which can't be recorded; leave it out, and add it in Target.Auth, for example with intentlog.BodyField",
+			return fmt.Errorf("%w %q: the body may contain the secret field %q, which can't be recorded; leave it out, and add it in Target.Auth, "+
+				"for example with intentlog.BodyField; Claim.Do can't add it, so use Claim.Send instead",
 				intent.ErrInvalid, req.Action, name)
 		}
 	}
@@ -202,9 +203,9 @@ func adviceFor(a *history.Action) string {
 	case a.Status == history.Confirmed:
 		return "the recorded request is confirmed, so don't repeat it"
 	case a.Status == history.Rejected && !a.Disputed():
-		return "the recorded request had no effect; if Worker.Actions shows that no later attempt can have an effect, use a new name to try again"
+		return "the recorded request had no effect; if every later attempt has also ended in ErrNoEffect, use a new name to try again"
 	}
-	return "the recorded request may have taken effect or still may, so don't repeat it unless Worker.Receipt returns ErrNoEffect or Worker.Cancel succeeds"
+	return "the recorded request may have taken effect or still may, so don't repeat it unless Receipt returns ErrNoEffect or Cancel succeeds"
 }
 
 // prepare builds an HTTP request and adds its credentials. If that fails, it returns a result that

@@ -100,7 +100,7 @@ func checkField(name, value string) error {
 func CheckSecrets(path string, header http.Header) error {
 	for name := range header {
 		if Secret(name) {
-			return fmt.Errorf("header %q may carry a credential, which can't be recorded; set it in Target.Auth", name)
+			return fmt.Errorf("header %q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do", name)
 		}
 	}
 
@@ -111,8 +111,8 @@ func CheckSecrets(path string, header http.Header) error {
 			name = plain // as the service reads it
 		}
 		if SecretParameter(name, value) {
-			return fmt.Errorf("query parameter %q may carry a credential, which can't be recorded; set it in Target.Auth, or, if all of the target's "+
-				"requests go to one URL, leave the path empty and put that URL in Target.Base or in the request for Claim.Do", name)
+			return fmt.Errorf("query parameter %q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do; "+
+				"if all of the target's requests go to one URL, you can also leave the path empty, and put that URL in Target.Base or in that request", name)
 		}
 	}
 	return nil

@@ -215,7 +215,7 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 
 	if sending.Times() > 1 && result.Proof != decide.Confirmed && result.Proof != decide.Pending {
 		// The transport may have sent the request twice. A failure of one says nothing about the other.
-		return lost(fmt.Errorf("status %d, after the transport sent more than one request; turn off its retries, or fetch tokens in Target.Auth", resp.StatusCode)), nil
+		return lost(fmt.Errorf("status %d, after the transport sent more than one request; turn off its retries, or fetch tokens in Target.Auth or before Claim.Do", resp.StatusCode)), nil
 	}
 
 	location = s.redirect(result, resp, p.req.URL)

@@ -44,7 +44,7 @@ func Differs(req *http.Request, r receipt.Request, c receipt.Contract) (differen
 	case part != "":
 		return part + " differs; build the request from Claim.Intent", nil
 	case !bytes.Equal(body, in.Payload) && coversBody(req.Header):
-		return "the request is signed for other bytes than the recorded ones; sign Claim.Intent.Payload", nil
+		return "the request's signature covers a body that differs from the recorded one; sign Claim.Intent.Payload", nil
 	}
 	return "", nil
 }

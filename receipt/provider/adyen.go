@@ -30,7 +30,7 @@ import (
 // Captures, refunds, reversals, amount updates and cancellations of payments or orders are always
 // pending at first.
 //
-// Adyen has no lookup, so a pending action is completed only by Worker.Report, and is held after 14
+// Adyen has no lookup, so a pending action is completed only by recovery.Report or Worker.Report, and is held after 14
 // days otherwise. Report one element of a webhook's notificationItems, or the NotificationRequestItem
 // inside it. For /orders/cancel, report ORDER_CLOSED. Give every payment and every modification a
 // unique reference: until Adyen has returned a pspReference, nothing else identifies its events.

@@ -93,7 +93,7 @@ func parseSQSResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 // [SQS], whose other rules apply too.
 //
 // The MessageDeduplicationId of a SendMessage request must be the action's ID, JOB/NAME. SQS keeps
-// it for 5 minutes, during which the worker can safely retry. SendMessageBatch is not retried.
+// it for 5 minutes, during which recovery can safely retry. SendMessageBatch is not retried.
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/FIFO-key-terms.html.
 func SQSFIFO() receipt.Contract {
@@ -119,7 +119,7 @@ func SQSFIFO() receipt.Contract {
 // [signs requests]. Paths must begin with /v2/email/.
 //
 // A receipt means that SES has accepted the email, not that it was delivered. While sending is
-// paused or the account is suspended, emails stay unsent and the worker keeps retrying them; set
+// paused or the account is suspended, emails stay unsent and recovery keeps retrying them; set
 // Intent.Expires on those that must not be sent late. An email from or to an unverified address is
 // held for manual review, and so is a SendBulkEmail request with a failed entry.
 //

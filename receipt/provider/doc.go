@@ -28,7 +28,7 @@
 // Other errors are handled as follows:
 //
 //   - If the service refuses requests for the time being, because of a rate limit or a paused
-//     account for example, the worker retries later.
+//     account for example, recovery retries later.
 //   - If a payment service answers that the work is already done, as for an order that is already
 //     captured, the action is held as a conflict.
 //   - Otherwise a 403, 408, 409 or 425 is retried if the contract allows that, possibly hours later.
@@ -44,14 +44,14 @@
 // # Payments
 //
 // With [Stripe], [PayPal] and [Adyen], a payment that has been accepted but not completed is
-// pending. Worker.Run polls it if the service allows that, and you can pass the object from a
-// webhook to Worker.Report. Your program must know which action an event belongs to.
+// pending. Recovery polls it if the service allows that, and you can pass the object from a
+// webhook to recovery.Report or Worker.Report. Your program must know which action an event belongs to.
 //
 // After a successful report, the receipt's Body is the reported object, whose shape may differ from
 // a response's. If the contract can't attribute the object to the action's request, as with the
 // result of an earlier attempt to pay, Report leaves the action unchanged and returns an error that
 // matches [receipt.ReasonUnexpectedResponse]. For Stripe and PayPal, log that error and acknowledge
-// the webhook, because the worker finds the outcome by a retry or by polling.
+// the webhook, because recovery finds the outcome by a retry or by polling.
 //
 // [failures that need manual review]: https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#what-will-need-manual-review
 package provider

@@ -19,7 +19,7 @@ import (
 // Server, set Target.Base to https://HOST/api/v3. Set Target.Auth to intentlog.Bearer with a token.
 //
 // A 404, a 410 and a failed validation reject the action. Note that GitHub also answers 404 if the
-// token has no access to a private repository. The worker retries after a rate limit, and when
+// token has no access to a private repository. Recovery retries after a rate limit, and when
 // GitHub asks it to, as for a merge whose base branch has just moved.
 //
 // The receipt's Reference is the object's id, not its number. A 202, as for a fork, confirms the

@@ -15,7 +15,7 @@ import (
 // requests, such as those for broadcasts, are not deduplicated.
 //
 // A receipt means that Resend has accepted the email, not that it was delivered. While the sending
-// domain is not verified, emails stay unsent and the worker keeps retrying them. A batch that partly
+// domain is not verified, emails stay unsent and recovery keeps retrying them. A batch that partly
 // fails is held for manual review.
 //
 // Sources: https://resend.com/docs/dashboard/emails/idempotency-keys,
@@ -162,11 +162,12 @@ var twilioErrors = errorCodes{
 // the EU region, set Target.Base to https://events.eu.pagerduty.com.
 //
 // The routing_key is a credential and is never recorded, so set Target.Auth to
-// intentlog.BodyField("routing_key", key). The receipt's Reference is the dedup_key.
+// intentlog.BodyField("routing_key", key). Claim.Do doesn't call Auth, so use Claim.Send or a Worker.
+// The receipt's Reference is the dedup_key.
 //
 // PagerDuty merges events with the same dedup_key only while their alert is open, so a retry isn't
-// always harmless. A duplicate alert is usually better than a missing one, though: consider setting
-// Target.InDoubt to AtLeastOnce.
+// always harmless. A duplicate alert is usually better than a missing one, though: with a Worker,
+// consider setting Target.InDoubt to AtLeastOnce.
 //
 // Source: https://github.com/PagerDuty/api-schema.
 func PagerDuty() receipt.Contract {

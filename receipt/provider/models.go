@@ -13,7 +13,7 @@ import (
 //
 // The effect of a request is its cost, together with the response that your program acts on. For a
 // batch or a background response, the effect is that the work has started. Invalid requests are
-// rejected. While the account is over its quota or billing limit, the worker keeps retrying.
+// rejected. While the account is over its quota or billing limit, recovery keeps retrying.
 //
 // A stream has taken effect only if it includes its final event, such as [DONE] or
 // response.completed, and no error. If a response has failed, the outcome is unknown.
@@ -82,7 +82,7 @@ func parseOpenAIResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 // key in the X-Api-Key header.
 //
 // The effect of a request is its cost, together with the response that your program acts on. Invalid
-// requests are rejected. The worker keeps retrying while the API is overloaded (529), and while the
+// requests are rejected. Recovery keeps retrying while the API is overloaded (529), and while the
 // account is out of credit or over its spending limit. A stream has taken effect only if it includes
 // the message_stop event.
 //

@@ -39,7 +39,7 @@ import (
 // authorization or refund.
 //
 // The lookup polls a pending object for up to 35 days. You can also pass the resource of a webhook
-// event to Worker.Report, but only for the requests that PayPal deduplicates. For a request about an
+// event to recovery.Report or Worker.Report, but only for the requests that PayPal deduplicates. For a request about an
 // order, the resource may be its capture or authorization. If the order has several purchase units,
 // fetch the order and report that instead.
 //
@@ -410,7 +410,7 @@ func checkReportedPayment(r receipt.Request, payment []byte, isDeclined bool) er
 	case len(own) > 0:
 		return fmt.Errorf("the payment %.80q belongs to another attempt to pay the order", id)
 	case isDeclined && !matches(r, createOrder):
-		return fmt.Errorf("the declined payment %.80q may belong to another attempt to pay the order; Worker.Run determines the result", id)
+		return fmt.Errorf("the declined payment %.80q may belong to another attempt to pay the order; recovery determines the result", id)
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func (c errorCodes) judge(resp receipt.Response, code string) error {
 // errUnjudgedReport is the error for a report about a request whose objects the contract doesn't
 // know. Accepting it would confirm the action on any object at all, even one that has failed.
 var errUnjudgedReport = errors.New("the contract can't judge reports for this request; " +
-	"don't pass its webhooks to Report, and use Worker.Resolve if the action is held")
+	"don't pass its webhooks to Report, and use Resolve or intentctl if the action is held")
 
 // outcomef returns an error that matches an outcome or a reason from package receipt. Unlike
 // wrapping with %w, it leaves the outcome out of the text, because whoever displays the error

@@ -71,7 +71,7 @@ import (
 // search finds a PaymentIntent that was declined, the action is rejected. After a failed or missing
 // authentication, it is pending.
 //
-// Pass an event's data.object to Worker.Report. Reports are accepted for the requests listed above
+// Pass an event's data.object to recovery.Report or Worker.Report. Reports are accepted for the requests listed above
 // and for those that create a searchable object. Report returns an error for an event that can't be
 // attributed to the request, and polling then determines the outcome. Examples are
 // payment_intent.created, the result of another attempt, and invoice.paid, which doesn't say which
@@ -324,7 +324,7 @@ func parseStripeObject(r receipt.Request, object []byte) (string, error) {
 	case kind.isIntent():
 		return "", judgeStripeIntent(r, object)
 	case matches(r, payInvoice) && r.Reported && field(object, "status") != "void":
-		return "", errors.New("the invoice doesn't show which payment attempt the event is about; Worker.Run polls for the result")
+		return "", errors.New("the invoice doesn't show which payment attempt the event is about; recovery polls for the result")
 	}
 
 	_, err := receipt.ByField("status", kind.outcomes)(r, object)

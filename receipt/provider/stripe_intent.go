@@ -183,7 +183,7 @@ func checkReportedAttempt(own stripeAttempt, intent []byte) error {
 	case sameCharge, sameMethod && !mayBeEarlierTry:
 		return nil
 	}
-	return errors.New("the object may show another attempt on the same intent; Worker.Run determines the result")
+	return errors.New("the object may show another attempt on the same intent; recovery determines the result")
 }
 
 // judgeCurrentAttempt judges the current state of an intent for a pending attempt. It returns nil if

@@ -73,7 +73,7 @@ func checkRepeated(p *probe) (result, string) {
 	return p.judgeRetry(retry, "1 effect")
 }
 
-// judgeRetry finishes a check in which the service has deduplicated a retry. The worker must also be
+// judgeRetry finishes a check in which the service has deduplicated a retry. Recovery must also be
 // able to learn that the first request took effect, from either the retry's response or the lookup.
 func (p *probe) judgeRetry(retry *decide.Result, detail string) (result, string) {
 	switch {
@@ -82,7 +82,7 @@ func (p *probe) judgeRetry(retry *decide.Result, detail string) (result, string)
 	case p.opts.Effects == nil:
 		return skipped, "set Options.Effects to count the effects"
 	case !isReceipt(retry):
-		return passed, detail + "; the result of the retry is " + describe(retry) + ", so the worker depends on the Lookup"
+		return passed, detail + "; the result of the retry is " + describe(retry) + ", so recovery depends on the Lookup"
 	}
 	return passed, detail
 }
@@ -287,7 +287,7 @@ func checkLookupFinds(p *probe) (result, string) {
 }
 
 // checkLookupUnknownKey checks that the lookup returns ErrAbsent or ReasonNoLookup for a request that
-// was never sent. After any other error, the worker won't retry a lost request, even with a valid key.
+// was never sent. After any other error, recovery won't retry a lost request, even with a valid key.
 func checkLookupUnknownKey(p *probe) (result, string) {
 	found := p.lookUp(p.newRequest())
 	if !found.Is(decide.Absent) && found.Reason != receipt.ReasonNoLookup {

@@ -1,8 +1,8 @@
 // Package receipttest checks whether a service keeps the promises in its [receipt.Contract]. A
-// worker relies on the contract without verifying it, so a wrong one can lead to duplicate effects.
+// library relies on the contract without verifying it, so a wrong one can lead to duplicate effects.
 //
 // [Probe] sends repeated, concurrent and delayed requests, calls the contract's lookup, and reports
-// what it observed. Pass it the same target that your worker uses:
+// what it observed. Pass it the same target that your program uses:
 //
 //	report, err := receipttest.Probe(t.Context(), target, &receipttest.Options{Effects: countTickets})
 //	if err != nil || len(report.Failed) > 0 {

@@ -185,7 +185,7 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 	case encoding != "UTF-8":
 		return fmt.Errorf("%w: the database's encoding is %s, want UTF-8", store.ErrWrongLog, encoding)
 	case busyTimeout == 0:
-		return errors.New("busy_timeout is 0, so your own writes would fail whenever a worker writes: set it, for example to 5000")
+		return errors.New("busy_timeout is 0, so your own writes would fail whenever intentlog writes: set it, for example to 5000")
 	}
 
 	// SQLite follows a symbolic link to the database, and keeps its other files next to the target.

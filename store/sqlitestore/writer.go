@@ -282,7 +282,7 @@ func (w *writer) begin(ctx context.Context) (_ *transaction, err error) {
 	t.conn, err = w.db.Conn(waiting)
 	if err != nil {
 		if waiting.Err() != nil && ctx.Err() == nil {
-			err = fmt.Errorf("all connections of the sql.DB were in use for %v: don't call a worker inside a transaction, or raise SetMaxOpenConns", lockTimeout)
+			err = fmt.Errorf("all connections of the sql.DB were in use for %v: don't call intentlog inside a transaction, or raise SetMaxOpenConns", lockTimeout)
 		}
 		return nil, err
 	}
@@ -291,7 +291,7 @@ func (w *writer) begin(ctx context.Context) (_ *transaction, err error) {
 	for codeOf(err) == codeBusy {
 		t.rollback()
 		if backoff.Sleep(waiting, time.Millisecond) != nil {
-			return nil, fmt.Errorf("another transaction kept the database locked for %v (keep transactions short, and don't call a worker inside one): %w", lockTimeout, err)
+			return nil, fmt.Errorf("another transaction kept the database locked for %v (keep transactions short, and don't call intentlog inside one): %w", lockTimeout, err)
 		}
 		err = t.lock()
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrResend reports that the transport tried to send the request a second time, and was stopped.
-var ErrResend = errors.New("the transport was stopped from sending a second request (turn off its retries, or fetch tokens in Target.Auth)")
+var ErrResend = errors.New("the transport was stopped from sending a second request (turn off its retries, or fetch tokens in Target.Auth or before Claim.Do)")
 
 // ErrLate reports that the request expired before it could be written. See [Sending.BeginBy].
 var ErrLate = errors.New("the request expired before it had a connection")

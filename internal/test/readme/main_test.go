@@ -103,6 +103,7 @@ func TestREADMEAlertsOperator(t *testing.T) {
 
 	var held *intentlog.HeldError
 	require.ErrorAs(t, outcome, &held)
+	require.Contains(t, logged, "status 400")
 	require.Contains(t, logged, `"needs manual review","hold":{"id":"`+held.ID)
 	require.NotContains(t, logged, "DE89")
 }

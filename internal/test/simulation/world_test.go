@@ -182,7 +182,7 @@ func (w *world) checkError(action string, err error) {
 	}
 }
 
-// judge returns what an operator decides about a hold, after checking the ledger. ok is false if
+// judge returns what an operator decides on a hold, after checking the ledger. ok is false if
 // it is too early to tell. While there are faults, the operator is rash: a retry needs no proof.
 func (w *world) judge(r receipt.Request, reason receipt.Reason) (decision string, ok bool) {
 	paid, ever := w.effects(r.Intent.Action)

@@ -233,7 +233,7 @@ func (w *world) testCancel(t *testing.T) {
 	require.ErrorIs(t, err, intentlog.ErrNoEffect)
 }
 
-// testGroups decides about one of two groups of the same service and reason.
+// testGroups decides on one of two groups of the same service and reason.
 func (w *world) testGroups(t *testing.T) {
 	w.group(t, "Mail", "no way to ask")
 	require.Contains(t, w.text(t), "Mail: 2 requests on hold")
@@ -252,7 +252,7 @@ func (w *world) testGroups(t *testing.T) {
 	require.Contains(t, w.held(t), "new2")
 }
 
-// testStale decides about all of a list that has changed since. It works without
+// testStale decides on all of a list that has changed since. It works without
 // scripts.
 func (w *world) testStale(t *testing.T) {
 	_, err := chromedp.Call(w.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
