@@ -67,6 +67,34 @@ func ExampleRecord() {
 	// <nil>
 }
 
+// The program keeps its own client, and adds its own credentials.
+func ExampleClaim_Do() {
+	defer startPayments()()
+	ctx := context.Background()
+	client := &http.Client{Timeout: 30 * time.Second}
+	token := "secret"
+
+	send := func(claim *recovery.Claim) error {
+		req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, payments.Base+claim.Intent.Path, nil)
+		if err != nil {
+			return err
+		}
+		req.Header.Set("Authorization", "Bearer "+token) // Do doesn't use the target's Auth.
+		_, err = claim.Do(client, req)                   // It adds the idempotency key and the recorded body.
+		return err
+	}
+
+	in := intent.POST("payments", "/charges", 1799).WithAction("order-1729", "charge")
+	claim, err := recovery.Record(ctx, memstore.New(nil), in, payments, nil)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(send(claim))
+	// Output:
+	// received order-1729/charge 1799
+	// <nil>
+}
+
 // A process crashes right after Record. After the restart, the lookup finds no charge and the
 // idempotency key is still valid, so Recover decides to retry.
 func ExampleRecover() {

@@ -52,7 +52,7 @@ func TestClaimDoComparesRequests(t *testing.T) {
 		"intent.New":          {in: bare, body: encoded, key: "order/charge"},
 		"type in the request": {in: raw, body: encoded, header: []string{"Content-Type", "application/json"}, key: "order/charge"},
 		"bytes of no type":    {in: raw, body: encoded, refusal: "the body"},
-		"signature":              {in: order, body: recorded, header: []string{"X-Hub-Signature-256", "1"}, key: "order/charge"},
+		"signature":           {in: order, body: recorded, header: []string{"X-Hub-Signature-256", "1"}, key: "order/charge"},
 		"signed equal JSON":   {in: order, body: encoded, header: []string{"X-Hub-Signature-256", "1"}, refusal: "signature"},
 		"digest":              {in: order, body: encoded, header: []string{"Content-Digest", "1"}, refusal: "signature"},
 		"another type":        {in: order, header: []string{"Content-Type", "text/plain"}, refusal: "Content-Type"},

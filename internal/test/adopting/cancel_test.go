@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
@@ -17,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -101,6 +103,23 @@ func TestCancelPayment(t *testing.T) {
 func TestCancelPaymentOnSQLite(t *testing.T) {
 	db, log := sharedSQLite(t)
 	testCancellation(t, db, log, cancelPaymentOnSQLite)
+}
+
+func TestCancelPaymentWithoutWorker(t *testing.T) {
+	db, log := sharedSQLite(t)
+	testCancellation(t, db, log, func(ctx context.Context, db *sql.DB, _ *worker.Worker, id string, charge intent.Intent) error {
+		if stateOf(t, db, id) != "ready" {
+			return sql.ErrNoRows
+		}
+
+		charge.Expires = time.Unix(1, 0)
+		_, _ = recovery.Record(ctx, log, charge.WithAction(id, "charge"), payments, nil)
+		if err := recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{}); err != nil {
+			return err
+		}
+		_, err := db.Exec("UPDATE payments SET state = 'canceled' WHERE id = $1", id)
+		return err
+	})
 }
 
 // An operator cancels a payment at each stage of its life, and then the queue delivers it again.

@@ -27,6 +27,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/worker"
 )
 
@@ -236,6 +237,23 @@ func TestCheckoutDoubleClick(t *testing.T) {
 		require.True(t, s.click("A", "pm_3"))
 		s.requirePaid("A")
 		require.Equal(t, "AA", s.stripe.ordersWith("canceled"))
+	})
+}
+
+func TestCheckoutWithoutWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t).start()
+		require.NoError(t, s.w.Close()) // The log stays open.
+		require.True(t, s.click("A", "pm_1"))
+
+		stripe := intentlog.Target{Contract: provider.Stripe(), Auth: intentlog.Bearer(paymentsKey), Transport: s.stripe}
+		for _, outage := range []string{"responses_lost", ""} {
+			time.Sleep(time.Minute)
+			require.Equal(t, "A", s.ordersIn("capturing"))
+			s.stripe.fail(outage)
+			recoverOnce(t, s.w.Log(), intentlog.Targets{"stripe": stripe})
+		}
+		s.requirePaid("A")
 	})
 }
 

@@ -33,7 +33,8 @@ func TestEnqueueKeepsKey(t *testing.T) {
 		payments := &service{hasKeys: true}
 		server := httptest.NewServer(payments)
 		defer server.Close()
-		require.NoError(t, chargeBefore(t.Context(), http.DefaultClient, server.URL, Order{ID: "order-1", Amount: 1799}))
+		old := &billing{url: server.URL, client: http.DefaultClient}
+		require.NoError(t, old.chargeDirectly(t.Context(), Order{ID: "order-1", Amount: 1799}))
 
 		w, err := openWorker(t.Context(), log, http.DefaultClient, server.URL)
 		require.NoError(t, err)

@@ -1,7 +1,6 @@
 package adopting
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -13,43 +12,19 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
-// This file contains the code in docs/adopting.md.
+// This file contains the rest of the code in docs/adopting.md.
 
 const paymentsKey = "sk_test"
 
 type Order struct {
 	ID     string `json:"id"`
 	Amount int    `json:"amount"`
-}
-
-func chargeBefore(ctx context.Context, client *http.Client, paymentsURL string, order Order) error {
-	body, err := json.Marshal(order)
-	if err != nil {
-		return err
-	}
-	req, err := http.NewRequestWithContext(ctx, "POST", paymentsURL+"/charges", bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Authorization", "Bearer "+paymentsKey)
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Idempotency-Key", "charge-"+order.ID)
-	resp, err := client.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("charge: %s", resp.Status)
-	}
-	return nil
 }
 
 func chargeAfter(ctx context.Context, w *worker.Worker, order Order) error {
@@ -70,7 +45,7 @@ func openWorker(ctx context.Context, log store.WorkerStore, client *http.Client,
 		Auth:      intentlog.Bearer(paymentsKey),
 		Transport: client.Transport,
 		Timeout:   client.Timeout,
-		Contract:  receipt.Contract{KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{402}}},
+		Contract:  payments.Contract,
 	}}})
 	if err != nil {
 		return nil, err

@@ -8,12 +8,15 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
@@ -34,23 +37,29 @@ func TestMain(m *testing.M) {
 	testenv.IOBound(m, 12) // Many tests wait for a backoff.
 }
 
-// work charges the orders in a queue, as the release "plain" or "wrapped" does. The queue is a directory
+// work charges the orders in a queue, as the release "plain", "claims" or "worker" does. The queue is a directory
 // with a file for each order, and removing the file acknowledges the order.
 func work(ctx context.Context, release, dir, url string) error {
-	charge := func(order Order) error { return chargeBefore(ctx, http.DefaultClient, url, order) }
-	if release == "wrapped" {
-		log, err := sqlitestore.Open(ctx, filepath.Join(dir, "log.db"), nil)
-		if err != nil {
-			return err
-		}
-		defer log.Close()
+	log, err := sqlitestore.Open(ctx, filepath.Join(dir, "log.db"), nil)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
 
+	b := &billing{url: url, client: http.DefaultClient, log: log}
+	var charge func(context.Context, Order) error
+	switch release {
+	case "plain":
+		charge = b.chargeDirectly
+	case "claims":
+		charge = b.charge
+	case "worker":
 		w, err := openWorker(ctx, log, http.DefaultClient, url)
 		if err != nil {
 			return err
 		}
 		defer w.Close()
-		charge = func(order Order) error { return chargeAfter(ctx, w, order) }
+		charge = func(ctx context.Context, order Order) error { return chargeAfter(ctx, w, order) }
 	}
 
 	queue, err := filepath.Glob(filepath.Join(dir, "order-*"))
@@ -58,7 +67,7 @@ func work(ctx context.Context, release, dir, url string) error {
 		return err
 	}
 	for _, message := range queue {
-		if err := charge(Order{ID: filepath.Base(message), Amount: 1799}); err != nil {
+		if err := charge(ctx, Order{ID: filepath.Base(message), Amount: 1799}); err != nil {
 			return err
 		}
 		if err := os.Remove(message); err != nil {
@@ -74,9 +83,9 @@ func TestRollout(t *testing.T) {
 	exe, err := os.Executable()
 	require.NoError(t, err)
 
-	for name, releases := range map[string][2]string{"rollout": {"plain", "wrapped"}, "rollback": {"wrapped", "plain"}} {
+	for _, releases := range [][2]string{{"plain", "claims"}, {"claims", "plain"}, {"plain", "worker"}, {"worker", "plain"}} {
 		for _, isLate := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s/late=%t", name, isLate), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s_to_%s/late=%t", releases[0], releases[1], isLate), func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 
@@ -122,5 +131,33 @@ func TestRollout(t *testing.T) {
 				require.Equal(t, want, payments.ledger())
 			})
 		}
+	}
+}
+
+// The queue keeps redelivering an order until the guide's loop has finished its charge.
+func TestWrappedCall(t *testing.T) {
+	for name, fault := range firstChargeFaults {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				bank := &service{hasKeys: true, faultAt: 1, fault: fault}
+				b := &billing{url: "https://pay.example", client: &http.Client{Transport: bank}, log: memstore.New(nil)}
+				order := Order{ID: "order-1"}
+				for range 3 {
+					_ = b.charge(t.Context(), order)
+				}
+				require.Equal(t, 1, bank.charges, "a redelivery sends nothing")
+
+				go b.keepRecovering(t.Context())
+				time.Sleep(90 * time.Second)
+				err := b.charge(t.Context(), order)
+				if name == "declined" {
+					require.ErrorIs(t, err, intentlog.ErrNoEffect)
+					require.Empty(t, bank.ledger())
+					return
+				}
+				require.NoError(t, err)
+				require.Equal(t, map[string]int{order.ID: 1}, bank.ledger())
+			})
+		})
 	}
 }

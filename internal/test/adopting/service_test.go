@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"sync"
 )
 
@@ -41,6 +42,13 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else {
 		commit()
 	}
+}
+
+// RoundTrip serves a request without a network, for tests in simulated time.
+func (s *service) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, r)
+	return w.Result(), nil
 }
 
 func (s *service) commit(key, order string) {

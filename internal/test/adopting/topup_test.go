@@ -1,0 +1,180 @@
+package adopting
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
+)
+
+// The functions topUp and credit are a recipe in docs/recipes.md.
+
+const lowBalance, topUpAmount = 500, 2000
+
+func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.Target, account string) error {
+	// Read both in one statement. An old balance with a new count would start a second top-up.
+	var balance, credited int
+	err := db.QueryRowContext(ctx, "SELECT balance, top_ups FROM accounts WHERE id = $1", account).Scan(&balance, &credited)
+	if err != nil || balance >= lowBalance {
+		return err
+	}
+
+	job := fmt.Sprintf("top-up/%s/%d", account, credited)
+	charge := intent.POST("payments", "/charges", map[string]any{"account": account, "amount": topUpAmount})
+	for attempt := 1; ; attempt++ {
+		name := fmt.Sprint("charge-", attempt)
+		_, err := recovery.Receipt(ctx, log, job, name)
+		if errors.Is(err, intentlog.ErrNoEffect) {
+			continue // Only this outcome makes another attempt safe.
+		}
+		if !errors.Is(err, intentlog.ErrNotRecorded) {
+			return err // The attempt has succeeded, or still may.
+		}
+
+		claim, err := recovery.Record(ctx, log, charge.WithAction(job, name), payments, nil)
+		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
+			return before.Err // Another trigger was faster.
+		}
+		if err != nil {
+			return err
+		}
+		_, err = claim.Send(ctx)
+		return err
+	}
+}
+
+// credit is the store's OnOutcome.
+func credit(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+	accountAndCount, isTopUp := strings.CutPrefix(o.Job, "top-up/")
+	if !isTopUp || o.State != store.OutcomeConfirmed {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, "UPDATE accounts SET balance = balance + $1, top_ups = top_ups + 1 WHERE id = $2",
+		topUpAmount, path.Dir(accountAndCount))
+	return err
+}
+
+// The balance runs low three times. Each time, several triggers fire at once, and keep doing so while the charge
+// is open and before it is credited.
+func TestTopUp(t *testing.T) {
+	for name, fault := range firstChargeFaults {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx := t.Context()
+				db, err := openDatabase(filepath.Join(t.TempDir(), "shop.db"))
+				require.NoError(t, err)
+				defer db.Close()
+				db.SetMaxOpenConns(1) // In simulated time, a goroutine must not wait for SQLite's own lock.
+				_, err = db.Exec("CREATE TABLE accounts (id TEXT, balance INT, top_ups INT); INSERT INTO accounts VALUES ('ada', 0, 0)")
+				require.NoError(t, err)
+
+				var deliveries atomic.Int32
+				creditLate := func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+					if deliveries.Add(1)%3 != 0 {
+						return errors.New("not yet")
+					}
+					return credit(ctx, tx, o)
+				}
+				log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: creditLate})
+				require.NoError(t, err)
+				defer log.Close()
+
+				bank := &service{hasKeys: true, faultAt: 1, fault: fault}
+				target := intentlog.Target{Base: "https://pay.example", Transport: bank, Contract: payments.Contract}
+				for round := 1; round <= 3; round++ {
+					for second := range 20 {
+						var triggers sync.WaitGroup
+						for range 4 {
+							triggers.Go(func() { _ = topUp(ctx, db, log, target, "ada") })
+						}
+						triggers.Wait()
+						time.Sleep(time.Second)
+						if second == 3 {
+							recoverOnce(t, log, intentlog.Targets{"payments": target})
+						}
+					}
+
+					var balance int
+					require.NoError(t, db.QueryRow("SELECT balance FROM accounts").Scan(&balance))
+					require.Equal(t, topUpAmount, balance)
+					require.Equal(t, round, bank.ledger()[""])
+					_, err := db.Exec("UPDATE accounts SET balance = 0")
+					require.NoError(t, err)
+				}
+			})
+		})
+	}
+}
+
+// meeting is a log whose first two reads wait for each other before they return.
+type meeting struct {
+	store.Store
+	reads atomic.Int32
+	both  chan struct{}
+}
+
+func (m *meeting) Load(ctx context.Context, job string) (store.History, error) {
+	h, err := m.Store.Load(ctx, job)
+	if m.reads.Add(1) == 2 {
+		close(m.both)
+	}
+	<-m.both
+	return h, err
+}
+
+// Both triggers find that nothing is recorded, and the service has no keys to hide a second request.
+func TestTopUpTwoTriggers(t *testing.T) {
+	db, shared := sharedSQLite(t)
+	_, err := db.Exec("CREATE TABLE accounts (id TEXT, balance INT, top_ups INT); INSERT INTO accounts VALUES ('ada', 0, 0)")
+	require.NoError(t, err)
+
+	log := &meeting{Store: shared, both: make(chan struct{})}
+	bank := &service{}
+	var triggers sync.WaitGroup
+	for range 2 {
+		triggers.Go(func() {
+			_ = topUp(t.Context(), db, log, intentlog.Target{Base: "https://pay.example", Transport: bank}, "ada")
+		})
+	}
+	triggers.Wait()
+	require.Equal(t, 1, bank.ledger()[""])
+}
+
+var firstChargeFaults = map[string]fault{
+	"none":         nil,
+	"throttled":    func(w http.ResponseWriter, _ func()) { w.WriteHeader(http.StatusTooManyRequests) },
+	"declined":     func(w http.ResponseWriter, _ func()) { w.WriteHeader(http.StatusPaymentRequired) },
+	"request_lost": func(w http.ResponseWriter, _ func()) { w.WriteHeader(http.StatusBadGateway) },
+	"response_lost": func(w http.ResponseWriter, commit func()) {
+		commit()
+		w.WriteHeader(http.StatusGatewayTimeout)
+	},
+}
+
+// recoverOnce makes one pass of the README's loop.
+func recoverOnce(t *testing.T, log store.Store, targets intentlog.Targets) {
+	decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Targets: targets})
+	require.NoError(t, err)
+	for _, d := range decisions {
+		if claim, _ := d.Apply(t.Context()); claim != nil {
+			_, _ = claim.Send(t.Context())
+		}
+	}
+}
