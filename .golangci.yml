@@ -138,6 +138,7 @@ linters:
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/backoff
+            - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/faillog
             - github.com/intentlog/intentlog/internal/headers
             - github.com/intentlog/intentlog/internal/httpbody
