@@ -20,6 +20,7 @@
 // [Enqueue] records an intent (a request to be sent later) inside your own transaction, so that an
 // order and its charge are committed together or not at all. In the other direction,
 // [Options.OnOutcome] lets you update your tables in a transaction when the outcome is known.
+// Both work with package recovery as well as with a Worker.
 //
 // # Durability
 //

@@ -57,7 +57,8 @@ type Options struct {
 	//		return err
 	//	},
 	//
-	// OnOutcome runs in the background, just after the outcome is recorded, so Worker.Do may return
+	// The store itself calls OnOutcome, so it works with or without a Worker. It runs in the
+	// background, just after the outcome is recorded, so Claim.Send or Worker.Do may return
 	// first. It can be called more than once for an outcome, but its writes through tx are
 	// committed only once, because the same transaction marks the outcome as delivered. Up to 4
 	// calls run concurrently, but a job's outcomes arrive in order. An action has a second outcome

@@ -15,9 +15,10 @@
 // [Enqueue] records an intent (a request to be sent later) inside your own transaction, so that an
 // order and its charge are committed together or not at all. In the other direction,
 // [Options.OnOutcome] lets you update your tables in a transaction when the outcome is known.
+// Both work with package recovery as well as with a Worker.
 //
 // SQLite allows one writer at a time, so the log has to wait for your write transactions. Keep them
-// short, and never call a worker from inside one. An append gives up after waiting 5 seconds, or
+// short, and never call intentlog from inside one. An append gives up after waiting 5 seconds, or
 // your database's busy_timeout if that is longer.
 //
 // # Other drivers
@@ -55,7 +56,7 @@
 //
 // Some losses leave no such trace, as when the disk acknowledges a write and then drops it, or
 // someone deletes rows. An ended job may then vanish, or revert to an earlier point at which it had
-// ended, and a worker may repeat its requests. Only [Store.Verify] detects this, so run it after
+// ended, and your program may repeat its requests. Only [Store.Verify] detects this, so run it after
 // any trouble with the disk. Don't use a driver that adds page checksums: if a SQLite shell without
 // them reads the file after a crash, the log can no longer be opened.
 //
@@ -70,7 +71,7 @@
 //
 //   - x.db, x.db-wal and x.db-shm belong to SQLite.
 //   - x.db-acked holds the count of commits.
-//   - x.db-worker-… is locked by a running worker, so that others notice at once if it dies.
+//   - x.db-worker-… is locked by a running Worker, so that others notice at once if it dies.
 //   - x.db-new exists only while Open is creating the log.
 //
 // Open creates the files with mode 0600, and New gives them the mode of your database. They must be

@@ -1,12 +1,22 @@
 // Package intenttest provides a fake service and an in-memory log for testing programs that use
-// intentlog. The service can lose requests and responses, leave an effect pending, and crash the
-// worker. A typical test injects a fault, runs the program, and checks the number of effects:
+// intentlog. The service can lose requests and responses, leave an effect pending, and crash a
+// Worker. A typical test injects a fault, runs the program, and checks the number of effects:
 //
 //	pay := intenttest.NewService(t, provider.Stripe())
 //	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"payments": pay.Target()}})
 //	pay.Next(intenttest.LoseResponse)
 //	err := buy(t.Context(), w, "order-1729")
 //	// err == nil, and len(pay.Effects()) == 1
+//
+// # Without a Worker
+//
+// The service also works with package recovery. Pass [Service.Target] to Record and Recover, and
+// use memstore.New for the log. With Claim.Do, send your request to [Service.URL].
+//
+// [Open], [Reopen] and [Crash] are only for a Worker. To test what your recovery loop does after a
+// crash, call Record and leave its claim unused. Then call Recover with Options.Alone, so that it
+// doesn't skip the job. For a request that took effect without your program learning of it, use
+// [LoseResponse].
 //
 // # SDKs
 //

@@ -20,7 +20,8 @@ const (
 
 	// Crash records the effect, then simulates a crash of the workers that use the service: their
 	// logs return errors from then on. Call [Reopen] to continue. The workers must have been
-	// opened with [Open]; if there are none, the test fails.
+	// opened with [Open]; if there are none, the test fails. With package recovery, use
+	// [LoseResponse] instead.
 	Crash Fault = "crash"
 
 	// Pending accepts the request, and leaves its result to [Service.Settle]. The response is always

@@ -184,8 +184,8 @@ func (s *Service) Requests() int {
 }
 
 // Settle makes the oldest pending effect succeed or fail, which the lookup reports from then on. It
-// returns the object that a webhook would contain, for Worker.Report. If no effect is pending, the
-// test fails.
+// returns the object that a webhook would contain, for recovery.Report or Worker.Report. If no
+// effect is pending, the test fails.
 func (s *Service) Settle(succeeds bool) []byte {
 	s.tb.Helper()
 	s.mu.Lock()
