@@ -314,20 +314,20 @@ func restoredCommand(t *tool) *cobra.Command {
 A restored backup is missing the latest events, and so is a standby that was lagging when it was
 promoted. Requests that look unsent may have been sent already, and a worker would repeat them.
 
- 1. Stop all workers, and the queues that deliver jobs.
+ 1. Stop all workers and recovery loops, and the queues that deliver jobs.
  2. With SQLite, delete the file next to the log whose name ends in -acked.
  3. Run this command with --yes. Workers then accept the log again.
  4. Check what the services did, resolve all holds, and report the results of pending requests.
-    If an outcome makes the program enqueue requests, let it do so without a worker, and repeat from step 3.
+    If an outcome makes the program enqueue requests, let it do so without sending, and repeat from step 3.
  5. Use "intentctl give-up" on each job that got further than the log shows. Step 3 prints those whose
     code hadn't finished, but check the others too, even if they look done. Giving up doesn't stop enqueuing, and
     can't protect a job that is missing from the log, so don't redeliver such work.
- 6. Start the workers. If the program saves a bookmark of the log, discard that first.`,
+ 6. Start the workers and loops again. If the program saves a bookmark of the log, discard that first.`,
 		Example: "  intentctl restored\n  intentctl restored --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			err := t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error { return holdRestored(ctx, t, log, yes) })
 			if err != nil {
-				return fmt.Errorf("%w\ndon't start a worker until this command has succeeded", err)
+				return fmt.Errorf("%w\ndon't start a worker or a recovery loop until this command has succeeded", err)
 			}
 			return nil
 		}),

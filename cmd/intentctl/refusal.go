@@ -35,7 +35,7 @@ func nextStep(t *explain.Timeline) string {
 	case t.State() == explain.Pending:
 		return fmt.Sprintf("action %q is pending; wait for its result, or record it with intentctl report succeeded|failed %s", a.ID, a.ID)
 	case t.Job.Open() != nil:
-		return fmt.Sprintf("action %q is in progress; make sure that a worker is running, and follow it with intentctl trace %s", a.ID, t.ID)
+		return fmt.Sprintf("action %q is in progress; make sure that a worker or a recovery loop is running, and follow it with intentctl trace %s", a.ID, t.ID)
 	case t.CanGiveUp():
 		return fmt.Sprintf("the code of job %q hasn't finished; if it never will, use intentctl give-up %s", t.ID, t.ID)
 	}
