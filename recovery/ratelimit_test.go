@@ -108,6 +108,25 @@ func TestRateLimitWithoutBurst(t *testing.T) {
 	}
 }
 
+func TestRateLimitWithoutHTTP(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		bucket := rate.NewLimiter(1, 1)
+		admit := func(result error) (*receipt.Receipt, error) {
+			if bucket.Allow() {
+				return nil, result
+			}
+			return nil, &receipt.ResponseError{Response: receipt.Response{StatusCode: 429}, Err: receipt.ErrUnprocessed}
+		}
+		s.target.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return admit(receipt.ErrAbsent) }
+		s.target.Send = func(context.Context, receipt.Request) (*receipt.Receipt, error) { return admit(nil) }
+
+		job := s.place("order", 1, errReset)[0]
+		s.start()
+		time.Sleep(90 * time.Second)
+		require.NoError(t, s.outcome(job))
+	})
+}
+
 // A retry is turned away, and the first request then turns out to have arrived after all. Each row lacks
 // one of the conditions for skipping the lookup, so the next check finds the charge.
 func TestLookupAfterThrottledRetry(t *testing.T) {

@@ -197,6 +197,8 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //   - nil: the request took effect. r is its receipt, and may be nil.
 //   - An error of package receipt, such as [receipt.ErrRejected], or [receipt.ErrUnprocessed] for a
 //     request that was never sent.
+//   - For a rate limit, a [*receipt.ResponseError] with the status code 429 and ErrUnprocessed as its Err.
+//     Recover can then retry without spending the limit on another lookup.
 //   - Any other error: the result is unknown.
 //
 // Finish returns the outcome of the action:

@@ -178,7 +178,7 @@ func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Ou
 
 	result, redirect := svc.send(ctx, prepared, c.Request)
 	if redirect != nil {
-		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it forever.
+		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it whatever the contract says.
 		result.Proof = decide.Unknown
 	}
 	return result

@@ -267,7 +267,7 @@ func (s *Service) lookUp(ctx context.Context, r receipt.Request, missing []strin
 
 	r.Get = func(ctx context.Context, path string) (receipt.Response, error) {
 		if web == nil {
-			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get needs a Base for target %q: set it in Options.Targets; with Target.Send, use your own client instead", r.Intent.Target), receipt.ReasonUnknownTarget)
+			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get needs a Base for target %q, and no Send function; set Base in Options.Targets, or give the lookup its own client", r.Intent.Target), receipt.ReasonUnknownTarget)
 		}
 		return web.Get(ctx, r, missing, path)
 	}
