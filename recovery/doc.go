@@ -81,8 +81,8 @@
 //   - [intentlog.PendingError]: the service has accepted the request, and the result comes later.
 //     Recover polls for it, or you can pass it to [Report].
 //   - [intentlog.HeldError]: the action is on hold, and Recover will check it again. If Apply returns one
-//     whose AutoResolves is false, an operator must check with the service, and record the answer with
-//     [Resolve] or the command intentctl.
+//     whose AutoResolves is false, alert an operator, who checks with the service and records the answer with
+//     [Resolve] or the command intentctl. A later lookup may still resolve the hold first.
 //
 // [intentlog.IsPermanent] reports whether trying again is pointless.
 //

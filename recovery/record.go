@@ -32,9 +32,9 @@ import (
 //   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch]. To accept
 //     differences that don't matter, set target.Equivalent.
 //   - If an earlier action of the job is still open, the error is that action's
-//     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.
+//     [intentlog.HeldError] or [intentlog.PendingError], and its Waiting field names the new action.
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].
-//   - If an operator has given up the job, the error matches [intentlog.ErrGivenUp].
+//   - If an operator has ended the job with "intentctl give-up", the error matches [intentlog.ErrGivenUp].
 //   - If the store failed, the intent may have been recorded anyway. Call Record again, and leave it
 //     to [Recover] if it was.
 func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
@@ -210,8 +210,8 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //   - [intentlog.HeldError]: the action stays open until [Recover] decides on it.
 //   - Any other error: the result couldn't be recorded. Finish may be called again.
 //
-// Finish records the result even if ctx is canceled, and gives up within 30 seconds. While another
-// process that has taken over the job is sending a request, Finish records only a receipt.
+// Finish records the result even if ctx is canceled, and gives up within 30 seconds. If another
+// process has taken over the job and is sending a request, your result is recorded only if it is a receipt.
 func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) error {
 	out, err := c.claim.Finish(ctx, r, sendErr)
 	if err != nil {
@@ -256,8 +256,8 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 }
 
 // Resolve records an operator's decision about a hold. hold is the ID field of an [intentlog.HeldError], as
-// [Decision.Apply] and [Receipt] return it. That field is empty if no hold is recorded, as for an audit's
-// finding, a damaged job, or a target that you must first add to Options.Targets.
+// [Decision.Apply] and [Receipt] return it. Some holds have no ID, and can't be resolved here: those that
+// Options.Audit has found, those of damaged jobs, and those whose target is missing from Options.Targets.
 //
 // Check with the service first, and allow for a request that may still be on its way, because decisions
 // are final. If the hold has been resolved or replaced in the meantime, Resolve does nothing and returns

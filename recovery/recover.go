@@ -103,25 +103,27 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // [receipt.ReasonCorruptHistory], and doesn't keep the other jobs from being decided.
 //
 // If the log can't be read completely, or if ctx is canceled, Recover returns an error and no
-// decisions. If the store's Scan stops at a damaged job with [store.ErrCorrupt], that counts as such an
-// error with [Options.Audit], or if [store.As] finds no List method to read the other jobs by.
+// decisions. If the store's Scan stops with [store.ErrCorrupt], Recover finds the other jobs through the
+// store's List method. It returns the error instead if the store has no such method, or if Options.Audit is set.
 //
 // # Outages and rate limits
 //
 // Recover never sleeps. If 24 lookups of one target in a row time out, or are told to wait for more than a
 // second, it skips that target's remaining lookups and treats them as throttled, so that other services
 // aren't kept waiting. It never skips the lookup for an audit, or for an action that an operator wants resent.
-// A throttled lookup leaves an existing hold as it is.
+// A throttled lookup leaves an existing hold as it is, and the next call of Recover asks again, whatever the
+// lookup's Retry-After said.
 //
 // If a retry gets a 429, Recover later decides Retry again without another lookup, as long as the
 // idempotency key is valid or the request is Repeatable. Even so, lookups can use up a rate limit that they
 // share with writes. Recovery can stall in two cases:
 //
-//   - There are more pending actions and holds awaiting review than the limit allows lookups, and Recover
-//     looks them up on every pass. Use a Worker, which checks old ones less and less often.
-//   - The service has no idempotency keys, the contract relies on SettlesWithin, and the backlog is at least
-//     as large as the limit. Pause for one period of the limit between Recover and the first Apply. Or use a
-//     Worker with Target.PerSecond at half the limit, which helps only if the service allows short bursts.
+//   - Every call looks up the pending actions and the holds that await review. If there are enough of them,
+//     those lookups leave nothing for retries. Use a Worker, which checks old ones less and less often.
+//   - Without idempotency keys, a contract that relies on SettlesWithin needs a lookup before every retry, so a
+//     backlog as large as the limit never gets through. After Recover returns, wait for the limit to reset
+//     before you call Apply: for a limit per minute, wait a minute. Or use a Worker with Target.PerSecond at
+//     half the limit, which helps only if the service allows short bursts.
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
 	if err := opts.check(); err != nil {
@@ -294,7 +296,8 @@ type Kind uint8
 // The constants are declared one by one, because go doc lists only the first of a group. Their values
 // are those of decide.Verb.
 
-// HoldUnknown means that the outcome is unknown, and that a retry isn't safe now. Send nothing.
+// HoldUnknown means that nothing may be sent now. Usually the outcome is unknown and a retry isn't safe, but
+// the service may also have asked you to wait.
 const HoldUnknown Kind = 0
 
 // Retry means that it is safe to send the recorded request with the same key.
@@ -365,8 +368,8 @@ func decisionOf(p *engine.Plan) Decision {
 //
 // If the decision is out of date, for example because the job has changed or the decision was already
 // applied, the error matches [store.ErrConflict]; call Recover again. So if two processes recover at the same time,
-// only one of them gets a claim. A receipt is recorded even if the job has changed, and so is a failure
-// that the lookup found, unless another request is being sent.
+// only one of them gets a claim. There are two exceptions. A receipt is recorded even if the job has
+// changed. A failure that the lookup found is recorded too, unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
 // events, a duplicate effect, an audit or an unknown target. A confirmed action stays confirmed

@@ -23,6 +23,9 @@ import (
 // DELETE requests have no key. If an action's first request receives a replayed response, something
 // else has used its key, such as a program with another log, and the action is held as a conflict.
 //
+// Requests to /v1/ take a form, so pass url.Values as the intent's body. A response counts as Stripe's only if its
+// Request-Id header begins with req_, which a fake in a test must imitate.
+//
 // A 402 rejects the action, as do common validation errors. Trying to capture or confirm a payment
 // that has already succeeded, or to refund one that is already refunded, is a conflict.
 //

@@ -75,8 +75,9 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *worker.Worker, id string,
 		return err
 	}
 
-	// A worker may be about to call Do. Recording the charge as expired stops that, and changes
-	// nothing if it is already recorded. If Enqueue fails to record it, Cancel fails too.
+	// Cancel works only on a recorded action, and a worker may be just about to record this one. So record
+	// it first, with an expiry that keeps it from being sent. If it is already recorded, that does nothing.
+	// The error can be ignored, because Cancel fails if the action still isn't recorded.
 	charge.Expires = time.Unix(1, 0)
 	_ = w.Enqueue(ctx, id, "charge", charge)
 	return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})

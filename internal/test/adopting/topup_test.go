@@ -50,7 +50,7 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 
 		claim, err := recovery.Record(ctx, log, charge.WithAction(job, name), payments, nil)
 		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-			return before.Err // Another trigger was faster.
+			return before.Err // Another call was faster.
 		}
 		if err != nil {
 			return err

@@ -24,7 +24,7 @@ var payments = intentlog.Target{
 	Contract: receipt.Contract{ // Declare only what the service documents.
 		KeyTTL:    24 * time.Hour,                          // how long it deduplicates by Idempotency-Key
 		Reference: "id",                                    // the field that identifies a charge
-		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // refusals without an effect; a 400 would need review
+		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // statuses that always mean "nothing happened"
 		// Without this, a declined charge that the lookup finds would count as paid.
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 	},
