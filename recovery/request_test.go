@@ -87,6 +87,16 @@ func TestClaimDoComparesRequests(t *testing.T) {
 	}
 }
 
+// The program's URL is missing from its configuration. Setting Target.Base wouldn't help, because Do ignores it.
+func TestClaimDoRelativeURL(t *testing.T) {
+	for _, url := range []string{"/charges", "pay.example/charges", "https:///charges"} {
+		log := memstore.New(nil)
+		_, err := record(t, log, order, receipt.Contract{}).Do(echoClient(), newRequest(t, "POST", url, nil))
+		require.ErrorContains(t, err, "the request's URL")
+		require.Equal(t, recovery.Retry, decisionOf(t, log, nil, alone).Kind, "nothing was sent")
+	}
+}
+
 // Exchanges and banks sign each request together with a value that changes.
 func TestClaimDoWithChangingSignature(t *testing.T) {
 	for name, row := range map[string]struct{ query, body, refusal string }{

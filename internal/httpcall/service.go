@@ -43,13 +43,15 @@ type Service struct {
 // ErrNoBase reports that a base URL is missing or incomplete.
 var ErrNoBase = errors.New(`the base must be an absolute http or https URL; set the target's Base to one such as "https://api.example.com"`)
 
+func isAbsolute(u *url.URL) bool { return (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" }
+
 // Check validates the settings and fills in the defaults.
 func (s *Service) Check() error {
 	u, err := url.Parse(cmp.Or(s.Base, s.Contract.HTTP.Base))
 	switch {
 	case err != nil:
 		return errors.New("the base URL is malformed") // err quotes the URL, which may be a secret.
-	case (u.Scheme != "http" && u.Scheme != "https") || u.Host == "":
+	case !isAbsolute(u):
 		return ErrNoBase
 	}
 	s.base = u

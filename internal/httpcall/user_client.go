@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"mime"
@@ -136,6 +137,10 @@ func differentURL(req *http.Request, in intent.Intent) (part string) {
 // The request that is sent combines the URL and the headers of req with the recorded headers, payload
 // and key of r.
 func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.Request) (*Service, Outgoing, error) {
+	if !isAbsolute(req.URL) {
+		return nil, Outgoing{}, errors.New(`the request's URL must be an absolute http or https URL, such as "https://api.example.com/charges"`)
+	}
+
 	// The program's own timeouts apply. Without any, these keep a silent service from blocking forever.
 	timeout := max(client.Timeout, 10*time.Minute)
 	if deadline, ok := req.Context().Deadline(); ok {
