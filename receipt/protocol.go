@@ -56,8 +56,9 @@ func Respond(w http.ResponseWriter, key string, r *Receipt, err error) {
 // write yourself, with [Respond] on the server side. See the [specification].
 //
 // keyTTL is how long the service keeps idempotency keys. Lookups are sent to path followed by the
-// key, such as /receipts/order-1729/charge for the path /receipts/. A response that isn't a valid
-// protocol document leaves the outcome unknown.
+// key, such as /receipts/order-1729/charge for the path /receipts/. The key may contain slashes, so give the
+// route a wildcard that matches them, such as "GET /receipts/{key...}" in net/http. A response that isn't a
+// valid protocol document, such as a router's own 404, leaves the outcome unknown.
 //
 // [specification]: https://github.com/intentlog/intentlog/blob/main/docs/formats.md#the-receipt-protocol
 func Protocol(path string, keyTTL time.Duration) Contract {

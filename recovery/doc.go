@@ -45,8 +45,8 @@
 //
 // Nothing in this package runs in the background, and nothing retries by itself. Call [Recover] at
 // startup, and then periodically, such as once a minute. It reads the log, asks the service through
-// your [ReceiptLookup], and returns a [Decision] for each open action: [Retry], [Reconcile] (record
-// the receipt that the lookup found) or [HoldUnknown] (send nothing).
+// your [ReceiptLookup], and returns a [Decision] for each job that has an open action: [Retry],
+// [Reconcile] (record the receipt that the lookup found) or [HoldUnknown] (send nothing).
 //
 //	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
@@ -69,8 +69,8 @@
 // operator has asked to resend it.
 //
 // [receipt.LookupByKey] trusts the service to return the right object. If the service's objects include their
-// idempotency key or a hash of their request, a lookup of your own can have Recover verify those. See the
-// example of [ReceiptLookup].
+// idempotency key or a hash of their request, write your own lookup that copies them into the receipt, and
+// Recover will verify them. See the example of [ReceiptLookup].
 //
 // # Outcomes
 //

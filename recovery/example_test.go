@@ -74,7 +74,7 @@ func ExampleClaim_Do() {
 	client := &http.Client{Timeout: 30 * time.Second}
 	token := "secret"
 
-	send := func(claim *recovery.Claim) error {
+	send := func(ctx context.Context, claim *recovery.Claim) error {
 		req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, payments.Base+claim.Intent.Path, nil)
 		if err != nil {
 			return err
@@ -89,7 +89,7 @@ func ExampleClaim_Do() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println(send(claim))
+	fmt.Println(send(ctx, claim))
 	// Output:
 	// received order-1729/charge 1799
 	// <nil>

@@ -35,8 +35,8 @@ import (
 //     [intentlog.HeldError] or [intentlog.PendingError], and its Waiting field names the new action.
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].
 //   - If an operator has ended the job with "intentctl give-up", the error matches [intentlog.ErrGivenUp].
-//   - If the store failed, the intent may have been recorded anyway. Call Record again, and leave it
-//     to [Recover] if it was.
+//   - If the store failed, the intent may have been recorded anyway. Call Record again. If that
+//     returns a RecordedError, leave the action to [Recover].
 func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
 	svc, err := engine.NewService(target)
 	if err := cmp.Or(checkContract(target.Contract), err, opts.check(), checkLog(log)); err != nil {
@@ -225,8 +225,8 @@ func (c *Claim) Finish(ctx context.Context, r *receipt.Receipt, sendErr error) e
 //
 // [Recover] lists only open actions, so use Receipt if your program may have died after an action ended,
 // and before it updated its own data. If the action isn't recorded, the error matches
-// [intentlog.ErrNotRecorded]. No request was sent then, unless its job has since been deleted, or the log
-// has lost events.
+// [intentlog.ErrNotRecorded]. In that case no request was sent, unless its job has since been deleted, or
+// the log has lost events.
 func Receipt(ctx context.Context, log store.Store, job, name string) (*receipt.Receipt, error) {
 	return receiptOf(engine.New(log, engine.Options{}).Action(ctx, job, name))
 }
@@ -255,8 +255,8 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 	return err
 }
 
-// Resolve records an operator's decision about a hold. hold is the ID field of an [intentlog.HeldError], as
-// [Decision.Apply] and [Receipt] return it. Some holds have no ID, and can't be resolved here: those that
+// Resolve records an operator's decision about a hold. hold is the ID of the [intentlog.HeldError] that
+// [Decision.Apply] or [Receipt] returned. Some holds have no ID, and can't be resolved here: those that
 // Options.Audit has found, those of damaged jobs, and those whose target is missing from Options.Targets.
 //
 // Check with the service first, and allow for a request that may still be on its way, because decisions

@@ -41,9 +41,10 @@ type Options struct {
 	// Recover then examines every open job at once. Otherwise it skips jobs whose lease hasn't ended.
 	Alone bool
 
-	// Targets describes each service, under the name that its intents use ("" for intent.New). Most programs
-	// must set it, because [Claim.Send], [Claim.Do] and [receipt.LookupByKey] all need it. If a contract has
-	// changed since an action was recorded, only the guarantees that both versions declare apply.
+	// Targets describes each service, under the name that its intents use ("" for intent.New). Only Recover uses
+	// it. Most programs must set it, because [receipt.LookupByKey] needs it, and so does a retry with
+	// [Claim.Send] or [Claim.Do]. If a contract has changed since an action was recorded, only the guarantees
+	// that both versions declare apply.
 	//
 	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget]. Nothing is
 	// looked up or recorded for it, because another program may own that target. Programs or loops that
@@ -366,10 +367,10 @@ func decisionOf(p *engine.Plan) Decision {
 // Test the claim, not the Kind, to know whether to send. Apply checks the decision again, and if the
 // idempotency key or the intent has expired in the meantime, it returns an error in place of a claim.
 //
-// If the decision is out of date, for example because the job has changed or the decision was already
-// applied, the error matches [store.ErrConflict]; call Recover again. So if two processes recover at the same time,
-// only one of them gets a claim. There are two exceptions. A receipt is recorded even if the job has
-// changed. A failure that the lookup found is recorded too, unless another request is in flight.
+// If the decision is out of date, the error matches [store.ErrConflict]; call Recover again. That happens if
+// the job has changed, if the decision was already applied, or if a hold was waiting for a Retry-After that has now
+// passed. So if two processes recover at the same time, only one of them gets a claim. However, a receipt is
+// recorded even if the job has changed. So is a failure that the lookup found, unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
 // events, a duplicate effect, an audit or an unknown target. A confirmed action stays confirmed

@@ -22,7 +22,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonInFlight:    {"# may still be working on it.", "The worker will check again automatically."},
 	receipt.ReasonAuth: {
 		"The credentials for # were refused, or could not be obtained.",
-		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover.",
+		"Renew them. Requests that got status 401 are then sent within a minute, or within 15 minutes after hours of failures. For those that got status 403, request a check in the console or run intentctl recover. A program with its own recovery loop checks both on its next pass.",
 	},
 
 	receipt.ReasonUnknownTarget: {"The program's target for # is missing, or can't handle this request.", "Ask a developer to add it or, if it exists, to make the change that the message describes. The worker will then continue automatically."},
@@ -38,7 +38,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonKeyExpired:     {"The request is too old to retry safely.", "# may have forgotten the idempotency key. " + checkRecords},
 	receipt.ReasonUnclearRefusal: {"# refused or stopped the request, but that may not be final.", "Its contract does not list this response as a final refusal. Read the response, then decide."},
 	receipt.ReasonForbidden:      {"# denied access, but may have processed the request.", "Correct the permissions. " + checkRecords},
-	receipt.ReasonRetryRejected:  {"# refused one attempt, but the first request may have arrived.", checkRecords},
+	receipt.ReasonRetryRejected:  {"# refused one attempt, but the first request may have arrived.", checkRecords + " If they show only attempts that were declined, it did not happen."},
 	receipt.ReasonOverdue:        {"# accepted the request, but its result is overdue.", "It won't be sent again. Ask # for the result, then decide."},
 	receipt.ReasonExpired:        {"The request has expired, but may have reached # before then.", "It won't be sent again. " + checkRecords},
 	receipt.ReasonRestored:       {"The log was restored from an older copy.", "# may have received the request after that copy was made. " + checkRecords},

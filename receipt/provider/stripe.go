@@ -23,6 +23,9 @@ import (
 // DELETE requests have no key. If an action's first request receives a replayed response, something
 // else has used its key, such as a program with another log, and the action is held as a conflict.
 //
+// Stripe replays a 500 too. Such an action stays on hold, without asking for a review, until its key is about
+// to expire. To settle it sooner, report the payment's webhook, or check with Stripe and resolve the hold.
+//
 // Requests to /v1/ take a form, so pass url.Values as the intent's body. A response counts as Stripe's only if its
 // Request-Id header begins with req_, which a fake in a test must imitate.
 //

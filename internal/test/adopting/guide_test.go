@@ -76,7 +76,7 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *worker.Worker, id string,
 	}
 
 	// Cancel works only on a recorded action, and a worker may be just about to record this one. So record
-	// it first, with an expiry that keeps it from being sent. If it is already recorded, that does nothing.
+	// the action first, already expired, so that it can't be sent. Enqueue does nothing if it is already recorded.
 	// The error can be ignored, because Cancel fails if the action still isn't recorded.
 	charge.Expires = time.Unix(1, 0)
 	_ = w.Enqueue(ctx, id, "charge", charge)
