@@ -179,6 +179,42 @@ func TestLookupAfterThrottledRetry(t *testing.T) {
 	}
 }
 
+// The retries get a 429 until SettlesWithin has passed, and the next one is declined. Only a lookup in
+// between can show that the first request has had no effect either.
+func TestThrottledRetryOutlastsSettling(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.target.Contract.SettlesWithin = 150 * time.Second
+		s.target.Contract.HTTP.FinalStatuses = []int{http.StatusPaymentRequired}
+		until := time.Now().Add(10 * time.Minute)
+		s.gateway = func(r *http.Request) *http.Response {
+			switch {
+			case r.Method == "GET":
+				return nil
+			case time.Now().Before(until):
+				return tooManyRequests(time.Minute)
+			}
+			return respond(http.StatusPaymentRequired, "{}")
+		}
+
+		job := s.place("order", 1, errReset)[0]
+		s.start()
+		time.Sleep(20 * time.Minute)
+		require.ErrorIs(t, s.outcome(job), intentlog.ErrNoEffect)
+		require.Equal(t, 2, strings.Count(fmt.Sprint(s.received()), "GET"))
+	})
+
+	// That extra lookup must not starve the retry, even if it can't prove anything.
+	withBothAPIs(t, "slash in the path", func(_ *testing.T, s *shop) {
+		s.target.Contract = keyInPath
+		s.target.Contract.KeyTTL = 24 * time.Hour
+		s.gateway = tokenBucket(time.Second, 1)
+		jobs := s.place("order", 1, errReset)
+		time.Sleep(time.Hour)
+		s.start()
+		s.requirePaidWithin(2*time.Minute, jobs)
+	})
+}
+
 // The key expires after Recover has decided on a retry without a lookup.
 func TestThrottledRetryOutlivesKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -233,6 +269,32 @@ func TestThrottledLookupKeepsHold(t *testing.T) {
 			require.Equal(t, first, s.hold(job))
 		})
 	}
+}
+
+// The checks of an old hold are up to an hour apart. A throttled lookup must not cost another such wait,
+// because the intent could expire unsent.
+func TestThrottledLookupIsRepeatedSoon(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.target.Contract.KeyTTL = 0
+		s.target.Contract.SettlesWithin = 3 * time.Hour
+		settled := time.Now().Add(3 * time.Hour)
+		throttled := make(chan struct{})
+		var once sync.Once
+		s.gateway = func(*http.Request) (resp *http.Response) {
+			if time.Now().After(settled) {
+				once.Do(func() {
+					resp = tooManyRequests(time.Second)
+					close(throttled)
+				})
+			}
+			return resp
+		}
+
+		jobs := s.place("order", 1, errReset)
+		s.start()
+		<-throttled
+		s.requirePaidWithin(6*time.Minute, jobs)
+	})
 }
 
 // The first lookup is told to wait for an hour.

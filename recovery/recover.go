@@ -112,12 +112,13 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // Recover never sleeps. If 24 lookups of one target in a row time out, or are told to wait for more than a
 // second, it skips that target's remaining lookups and treats them as throttled, so that other services
 // aren't kept waiting. It never skips the lookup for an audit, or for an action that an operator wants resent.
-// A throttled lookup leaves an existing hold as it is, and the next call of Recover asks again, whatever the
-// lookup's Retry-After said.
+// The skipped actions wait for the next call, so don't rely on a single call at startup.
 //
-// If a retry gets a 429, Recover later decides Retry again without another lookup, as long as the
-// idempotency key is valid or the request is Repeatable. Even so, lookups can use up a rate limit that they
-// share with writes. Recovery can stall in two cases:
+// A throttled lookup leaves an existing hold as it is, and the next call of Recover asks again, whatever the
+// lookup's Retry-After said. If a retry gets a 429, Recover normally decides Retry again without another
+// lookup, as long as the idempotency key is valid or the request is Repeatable.
+//
+// Even so, lookups can use up a rate limit that they share with writes. Recovery can stall in two cases:
 //
 //   - Every call looks up the pending actions and the holds that await review. If there are enough of them,
 //     those lookups leave nothing for retries. Use a Worker, which checks old ones less and less often.

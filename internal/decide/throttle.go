@@ -5,6 +5,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // Many services count lookups and writes against the same rate limit. These rules keep recovery from
@@ -18,7 +19,15 @@ import (
 // by the end of the pause, a lookup is the only way left to learn the outcome.
 func (f Facts) resumesRetry() bool {
 	staysSafe := f.Terms.Repeatable || f.KeyLeft() > f.pauseLeft()
-	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe
+	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe && !f.settledSinceHold()
+}
+
+// settledSinceHold reports whether SettlesWithin has passed since the action's last hold was recorded. A
+// lookup can then prove what the previous one couldn't: that the earlier requests had no effect. Without
+// that proof, a retry that is declined would need manual review.
+func (f Facts) settledSinceHold() bool {
+	a := f.Action
+	return f.hasSettled() && time.Duration(a.HeldMS-a.LastSendMS)*time.Millisecond <= f.Terms.Settles
 }
 
 // keepHoldIfThrottled takes the step for an action in doubt, and leaves an existing hold as it is if the
@@ -32,7 +41,9 @@ func (f Facts) keepHoldIfThrottled(step Step) Step {
 	isResending := f.InDoubt == intentlog.AtLeastOnce && reasons[f.Action.Hold.Reason].transient
 
 	if replacesHold && f.Lookup.isThrottled() && !hasOtherNews && !isResending {
-		return f.keepHold()
+		kept := f.keepHold()
+		kept.Wait = f.holdWait(receipt.ReasonThrottled) // The check is still to be made, and the hold's own wait can be hours.
+		return kept
 	}
 	return step
 }
