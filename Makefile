@@ -50,10 +50,12 @@ bench:
 nightly: sweeps soak mutations fuzz slow-modules versions platforms
 
 # The exhaustive versions of tests that normally run a sample: all random seeds, a fault at every
-# system call, more kills, and every supported version of Flink.
+# system call, more kills, and every supported version of Flink. These runs also cover the tests
+# that call testenv.Sweep, which make test skips.
 sweeps:
 	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m ./worker ./examples/payouts
 	go test -timeout 30m ./worker -run '^TestOutageCost$$' -long
+	INTENTLOG_REQUIRE=time go test -timeout 30m ./store/flussstore -run '^TestRetention'
 	INTENTLOG_REQUIRE=time go test -timeout 30m ./internal/test/simulation -runs 1500
 	go test -timeout 30m ./internal/test/explorer -long
 	go test -timeout 60m -p 1 ./internal/test/diskfault ./store/sqlitestore ./examples/orders ./examples/flink ./internal/test/flinktest -long

@@ -57,6 +57,7 @@ func TestOutageOfAllTenants(t *testing.T) {
 		runBubble(t, length.String(), func(t *testing.T) {
 			if length > time.Minute {
 				testenv.Long(t)
+				testenv.Sweep(t)
 			}
 
 			end := time.Now().Add(length)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -136,6 +137,9 @@ func TestOutageCost(t *testing.T) {
 				if outage.length == day && !*long {
 					t.Skip("a simulated day is slow: make nightly runs it, with -long")
 				}
+				if outage.length >= time.Hour {
+					testenv.Sweep(t)
+				}
 
 				// The outage begins while the worker is sending at full speed.
 				start := time.Now().Add(120 * time.Millisecond)
@@ -179,6 +183,7 @@ func TestOutageCost(t *testing.T) {
 
 // The service fails half of its requests at random. The figures are those in docs/guarantees.md.
 func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 
 	// timesToDeliver returns how long 1,000 emails take to yield a number of deliveries, once for each

@@ -97,6 +97,7 @@ func TestRunBackoff(t *testing.T) {
 // After a 401, a target with Auth gets an extra try. The breaker refuses that, which must not make the
 // action due any sooner.
 func TestRunBackoffWithRevokedKey(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	requests := func(auth func(*http.Request) error) int {
 		svc := answering(reply(401, ""))

@@ -29,6 +29,7 @@ const day = 24 * time.Hour
 // within the retention, however long they ran.
 func TestRetentionWithTTL(t *testing.T) {
 	testenv.Long(t)
+	testenv.Sweep(t)
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		o := flussstore.Options{Create: true, Retention: 10 * day, Dial: fake.Dial}
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
@@ -118,6 +119,7 @@ func stamped(batch []byte, base int64) []byte {
 // Each process is killed after a day, much less than the retention, and the log hardly grows.
 func TestRetentionDailyRestarts(t *testing.T) {
 	testenv.Long(t)
+	testenv.Sweep(t)
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var ends []int64 // of the log, by day
 		for d := range 40 {

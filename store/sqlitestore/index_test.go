@@ -16,6 +16,7 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -183,6 +184,7 @@ func TestIndexZeroedSector(t *testing.T) {
 
 // A flipped bit can turn one valid entry into another, so a few cases remain undetected.
 func TestIndexFlippedBit(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	flips := 100
 	if *long {

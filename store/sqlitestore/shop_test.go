@@ -31,6 +31,7 @@ import (
 // again and again. In the end the bank has charged each order, no other, and each was marked
 // as paid once.
 func TestShopKilled(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	var mu sync.Mutex
 	charges := map[string]int{} // requests by idempotency key; the bank deduplicates them

@@ -97,6 +97,15 @@ func Long(tb testing.TB) {
 	}
 }
 
+// Sweep skips a test that takes minutes under the race detector. The Makefile's target sweeps must run
+// the test's package, which it does without the detector.
+func Sweep(tb testing.TB) {
+	tb.Helper()
+	if RaceDetector() {
+		tb.Skip("too slow with the race detector; make nightly runs it without")
+	}
+}
+
 // Unhurried reports whether Time is required or the flag -long is set. If not, tests
 // with many similar cases run a sample.
 func Unhurried(tb testing.TB) bool {
