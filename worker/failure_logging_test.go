@@ -178,8 +178,8 @@ func TestPartialFailureGetsLouder(t *testing.T) {
 				}
 				return nil
 			}}
-			require.NoError(t, open(t, log, "other", (&fakeService{}).target(keysForDay)).Enqueue(t.Context(), "unlucky", "charge", pay(1)))
 			w := openBusy(t, log, &logged)
+			require.NoError(t, open(t, log, "other", (&fakeService{}).target(keysForDay)).Enqueue(t.Context(), "unlucky", "charge", pay(1)))
 
 			log.isBroken.Store(true)
 			w.Wake()

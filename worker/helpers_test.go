@@ -65,7 +65,7 @@ func openFile(t *testing.T, path string) *sqlitestore.Store {
 	return log
 }
 
-// startRun runs a worker until the test ends, or until stop is called.
+// startRun runs a worker until the test ends, or until stop is called. It must be called in a synctest bubble.
 func startRun(t *testing.T, w *worker.Worker) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -79,6 +79,10 @@ func startRun(t *testing.T, w *worker.Worker) (stop func()) {
 		<-done
 	}
 	t.Cleanup(stop)
+
+	// Run begins by checking the jobs that its worker has left active. If that overlapped with the test's
+	// next call, that call's action could get an extra check.
+	synctest.Wait()
 	return stop
 }
 
