@@ -45,8 +45,8 @@
 //
 // Nothing in this package runs in the background, and nothing retries by itself. Call [Recover] at
 // startup, and then periodically, such as once a minute. It reads the log, asks the service through
-// your [ReceiptLookup], and returns a [Decision] for each job that has an open action: [Retry],
-// [Reconcile] (record the receipt that the lookup found) or [HoldUnknown] (send nothing).
+// your [ReceiptLookup], and returns a [Decision] for each job that has an open action. The main
+// kinds are [Retry], [Reconcile] (record the receipt that the lookup found) and [HoldUnknown] (send nothing).
 //
 //	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
@@ -74,7 +74,8 @@
 //
 // # Outcomes
 //
-// Claim.Send, Claim.Do, Claim.Finish and Decision.Apply report an action's outcome as an error:
+// Claim.Send, Claim.Do and Claim.Finish report an action's outcome as an error, and so does
+// Decision.Apply when it returns no claim:
 //
 //   - nil: the request took effect.
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will.
@@ -92,7 +93,7 @@
 // [intentlog.ErrNotRecorded], call Record again. With SQLite or PostgreSQL, the store's OnOutcome callback
 // can update your rows instead.
 //
-// The log's format and the rules are the same as a Worker's, so either can finish what the other
+// This package and a Worker use the same log format and rules, so either can finish what the other
 // started. Finished jobs stay in the log until you remove them, for example with "intentctl expire".
 // The command intentctl works only with the stores of this module.
 package recovery

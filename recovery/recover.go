@@ -109,7 +109,7 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 //
 // # Outages and rate limits
 //
-// Recover never sleeps. If 24 lookups of one target in a row time out, or are told to wait for more than a
+// Recover never sleeps. If 24 consecutive lookups for one target time out, or are told to wait for more than a
 // second, it skips that target's remaining lookups and treats them as throttled, so that other services
 // aren't kept waiting. It never skips the lookup for an audit, or for an action that an operator wants resent.
 // The skipped actions wait for the next call, so don't rely on a single call at startup.
@@ -122,10 +122,10 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 //
 //   - Every call looks up the pending actions and the holds that await review. If there are enough of them,
 //     those lookups leave nothing for retries. Use a Worker, which checks old ones less and less often.
-//   - Without idempotency keys, a contract that relies on SettlesWithin needs a lookup before every retry, so a
-//     backlog as large as the limit never gets through. After Recover returns, wait for the limit to reset
-//     before you call Apply: for a limit per minute, wait a minute. Or use a Worker with Target.PerSecond at
-//     half the limit, which helps only if the service allows short bursts.
+//   - Without idempotency keys, a contract that relies on SettlesWithin needs a lookup before every retry. If
+//     the backlog is as large as the limit, those lookups use it up and no retry gets through. After Recover
+//     returns, wait for the limit to reset before you call Apply: for a limit per minute, wait a minute. Or use
+//     a Worker with Target.PerSecond at half the limit, which helps only if the service allows short bursts.
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
 	if err := opts.check(); err != nil {
@@ -291,7 +291,7 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 // Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the three decisions about
 // an action whose response was lost. The zero Kind is HoldUnknown.
 //
-// Like Reconcile, [Pending] and [Rejected] only record what is known, so there is nothing to send after
+// [Pending] and [Rejected] only record what is known, as Reconcile does, so there is nothing to send after
 // [Decision.Apply]. They are separate kinds so that they can't be mistaken for a success.
 type Kind uint8
 
@@ -370,8 +370,10 @@ func decisionOf(p *engine.Plan) Decision {
 //
 // If the decision is out of date, the error matches [store.ErrConflict]; call Recover again. That happens if
 // the job has changed, if the decision was already applied, or if a hold was waiting for a Retry-After that has now
-// passed. So if two processes recover at the same time, only one of them gets a claim. However, a receipt is
-// recorded even if the job has changed. So is a failure that the lookup found, unless another request is in flight.
+// passed. So if two processes recover at the same time, only one of them gets a claim.
+//
+// Even if the job has changed, Apply records a receipt. It also records a failure that the lookup found,
+// unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
 // events, a duplicate effect, an audit or an unknown target. A confirmed action stays confirmed
