@@ -426,7 +426,7 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 		}
 	}
 
-	var limits [3]bool
+	var limits [4]bool
 	if a.Status.Open() && !a.Disputed() {
 		sum.settled = s.settles && a.Sent > 0 && a.Grant == 0 && since(a.LastSendMS) > settlesWithin
 		sum.rested = s.resends && a.Sent > 0 && since(a.LastSendMS) >= shortTick.duration()
@@ -435,6 +435,7 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 			s.key && a.FirstSendMS != 0 && since(a.FirstSendMS) > keyTTL,
 			s.key && a.Sent > 0 && since(a.FirstSendMS)-since(a.LastSendMS) > keyTTL,
 			a.Accepted != "" && m.now.After(a.Overdue()),
+			sum.settled && a.Throttled && since(a.LastSendMS)-since(a.HeldMS) > settlesWithin,
 		}
 	}
 
