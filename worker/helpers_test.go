@@ -65,7 +65,8 @@ func openFile(t *testing.T, path string) *sqlitestore.Store {
 	return log
 }
 
-// startRun runs a worker until the test ends, or until stop is called. It must be called in a synctest bubble.
+// startRun runs a worker until the test ends, or until stop is called. It returns once Run has nothing
+// left to do but wait, so it must be called in a synctest bubble.
 func startRun(t *testing.T, w *worker.Worker) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

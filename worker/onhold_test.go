@@ -22,13 +22,12 @@ import (
 
 // In these tests, one process leaves a hold or an unfinished job, and another has to notice it.
 
-// alerting starts a worker that runs with an OnHold. It waits until every worker has announced whether it
-// alerts, because two of them may report the same hold before that.
+// alerting starts a worker that runs with an OnHold. When it returns, every worker has announced whether it
+// alerts, which matters because two of them may report the same hold before that.
 func alerting(t *testing.T, st *memstore.Store, name string, target intentlog.Target) (*worker.Worker, *holdRecorder) {
 	p := &holdRecorder{}
 	w := open(t, st.Reopen(), name, target, p.option)
 	startRun(t, w)
-	synctest.Wait()
 	return w, p
 }
 

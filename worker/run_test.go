@@ -395,7 +395,6 @@ func TestRunEnqueued(t *testing.T) {
 		st := memstore.New(nil)
 		w := open(t, st.Reopen(), "w", b.target(keysForDay))
 		startRun(t, w)
-		synctest.Wait()
 		enqueue(t, st, "order", map[string]intent.Intent{"charge": pay(1)}, "charge")
 		w.Wake()
 		synctest.Wait()

@@ -415,7 +415,6 @@ func TestStopDuringPollReleasesJobs(t *testing.T) {
 		w := open(t, slowDue{st.Reopen()}, "old", svc.target(receipt.Contract{}))
 		enqueueAll(t, w, "mail", 10, "/mails")
 		startRun(t, w)
-		synctest.Wait()
 		require.NoError(t, w.Close())
 		require.Zero(t, svc.sent())
 
