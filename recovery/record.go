@@ -115,7 +115,7 @@ func (e *RecordedError) Unwrap() error { return e.Err }
 //
 // Call one of them promptly, because recovery assumes that an unfinished claim has sent its request.
 //
-// Retry an action the same way that you first sent it. The log doesn't keep the URL or the credentials
+// Send a retry the same way as the first request. The log doesn't keep the URL or the credentials
 // that you passed to Do, so a retry with Send might reach another account, where the key is unknown.
 type Claim struct {
 	receipt.Request

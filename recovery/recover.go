@@ -372,8 +372,8 @@ func decisionOf(p *engine.Plan) Decision {
 // the job has changed, if the decision was already applied, or if a hold was waiting for a Retry-After that has now
 // passed. So if two processes recover at the same time, only one of them gets a claim.
 //
-// Even if the job has changed, Apply records a receipt. It also records a failure that the lookup found,
-// unless another request is in flight.
+// A receipt that the lookup found is recorded even if the job has changed. The same goes for a failure
+// that it found, unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
 // events, a duplicate effect, an audit or an unknown target. A confirmed action stays confirmed
