@@ -25,7 +25,7 @@ type Hold struct {
 	ID           string         `json:"id,omitempty"`          // identifies the hold, for Resolve
 	Reason       receipt.Reason `json:"reason"`                // why the action is held
 	Message      string         `json:"message,omitempty"`     // the error that caused the hold; at most 256 bytes
-	Since        time.Time      `json:"since,omitzero"`        // when the action was held
+	Since        time.Time      `json:"since,omitzero"`        // when this hold began; a retry resets it, but not Recorded
 	LastChecked  time.Time      `json:"last_checked,omitzero"` // when the call that returned it last ran a lookup; may be zero
 	AutoResolves bool           `json:"auto_resolves"`         // whether recovery may resolve it without an operator
 

@@ -25,6 +25,13 @@ type Request struct {
 	// Intent is the request to send.
 	Intent intent.Intent `json:"intent"`
 
+	// Recorded is when the action was first written to the log. Retries don't change it, and no request
+	// was sent before it. So a [Lookup] that reads a list needs to go back only this far, plus a margin for
+	// the service's clock. It is the earlier of the times by the log's clock and by the writer's.
+	//
+	// It is zero in [HTTP.Check], and if the action isn't recorded or its job's events are damaged.
+	Recorded time.Time `json:"recorded,omitzero"`
+
 	// Attempt increases each time the job is claimed. It isn't the number of requests sent.
 	Attempt int32 `json:"attempt"`
 

@@ -35,7 +35,7 @@ type Outcome struct {
 	LaterActions    []string  // for a contradiction: the IDs of the job's actions that follow this one
 	AutoResolves    bool      // whether the hold is expected to end without manual review
 	OperatorRetries int       // how many retries operators have forced
-	Requested       time.Time // when the request was recorded
+	Requested       time.Time // when the request was committed, by the log's clock
 	Since           time.Time // when the action got its status
 	Checked         time.Time // time of the call's last lookup; zero if there was none
 
@@ -76,6 +76,7 @@ func recordedWith(j *history.Job, a *history.Action, req history.Request, own *r
 	}
 
 	r := &out.Request
+	r.Recorded = a.Recorded()
 	r.Attempt = j.Attempt
 	r.MayHaveArrived = a.MayHaveArrived()
 	if a.Accepted != "" {

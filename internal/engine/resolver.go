@@ -263,6 +263,7 @@ func (s *resolver) facts(a *history.Action) decide.Facts {
 func (s *resolver) request(a *history.Action) receipt.Request {
 	r := requestOf(s.req)
 	f := s.facts(a)
+	r.Recorded = a.Recorded()
 	r.Attempt = s.journal.state.Attempt
 	r.MayHaveArrived = f.MayHaveArrived()
 	// Once the pending object has failed, a lookup must search for another instead of polling it.

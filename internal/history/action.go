@@ -130,6 +130,15 @@ func ReadAction(events []store.Record) (*Action, error) {
 	return a, nil
 }
 
+// Recorded returns when the action was recorded. The commit time alone won't do, because the events of a log
+// that was moved to another store were committed again.
+func (a *Action) Recorded() time.Time {
+	if a.EmittedMS <= 0 { // Another program wrote the event, and left its own time out.
+		return time.UnixMilli(a.RequestedMS)
+	}
+	return time.UnixMilli(min(a.RequestedMS, a.EmittedMS))
+}
+
 // Requests returns how many requests of the action the service may have processed.
 func (a *Action) Requests() int {
 	if a.Grant != 0 {

@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -59,6 +60,7 @@ func Run(t *testing.T, newLog func(*testing.T) Log) {
 		"retry_while_behind": retryWhileBehind, "commit_fails": commitFails, "callback_never_returns": callbackNeverReturns,
 		"other_process": otherProcess, "several_dispatchers": severalDispatchers, "no_callback": noCallback,
 		"enqueue_existing_job": enqueueExistingJob, "enqueue_other_request": enqueueOtherRequest,
+		"enqueue_time": enqueueTime,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -400,6 +402,23 @@ func enqueueExistingJob(t *testing.T, l Log) {
 		require.EqualValues(t, len(events)+2, after.Events, name)
 		require.NotNil(t, after.Open(), name)
 	}
+}
+
+// enqueueTime checks the time of a request whose events the database has written by itself.
+func enqueueTime(t *testing.T, l Log) {
+	log := l.Open(nil, nil)
+	begun := time.Now().Add(-time.Millisecond) // The log's times are rounded.
+	require.NoError(t, l.Enqueue("order", "charge", charge))
+	ended := time.Now().Add(time.Millisecond)
+
+	decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Targets: intentlog.Targets{"pay": {}}})
+	require.NoError(t, err)
+	require.Len(t, decisions, 1)
+	require.WithinRange(t, decisions[0].Recorded, begun, ended)
+
+	claim, err := decisions[0].Apply(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, decisions[0].Recorded, claim.Recorded)
 }
 
 func enqueueOtherRequest(t *testing.T, l Log) {
