@@ -34,9 +34,13 @@ import (
 //     action, unless it is pending or its target's InDoubt is AtLeastOnce.
 //
 // The receipt must carry the service's Reference for the effect, or the Key under which the service
-// recorded it. A status of 200 isn't enough, since it may come with an empty list of results. If
-// the contract has a ParseObject, return the service's object as the receipt's Body, and ParseObject
-// decides what it means.
+// recorded it. If the contract has a ParseObject, return the service's object as the receipt's Body, and
+// ParseObject decides what it means.
+//
+// A body with neither an ID nor a key ends no action, since it may be an empty list or the lookup's own
+// error. If ParseObject calls it pending, it counts as ErrInFlight. If ParseObject calls it failed, the outcome
+// stays unknown, and a pending action is held for review. For a service that assigns IDs only on success,
+// write a Lookup that recognizes a failure and returns ErrRejected itself.
 //
 // For a long-running operation, return r.Pending.Reference again. The created resource's ID would
 // look like a second effect, and be held as a duplicate.
@@ -147,7 +151,8 @@ type Contract struct {
 	// Reference names the field of the service's JSON object that holds its ID for the effect, such
 	// as "id". Dots separate nested fields and the indexes of arrays, as in "payment.id" or
 	// "messages.0.id". The value, a string or a number, becomes the receipt's Reference. Operators use
-	// it to find the effect at the service, and the library uses it to tell two objects apart.
+	// it to find the effect at the service, and the library uses it to tell two objects apart. An
+	// ID that has only zeros and hyphens counts as none.
 	//
 	// If it is empty, receipts have a reference only if one of the contract's functions sets it.
 	Reference string
@@ -345,6 +350,11 @@ func checkPatterns(patterns []string) error {
 //
 // Write numbers and Booleans as they appear in JSON, such as "200" or "true". A value that isn't in the
 // map leaves the outcome unknown.
+//
+// Choose a field that describes the object. Never map a general error flag, such as "ok": false, to
+// ErrRejected. Services set that flag for internal errors too, and for a lookup that hits a rate limit, so an
+// action that took effect could be reported as having had none. Pick out the final errors in
+// HTTP.ParseResponse instead, which sees only the responses to the action's own requests.
 func ByField(field string, outcomes map[string]error) func(Request, []byte) (string, error) {
 	return func(_ Request, object []byte) (string, error) {
 		value := httpbody.Scalar(object, field)

@@ -96,3 +96,134 @@ func TestSlashInAudit(t *testing.T) {
 	require.Equal(t, receipt.ReasonNoLookup, d.Reason)
 	require.Contains(t, d.Message, "UUIDKey")
 }
+
+// answer gives all requests with one method the same response of status 200.
+func answer(method, body string) gateway {
+	return func(r *http.Request) *http.Response {
+		if r.Method == method {
+			return respond(http.StatusOK, body)
+		}
+		return nil
+	}
+}
+
+var byState = receipt.ByField("state", map[string]error{"": nil, "queued": receipt.ErrPending, "failed": receipt.ErrRejected})
+
+// A card is charged and the response is lost. For an hour, lookups then get a body that isn't a charge.
+func TestLookupWithoutID(t *testing.T) {
+	const noID = `lookup: the response has no ID in the field "id"`
+	for body, want := range map[string]struct {
+		reason  receipt.Reason
+		message string
+	}{
+		`{}`:       {receipt.ReasonUnexpectedResponse, noID},
+		`{"id":0}`: {receipt.ReasonUnexpectedResponse, noID},
+		`{"id":"00000000-0000-0000-0000-000000000000"}`: {receipt.ReasonUnexpectedResponse, noID},
+
+		`{"state":"queued"}`:                       {receipt.ReasonInFlight, "in progress"},
+		`{"state":"failed","error":"ratelimited"}`: {receipt.ReasonUnexpectedResponse, "state is failed: ratelimited"},
+		`{"state":"failed","id":0}`:                {receipt.ReasonUnexpectedResponse, "state is failed"},
+	} {
+		withBothAPIs(t, body, func(t *testing.T, s *shop) {
+			s.target.Contract.ParseObject = byState
+			until := time.Now().Add(time.Hour)
+			s.gateway = func(*http.Request) *http.Response {
+				if time.Now().Before(until) {
+					return respond(http.StatusOK, body)
+				}
+				return nil
+			}
+			jobs := s.place("order", 1, errReset)
+			s.charges["order-0/charge"] = 1
+			s.start()
+
+			time.Sleep(50 * time.Minute)
+			require.Equal(t, want.reason, s.hold(jobs[0]).Reason)
+			require.Contains(t, s.hold(jobs[0]).Message, want.message)
+			s.requirePaidWithin(2*time.Hour, jobs)
+		})
+	}
+}
+
+func TestPendingWithoutIDIsNotResent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.usesWorker = true
+		s.target.InDoubt = intentlog.AtLeastOnce
+		s.target.Contract.KeyTTL = 0
+		s.target.Contract.ParseObject = byState
+		s.gateway = answer("GET", `{"state":"queued"}`)
+		job := s.place("order", 1, errReset)[0]
+		s.start()
+
+		time.Sleep(48 * time.Hour)
+		require.Equal(t, receipt.ReasonInFlight, s.hold(job).Reason)
+		require.NotContains(t, s.received(), "POST")
+	})
+}
+
+// The service assigns an ID only on success, and a pending payout fails.
+func TestFailureWithoutID(t *testing.T) {
+	withBothAPIs(t, "LookupByKey", func(t *testing.T, s *shop) {
+		s.target.Contract.ParseObject = byState
+		s.gateway = answer("GET", `{"state":"failed"}`)
+		job := s.place("payout", 1, receipt.ErrPending)[0]
+		s.start()
+
+		time.Sleep(2 * time.Minute)
+		require.False(t, s.hold(job).AutoResolves)
+		require.Contains(t, s.hold(job).Message, "state is failed")
+	})
+
+	withBothAPIs(t, "handwritten lookup", func(t *testing.T, s *shop) {
+		s.target.Contract.ParseObject = byState
+		s.target.Contract.Lookup = finds(receipt.ErrRejected, 0)
+		job := s.place("payout", 1, receipt.ErrPending)[0]
+		s.start()
+
+		time.Sleep(2 * time.Minute)
+		require.ErrorIs(t, s.outcome(job), intentlog.ErrNoEffect)
+	})
+}
+
+// Only a failure with an ID is the key's one object, and so speaks for an earlier request too.
+func TestResponseWithoutID(t *testing.T) {
+	for name, row := range map[string]struct {
+		first    error
+		body     string
+		rejected bool
+	}{
+		"only request":      {receipt.ErrUnprocessed, `{"state":"failed"}`, true},
+		"retry":             {errReset, `{"state":"failed"}`, false},
+		"retry, zero ID":    {errReset, `{"state":"failed","id":0}`, false},
+		"retry, with an ID": {errReset, `{"state":"failed","id":10}`, true},
+	} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract.ParseObject = byState
+			s.gateway = answer("POST", row.body)
+			job := s.place("order", 1, row.first)[0]
+			s.start()
+
+			time.Sleep(2 * time.Minute)
+			if row.rejected {
+				require.ErrorIs(t, s.outcome(job), intentlog.ErrNoEffect)
+			} else {
+				require.Equal(t, receipt.ReasonRetryRejected, s.hold(job).Reason)
+			}
+		})
+	}
+}
+
+// This is what the documentation of ByField recommends for a general error flag.
+func TestErrorFlagInParseResponse(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.target.Contract.ParseObject = receipt.ByField("ok", map[string]error{"true": nil})
+		s.target.Contract.HTTP.ParseResponse = func(receipt.Request, receipt.Response) (*receipt.Receipt, error) {
+			return nil, receipt.ErrRejected
+		}
+		s.gateway = answer("GET", `{"ok":false,"id":"req_1"}`)
+		job := s.place("order", 1, errReset)[0]
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.Equal(t, receipt.ReasonUnexpectedResponse, s.hold(job).Reason)
+	})
+}

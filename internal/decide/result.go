@@ -144,15 +144,36 @@ func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err e
 	}
 
 	switch {
+	case err == nil && result.Receipt != nil && result.Receipt.Reference == "" && got.Key == "":
+		return withoutID(c, r, result)
 	case result.Proof == Rejected && result.Receipt.Reference == "" && r.Pending != nil:
 		result.Receipt.Reference = r.Pending.Reference
 	case result.Proof == Unprocessed: // This describes the lookup's own request, not the action's.
 		result.Proof = Unknown
-	case result.Proof == Confirmed && result.Receipt.Reference == "" && got.Key == "":
-		// The response may be an empty list of search results.
-		return unexpected(errors.New("lookup returned a receipt without a reference or a key: set Contract.Reference, or the receipt's Reference"))
 	}
 	return indirect(result)
+}
+
+// withoutID replaces the verdict on a lookup's body that has neither an ID nor a key. Such a body ends no
+// action, because it may be an empty list, or an error of the lookup itself.
+func withoutID(c receipt.Contract, r receipt.Request, verdict *Result) *Result {
+	switch {
+	case verdict.Is(Confirmed) && c.Reference != "":
+		return unexpected(fmt.Errorf("the response has no ID in the field %q", c.Reference))
+	case verdict.Is(Confirmed):
+		return unexpected(errors.New("lookup returned a receipt without a reference or a key: set Contract.Reference, or the receipt's Reference"))
+	case verdict.Is(Pending):
+		err := Mark(fmt.Errorf("the response has no ID, and says: %v", verdict.Err), receipt.ErrInFlight)
+		return &Result{Proof: InFlight, Reason: receipt.ReasonInFlight, Err: err, path: r.Intent.Path}
+	}
+
+	// A service that assigns IDs only on success may mean it, and the action would then stay pending in silence.
+	reason := receipt.ReasonUnexpectedResponse
+	if r.Pending != nil {
+		reason = receipt.ReasonUnclearRefusal
+	}
+	err := fmt.Errorf("the response has no ID, so it may not be about this action, but it says: %v", verdict.Err)
+	return &Result{Reason: reason, Err: Mark(err, reason), path: r.Intent.Path}
 }
 
 // OfReport interprets the object in a service's report.
@@ -186,7 +207,7 @@ func interpret(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err 
 		isObject = proofOf(verdict) == Rejected
 	}
 
-	result := &Result{Proof: proofOf(err), Reason: reasonOf(err), Err: err, Stored: c.HTTP.Stored == nil, IsObject: isObject, path: r.Intent.Path}
+	result := &Result{Proof: proofOf(err), Reason: reasonOf(err), Err: err, Stored: c.HTTP.Stored == nil, path: r.Intent.Path}
 	if got != nil {
 		result.Response = got.Response
 	}
@@ -206,6 +227,8 @@ func interpret(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err 
 		if err != nil {
 			return unexpected(err)
 		}
+		// A body without an ID or a key may be the service's general form of an error.
+		result.IsObject = isObject && got != nil && (result.Receipt.Reference != "" || got.Key != "")
 	}
 	return result
 }
@@ -281,6 +304,9 @@ func checked(got *receipt.Receipt, r receipt.Request) (*receipt.Receipt, error) 
 	own.By = Clip(own.By)
 	// The log stores text. A reference that it would change could never equal the recorded one.
 	own.Reference = strings.ToValidUTF8(own.Reference, "\uFFFD")
+	if strings.Trim(own.Reference, "0-") == "" { // The zero value of a number or a UUID names no object.
+		own.Reference = ""
+	}
 	return &own, nil
 }
 
