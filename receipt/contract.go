@@ -141,8 +141,8 @@ type Contract struct {
 
 	// Lookup asks the service whether an action took effect. The library calls it before it retries
 	// a request that may have arrived, and keeps calling it while an action is held or pending. See
-	// [LookupByKey] for the common case. A retry that got a 429 is normally repeated without another
-	// lookup, as long as KeyTTL or Repeatable makes it safe.
+	// [LookupByKey] for the common case. A retry that got a 429, 503 or 403 is usually repeated without
+	// another lookup, as long as KeyTTL or Repeatable makes it safe.
 	//
 	// If Lookup is nil, the library retries where the contract allows that, and otherwise holds the
 	// action.

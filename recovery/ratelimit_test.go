@@ -3,6 +3,7 @@ package recovery_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"net/http"
 	"os"
@@ -74,6 +75,16 @@ func throttle(method string, wait time.Duration) gateway {
 	}
 }
 
+// withStatus makes a limit answer as a gateway does: with another status, and without Retry-After.
+func withStatus(status int, limit gateway) gateway {
+	return func(r *http.Request) *http.Response {
+		if limit(r) != nil {
+			return respond(status, "<html>")
+		}
+		return nil
+	}
+}
+
 func hang(r *http.Request) *http.Response {
 	<-r.Context().Done()
 	return nil
@@ -106,6 +117,50 @@ func TestRateLimitWithoutBurst(t *testing.T) {
 			require.Equal(t, []string{"GET", "POST", "POST"}, s.received())
 		})
 	}
+}
+
+// By default, nginx's limit_req answers 503 and HAProxy's deny 403. Neither proves that nothing was processed.
+func TestLimiterWithOtherStatus(t *testing.T) {
+	for _, status := range []int{http.StatusServiceUnavailable, http.StatusForbidden} {
+		withBothAPIs(t, fmt.Sprint(status, "/one request"), func(t *testing.T, s *shop) {
+			s.gateway = withStatus(status, tokenBucket(time.Second, 1))
+			jobs := s.place("order", 1, errReset)
+			s.start()
+			s.requirePaidWithin(10*time.Minute, jobs)
+			require.Equal(t, []string{"GET", "POST", "GET", "POST", "POST"}, s.received())
+		})
+
+		for name, limit := range thirtyAMinute {
+			withBothAPIs(t, fmt.Sprint(status, "/", name), func(_ *testing.T, s *shop) {
+				s.gateway = withStatus(status, limit())
+				jobs := s.place("order", 150, errReset)
+				s.start()
+				s.requirePaidWithin(2*time.Hour, jobs)
+			})
+		}
+	}
+}
+
+// The third request takes effect but gets a 503, which the service then replays.
+func TestStoredErrorIsLookedUp(t *testing.T) {
+	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
+		retries := 0
+		s.gateway = func(r *http.Request) *http.Response {
+			if r.Method == "GET" {
+				return nil
+			}
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			retries++
+			if retries == 2 {
+				s.charges[keyOf(r)]++
+			}
+			return respond(http.StatusServiceUnavailable, "{}")
+		}
+		jobs := s.place("order", 1, errReset)
+		s.start()
+		s.requirePaidWithin(10*time.Minute, jobs)
+	})
 }
 
 func TestRateLimitWithoutHTTP(t *testing.T) {
@@ -493,50 +548,69 @@ func TestLookupsDelayNobodyElse(t *testing.T) {
 	}
 }
 
-// These are the two stalls that the documentation of Recover admits, and their remedies.
-func TestRateLimitRemedies(t *testing.T) {
-	manyHolds := func(s *shop) []string {
-		s.place("held", 30, receipt.ReasonUnclearRefusal)
-		s.place("pending", 30, receipt.ErrPending)
-		return s.place("order", 5, errReset)
+// paced returns the target with the recipe of docs/guarantees.md, for a limit of 30 requests a minute.
+func paced(payments intentlog.Target) intentlog.Target {
+	limiter := rate.NewLimiter(0.85*30/60, 1) // 85% of 30 requests a minute
+	auth := payments.Auth
+	payments.Auth = func(req *http.Request) error {
+		if err := limiter.Wait(req.Context()); err != nil {
+			return fmt.Errorf("%w: %w", receipt.ReasonThrottled, err)
+		}
+		return auth(req)
 	}
-	noKeys := func(s *shop) []string {
-		s.target.Contract.KeyTTL = 0
-		s.target.Contract.SettlesWithin = time.Second
-		return s.place("order", 60, errReset)
+	return payments
+}
+
+// Without pacing, the lookups of "many holds" and "no keys" use up each of the limits on every pass of Recover.
+func TestPacing(t *testing.T) {
+	backlogs := map[string]func(*shop) []string{
+		"lost requests": func(s *shop) []string { return s.place("order", 150, errReset) },
+		"many holds": func(s *shop) []string {
+			s.place("held", 30, receipt.ReasonUnclearRefusal)
+			s.place("pending", 30, receipt.ErrPending)
+			return s.place("order", 5, errReset)
+		},
+		"no keys": func(s *shop) []string {
+			s.target.Contract.KeyTTL = 0
+			s.target.Contract.SettlesWithin = time.Second
+			return s.place("order", 60, errReset)
+		},
 	}
+	limits := maps.Clone(thirtyAMinute)
+	limits["503 without burst"] = func() gateway { return withStatus(503, tokenBucket(2*time.Second, 1)) }
 
-	for name, row := range map[string]struct {
-		backlog func(*shop) []string
-		remedy  func(*shop)
-	}{
-		"many holds":         {manyHolds, nil},
-		"many holds, Worker": {manyHolds, func(s *shop) { s.usesWorker = true }},
-		"no keys":            {noKeys, nil},
-		"no keys, pause":     {noKeys, func(s *shop) { s.beforeApply = time.Minute }},
-		"no keys, PerSecond": {noKeys, func(s *shop) {
-			s.usesWorker = true
-			s.target.PerSecond = 0.25
-		}},
-	} {
-		for kind, limit := range thirtyAMinute {
-			t.Run(name+"/"+kind, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					s := newShop(t)
-					s.gateway = limit()
-					jobs := row.backlog(s)
-					if row.remedy == nil {
-						s.start()
-						time.Sleep(30 * time.Minute)
-						require.True(t, slices.ContainsFunc(jobs, func(job string) bool { return s.outcome(job) != nil }), "stalled")
-						return
-					}
-
-					row.remedy(s)
-					s.start()
-					s.requirePaidWithin(time.Hour, jobs)
-				})
+	for name, backlog := range backlogs {
+		for kind, limit := range limits {
+			withBothAPIs(t, name+"/"+kind, func(t *testing.T, s *shop) {
+				s.gateway = limit()
+				s.target.Auth = intentlog.Bearer("key")
+				s.target = paced(s.target)
+				s.lookupTimeout = 30 * time.Second
+				jobs := backlog(s)
+				s.start()
+				s.requirePaidWithin(time.Hour, jobs)
+				if name == "lost requests" && !s.usesWorker { // A Worker may repeat a lookup whose retry had to wait too long.
+					require.Len(t, s.received(), 2*len(jobs))
+				}
 			})
 		}
 	}
+}
+
+// A wait that fails leaves the request unsent, so that even a service without keys gets it later.
+func TestPacingGivesUp(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.target.Contract = receipt.Contract{}
+		s.target.Auth = intentlog.Bearer("key")
+		s.target = paced(s.target)
+		s.target.Timeout = time.Second
+		jobs := s.place("order", 2, receipt.ErrUnprocessed) // as a user of Claim.Do reports it
+
+		require.NoError(t, s.recoverOnce(t.Context()))
+		if !s.usesWorker { // A Worker tries again by itself.
+			require.Equal(t, receipt.ReasonThrottled, s.hold(jobs[1]).Reason)
+		}
+		s.start()
+		s.requirePaidWithin(2*time.Minute, jobs)
+	})
 }

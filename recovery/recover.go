@@ -115,17 +115,15 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // The skipped actions wait for the next call, so don't rely on a single call at startup.
 //
 // A throttled lookup leaves an existing hold as it is, and the next call of Recover asks again, whatever the
-// lookup's Retry-After said. If a retry gets a 429, Recover normally decides Retry again without another
-// lookup, as long as the idempotency key is valid or the request is Repeatable.
+// lookup's Retry-After said. If a retry gets a 429, 503 or 403, Recover usually decides Retry again without
+// another lookup, as long as the idempotency key is valid or the request is Repeatable.
 //
-// Even so, lookups can use up a rate limit that they share with writes. Recovery can stall in two cases:
+// Even so, lookups can use up a rate limit that they share with writes, and stall recovery. To prevent that,
+// [pace the target]: in its Auth, call Wait on a rate.Limiter that allows 85% of this process's share of the
+// limit. Options.Timeout must then exceed eight of the limiter's intervals, and new requests wait in the same
+// line. [Claim.Do] doesn't call Auth, so call Wait before it yourself.
 //
-//   - Every call looks up the pending actions and the holds that await review. If there are enough of them,
-//     those lookups leave nothing for retries. Use a Worker, which checks old ones less and less often.
-//   - Without idempotency keys, a contract that relies on SettlesWithin needs a lookup before every retry. If
-//     the backlog is as large as the limit, those lookups use it up and no retry gets through. After Recover
-//     returns, wait for the limit to reset before you call Apply: for a limit per minute, wait a minute. Or use
-//     a Worker with Target.PerSecond at half the limit, which helps only if the service allows short bursts.
+// [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#rate-limits-that-count-lookups
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
 	if err := opts.check(); err != nil {

@@ -30,8 +30,8 @@ type shop struct {
 	target  intentlog.Target
 	expires time.Time // of new orders
 
-	usesWorker  bool
-	beforeApply time.Duration // how long the loop pauses between Recover and Apply
+	usesWorker    bool
+	lookupTimeout time.Duration // for Recover
 
 	// gateway sees each request first. If it returns a response, the service doesn't get the request.
 	gateway func(*http.Request) *http.Response
@@ -140,7 +140,7 @@ func (s *shop) openWorker() *worker.Worker {
 }
 
 func (s *shop) options() *recovery.Options {
-	return &recovery.Options{Targets: intentlog.Targets{"payments": s.target}}
+	return &recovery.Options{Targets: intentlog.Targets{"payments": s.target}, Timeout: s.lookupTimeout}
 }
 
 // recoverOnce makes one pass, as a cron job would.
@@ -152,7 +152,6 @@ func (s *shop) recoverOnce(ctx context.Context) error {
 	}
 
 	decisions, err := recovery.Recover(ctx, s.log, nil, s.options())
-	time.Sleep(s.beforeApply)
 	for _, d := range decisions {
 		if claim, _ := d.Apply(ctx); claim != nil {
 			_, _ = claim.Send(ctx)

@@ -101,6 +101,7 @@ var (
 		sent(a, 1)
 		held(a, receipt.ReasonThrottled)
 		a.Throttled = true
+		a.Hold.Unsent = true
 	}}
 	inReview = value{"in review", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnsafeRetry) }}
 	notAsked = value{"not asked", func(f *Facts, _ *history.Action) { f.HasLookup = true }}

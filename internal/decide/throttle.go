@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"math/bits"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -11,15 +12,22 @@ import (
 // Many services count lookups and writes against the same rate limit. These rules keep recovery from
 // spending all of that limit on lookups.
 
-// resumesRetry reports whether the next request merely repeats a retry that was turned away with status 429,
-// and so needs no lookup of its own. That lookup would use up the quota again, and the retry would get
-// another 429, until the key expired.
+// resumesRetry reports whether the next request merely repeats a retry that ran into a rate limit,
+// and so needs no lookup of its own. That lookup would use up the quota again, and the retry would be
+// turned away again, until the key expired.
 //
 // This only skips the lookup. The request must still be safe for one of the usual reasons. If it won't be
 // by the end of the pause, a lookup is the only way left to learn the outcome.
 func (f Facts) resumesRetry() bool {
 	staysSafe := f.Terms.Repeatable || f.KeyLeft() > f.pauseLeft()
-	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe && !f.settledSinceHold()
+	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe && !f.settledSinceHold() && !f.isLookupDue()
+}
+
+// isLookupDue reports whether a throttled request is followed by a lookup after all. If it may have arrived,
+// its status may be one that the service has stored after the effect, and replays until the key expires. So
+// lookups only become rarer: there is one after requests 1, 2, 4, 8 and so on.
+func (f Facts) isLookupDue() bool {
+	return !f.Action.Hold.Unsent && bits.OnesCount(uint(f.Action.Sent)) == 1
 }
 
 // settledSinceHold reports whether SettlesWithin has passed since the action's last hold was recorded. A

@@ -78,7 +78,7 @@ type Action struct {
 	Holds  int // number of holds
 	// HadRetryAfter reports that one of the holds has recorded a pause that the service asked for.
 	HadRetryAfter bool
-	// Throttled reports that the last hold is for a request that was turned away with status 429, and that
+	// Throttled reports that the last hold is for a request that got status 429, 503 or 403, and that
 	// Sent hasn't grown since.
 	Throttled bool
 

@@ -101,7 +101,7 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	a.HeldMS = r.CommitMS
 	a.Holds++
 	a.HadRetryAfter = a.HadRetryAfter || h.RetryAfterMS > 0
-	a.Throttled = h.Code == http.StatusTooManyRequests && h.Unsent && h.From == ""
+	a.Throttled = mayBeRateLimit(h.Code) && h.From == ""
 	if a.Status.Open() {
 		a.Status = Held
 		a.Hold = h
@@ -110,6 +110,11 @@ func (a *Action) holdOrReject(r *store.Record) error {
 		a.contradict(h)
 	}
 	return nil
+}
+
+// mayBeRateLimit reports whether rate limiters answer with a status. By default, nginx uses 503 and HAProxy 403.
+func mayBeRateLimit(status int) bool {
+	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == http.StatusForbidden
 }
 
 // contradict opens the hold for a contradiction. It replaces an earlier one, so that nobody can

@@ -477,6 +477,7 @@ func reduce(a history.Action) history.Action {
 	if a.Status == history.Held && !a.Disputed() {
 		a.Hold = history.Hold{Reason: h.Reason, Manual: h.Manual, Message: h.Message}
 	}
+	a.Hold.Unsent = h.Unsent && a.Throttled && a.Status.Open() && !a.Disputed()
 	if h := a.Contradiction; h != nil {
 		a.Contradiction = &history.Hold{Reason: h.Reason, Reference: h.Reference}
 	}
