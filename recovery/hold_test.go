@@ -2,9 +2,12 @@ package recovery_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -158,5 +161,70 @@ func TestErrorsNameNoWorker(t *testing.T) {
 		intent.POST("payments", "/charges", map[string]int{"pin": 1234}),
 	} {
 		require.Regexp(t, "Target.Auth.*Claim.Do", refusal(in.WithAction("new", "charge")).Error())
+	}
+}
+
+// Lookups get a 502 for a while, and then answer that they can't tell.
+func TestHoldDropsOldLookupError(t *testing.T) {
+	for _, reason := range []receipt.Reason{receipt.ReasonNoLookup, receipt.ReasonKeyExpired, receipt.ReasonExpired} {
+		withBothAPIs(t, string(reason), func(t *testing.T, s *shop) {
+			s.target.Contract.KeyTTL = 0
+			if reason == receipt.ReasonKeyExpired {
+				s.target.Contract.KeyTTL = 10 * time.Minute
+			}
+			if reason == receipt.ReasonExpired {
+				s.expires = time.Now().Add(10 * time.Minute)
+			}
+			until := time.Now().Add(time.Hour)
+			s.target.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+				if time.Now().Before(until) {
+					return nil, errors.New("status 502")
+				}
+				return nil, receipt.ReasonNoLookup
+			}
+			job := s.place("order", 1, errReset)[0]
+			require.NoError(t, s.recoverOnce(t.Context()))
+			require.Equal(t, "lookup: status 502", s.hold(job).Message)
+
+			time.Sleep(30 * time.Minute)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			during := s.hold(job)
+			d := decisionOf(t, s.log, nil, s.options())
+			require.Equal(t, "lookup: status 502", d.Message)
+			_, err := d.Apply(t.Context())
+			require.ErrorContains(t, err, "lookup: status 502")
+
+			time.Sleep(2 * time.Hour)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			after := s.hold(job)
+			require.Equal(t, reason, after.Reason)
+			require.Empty(t, after.Message)
+			require.Equal(t, reason == during.Reason, after.ID == during.ID, "only a new reason makes a new hold")
+
+			d = decisionOf(t, s.log, nil, s.options())
+			require.Empty(t, d.Message)
+			_, err = d.Apply(t.Context())
+			require.NotContains(t, err.Error(), "502")
+			require.Equal(t, after.ID, s.hold(job).ID)
+		})
+	}
+}
+
+func TestDecisionShowsThrottledLookup(t *testing.T) {
+	for first, want := range map[error]string{
+		errors.New("reset"): "reset; lookup: status 429",
+		receipt.ErrPending:  "lookup: status 429",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.gateway = throttle("GET", time.Minute)
+			job := s.place("order", 1, first)[0]
+			before := s.outcome(job)
+
+			d := decisionOf(t, s.log, nil, s.options())
+			require.Equal(t, want, d.Message)
+			_, _ = d.Apply(t.Context())
+			require.Equal(t, before, s.outcome(job))
+		})
 	}
 }

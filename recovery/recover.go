@@ -348,7 +348,7 @@ type Decision struct {
 	Receipt *receipt.Receipt `json:"receipt,omitempty"`
 
 	// Reason says why the decision is HoldUnknown or Rejected. Message adds details for a person to
-	// read, in at most 256 bytes.
+	// read, in at most 256 bytes. For HoldUnknown and Pending, it also shows a lookup that has failed.
 	Reason  receipt.Reason `json:"reason,omitempty"`
 	Message string         `json:"message,omitempty"`
 

@@ -69,7 +69,7 @@ func (f Facts) refusal() receipt.Reason {
 func (f Facts) hold(reason receipt.Reason) Step {
 	a := f.Action
 	step := Step{Reason: reason, Evidence: f.Response, Message: f.Response.Message()}
-	switch found := f.lookupMessage(); {
+	switch found := f.lookupMessage(reason); {
 	case reason == receipt.ReasonUnknownTarget && f.NoTarget != nil:
 		step.Message = ErrorText(f.NoTarget, "")
 	case found != "" && (!reasons[reason].refusal || f.Lookup.Is(Conflict) || f.Lookup.isUnclear()): // A refusal's own message is more useful.
@@ -77,7 +77,9 @@ func (f Facts) hold(reason receipt.Reason) Step {
 		step.Message = found
 	case step.Message == "" && a.Status == history.Held && a.Hold.Reason != receipt.ReasonUnknownTarget:
 		step.From = a.Hold.From
-		step.Message = a.Hold.Message
+		if !IsMessageOutdated(a.Hold, f.Lookup) {
+			step.Message = a.Hold.Message
+		}
 	}
 
 	// After its time limit, a pending action waits for a report or an operator.
@@ -90,7 +92,7 @@ func (f Facts) hold(reason receipt.Reason) Step {
 	// Repeated checks must not grow the log. A lookup that fails in a new way is worth an event,
 	// up to a limit.
 	const maxHolds = 20
-	isNews := step.From == history.FromLookup && a.Holds < maxHolds && !sameKind(a.Hold.Message, step.Message)
+	isNews := step.From == history.FromLookup && step.Message != "" && a.Holds < maxHolds && !sameKind(a.Hold.Message, step.Message)
 	step.Recorded = f.heldFor(reason) && a.Hold.Manual == step.Manual && !isNews
 	return step
 }
@@ -106,14 +108,22 @@ func (f Facts) heldFor(reason receipt.Reason) bool {
 }
 
 // lookupMessage returns what the lookup adds to the reason of a hold, in words for the log.
-func (f Facts) lookupMessage() string {
+func (f Facts) lookupMessage(reason receipt.Reason) string {
 	switch {
+	case f.Lookup.Failed() && reasons[f.Lookup.Reason].transient && f.Lookup.Reason != reason:
+		return "" // The hold would outlast the failure, and go on telling an operator to wait.
 	case f.Lookup.Is(Absent) && !f.Lookup.MayBeBlind():
 		return "no record"
 	case f.Lookup.Is(InFlight):
 		return "still in progress"
 	}
 	return f.Lookup.Message()
+}
+
+// IsMessageOutdated reports whether a hold's message describes an earlier lookup, and so must give way to the
+// result of a new one. A refusal that a lookup has found stays true. lookup may be nil.
+func IsMessageOutdated(h history.Hold, lookup *Result) bool {
+	return lookup != nil && h.From == history.FromLookup && !reasons[h.Reason].refusal
 }
 
 // holdWait returns the time until the next check of a hold. It grows with the number of holds,

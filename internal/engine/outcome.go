@@ -154,10 +154,23 @@ func (out *Outcome) explain(a *history.Action) {
 	out.OthersMayHaveArrived = a.Sent > 1 || (h.Unsent && a.Sent > 0)
 }
 
+// updateMessage replaces the recorded message of a hold with what a newer lookup says, where that fits.
+func (out *Outcome) updateMessage(a *history.Action, lookup *decide.Result) {
+	if a.Status != history.Held || a.Contradiction != nil {
+		return
+	}
+
+	message := lookup.Message()
+	isNewer := message != "" && a.Hold.From == history.FromLookup
+	if isNewer || decide.IsMessageOutdated(a.Hold, lookup) {
+		out.Message = withSource(history.FromLookup, message)
+	}
+}
+
 // withSource labels a hold's message if it comes from a lookup. Otherwise a message such as
 // "status 503" would look like the response to the request.
 func withSource(from, message string) string {
-	if from == history.FromLookup {
+	if from == history.FromLookup && message != "" {
 		return decide.Clip("lookup: " + message)
 	}
 	return message

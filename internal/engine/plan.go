@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -99,7 +101,20 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 			p.Receipt = next.Evidence.Receipt
 		}
 	}
+	if s.lookup.Failed() && (next.Verb == decide.Hold || next.Verb == decide.Pend) {
+		p.Message = withFailure(next, s.lookup)
+	}
 	return true
+}
+
+// withFailure returns the message of a step whose lookup has failed. The step itself may not show that, because
+// it says only what to record, and a throttled lookup or a failed poll isn't recorded.
+func withFailure(next decide.Step, lookup *decide.Result) string {
+	failure := withSource(history.FromLookup, cmp.Or(lookup.Message(), string(lookup.Reason)))
+	if next.Message == "" || next.From == history.FromLookup {
+		return failure
+	}
+	return decide.Clip(fmt.Sprintf("%.180s; %s", next.Message, failure))
 }
 
 // audit looks up a confirmed action, and reports whether the service disagrees with the log.

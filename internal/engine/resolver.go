@@ -297,9 +297,7 @@ func (s *resolver) outcome() Outcome {
 	out.NoTarget = s.noTarget
 	if s.lookup != nil && s.lookup.Err != errNotAsked {
 		out.Checked = time.Now()
-		if message := s.lookup.Message(); a.Status == history.Held && a.Hold.From == history.FromLookup && message != "" {
-			out.Message = withSource(history.FromLookup, message) // It is newer than the recorded message.
-		}
+		out.updateMessage(a, s.lookup)
 	}
 	if !s.endedWithResponse() {
 		return out
