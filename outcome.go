@@ -57,9 +57,9 @@ func (h Hold) LogValue() slog.Value {
 	)
 }
 
-// HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it. Alert
-// an operator if Decision.Apply returns one whose AutoResolves is false, or if the hold lasts. A Worker does
-// that through its OnHold.
+// HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it. If
+// Decision.Apply returns one whose AutoResolves is false, ask an operator for a decision. Any other hold
+// whose Recorded is long ago has stalled, and needs its cause fixed instead. A Worker reports both through its OnHold.
 //
 // Decision.Apply also returns a HeldError for a confirmed action that has a duplicate or fails an audit.
 //

@@ -35,7 +35,7 @@
 //	if err != nil {
 //		return err
 //	}
-//	_, err = claim.Send(ctx)
+//	_, err = claim.Send(context.WithoutCancel(ctx))
 //	return err
 //
 // To keep your own HTTP client, call [Claim.Do] instead. For other protocols, set the target's Send
@@ -58,9 +58,16 @@
 //	for _, d := range decisions {
 //		claim, err := d.Apply(ctx)
 //		if claim != nil {
-//			_, err = claim.Send(ctx)
+//			_, err = claim.Send(context.WithoutCancel(ctx))
 //		}
 //		slog.Info("recovery", "decision", d, "error", err) // Nil means that the action took effect.
+//
+//		switch held, ok := errors.AsType[*intentlog.HeldError](err); {
+//		case ok && !held.AutoResolves && claim == nil:
+//			slog.Error("needs manual review", "hold", held.Hold)
+//		case ok && time.Since(held.Recorded) > time.Hour: // This must exceed the contract's SettlesWithin.
+//			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
+//		}
 //	}
 //
 // If you call several services, set the Contract.Lookup of each target, and pass a nil lookup.

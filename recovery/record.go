@@ -24,6 +24,9 @@ import (
 // only its name and the guarantees of its contract. If you send with [Claim.Do] or [Claim.Finish], a target
 // with only a Contract is enough.
 //
+// In an HTTP handler, pass a context from [context.WithoutCancel] to both Record and [Claim.Send]. Otherwise
+// a client that disconnects interrupts them, and can leave the outcome unknown.
+//
 // A nil error means that this call has recorded the intent durably, and that you should send the
 // request now. If Record returns an error, don't send it:
 //

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -301,4 +302,19 @@ func TestLoopSkipsRequestInFlight(t *testing.T) {
 
 	require.NoError(t, <-created)
 	require.EqualValues(t, 1, requests.Load())
+}
+
+// A request has been failing for two hours. Nobody has to decide anything, but somebody has to know.
+func TestStallIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged strings.Builder
+		client := deskClient{url: "http://127.0.0.1:1", log: memstore.New(nil), logger: slog.New(slog.NewTextHandler(&logged, nil))}
+		require.Error(t, client.createTicket(t.Context(), "case-1", "Help"))
+		require.NoError(t, client.recoverTickets(t.Context(), false))
+		require.NotContains(t, logged.String(), "ERROR")
+
+		time.Sleep(2 * time.Hour)
+		require.NoError(t, client.recoverTickets(t.Context(), false))
+		require.Contains(t, logged.String(), "level=ERROR msg=stalled")
+	})
 }

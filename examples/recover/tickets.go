@@ -131,8 +131,10 @@ func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
 		switch {
 		case err == nil:
 			c.logger.InfoContext(ctx, "created", "decision", decision)
-		case needsReview, intentlog.IsPermanent(err): // There is no OnHold, so alert on this.
+		case needsReview, intentlog.IsPermanent(err):
 			c.logger.ErrorContext(ctx, "needs an operator", "decision", decision, "error", err)
+		case isHeld && time.Since(held.Recorded) > time.Hour: // Fix the cause, and leave the request to recovery.
+			c.logger.ErrorContext(ctx, "stalled", "decision", decision, "error", err)
 		default:
 			c.logger.WarnContext(ctx, "still open", "decision", decision, "error", err)
 		}

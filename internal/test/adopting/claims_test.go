@@ -90,13 +90,17 @@ func (b *billing) keepRecovering(ctx context.Context) {
 		}
 		for _, d := range decisions {
 			claim, err := d.Apply(ctx)
-			if held, ok := errors.AsType[*intentlog.HeldError](err); ok && !held.AutoResolves {
-				slog.Error("needs manual review", "hold", held.Hold)
-			}
 			if claim != nil { // A retry is safe.
 				err = b.send(ctx, claim)
 			}
 			slog.Info("recovery", "decision", d, "error", err)
+
+			switch held, ok := errors.AsType[*intentlog.HeldError](err); {
+			case ok && !held.AutoResolves && claim == nil:
+				slog.Error("needs manual review", "hold", held.Hold)
+			case ok && time.Since(held.Recorded) > time.Hour:
+				slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
+			}
 		}
 		select {
 		case <-ctx.Done():
