@@ -1,4 +1,4 @@
-// Package sqlitedriver opens SQLite files for packages sqlitestore and projection.
+// Package sqlitedriver opens SQLite files for package sqlitestore.
 //
 // It imports modernc.org/sqlite unless the build tag intentlog_nosqlitedriver is set. Programs that
 // use github.com/glebarez/sqlite need that tag, because both drivers are named "sqlite", and

@@ -2,7 +2,6 @@ package projection_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,16 +23,14 @@ func BenchmarkImport(b *testing.B) {
 		b.Run(fmt.Sprint("again=", again), func(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
-				sink, err := projection.OpenSQLite(filepath.Join(b.TempDir(), "p.db"))
-				require.NoError(b, err)
+				sink := newTable()
 				if again {
-					_, err = projection.Import(b.Context(), st, sink)
+					_, err := projection.Import(b.Context(), st, sink)
 					require.NoError(b, err)
 				}
 				b.StartTimer()
-				_, err = projection.Import(b.Context(), st, sink)
+				_, err := projection.Import(b.Context(), st, sink)
 				require.NoError(b, err)
-				require.NoError(b, sink.Close())
 			}
 			b.ReportMetric(float64(jobs*b.N)/b.Elapsed().Seconds(), "rows/s")
 		})

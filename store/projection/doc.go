@@ -1,8 +1,8 @@
 // Package projection copies a log's events into a table named events_by_id, where you can query
 // them with SQL. The table has one row per event, with the log's nine columns.
 //
-//	sink, err := projection.OpenSQLite("events.db")
-//	report, err := projection.Import(ctx, st, sink)
+// [Import] reads the log from any store, and writes to a [Sink]. For a table in Fluss, use
+// flussstore.OpenProjection. For another database, implement the two methods of Sink.
 //
 // An import only adds the rows that are missing, and never changes a row. It is therefore safe to
 // repeat, interrupt or run concurrently, and adds no rows if the log is unchanged. It skips and
@@ -12,7 +12,4 @@
 // it was imported is lost. Run imports more often than your retention period.
 //
 // The table is only a copy, and may lag behind or be edited. Recovery never reads it.
-//
-// Like sqlitestore, this package imports modernc.org/sqlite. If your program panics with "sql:
-// Register called twice for driver sqlite", build it with -tags intentlog_nosqlitedriver.
 package projection

@@ -3,14 +3,37 @@ package projection_test
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/store/projection"
 	"github.com/intentlog/intentlog/worker"
 )
+
+// mapSink is a Sink that keeps its rows in memory, by event ID. A real one would use a table whose
+// primary key is the event ID.
+type mapSink map[string]store.Event
+
+func (s mapSink) Get(_ context.Context, ids []string) ([]store.Event, error) {
+	var rows []store.Event
+	for _, id := range ids {
+		if row, ok := s[id]; ok {
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
+}
+
+// Put leaves existing rows unchanged, like INSERT ... ON CONFLICT DO NOTHING in SQL.
+func (s mapSink) Put(_ context.Context, rows []store.Event) error {
+	for _, row := range rows {
+		if _, ok := s[row.EventID]; !ok {
+			s[row.EventID] = row
+		}
+	}
+	return nil
+}
 
 // The second import finds nothing to add.
 func ExampleImport() {
@@ -28,17 +51,7 @@ func ExampleImport() {
 		panic(err)
 	}
 
-	dir, err := os.MkdirTemp("", "events")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	sink, err := projection.OpenSQLite(filepath.Join(dir, "events.db"))
-	if err != nil {
-		panic(err)
-	}
-	defer sink.Close()
-
+	sink := mapSink{}
 	for range 2 {
 		report, err := projection.Import(ctx, log, sink)
 		if err != nil {

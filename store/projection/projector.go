@@ -9,8 +9,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Sink is the events_by_id table that [Import] writes to. It is implemented by [SQLite] and by
-// flussstore.Projection.
+// Sink is the events_by_id table that [Import] writes to. It is implemented by
+// flussstore.Projection, and the example of Import shows how to write your own.
 type Sink interface {
 	// Get returns the stored rows with the given event IDs, in any order.
 	Get(ctx context.Context, ids []string) ([]store.Event, error)

@@ -2,12 +2,9 @@ package projection_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -179,50 +176,4 @@ func TestImportAfterCrash(t *testing.T) {
 		require.EqualValues(t, many-died, rest.Written)
 		require.True(t, maps.Equal(want, sink.rows))
 	}
-}
-
-func TestImportSQLite(t *testing.T) {
-	st, want := large(t)
-	path := filepath.Join(t.TempDir(), "odd ?#%name.db")
-	for i := range 2 {
-		sink, err := projection.OpenSQLite(path)
-		require.NoError(t, err)
-		r, err := projection.Import(t.Context(), st, sink)
-		require.NoError(t, err)
-		require.EqualValues(t, many*(1-i), r.Written)
-		other := event("job-0", 1, store.Started, "another")
-		require.NoError(t, sink.Put(t.Context(), []store.Event{other}), "the first row stays")
-		require.NoError(t, sink.Close())
-	}
-	require.True(t, maps.Equal(want, rowsOf(t, path)))
-}
-
-// rowsOf reads the table with plain SQL.
-func rowsOf(t *testing.T, path string) map[string]store.Event {
-	t.Helper()
-	db, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Path: path, RawQuery: "mode=ro"}).String())
-	require.NoError(t, err)
-	defer db.Close()
-	rows, err := db.Query("SELECT job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, detail FROM events_by_id")
-	require.NoError(t, err)
-	defer rows.Close()
-	got := map[string]store.Event{}
-	for rows.Next() {
-		var e store.Event
-		require.NoError(t, rows.Scan(&e.JobID, &e.EventID, &e.Attempt, &e.Step, &e.Type, &e.ActionID, &e.PayloadDigest, &e.EmittedAtMS, &e.Detail))
-		got[e.EventID] = e
-	}
-	require.NoError(t, rows.Err())
-	return got
-}
-
-func TestOpenForeignDatabase(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "other.db")
-	db, err := sql.Open("sqlite", path)
-	require.NoError(t, err)
-	_, err = db.Exec("CREATE TABLE events_by_id (event_id TEXT)")
-	require.NoError(t, err)
-	require.NoError(t, db.Close())
-	_, err = projection.OpenSQLite(path)
-	require.ErrorIs(t, err, store.ErrWrongLog)
 }

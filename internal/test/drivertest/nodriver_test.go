@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/store/projection"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
@@ -16,8 +15,6 @@ func TestOpenWithoutDriver(t *testing.T) {
 	dir := t.TempDir()
 	for range 2 { // the first attempt must leave nothing behind that looks like a lost log
 		_, err := sqlitestore.Open(t.Context(), filepath.Join(dir, "log.db"), nil)
-		require.ErrorContains(t, err, "intentlog_nosqlitedriver")
-		_, err = projection.OpenSQLite(filepath.Join(dir, "events.db"))
 		require.ErrorContains(t, err, "intentlog_nosqlitedriver")
 	}
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
-	"github.com/intentlog/intentlog/store/projection"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/store/storetest"
 	"github.com/intentlog/intentlog/worker"
@@ -69,7 +68,7 @@ func TestOpenErrorCode(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrWrongLog)
 }
 
-func TestBackupAndProjection(t *testing.T) {
+func TestBackup(t *testing.T) {
 	dir := t.TempDir()
 	st, err := sqlitestore.Open(t.Context(), filepath.Join(dir, "log.db"), nil)
 	require.NoError(t, err)
@@ -80,15 +79,14 @@ func TestBackupAndProjection(t *testing.T) {
 	require.NoError(t, w.Enqueue(t.Context(), "order", "charge", intent.POST("payments", "/charges", 1799)))
 	require.NoError(t, st.Backup(t.Context(), filepath.Join(dir, "backup.db")))
 
-	sink, err := projection.OpenSQLite(filepath.Join(dir, "events.db"))
+	backup, err := sqlitestore.Open(t.Context(), filepath.Join(dir, "backup.db"), &sqlitestore.Options{ReadOnly: true})
 	require.NoError(t, err)
-	defer sink.Close()
-	_, err = projection.Import(t.Context(), st, sink)
-	require.NoError(t, err)
+	defer backup.Close()
 
-	h, err := st.Load(t.Context(), "order")
+	want, err := st.Load(t.Context(), "order")
 	require.NoError(t, err)
-	rows, err := sink.Get(t.Context(), []string{h.Records[0].EventID})
+	got, err := backup.Load(t.Context(), "order")
 	require.NoError(t, err)
-	require.Equal(t, []store.Event{h.Records[0].Event}, rows)
+	require.NotEmpty(t, got.Records)
+	require.Equal(t, want.Records, got.Records)
 }
