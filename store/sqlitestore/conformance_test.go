@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -60,7 +60,7 @@ func TestConformance(t *testing.T) {
 
 func TestNew(t *testing.T) {
 	t.Parallel()
-	sqltest.RunSQLite(t, "sqlite")
+	sqlitetest.Run(t, "sqlite")
 }
 
 // A process that has died is gone from the next heartbeat, and its active jobs are due.

@@ -15,7 +15,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -23,7 +23,7 @@ import (
 
 // openShared opens a log on a single connection, which the test can use too.
 func openShared(t *testing.T, path string) (*sqlitestore.Store, *sql.DB) {
-	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(path)+"?"+sqltest.Settings)
+	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(path)+"?"+sqlitetest.Settings)
 	require.NoError(t, err)
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { db.Close() })

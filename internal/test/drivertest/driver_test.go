@@ -9,10 +9,10 @@ import (
 
 	_ "github.com/ncruces/go-sqlite3/driver"
 
-	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
-func TestNew(t *testing.T) { sqltest.RunSQLite(t, "sqlite3") }
+func TestNew(t *testing.T) { sqlitetest.Run(t, "sqlite3") }

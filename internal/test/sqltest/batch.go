@@ -169,7 +169,7 @@ func failuresInBatch(t *testing.T, l Log) {
 // A write that is refused only by the commit counts against its own outcome, and no other.
 func commitFails(t *testing.T, l Log) {
 	want := backlog(t, l, "dangling-1", "dangling-2")
-	var logged lockedText
+	var logged LockedText
 	log := l.Open(insertAction, slog.New(slog.NewTextHandler(&logged, nil)))
 
 	causes := awaitFailures(t, log, 2)
@@ -185,7 +185,7 @@ func callbackNeverReturns(t *testing.T, l Log) {
 	want := backlog(t, l, "hangs")
 	release := make(chan struct{})
 	late := make(chan error, 100)
-	var logged lockedText
+	var logged LockedText
 	log := l.Open(func(ctx context.Context, insert func(string) error, o store.Outcome) error {
 		err := insertAction(ctx, insert, o)
 		if o.Job == "hangs" {

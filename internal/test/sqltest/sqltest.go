@@ -1,5 +1,7 @@
-// Package sqltest contains the tests that both SQL stores must pass, and those that sqlitestore must
-// pass with every driver.
+// Package sqltest contains the tests that both SQL stores must pass.
+//
+// The tests of pgstore import it, so it must not import sqlitestore. Otherwise go mod tidy would
+// download SQLite for every user of pgstore. Tests that need SQLite belong in package sqlitetest.
 package sqltest
 
 import (
@@ -201,7 +203,7 @@ func everyOutcome(t *testing.T, l Log) {
 // A callback that fails holds up only the later outcomes of its own job.
 func callbackFails(t *testing.T, l Log) {
 	var repaired atomic.Bool
-	var logged lockedText
+	var logged LockedText
 	log := l.Open(func(ctx context.Context, insert func(string) error, o store.Outcome) error {
 		switch err := insertAction(ctx, insert, o); {
 		case repaired.Load() || o.Name != "charge":
@@ -243,19 +245,19 @@ func callbackFails(t *testing.T, l Log) {
 	require.NoError(t, log.Delete(t.Context(), "fails"))
 }
 
-// lockedText collects what a logger writes.
-type lockedText struct {
+// LockedText collects what a logger writes. It is safe for concurrent use.
+type LockedText struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *lockedText) Write(p []byte) (int, error) {
+func (l *LockedText) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *lockedText) String() string {
+func (l *LockedText) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
@@ -27,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
-func TestNew(t *testing.T) { sqltest.RunSQLite(t, "sqlite") }
+func TestNew(t *testing.T) { sqlitetest.Run(t, "sqlite") }
 
 func TestOpen(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) storetest.Harness {

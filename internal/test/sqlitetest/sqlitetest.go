@@ -1,4 +1,5 @@
-package sqltest
+// Package sqlitetest contains the tests that sqlitestore must pass with every SQLite driver.
+package sqlitetest
 
 import (
 	"context"
@@ -11,11 +12,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/store/storetest"
@@ -27,8 +30,8 @@ const Settings = "_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=s
 // driver is the name of a SQLite driver.
 type driver string
 
-// RunSQLite tests sqlitestore.New with a driver.
-func RunSQLite(t *testing.T, name string) {
+// Run tests sqlitestore.New with a driver.
+func Run(t *testing.T, name string) {
 	d := driver(name)
 	for name, test := range map[string]func(*testing.T){
 		"conformance": d.conformance, "outcomes": d.outcomes, "unsafe_settings": d.unsafeSettings, "own_tables": d.ownTables,
@@ -40,6 +43,19 @@ func RunSQLite(t *testing.T, name string) {
 			test(t)
 		})
 	}
+}
+
+var charge = intent.POST("pay", "/charges", map[string]int{"amount": 1799})
+
+func eventually(t *testing.T, condition func() bool) {
+	t.Helper()
+	require.Eventually(t, condition, time.Minute, 10*time.Millisecond)
+}
+
+func undelivered(t *testing.T, st *sqlitestore.Store) []store.UndeliveredOutcome {
+	all, err := st.Undelivered(t.Context(), 1000)
+	require.NoError(t, err)
+	return all
 }
 
 func tempFile(t *testing.T) string { return filepath.Join(t.TempDir(), "shop.db") }
@@ -103,16 +119,16 @@ func (d driver) conformance(t *testing.T) {
 }
 
 func (d driver) outcomes(t *testing.T) {
-	Run(t, func(t *testing.T) Log {
+	sqltest.Run(t, func(t *testing.T) sqltest.Log {
 		path := tempFile(t)
 		db := d.open(t, path, Settings, 1)
 		exec(t, db, `CREATE TABLE customers (id TEXT PRIMARY KEY);
 			CREATE TABLE orders (id TEXT, customer TEXT REFERENCES customers DEFERRABLE INITIALLY DEFERRED)`)
-		transactions := &Transactions{}
+		transactions := &sqltest.Transactions{}
 		t.Cleanup(func() { require.NoError(t, newStore(t, db, nil).Verify(context.Background())) })
-		return Log{
+		return sqltest.Log{
 			Transactions: transactions,
-			Open: func(onOutcome OnOutcome, logger *slog.Logger) Store {
+			Open: func(onOutcome sqltest.OnOutcome, logger *slog.Logger) sqltest.Store {
 				opts := &sqlitestore.Options{Logger: logger}
 				if onOutcome != nil {
 					opts.OnOutcome = func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
@@ -199,7 +215,7 @@ func (d driver) longTransaction(t *testing.T) {
 			go func() { waiting <- begin(t.Context(), st, "job", "") }()
 			require.NoError(t, tx.Rollback())
 			require.NoError(t, <-waiting)
-			require.Zero(t, JobOf(t, st, "order").Events)
+			require.Zero(t, sqltest.JobOf(t, st, "order").Events)
 		})
 	}
 }
@@ -223,7 +239,7 @@ func (d driver) deferredTransaction(t *testing.T) {
 			require.NoError(t, tx.Commit())
 		}
 	}
-	require.Len(t, JobOf(t, st, "order").Actions, 1)
+	require.Len(t, sqltest.JobOf(t, st, "order").Actions, 1)
 }
 
 // The program's own writes aren't starved by continuous appends.
@@ -272,12 +288,12 @@ func (d driver) fullDisk(t *testing.T) {
 func (d driver) commitRefused(t *testing.T) {
 	db := d.open(t, tempFile(t), Settings+"&_pragma=foreign_keys(ON)", 1)
 	exec(t, db, "CREATE TABLE orders (id TEXT PRIMARY KEY); CREATE TABLE payments (id TEXT REFERENCES orders DEFERRABLE INITIALLY DEFERRED)")
-	var logged lockedText
+	var logged sqltest.LockedText
 	st := newStore(t, db, &sqlitestore.Options{Logger: slog.New(slog.NewTextHandler(&logged, nil)), OnOutcome: func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES (?)", o.Job)
 		return err
 	}})
-	pay(t, openWorker(t, st), "order", "charge")
+	sqltest.Confirm(t, st, "order")
 	eventually(t, func() bool { return undelivered(t, st)[0].Failures > 0 })
 	require.Contains(t, undelivered(t, st)[0].LastError, "FOREIGN KEY")
 	require.NotContains(t, logged.String(), "in doubt")
