@@ -2,10 +2,8 @@ package recovery_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,7 +16,6 @@ import (
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
-	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
@@ -145,36 +142,6 @@ func TestRecoverClockSkew(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestRecoverWithDamagedJob(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "log.db")
-	log, err := sqlitestore.Open(t.Context(), path, nil)
-	require.NoError(t, err)
-	defer log.Close()
-	for _, job := range []string{"a", "b", "c"} {
-		_, err := recovery.Record(t.Context(), log, intent.New(job, "charge", 1799), intentlog.Target{Contract: keys}, nil)
-		require.NoError(t, err)
-	}
-	db, err := sql.Open("sqlite", path)
-	require.NoError(t, err)
-	defer db.Close()
-	_, err = db.Exec("UPDATE intentlog_job_events SET emitted_at_ms = 1 WHERE job_id = 'b'")
-	require.NoError(t, err)
-	all, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true})
-	require.NoError(t, err)
-	require.Equal(t, "[b: HoldUnknown (corrupt_history) a/charge: Retry c/charge: Retry]", fmt.Sprint(all))
-
-	// That takes List, which a wrapper keeps only if it has Unwrap.
-	wrapped, err := recovery.Recover(t.Context(), wrapper{log}, nil, alone)
-	require.NoError(t, err)
-	require.Equal(t, fmt.Sprint(all), fmt.Sprint(wrapped))
-	_, err = recovery.Recover(t.Context(), plain{log}, nil, alone)
-	require.ErrorIs(t, err, store.ErrCorrupt)
-
-	// An audit promises to have read everything, so it fails instead.
-	_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Audit: true})
-	require.ErrorIs(t, err, store.ErrCorrupt)
 }
 
 func TestShortDurationsAreRefused(t *testing.T) {

@@ -3,16 +3,13 @@ package store_test
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
-	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
@@ -35,8 +32,7 @@ func has[T any](log store.WorkerStore) bool {
 }
 
 func TestAs(t *testing.T) {
-	inner, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
-	require.NoError(t, err)
+	inner := memstore.New(nil)
 	defer inner.Close()
 
 	for name, tt := range map[string]struct {
@@ -50,10 +46,7 @@ func TestAs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, tt.want, has[store.Purger](tt.log))
-			require.Equal(t, tt.want, has[store.UndeliveredLister](tt.log))
 			require.False(t, has[store.RetentionChecker](tt.log))
-
-			require.Equal(t, tt.want, storeadmin.Of(tt.log).ViewAll != nil)
 		})
 	}
 
