@@ -530,7 +530,9 @@ func byAda(v intentlog.Verdict) intentlog.Resolution {
 type operator struct{ log store.WorkerStore }
 
 func (c operator) resolve(t *testing.T, hold string, v intentlog.Verdict) error {
-	return engine.New(c.log, engine.Options{Lifetime: engine.Until(t.Context())}).Resolve(t.Context(), history.Resolution{Hold: hold, Decision: string(v), By: "ada", Reason: "asked"})
+	ctx := t.Context()
+	e := engine.New(c.log, engine.Options{Lifetime: engine.Lifetime{Open: ctx, Requests: ctx, Log: ctx}})
+	return e.Resolve(ctx, history.Resolution{Hold: hold, Decision: string(v), By: "ada", Reason: "asked"})
 }
 
 // requestCheck makes a job due now.

@@ -24,9 +24,6 @@ type Lifetime struct {
 	Log context.Context
 }
 
-// Until returns a Lifetime that ends all at once with ctx.
-func Until(ctx context.Context) Lifetime { return Lifetime{Open: ctx, Requests: ctx, Log: ctx} }
-
 func (l Lifetime) withDefaults() Lifetime {
 	never := context.Background()
 	return Lifetime{Open: cmp.Or(l.Open, never), Requests: cmp.Or(l.Requests, never), Log: cmp.Or(l.Log, never)}

@@ -40,7 +40,8 @@ func (w *world) process(worker string, dies bool) *process {
 	}
 	require.NoError(w, svc.HTTP.Check())
 	p.Engine = engine.New(p.log, engine.Options{
-		Worker: worker, Incarnation: uuid.NewString(), Lifetime: engine.Until(w.running),
+		Worker: worker, Incarnation: uuid.NewString(),
+		Lifetime: engine.Lifetime{Open: w.running, Requests: w.running, Log: w.running},
 		Services: func(context.Context, string) (*engine.Service, error) {
 			if w.chance(20) { // the process freezes
 				time.Sleep(w.upTo(5 * time.Minute))
