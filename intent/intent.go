@@ -28,9 +28,9 @@ var ErrInvalid = errors.New("invalid intent")
 // kept in the Intent, and returned by [Intent.Check] and by any call that tries to record it.
 //
 // Printing an Intent, logging it or encoding it as JSON omits Payload and Header, because they
-// often contain personal data. An Intent that was decoded from such JSON is therefore incomplete:
-// its field PayloadOmitted is set, and Check refuses it. To pass a request through a queue, pass the data
-// that it is made from, or record it with Worker.Enqueue.
+// often contain personal data. An Intent that was decoded from such JSON is therefore incomplete,
+// and Check refuses it. To pass a request through a queue, pass the data that it is made from, or
+// record it with Worker.Enqueue.
 //
 // Functions that receive an Intent must not modify its Payload or Header.
 type Intent struct {
