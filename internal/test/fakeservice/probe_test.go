@@ -1,10 +1,11 @@
-package receipttest_test
+package fakeservice_test
 
 import (
 	"context"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -98,4 +99,13 @@ func TestProbeFakeServiceWithFaults(t *testing.T) {
 		require.Contains(t, names(report.Failed), check, "%s\n%s", fault, report)
 		require.False(t, report.Lookup, "%s", fault)
 	}
+}
+
+// names returns the name of the check in each entry of a report.
+func names(entries []string) (names []string) {
+	for _, entry := range entries {
+		name, _, _ := strings.Cut(entry, ":")
+		names = append(names, name)
+	}
+	return names
 }
