@@ -3,12 +3,11 @@ package adopting
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"path"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,7 +27,12 @@ import (
 
 const lowBalance, topUpAmount = 500, 2000
 
-func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.Target, account string) error {
+const topUpTables = `
+	CREATE TABLE accounts (id TEXT, balance INT, top_ups INT);
+	CREATE TABLE charges (action TEXT PRIMARY KEY, account TEXT, amount INT);
+	INSERT INTO accounts VALUES ('ada', 0, 0)`
+
+func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.Target, account string, amount int) error {
 	// Read both in one statement. An old balance with a new count would start a second top-up.
 	var balance, credited int
 	err := db.QueryRowContext(ctx, "SELECT balance, top_ups FROM accounts WHERE id = $1", account).Scan(&balance, &credited)
@@ -37,7 +41,6 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 	}
 
 	job := fmt.Sprintf("top-up/%s/%d", account, credited)
-	charge := intent.POST("payments", "/charges", map[string]any{"account": account, "amount": topUpAmount})
 	for attempt := 1; ; attempt++ {
 		name := fmt.Sprint("charge-", attempt)
 		_, err := recovery.Receipt(ctx, log, job, name)
@@ -48,6 +51,14 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 			return err // The attempt has succeeded, or still may.
 		}
 
+		// Save the amount for credit. If another call has already saved one for this attempt, charge that.
+		err = db.QueryRowContext(ctx, `INSERT INTO charges (action, account, amount) VALUES ($1, $2, $3)
+			ON CONFLICT (action) DO UPDATE SET amount = charges.amount RETURNING amount`, job+"/"+name, account, amount).Scan(&amount)
+		if err != nil {
+			return err
+		}
+
+		charge := intent.POST("payments", "/charges", map[string]any{"account": account, "amount": amount})
 		claim, err := recovery.Record(ctx, log, charge.WithAction(job, name), payments, nil)
 		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 			return before.Err // Another call was faster.
@@ -62,12 +73,11 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 
 // credit is the store's OnOutcome.
 func credit(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
-	accountAndCount, isTopUp := strings.CutPrefix(o.Job, "top-up/")
-	if !isTopUp || o.State != store.OutcomeConfirmed {
+	if o.State != store.OutcomeConfirmed {
 		return nil
 	}
-	_, err := tx.ExecContext(ctx, "UPDATE accounts SET balance = balance + $1, top_ups = top_ups + 1 WHERE id = $2",
-		topUpAmount, path.Dir(accountAndCount))
+	_, err := tx.ExecContext(ctx, `UPDATE accounts SET balance = balance + charges.amount, top_ups = top_ups + 1
+		FROM charges WHERE charges.action = $1 AND charges.account = accounts.id`, o.Job+"/"+o.Name)
 	return err
 }
 
@@ -82,7 +92,7 @@ func TestTopUp(t *testing.T) {
 				require.NoError(t, err)
 				defer db.Close()
 				db.SetMaxOpenConns(1) // In simulated time, a goroutine must not wait for SQLite's own lock.
-				_, err = db.Exec("CREATE TABLE accounts (id TEXT, balance INT, top_ups INT); INSERT INTO accounts VALUES ('ada', 0, 0)")
+				_, err = db.Exec(topUpTables)
 				require.NoError(t, err)
 
 				var deliveries atomic.Int32
@@ -102,7 +112,7 @@ func TestTopUp(t *testing.T) {
 					for second := range 20 {
 						var triggers sync.WaitGroup
 						for range 4 {
-							triggers.Go(func() { _ = topUp(ctx, db, log, target, "ada") })
+							triggers.Go(func() { _ = topUp(ctx, db, log, target, "ada", topUpAmount) })
 						}
 						triggers.Wait()
 						time.Sleep(time.Second)
@@ -118,6 +128,47 @@ func TestTopUp(t *testing.T) {
 					_, err := db.Exec("UPDATE accounts SET balance = 0")
 					require.NoError(t, err)
 				}
+			})
+		})
+	}
+}
+
+// The customer chooses another amount after the first try. The account gets what the card was charged.
+func TestTopUpAmountChanges(t *testing.T) {
+	const newAmount = 5000
+	for name, want := range map[string]int{"throttled": topUpAmount, "request_lost": topUpAmount, "declined": newAmount} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx := t.Context()
+				db, err := openDatabase(filepath.Join(t.TempDir(), "shop.db"))
+				require.NoError(t, err)
+				defer db.Close()
+				db.SetMaxOpenConns(1)
+				_, err = db.Exec(topUpTables)
+				require.NoError(t, err)
+				log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: credit})
+				require.NoError(t, err)
+				defer log.Close()
+
+				bank := &service{hasKeys: true, faultAt: 1, fault: firstChargeFaults[name]}
+				var last struct{ Amount int } // the last request's body
+				target := intentlog.Target{Base: "https://pay.example", Transport: bank, Contract: payments.Contract}
+				target.Auth = func(r *http.Request) error {
+					body, _ := r.GetBody()
+					return json.NewDecoder(body).Decode(&last)
+				}
+
+				require.Error(t, topUp(ctx, db, log, target, "ada", topUpAmount))
+				_ = topUp(ctx, db, log, target, "ada", newAmount)
+				time.Sleep(time.Minute)
+				recoverOnce(t, log, intentlog.Targets{"payments": target})
+				time.Sleep(time.Minute)
+
+				var balance int
+				require.NoError(t, db.QueryRow("SELECT balance FROM accounts").Scan(&balance))
+				require.Equal(t, 1, bank.ledger()[""])
+				require.Equal(t, want, last.Amount)
+				require.Equal(t, want, balance)
 			})
 		})
 	}
@@ -142,7 +193,7 @@ func (m *meeting) Load(ctx context.Context, job string) (store.History, error) {
 // Both triggers find that nothing is recorded, and the service has no keys to hide a second request.
 func TestTopUpTwoTriggers(t *testing.T) {
 	db, shared := sharedSQLite(t)
-	_, err := db.Exec("CREATE TABLE accounts (id TEXT, balance INT, top_ups INT); INSERT INTO accounts VALUES ('ada', 0, 0)")
+	_, err := db.Exec(topUpTables)
 	require.NoError(t, err)
 
 	log := &meeting{Store: shared, both: make(chan struct{})}
@@ -150,7 +201,7 @@ func TestTopUpTwoTriggers(t *testing.T) {
 	var triggers sync.WaitGroup
 	for range 2 {
 		triggers.Go(func() {
-			_ = topUp(t.Context(), db, log, intentlog.Target{Base: "https://pay.example", Transport: bank}, "ada")
+			_ = topUp(t.Context(), db, log, intentlog.Target{Base: "https://pay.example", Transport: bank}, "ada", topUpAmount)
 		})
 	}
 	triggers.Wait()
