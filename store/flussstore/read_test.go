@@ -9,10 +9,12 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
 	"github.com/intentlog/intentlog/internal/storeadmin"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
@@ -183,6 +185,38 @@ func TestLoadRegressedLog(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A new store knows nothing of a loss, so recovery would repeat a request that looks unsent. The runbook
+// therefore puts such requests on hold first, with "intentctl restored".
+func TestOpenAfterRegression(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		ctx := t.Context()
+		job := jobIn(0, 0)
+		decide := func(log store.Store) recovery.Decision {
+			decisions, err := recovery.Recover(ctx, log, nil, &recovery.Options{Alone: true})
+			require.NoError(t, err)
+			require.Len(t, decisions, 1)
+			return decisions[0]
+		}
+
+		claim, err := recovery.Record(ctx, st, intent.POST("bank", "/", 1).WithAction(job, "pay"), intentlog.Target{}, nil)
+		require.NoError(t, err)
+		require.Error(t, claim.Finish(ctx, nil, receipt.ErrUnprocessed))
+		unsent, err := st.Load(ctx, job)
+		require.NoError(t, err)
+
+		retry, err := decide(st).Apply(ctx)
+		require.NoError(t, err)
+		require.NoError(t, retry.Finish(ctx, nil, nil))
+		fake.Truncate(logPath, 0, int64(unsent.Events))
+		fake.ForgetWriters(logPath, 0)
+
+		restarted := another(t, fake)
+		require.Equal(t, recovery.Retry, decide(restarted).Kind)
+		require.NoError(t, engine.New(restarted, engine.Options{}).HoldRestored(ctx, job))
+		require.Equal(t, recovery.HoldUnknown, decide(restarted).Kind)
+	})
 }
 
 // A search sees the same jobs as a scan without appending, and doesn't pass off an old state as the log.

@@ -79,10 +79,12 @@ var (
 // without a warning, set Options.Require.Replicas to 1.
 //
 // If a bucket loses acknowledged events while the store is open, all later calls for that
-// bucket return store.ErrLogRegressed. Open the log again to continue with the remaining
-// events.
+// bucket return store.ErrLogRegressed. Don't just restart your program: Open doesn't remember the
+// loss, so recovery can repeat requests that have already taken effect. Follow the [runbook] first.
 //
 // A store that is only used for View, List and Count never writes to the cluster.
+//
+// [runbook]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentloglogregressed
 func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) {
 	o := opts.withDefaults()
 	if err := errors.Join(checkBootstrap(bootstrap), o.check()); err != nil {
