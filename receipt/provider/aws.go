@@ -20,7 +20,9 @@ import (
 // SQS returns the contract for standard queues in Amazon SQS, which don't support idempotency keys.
 // It has no default base URL: set Target.Base to your region's endpoint, such as
 // https://sqs.eu-west-1.amazonaws.com, and Target.Auth to a function that
-// [signs requests]. Requests must use the JSON protocol, as current SDKs do.
+// [signs requests]. Requests must use the JSON protocol, as current SDKs do. Without an SDK, set
+// the intent's Content-Type to application/x-amz-json-1.0, and its X-Amz-Target header to the operation,
+// such as AmazonSQS.SendMessage.
 //
 // Requests that get or list queues and their attributes have no effect and are not recorded.
 // ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate client.

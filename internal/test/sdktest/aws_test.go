@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -24,10 +25,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	sqstypes "github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/aws/smithy-go"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/worker"
 )
 
@@ -174,6 +178,51 @@ func TestSQSFieldOrder(t *testing.T) {
 	}
 	require.Greater(t, len(bodies), 1, "the SDK has always written the same bytes")
 	require.NoError(t, s.count(2, 1))
+}
+
+// Claim.Do doesn't call Auth, and adds the recorded body and headers only after the program has signed
+// its request.
+func TestSigV4WithClaimDo(t *testing.T) {
+	for _, hasBody := range []bool{false, true} {
+		s := newWorld(t, sqsClient(false), false)
+		in := intent.POST("service", "/", map[string]string{"QueueUrl": "orders", "MessageBody": "shipped"}).
+			WithHeader("Content-Type", "application/x-amz-json-1.0").
+			WithHeader("X-Amz-Target", "AmazonSQS.SendMessage")
+		claim, err := recovery.Record(t.Context(), s.log, in.WithAction(job, name), s.target, nil)
+		require.NoError(t, err)
+
+		var body io.Reader
+		if hasBody {
+			body = bytes.NewReader(claim.Intent.Payload)
+		}
+		req, err := http.NewRequestWithContext(t.Context(), claim.Intent.Method, s.target.Base+claim.Intent.Path, body)
+		require.NoError(t, err)
+		maps.Copy(req.Header, claim.Intent.Header)
+		require.NoError(t, sigV4(keys, "sqs")(req))
+
+		_, err = claim.Do(&http.Client{Transport: s.transport()}, req)
+		if hasBody {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, "SignatureDoesNotMatch")
+		}
+	}
+}
+
+// The SDK sends the Content-Type that the documentation of provider.SQS names.
+func TestSQSContentType(t *testing.T) {
+	c := sqsClient(false)
+	done := c.vendor.done
+	c.vendor.done = func(w http.ResponseWriter, r *http.Request, e effect, pad string) {
+		assert.Equal(t, "application/x-amz-json-1.0", r.Header.Get("Content-Type"))
+		done(w, r, e, pad)
+	}
+
+	s := newWorld(t, c, false)
+	require.NoError(t, s.worker.Call(t.Context(), job, name, requestOf(s.pattern), func(ctx context.Context) error {
+		_, err := c.do(ctx, s.worker)
+		return err
+	}))
 }
 
 func sesClient() client {
