@@ -15,12 +15,15 @@
 //
 // # Decisions
 //
-// Recovery is your loop around Recover, or a Worker's Run. If a request's outcome is unknown, it makes
-// one of three decisions:
+// Recovery is your loop around Recover, or a Worker's Run. If a request's outcome is unknown, it
+// usually makes one of these decisions:
 //
 //   - Reconcile: the request took effect, so record its receipt.
 //   - Retry: the [receipt.Contract] makes another request safe, so send the same bytes with the same key.
 //   - HoldUnknown: the outcome can't be known yet, so send nothing, and check again later.
+//
+// A lookup may also find that the request was declined (Rejected) or is still being processed (Pending).
+// Apply every decision, whatever its kind, because Recover itself records nothing.
 //
 // The library doesn't deduplicate retries. The service does, by the idempotency key, for as long as
 // its contract says.

@@ -50,6 +50,8 @@ import (
 //   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes it.
 //   - Accepting an object that mentions the action's ID but that this request didn't create, such as the
 //     refund of a charge.
+//   - Asking a different account than the request went to, such as the platform's instead of a tenant's.
+//     Put the account's header in the intent, so that [Request.Get] sends it too, or give each tenant a target.
 //   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search index.
 //   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key contains a
 //     slash, and many routers answer 404 to it even if it is escaped. Put the key in the query, or set
@@ -86,6 +88,9 @@ type Contract struct {
 	// never creates a second object, even if the first object has failed. Use [Forever] if keys
 	// don't expire.
 	//
+	// Check whose keys the service remembers. If it keeps them for each device, session or API key, a retry
+	// from another one takes effect again, so a new login must not change that identity.
+	//
 	// Until KeyTTL minus Margin has passed, the library retries with the same key and body. After
 	// that it holds the action with [ReasonKeyExpired]. The default, zero, means that the service
 	// doesn't deduplicate.
@@ -112,7 +117,11 @@ type Contract struct {
 	// or without a key. Examples are replacing a document, and creating one under an ID that the
 	// caller chooses. The library then retries without a time limit.
 	//
-	// The HTTP method doesn't imply this. Consider whether a late duplicate could overwrite a newer
+	// If the service refuses the repeat, as with 409 or 412 for an ID that exists, the action is held for
+	// review. To avoid that, add a Lookup, or have HTTP.ParseResponse return a receipt for that status if
+	// [Request.MayHaveArrived] is set. KeyTTL doesn't help, because it makes a 409 mean "still in progress".
+	//
+	// The HTTP method doesn't imply Repeatable. Consider whether a late duplicate could overwrite a newer
 	// change, or trigger a second notification.
 	Repeatable bool
 
@@ -254,7 +263,8 @@ func (c Contract) everyEndpoint() Endpoint {
 }
 
 // Key returns the idempotency key that is sent for an action ID of the form JOB/NAME, unless the intent
-// has its own in a header. Use it to build the request for a service that expects the key in the body.
+// has its own in a header. Use it to build the request for a service that expects the key in the body
+// or in the path.
 func (c Contract) Key(action string) string {
 	if c.HTTP.Key == nil {
 		return action

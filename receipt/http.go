@@ -25,7 +25,8 @@ type HTTP struct {
 
 	// KeyHeader is the name of the request header that carries the idempotency key. It defaults to
 	// "Idempotency-Key". Use "-" to send no such header. If the service expects the key in the body
-	// instead, put your own or that of [Contract.Key] there, and set Check to verify that.
+	// or the path instead, put your own or that of [Contract.Key] there, and set Check to verify that. In a
+	// path, set Key to [UUIDKey], because the default key contains a slash.
 	//
 	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is empty,
 	// a POST or PATCH without a body is refused, unless the contract declares KeyTTL or Repeatable for
@@ -57,7 +58,12 @@ type HTTP struct {
 	// a gateway sent the response, so add 503 only if it is documented for both.
 	//
 	// If it is nil, the list is 401, 407 and 429, which authentication layers and rate limiters
-	// send before any work starts. Use an empty, non-nil slice to trust no status.
+	// send before any work starts. Your list replaces that one, so include those three if you add a
+	// status, such as a 402 that can only mean that your own account is out of credit.
+	//
+	// Use an empty, non-nil slice behind a gateway that resends requests, as nginx does by default with
+	// a PUT. There, the first copy may have taken effect although the second got a 429. The price is
+	// that after a 429, the action can't be canceled, and is retried only if the contract makes that safe.
 	RetryStatuses []int
 
 	// FromService reports whether a response came from the service itself, and not from a gateway,
@@ -93,6 +99,10 @@ type HTTP struct {
 	//
 	// If that response is lost, a lookup may find the declined object with status 200. Set
 	// [Contract.ParseObject] to recognize it, or it counts as a success.
+	//
+	// Don't list a status that means that your own account is out of credit, or every request is lost
+	// until you top it up. Put it in RetryStatuses. If it can also mean a declined card, return
+	// [ErrUnprocessed] from ParseResponse when the body says that the problem is your account.
 	//
 	// The list is empty by default, because some services return an error after doing part of the
 	// work. Most client errors that aren't listed hold the action with [ReasonUnclearRefusal].

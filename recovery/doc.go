@@ -47,6 +47,7 @@
 // startup, and then periodically, such as once a minute. It reads the log, asks the service through
 // your [ReceiptLookup], and returns a [Decision] for each job that has an open action. The main
 // kinds are [Retry], [Reconcile] (record the receipt that the lookup found) and [HoldUnknown] (send nothing).
+// Apply every decision, whatever its kind: a decline whose response was lost, for example, gives [Rejected].
 //
 //	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
@@ -70,7 +71,9 @@
 //		}
 //	}
 //
-// If you call several services, set the Contract.Lookup of each target, and pass a nil lookup.
+// If you call several services, run a loop for each, with only that service in [Options.Targets]. In a
+// shared loop, retries that hang delay those of every other service, which may expire meanwhile. Each
+// loop should skip the decisions whose Intent.Target belongs to another.
 //
 // If a lookup fails, the decision is HoldUnknown, unless the contract declares the request Repeatable or an
 // operator has asked to resend it.

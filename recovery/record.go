@@ -120,6 +120,8 @@ func (e *RecordedError) Unwrap() error { return e.Err }
 //
 // Send a retry the same way as the first request. The log doesn't keep the URL or the credentials
 // that you passed to Do, so a retry with Send might reach another account, where the key is unknown.
+// A lookup must ask that account too. It uses the target's Base and Auth and the intent's headers, and not
+// the request that you passed to Do.
 type Claim struct {
 	receipt.Request
 	claim *engine.Claim
@@ -158,7 +160,8 @@ func (c *Claim) Send(ctx context.Context) (*receipt.Receipt, error) {
 //
 // req supplies the URL, the credentials and the context. Do uses only the target's Contract, and never
 // calls its Auth. It adds the idempotency key, the recorded headers and the recorded payload, so req.Body
-// may be nil. The receipt holds the response, and there is no body to close.
+// may be nil, unless you sign the request, as for AWS: a signature must cover the real body and headers.
+// The receipt holds the response, and there is no body to close.
 //
 // req must [match the intent]. If it doesn't, Do sends nothing, the error matches [intentlog.ErrMismatch],
 // and the action stays open. To use an idempotency key of your own, put it in the intent's Header before you

@@ -48,7 +48,8 @@ type Options struct {
 	//
 	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget]. Nothing is
 	// looked up or recorded for it, because another program may own that target. Programs or loops that
-	// share a log should ignore that reason for each other's targets.
+	// share a log should ignore that reason for each other's targets. Give each service its own loop,
+	// because in a shared one, retries that hang delay those of every other service.
 	//
 	// If Targets is nil, Recover decides on all actions by the guarantees that were recorded with
 	// them. The rest of a contract isn't in the log, so the lookup must set the receipt's Reference
@@ -286,11 +287,12 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 	}, nil
 }
 
-// Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the three decisions about
+// Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the main decisions about
 // an action whose response was lost. The zero Kind is HoldUnknown.
 //
-// [Pending] and [Rejected] only record what is known, as Reconcile does, so there is nothing to send after
-// [Decision.Apply]. They are separate kinds so that they can't be mistaken for a success.
+// If the lookup finds an unfinished or a declined request, the decision is [Pending] or [Rejected]. Those only
+// record what is known, as Reconcile does, but still need [Decision.Apply]. They are separate kinds so that they
+// can't be mistaken for a success.
 type Kind uint8
 
 // The constants are declared one by one, because go doc lists only the first of a group. Their values

@@ -5,7 +5,7 @@
 //	go run ./examples/recover -fluss 127.0.0.1:9123
 //
 // It creates three tickets at a fake help desk whose gateway fails in a different way each time.
-// Recovery then makes one decision of each kind: Reconcile, Retry and HoldUnknown. A second later, it
+// Recovery then makes three decisions: Reconcile, Retry and HoldUnknown. A second later, it
 // resolves that hold too.
 package main
 

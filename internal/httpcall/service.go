@@ -77,7 +77,7 @@ func (s *Service) checkGuarantees() error {
 	c := s.Contract
 	for _, e := range append(slices.Clone(c.Endpoints), receipt.Endpoint{KeyTTL: c.KeyTTL, Replays: c.Replays}) {
 		if e.KeyTTL > 0 && KeyHeader(c) == "" && c.HTTP.Check == nil {
-			return errors.New("contract has KeyTTL, but requests carry no key; set HTTP.KeyHeader, or set HTTP.Check to verify a key in the body")
+			return errors.New("contract has KeyTTL, but requests carry no key; set HTTP.KeyHeader, or set HTTP.Check to verify a key in the body or the path")
 		}
 		if e.Replays && c.HTTP.FromService == nil {
 			return errors.New("contract has Replays, which requires HTTP.FromService to tell a replayed error from a gateway's")
