@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/time/rate"
 
@@ -548,17 +549,21 @@ func TestLookupsDelayNobodyElse(t *testing.T) {
 	}
 }
 
-// paced returns the target with the recipe of docs/guarantees.md, for a limit of 30 requests a minute.
-func paced(payments intentlog.Target) intentlog.Target {
+// pace applies the recipe of docs/guarantees.md, for a limit of 30 requests a minute.
+func (s *shop) pace() *rate.Limiter {
+	const paymentsKey = "key"
+	payments := &s.target
 	limiter := rate.NewLimiter(0.85*30/60, 1) // 85% of 30 requests a minute
-	auth := payments.Auth
 	payments.Auth = func(req *http.Request) error {
 		if err := limiter.Wait(req.Context()); err != nil {
 			return fmt.Errorf("%w: %w", receipt.ReasonThrottled, err)
 		}
-		return auth(req)
+		return intentlog.Bearer(paymentsKey)(req)
 	}
-	return payments
+	payments.PerSecond = float64(limiter.Limit()) / 2 // for a Worker
+
+	s.lookupTimeout = 30 * time.Second
+	return limiter
 }
 
 // Without pacing, the lookups of "many holds" and "no keys" use up each of the limits on every pass of Recover.
@@ -583,13 +588,11 @@ func TestPacing(t *testing.T) {
 		for kind, limit := range limits {
 			withBothAPIs(t, name+"/"+kind, func(t *testing.T, s *shop) {
 				s.gateway = limit()
-				s.target.Auth = intentlog.Bearer("key")
-				s.target = paced(s.target)
-				s.lookupTimeout = 30 * time.Second
+				s.pace()
 				jobs := backlog(s)
 				s.start()
 				s.requirePaidWithin(time.Hour, jobs)
-				if name == "lost requests" && !s.usesWorker { // A Worker may repeat a lookup whose retry had to wait too long.
+				if name == "lost requests" {
 					require.Len(t, s.received(), 2*len(jobs))
 				}
 			})
@@ -597,20 +600,61 @@ func TestPacing(t *testing.T) {
 	}
 }
 
-// A wait that fails leaves the request unsent, so that even a service without keys gets it later.
-func TestPacingGivesUp(t *testing.T) {
-	withBothAPIs(t, "", func(t *testing.T, s *shop) {
-		s.target.Contract = receipt.Contract{}
-		s.target.Auth = intentlog.Bearer("key")
-		s.target = paced(s.target)
-		s.target.Timeout = time.Second
-		jobs := s.place("order", 2, receipt.ErrUnprocessed) // as a user of Claim.Do reports it
+// A Worker's lookup can't wait for long. Without PerSecond, lookups would fail, and AtLeastOnce would resend.
+func TestPacingKeepsLookupsWorking(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.usesWorker = true
+		s.gateway = tokenBucket(2*time.Second, 1)
+		s.target.Contract.KeyTTL = 0
+		s.target.InDoubt = intentlog.AtLeastOnce
+		s.pace()
 
-		require.NoError(t, s.recoverOnce(t.Context()))
-		if !s.usesWorker { // A Worker tries again by itself.
-			require.Equal(t, receipt.ReasonThrottled, s.hold(jobs[1]).Reason)
+		orders := s.place("new", 100, receipt.ErrUnprocessed)
+		lost := s.place("lost", 50, errReset)
+		for _, job := range lost {
+			s.charges[job+"/charge"] = 1
 		}
 		s.start()
+		s.requirePaidWithin(time.Hour, append(lost, orders...))
+	})
+}
+
+// A wait that fails leaves the request unsent, so that even a service without keys gets it later.
+func TestPacingGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.target.Contract = receipt.Contract{}
+		s.target.Timeout = time.Second
+		s.pace()
+		jobs := s.place("order", 2, receipt.ErrUnprocessed)
+
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.Equal(t, receipt.ReasonThrottled, s.hold(jobs[1]).Reason)
+		s.start()
 		s.requirePaidWithin(2*time.Minute, jobs)
+	})
+}
+
+// The line is longer than a lease. Orders that waited with a claim would be held for review, although unsent.
+func TestPacingWithDo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.gateway = tokenBucket(2*time.Second, 1)
+		s.target.Contract = receipt.Contract{}
+		limiter := s.pace()
+		s.start()
+
+		var orders sync.WaitGroup
+		for i := range 100 {
+			orders.Go(func() {
+				assert.NoError(t, limiter.Wait(t.Context()))
+				claim := record(t, s.log, charge.WithAction(fmt.Sprint("order-", i), "charge"), s.target.Contract)
+				req, _ := http.NewRequestWithContext(t.Context(), claim.Intent.Method, s.target.Base+claim.Intent.Path, nil)
+				_, err := claim.Do(&http.Client{Transport: s}, req)
+				assert.NoError(t, err)
+			})
+		}
+		orders.Wait()
 	})
 }

@@ -121,8 +121,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 //
 // Even so, lookups can use up a rate limit that they share with writes, and stall recovery. To prevent that,
 // [pace the target]: in its Auth, call Wait on a rate.Limiter that allows 85% of this process's share of the
-// limit. Options.Timeout must then exceed eight of the limiter's intervals, and new requests wait in the same
-// line. [Claim.Do] doesn't call Auth, so call Wait before it yourself.
+// limit. Options.Timeout and Target.Timeout must then exceed eight of the limiter's intervals, and new requests
+// wait in the same line. [Claim.Do] doesn't call Auth, so call Wait yourself, before you get the claim.
 //
 // [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#rate-limits-that-count-lookups
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
