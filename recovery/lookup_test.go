@@ -177,10 +177,13 @@ func TestFailureWithoutID(t *testing.T) {
 
 	withBothAPIs(t, "handwritten lookup", func(t *testing.T, s *shop) {
 		s.target.Contract.ParseObject = byState
-		s.target.Contract.Lookup = finds(receipt.ErrRejected, 0)
-		job := s.place("payout", 1, receipt.ErrPending)[0]
-		s.start()
+		s.target.Contract.Lookup = finds(receipt.ErrPending, 0)
+		job := s.place("payout", 1, errReset)[0]
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.ErrorIs(t, s.outcome(job), receipt.ErrPending)
 
+		s.target.Contract.Lookup = finds(receipt.ErrRejected, 0)
+		s.start()
 		time.Sleep(2 * time.Minute)
 		require.ErrorIs(t, s.outcome(job), intentlog.ErrNoEffect)
 	})
