@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -227,4 +228,18 @@ func TestDecisionShowsThrottledLookup(t *testing.T) {
 			require.Equal(t, before, s.outcome(job))
 		})
 	}
+}
+
+// An operator who renews the key may be spared the decision.
+func TestExpiredHoldShowsRefusedLookup(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.gateway = func(*http.Request) *http.Response { return respond(http.StatusUnauthorized, "{}") }
+		s.expires = time.Now().Add(time.Minute)
+		job := s.place("order", 1, errReset)[0]
+		s.start()
+
+		time.Sleep(time.Hour)
+		require.Equal(t, receipt.ReasonExpired, s.hold(job).Reason)
+		require.Equal(t, "lookup: status 401", s.hold(job).Message)
+	})
 }

@@ -110,7 +110,7 @@ func (f Facts) heldFor(reason receipt.Reason) bool {
 // lookupMessage returns what the lookup adds to the reason of a hold, in words for the log.
 func (f Facts) lookupMessage(reason receipt.Reason) string {
 	switch {
-	case f.Lookup.Failed() && reasons[f.Lookup.Reason].transient && f.Lookup.Reason != reason:
+	case f.Lookup.isOutage() && f.Lookup.Reason != reason:
 		return "" // The hold would outlast the failure, and go on telling an operator to wait.
 	case f.Lookup.Is(Absent) && !f.Lookup.MayBeBlind():
 		return "no record"

@@ -100,6 +100,11 @@ func (r *Result) MayBeBlind() bool { return r.Is(Absent) && errors.Is(r.Err, rec
 // isThrottled reports whether a lookup was turned away because of a rate limit. r may be nil.
 func (r *Result) isThrottled() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonThrottled }
 
+// isOutage reports whether a lookup has failed in a way that passes without anybody's help. r may be nil.
+func (r *Result) isOutage() bool {
+	return r.Is(Unknown) && reasons[r.Reason].transient && r.Reason != receipt.ReasonAuth
+}
+
 // NotSent returns the result of a request that was never sent.
 func NotSent(reason receipt.Reason, err error) *Result {
 	return &Result{Proof: Unprocessed, Reason: reason, Err: Mark(err, receipt.ErrUnprocessed)}
