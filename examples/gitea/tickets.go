@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+)
+
+// contract declares what Gitea guarantees, which is little. It has no SettlesWithin, because Gitea
+// promises no such limit: a server that was frozen can create a ticket long after the client gave up.
+var contract = receipt.Contract{
+	Reference: "number",
+	HTTP: receipt.HTTP{
+		KeyHeader:     "-", // Gitea has no idempotency keys.
+		FinalStatuses: []int{http.StatusUnprocessableEntity},
+	},
+}
+
+// A tracker files tickets in one Gitea repository.
+type tracker struct {
+	url   string // such as https://gitea.example.com
+	repo  string // OWNER/NAME
+	token string
+	bot   string // the login of the token's user
+	log   store.Store
+}
+
+func (t *tracker) target() intentlog.Target {
+	return intentlog.Target{Base: t.url + "/api/v1", Auth: intentlog.Bearer(t.token), Contract: contract}
+}
+
+func (t *tracker) issuesPath() string { return "/repos/" + t.repo + "/issues" }
+
+// marker returns the text that ties a ticket to its action, such as <!-- ticket-1042/follow-up -->.
+func marker(action string) string { return "<!-- " + action + " -->" }
+
+// newTicket returns the request for a job's ticket, with the marker at the end of its text.
+func (t *tracker) newTicket(job, title, text string) intent.Intent {
+	ticket := map[string]string{"title": title, "body": text + "\n\n" + marker(job+"/follow-up")}
+	return intent.POST("gitea", t.issuesPath(), ticket).WithAction(job, "follow-up")
+}
+
+// findTicket is the recovery.ReceiptLookup. It reads the bot's recent issues, and returns the one that
+// contains the action's marker.
+func (t *tracker) findTicket(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	// The list says nothing about other requests, such as comments, or about a ticket without a marker.
+	mark := marker(r.Intent.Action)
+	var sent struct{ Body string }
+	_ = json.Unmarshal(r.Intent.Payload, &sent) // Any other payload leaves Body empty.
+	if r.Intent.Path != t.issuesPath() || !strings.Contains(sent.Body, mark) {
+		return nil, receipt.ReasonNoLookup
+	}
+
+	// Include closed issues, and only the bot's own, because anyone can copy a marker. Go back an extra
+	// hour in case Gitea's clock is behind ours.
+	since := r.Recorded.Add(-time.Hour).UTC().Format(time.RFC3339)
+	list := t.issuesPath() + "?type=issues&state=all&created_by=" + t.bot + "&since=" + since
+
+	const maxPages = 20
+	for page := 1; page <= maxPages; page++ {
+		resp, err := r.Get(ctx, fmt.Sprintf("%s&limit=50&page=%d", list, page))
+		if err != nil {
+			return nil, err
+		}
+		var issues []struct {
+			Number json.Number
+			Body   string
+		}
+		if err := json.Unmarshal(resp.Body, &issues); err != nil {
+			return nil, err
+		}
+
+		// Only an empty page ends the list. A short one may mean that the server has a lower limit.
+		if len(issues) == 0 {
+			return nil, receipt.ErrAbsent
+		}
+		for _, issue := range issues {
+			if strings.Contains(issue.Body, mark) {
+				return &receipt.Receipt{Reference: issue.Number.String()}, nil
+			}
+		}
+	}
+	return nil, receipt.ReasonNoLookup // The ticket may be on a page that we haven't read.
+}
+
+// fileTicket records a job's ticket in the log, and then sends it. It does nothing if the ticket is
+// already recorded. recovery.Receipt returns the outcome, and recoverTickets continues after a HeldError.
+func (t *tracker) fileTicket(ctx context.Context, job, title, text string) error {
+	claim, err := recovery.Record(ctx, t.log, t.newTicket(job, title, text), t.target(), nil)
+	if _, ok := errors.AsType[*recovery.RecordedError](err); ok {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	// Let the request finish during a shutdown, because an interrupted one may need manual review.
+	_, err = claim.Send(context.WithoutCancel(ctx))
+	return err
+}
+
+// recoverTickets looks up the tickets that have no outcome yet, sends those that are safe to send, and
+// returns the holds that need manual review.
+func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold, err error) {
+	decisions, err := recovery.Recover(ctx, t.log, t.findTicket, &recovery.Options{
+		Targets: intentlog.Targets{"gitea": t.target()},
+		Alone:   true, // Remove this if another goroutine or process may be filing tickets meanwhile.
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, decision := range decisions {
+		claim, err := decision.Apply(ctx)
+		if claim != nil {
+			_, err = claim.Send(context.WithoutCancel(ctx))
+		}
+
+		switch held, ok := errors.AsType[*intentlog.HeldError](err); {
+		case ok && !held.AutoResolves && claim == nil:
+			reviews = append(reviews, held.Hold)
+		case ok && time.Since(held.Recorded) > time.Hour:
+			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
+		case !ok && err != nil:
+			slog.Error("not filed", "decision", decision, "error", err)
+		}
+	}
+	return reviews, nil
+}
