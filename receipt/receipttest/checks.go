@@ -101,7 +101,10 @@ func checkDifferentPayload(p *probe) (result, string) {
 	case p.isNotOne(n):
 		return failed, fmt.Sprintf("%d effects for one key: the different payload was processed as a new request", n)
 	case isReceipt(other):
-		return failed, "the different payload was accepted"
+		return failed, "the different payload was accepted, probably by replaying the first response. That doesn't affect retries, " +
+			"which repeat the recorded payload. But if you reuse an action ID for a different request, after its job was deleted " +
+			"or in another log, that request can be confirmed although it had no effect. Never reuse an action ID, or have " +
+			"Contract.ParseObject return an error for an object that doesn't match the request"
 	case retry.Is(decide.Conflict) || differ(first, retry):
 		return failed, "the different payload replaced the first request"
 	}
@@ -273,9 +276,10 @@ func checkLookupFinds(p *probe) (result, string) {
 			case found.MayBeBlind():
 				return failed, "the lookup didn't find an existing effect: " + found.Message()
 			case found.Is(decide.Absent):
-				return failed, "the lookup returned ErrAbsent for an existing effect; if its data can lag, return receipt.ReasonNoLookup instead"
+				return failed, "the lookup returned ErrAbsent for an existing effect; if its data can lag, return receipt.ReasonNoLookup instead, " +
+					"and if it looks for the action's ID, set that ID in Options.Request"
 			case found.Reason == receipt.ReasonNoLookup:
-				return skipped, "the lookup returned ReasonNoLookup for the request"
+				return skipped, "the lookup returned ReasonNoLookup for the request; if it looks for the action's ID, set that ID in Options.Request"
 			case !isReceipt(found):
 				return failed, "the result is " + describe(found) + ", want a receipt"
 			case differ(response, found):

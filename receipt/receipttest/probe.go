@@ -23,6 +23,11 @@ type Options struct {
 	// Request returns the n-th request, counting from 1. The requests must be valid, go to the same
 	// endpoint, and have different payloads. Their Target is ignored. Defaults to a POST of
 	// {"receipttest":n} to the target's Base.
+	//
+	// The probe gives each request a random action ID, unless it already has one. Set your own with
+	// [intent.Intent.WithAction] if the lookup needs to find that ID in the request, as those of the built-in
+	// GitHub, Slack and S3 contracts do. Each ID must be new to the service, so include both n and something
+	// that differs between runs.
 	Request func(n int) intent.Intent
 
 	// Effects returns the total number of effects in the service, including pending ones. Count them
@@ -88,9 +93,10 @@ type probe struct {
 	timeout time.Duration     // for one request or lookup
 	keyTTL  time.Duration     // what the contract promises for the probe's requests
 
-	job      string // random, so that the keys are new to the service
-	requests int    // the number of requests created so far
-	err      error  // the first error that makes it pointless to continue
+	job      string          // random, so that the keys are new to the service
+	requests int             // the number of requests created so far
+	actions  map[string]bool // their action IDs
+	err      error           // the first error that makes it pointless to continue
 }
 
 func newProbe(ctx context.Context, target intentlog.Target, opts *Options) (*probe, error) {
@@ -104,6 +110,7 @@ func newProbe(ctx context.Context, target intentlog.Target, opts *Options) (*pro
 		opts:    *cmp.Or(opts, &Options{}),
 		timeout: cmp.Or(max(target.Timeout, 0), 30*time.Second),
 		job:     "receipttest-" + strings.ToLower(rand.Text()),
+		actions: map[string]bool{},
 	}
 	if p.opts.Request == nil {
 		p.opts.Request = func(n int) intent.Intent { return intent.POST("", "", map[string]int{"receipttest": n}) }
@@ -136,13 +143,30 @@ func (p *probe) abort(err error) { p.err = cmp.Or(p.err, err) }
 // newRequest returns a request with a new key and a new payload.
 func (p *probe) newRequest() receipt.Request {
 	p.requests++
-	name := strconv.Itoa(p.requests)
-	in := p.opts.Request(p.requests).WithAction(p.job, name)
+	in := p.opts.Request(p.requests)
 	in.Target = "probed"
+	if in.Action == "" {
+		in = in.WithAction(p.job, strconv.Itoa(p.requests))
+	}
 
-	// MayHaveArrived is always set because most requests are sent several times, and a contract may
-	// treat a replayed response to a first request as a conflict.
-	return receipt.Request{Job: p.job, Name: name, Key: p.target.Contract.Key(in.Action), Intent: in, Attempt: 1, MayHaveArrived: true}
+	// A repeated ID would make a correct service or lookup look broken.
+	if p.actions[in.Action] {
+		p.abort(fmt.Errorf("Options.Request returned the action ID %q twice; include n in the ID, or leave it empty", in.Action))
+	}
+	p.actions[in.Action] = true
+
+	slash := strings.LastIndexByte(in.Action, '/')
+	return receipt.Request{
+		Job:      in.Action[:max(slash, 0)],
+		Name:     in.Action[slash+1:],
+		Key:      p.target.Contract.Key(in.Action),
+		Intent:   in,
+		Recorded: time.Now(),
+		Attempt:  1,
+		// This is always set because most requests are sent several times, and a contract may treat a
+		// replayed response to a first request as a conflict.
+		MayHaveArrived: true,
+	}
 }
 
 // send sends a request once.

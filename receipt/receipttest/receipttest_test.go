@@ -3,6 +3,7 @@ package receipttest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
@@ -243,4 +245,37 @@ func TestProbeErrors(t *testing.T) {
 		require.Zero(t, report.KeyTTL)
 		require.False(t, report.Lookup)
 	}
+}
+
+func TestProbeKeepsActionID(t *testing.T) {
+	var looked []receipt.Request
+	report, err := probe(t, honest, func(target *intentlog.Target, opts *receipttest.Options) {
+		opts.Request = func(n int) intent.Intent {
+			return intent.POST("", "", map[string]int{"n": n}).WithAction(fmt.Sprint("shop/order-", n), "ticket")
+		}
+		lookup := target.Contract.Lookup
+		target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			looked = append(looked, r)
+			return lookup(ctx, r)
+		}
+	})
+	require.NoError(t, err)
+	require.True(t, report.Lookup, report.String())
+
+	for _, r := range looked {
+		require.Regexp(t, `^shop/order-\d+$`, r.Job)
+		require.Equal(t, "ticket", r.Name)
+		require.Equal(t, r.Job+"/ticket", r.Intent.Action)
+		require.Equal(t, r.Intent.Action, r.Key)
+		require.NotZero(t, r.Recorded)
+	}
+}
+
+func TestProbeRepeatedActionID(t *testing.T) {
+	_, err := probe(t, honest, func(_ *intentlog.Target, opts *receipttest.Options) {
+		opts.Request = func(n int) intent.Intent {
+			return intent.POST("", "", map[string]int{"n": n}).WithAction("order-1", "ticket")
+		}
+	})
+	require.ErrorContains(t, err, `the action ID "order-1/ticket" twice`)
 }
