@@ -68,6 +68,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -124,8 +125,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 
 	for _, job := range jobs {
 		err := t.fileTicket(ctx, job, "Follow up on "+job, "Please check that the customer is happy.")
-		if _, isHeld := errors.AsType[*intentlog.HeldError](err); isHeld {
-			// Stop if Gitea is down. Behind a gateway, every further ticket would get a 502 and need a review.
+
+		// Continue after a hold, unless the other tickets would be held too and need a review each. That
+		// happens if the token may not write, or if Gitea is down and a gateway answers 502.
+		switch held, isHeld := errors.AsType[*intentlog.HeldError](err); {
+		case isHeld && held.Reason == receipt.ReasonAuth:
+			err = fmt.Errorf("can't file tickets; check that the token has the scope write:issue: %w", err)
+		case isHeld:
 			fmt.Fprintln(out, err)
 			err = t.connect(ctx)
 		}

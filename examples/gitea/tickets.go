@@ -18,7 +18,7 @@ import (
 )
 
 // contract declares what Gitea guarantees, which is little. It has no SettlesWithin, because Gitea
-// promises no such limit: a server that was frozen can create a ticket long after the client gave up.
+// promises no such limit: a request that a gateway has passed on can create a ticket long after we gave up.
 var contract = receipt.Contract{
 	Reference: "number",
 	HTTP: receipt.HTTP{
