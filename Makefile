@@ -19,7 +19,7 @@ each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)
 api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 	go run ./internal/test/api $(1) -module worker/otelintentlog internal/test/api/otelintentlog.txt
 
-.PHONY: test lint generate bench nightly sweeps soak mutations fuzz slow-modules versions platforms
+.PHONY: test lint generate bench nightly sweeps soak comparison mutations fuzz slow-modules versions platforms
 .NOTPARALLEL:
 
 test:
@@ -47,7 +47,7 @@ bench:
 	go run ./internal/test/bench start
 
 # The slow checks, which CI runs once a day. Each of them can also be run by itself.
-nightly: sweeps soak mutations fuzz slow-modules versions platforms
+nightly: sweeps soak comparison mutations fuzz slow-modules versions platforms
 
 # The exhaustive versions of tests that normally run a sample: all random seeds, a fault at every
 # system call, more kills, and every supported version of Flink. These runs also cover the tests
@@ -62,6 +62,10 @@ sweeps:
 
 soak:
 	go test -timeout 30m ./store/flussstore -run '^TestSoak$$' -soak 3
+
+# Four programs file tickets on a real Gitea under the same faults.
+comparison:
+	go test -timeout 30m ./examples/gitea -run '^TestComparison$$' -v -compare
 
 mutations:
 	go run ./internal/test/mutation

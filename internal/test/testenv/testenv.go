@@ -46,6 +46,7 @@ const (
 	Python   Name = "python"   // python3 with the packages requests and psycopg2
 	Postgres Name = "postgres" // a PostgreSQL server
 	MariaDB  Name = "mariadb"  // a MariaDB server
+	Gitea    Name = "gitea"    // the issue tracker, as a real service without idempotency keys
 	Chromium Name = "chromium" // the browser, for pages that are tested in it
 	Promtool Name = "promtool" // Prometheus's checker for alert rules
 	Root     Name = "root"     // the privileges of root, for mounts and power-cut devices
@@ -53,7 +54,7 @@ const (
 	Time     Name = "time"     // more than some seconds; see Long
 )
 
-var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, MariaDB, Chromium, Promtool, Root, Ptrace, Time}
+var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, MariaDB, Gitea, Chromium, Promtool, Root, Ptrace, Time}
 
 // Feature skips the test if probe returns an error, or fails it if the feature is
 // required. With -short it skips optional features without probing, because a probe may
