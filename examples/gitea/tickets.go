@@ -115,7 +115,8 @@ func (t *tracker) fileTicket(ctx context.Context, job, title, text string) error
 func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold, err error) {
 	decisions, err := recovery.Recover(ctx, t.log, t.findTicket, &recovery.Options{
 		Targets: intentlog.Targets{"gitea": t.target()},
-		Alone:   true, // Remove this if another goroutine or process may be filing tickets meanwhile.
+		Timeout: 2 * time.Minute, // A lookup may read many pages, and a busy Gitea is slow to list them.
+		Alone:   true,            // Remove this if another goroutine or process may be filing tickets meanwhile.
 	})
 	if err != nil {
 		return nil, err
