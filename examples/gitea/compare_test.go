@@ -30,9 +30,8 @@ var (
 	seed    = flag.Uint64("seed", 1, "selects the faults of TestComparison")
 )
 
-// TestComparison runs four programs under the same faults, each with its own Gitea, and prints a table:
-//
-//	go test ./examples/gitea -run TestComparison -v -compare
+// TestComparison runs four programs under the same faults, each with its own Gitea, and prints a table.
+// To run it, use "make comparison".
 //
 // A duplicate is any ticket after a job's first. A review is a hold that remains after the late requests
 // have arrived and have been looked up. A lost ticket doesn't exist, although the program asks for no review.
@@ -54,7 +53,10 @@ func TestComparison(t *testing.T) {
 	var trials sync.WaitGroup
 	for i, row := range rows {
 		trials.Go(func() {
-			t.Run(row.program, func(t *testing.T) { rows[i].cells = measure(t, row.program, f) })
+			t.Run(row.program, func(t *testing.T) {
+				rows[i].cells = measure(t, row.program, f)
+				t.Log("duplicates | lost | reviews:", rows[i].cells)
+			})
 		})
 	}
 	trials.Wait()
@@ -70,7 +72,7 @@ func TestComparison(t *testing.T) {
 
 // measure runs one program, and returns its cells of the table.
 func measure(t *testing.T, program string, f faults) string {
-	tr := newTrial(t, startServer(t), f)
+	tr := newTrial(t, startServer(t, "db"), f)
 
 	var reviews []intentlog.Hold
 	if program == "example" {

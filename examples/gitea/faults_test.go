@@ -73,7 +73,7 @@ func (tr *trial) runUnderFaults(program string, isDone func(exit error) bool) {
 	defer tr.background.Wait()
 	defer proxy.Close()
 
-	ctx, cancel := context.WithTimeout(tr.t.Context(), 9*time.Minute)
+	ctx, cancel := context.WithTimeout(tr.t.Context(), 20*time.Minute)
 	defer cancel()
 	for {
 		output, err := tr.runOnce(ctx, program, proxy.URL)
@@ -97,6 +97,9 @@ func (tr *trial) runOnce(ctx context.Context, program, url string) (string, erro
 	cmd := exec.CommandContext(ctx, os.Args[0], slices.Concat([]string{"-log", tr.file}, tr.names)...)
 	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", "PROGRAM="+program,
 		"GITEA_URL="+url, "GITEA_REPO="+tr.repo, "GITEA_TOKEN="+tr.gitea.token)
+	if _, err := cmd.StdinPipe(); err != nil {
+		return "", err
+	}
 	output, err := cmd.CombinedOutput()
 	return string(output), err
 }
@@ -160,7 +163,7 @@ func (tr *trial) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusGatewayTimeout)
 			return
 		}
-		forward(w, req)
+		forward(w, req.WithContext(r.Context())) // Unlike a write, a read ends when the program gives up.
 		return
 	}
 

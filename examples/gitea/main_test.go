@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -26,23 +27,30 @@ import (
 
 // TestMain runs the example, or a program to compare it with, if the test binary was started as a child process.
 func TestMain(m *testing.M) {
-	switch program := os.Getenv("PROGRAM"); program {
-	case "":
+	program := os.Getenv("PROGRAM")
+	if program == "" {
 		m.Run()
-	case "example":
+		return
+	}
+
+	// The input closes if the parent dies.
+	go func() {
+		io.Copy(io.Discard, os.Stdin)
+		os.Exit(1)
+	}()
+
+	if program == "example" {
 		main()
-	default:
-		if err := runRival(program, os.Args[2], os.Args[3:]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
+	} else if err := runRival(program, os.Args[2], os.Args[3:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
 }
 
 // The subtests share a server, because it takes seconds to start.
 func TestRealGitea(t *testing.T) {
 	needGitea(t)
-	s := startServer(t)
+	s := startServer(t, "bleve")
 
 	t.Run("command", func(t *testing.T) { testCommand(t, s) })
 	t.Run("lookup", func(t *testing.T) { testLookup(t, s) })

@@ -46,6 +46,8 @@ DISABLE_SSH = true
 DB_TYPE = sqlite3
 SQLITE_JOURNAL_MODE = WAL
 SQLITE_TIMEOUT = 20000
+[indexer]
+ISSUE_INDEXER_TYPE = %s
 [security]
 INSTALL_LOCK = true
 [cron.update_checker]
@@ -63,8 +65,9 @@ func needGitea(t *testing.T) {
 	})
 }
 
-// startServer runs a new Gitea until the test ends.
-func startServer(t *testing.T) *server {
+// startServer runs a new Gitea until the test ends. indexer selects its text search: "bleve" is the default,
+// and "db" needs no work for each new issue.
+func startServer(t *testing.T, indexer string) *server {
 	// Another user couldn't enter t.TempDir.
 	dir, err := os.MkdirTemp("", "gitea")
 	require.NoError(t, err)
@@ -74,7 +77,7 @@ func startServer(t *testing.T) *server {
 	require.NoError(t, err)
 	s := &server{url: "http://" + listener.Addr().String(), dir: dir}
 	config := filepath.Join(dir, "app.ini")
-	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, appINI, listener.Addr().(*net.TCPAddr).Port), 0o600))
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, appINI, listener.Addr().(*net.TCPAddr).Port, indexer), 0o600))
 
 	s.account, err = user.Current()
 	require.NoError(t, err)
