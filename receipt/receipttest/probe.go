@@ -212,7 +212,8 @@ func (p *probe) createEffect() (receipt.Request, *decide.Result) {
 	r := p.newRequest()
 	response := p.sendWithRetries(r)
 	if !isReceipt(response) {
-		p.abort(fmt.Errorf("the result of a new request is %s; check the target, and that Options.Request returns a valid request", describe(response)))
+		p.abort(fmt.Errorf("the result of a new request is %s; check the target, that Options.Request returns a valid request, "+
+			"and that the contract recognizes the service's successes", describe(response)))
 	}
 	return r, response
 }
