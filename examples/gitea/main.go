@@ -14,9 +14,11 @@
 //	micromamba create -y -p /tmp/gitea-bin -c conda-forge gitea
 //	export PATH=$PATH:/tmp/gitea-bin/bin
 //
-// Then start it, as any user but root, which Gitea refuses:
+// Gitea refuses to run as root, so if you are root, first switch with "su -p nobody". Then start it in
+// a terminal of its own:
 //
 //	export GITEA_WORK_DIR=$(mktemp -d)
+//	export HOME=$GITEA_WORK_DIR  # Gitea would otherwise write to your ~/.ssh.
 //	mkdir -p $GITEA_WORK_DIR/custom/conf
 //	cat >$GITEA_WORK_DIR/custom/conf/app.ini <<END
 //	[server]
@@ -49,8 +51,8 @@
 //	go run ./examples/gitea ticket-1042 ticket-1043
 //
 // It prints a link to each issue. Run it again, and it prints the same links and files nothing, because the
-// log, gitea-intents.db in the current directory, has recorded both. Keep that file, and run only one command
-// at a time on it. The exit status is 0 only if every job has its ticket.
+// log, gitea-intents.db in the current directory, has recorded both. Keep it and the files beside it, and run
+// only one command at a time on it. The exit status is 0 only if every job has its ticket.
 package main
 
 import (
@@ -130,12 +132,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		// happens if the token may not write, or if Gitea is down and a gateway answers 502.
 		switch held, isHeld := errors.AsType[*intentlog.HeldError](err); {
 		case isHeld && held.Reason == receipt.ReasonAuth:
-			err = fmt.Errorf("can't file tickets; check that the token has the scope write:issue: %w", err)
+			return fmt.Errorf("can't file tickets; check that the token has the scope write:issue: %w", err)
 		case isHeld:
-			fmt.Fprintln(out, err)
-			err = t.connect(ctx)
-		}
-		if err != nil {
+			fmt.Fprintf(out, "%s: no outcome yet (%s), so recovery will check\n", job, cmp.Or(held.Message, string(held.Reason)))
+			if err := t.connect(ctx); err != nil {
+				return fmt.Errorf("stopped at %s, and it is safe to run this command again: %w", job, err)
+			}
+		case errors.Is(err, intentlog.ErrMismatch):
+			return fmt.Errorf("%s has a different ticket for %s; to file one in another repository, use another -log", *file, job)
+		case err != nil:
 			return err
 		}
 	}
@@ -153,7 +158,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 
 const reviewHelp = `
 %[1]s needs manual review. Look for its ticket at %[2]s/issues?state=all
-and allow for a request that is still on its way. Record what you find with one of these, and run this command again:
+and allow for a request that is still on its way. Record what you find with one of these, with your NAME and the
+issue's NUMBER (without a #), and then run this command again:
   go run ./cmd/intentctl confirm %[3]s --log %[4]q --by NAME --why "it exists" --reference NUMBER
   go run ./cmd/intentctl retry %[3]s --log %[4]q --by NAME --why "it doesn't exist"
 `

@@ -90,7 +90,10 @@ func testCommand(t *testing.T, s *server) {
 	}
 	require.Len(t, s.tickets(t, repo), 2)
 
-	_, err := command("-token", s.addUser(t, "reader", "read:issue,read:repository,read:user"), "ticket-3", "ticket-4")
+	_, err := command("-repo", s.newTracker(t, "another").repo, "ticket-1")
+	require.ErrorContains(t, err, "use another -log")
+
+	_, err = command("-token", s.addUser(t, "reader", "read:issue,read:repository,read:user"), "ticket-3", "ticket-4")
 	require.ErrorContains(t, err, "check that the token has the scope write:issue: action ticket-3/follow-up is held")
 }
 
