@@ -89,8 +89,9 @@ func recoverOnce(ctx context.Context, log store.Store) error {
 		}
 		slog.Info("recovery", "decision", d, "error", err)
 
-		switch held, ok := errors.AsType[*intentlog.HeldError](err); { // HoldUnknown, or a retry that failed
-		case ok && !held.AutoResolves && claim == nil:
+		held, ok := errors.AsType[*intentlog.HeldError](err) // HoldUnknown, or a retry that failed
+		switch {
+		case ok && !held.AutoResolves && claim == nil: // After a retry, the next lookup may still settle it.
 			slog.Error("needs manual review", "hold", held.Hold)
 		case ok && time.Since(held.Recorded) > time.Hour:
 			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
