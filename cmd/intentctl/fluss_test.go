@@ -279,9 +279,17 @@ func TestFlussAccessControl(t *testing.T) {
 	require.NoError(t, errors.Join(st.Delete(t.Context(), "erased"), st.Close()))
 	require.Contains(t, runAt(t, as("worker"), exitOK, "delete", "erased", "--yes"), "DROP TABLE events_by_id")
 	require.Equal(t, 2, inEventsByID())
-	for _, table := range []string{"events_by_id", "jobs"} {
-		require.NoError(t, admin.DropTable(t.Context(), fluss.Path{Database: database, Table: table}))
+	for try := 1; ; try++ {
+		for _, table := range []string{"events_by_id", "jobs"} {
+			require.NoError(t, admin.DropTable(t.Context(), fluss.Path{Database: database, Table: table}))
+		}
+		var out strings.Builder
+		status := run(t.Context(), []string{"--log", as("owner"), "reindex"}, &out, &out)
+		if strings.Contains(out.String(), flussstore.ErrNoLeader.Error()) && try < 5 { // The coordinator missed a new table.
+			continue
+		}
+		require.Equal(t, exitOK, status, out.String())
+		break
 	}
-	runAt(t, as("owner"), exitOK, "reindex")
 	require.Equal(t, 1, inEventsByID())
 }
