@@ -26,9 +26,10 @@ import (
 // a gateway or a mistyped path can produce that status too, set HTTP.FromService to tell them apart.
 //
 // A response of 200 is a receipt only if its body has an ID in the field that [Contract.Reference]
-// names, so set that too. Don't point path at a text search, which can return a different object with similar
-// words: a search for order-17/follow-up may find "Refund for order 17, follow up soon".
-// Any other response leaves the outcome unknown.
+// names, so set that too. Any other response leaves the outcome unknown.
+//
+// Don't point path at a text search, which can return a different object with similar words. A search for
+// order-17/follow-up may find "Refund for order 17, follow up soon".
 //
 // If the service also keeps objects that have failed, such as declined charges, you must set
 // [Contract.ParseObject]. Without it, every object that the lookup finds counts as a success, whatever
