@@ -135,8 +135,16 @@ type InDoubt uint8
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
 // retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. To spread
 // out a burst, Worker.Run lengthens each wait at random, by up to half and by at most a minute. So a request
-// that expires after five minutes is last sent after about two minutes. After each wait the worker calls the
-// contract's Lookup, if there is one. A lookup that fails counts as no lookup.
+// that expires after five minutes is last sent after about two minutes. If a wait would outlast an intent
+// that has more than 20 minutes left, it ends ten minutes before the expiry.
+//
+// If the contract has a Lookup, the worker calls it after each wait, and puts off the resend until the
+// last request is 45 seconds old, in case it arrives late. While the lookup is down or throttled, the worker
+// keeps asking until that request is 30 minutes old, or for SettlesWithin if that is longer. It doesn't wait for
+// a lookup that lacks a permission. So a lost request is resent after about 50 seconds instead of 15, or after
+// half an hour if the lookup is broken. Neither delay applies to a retry that the contract makes safe, or in the
+// last ten minutes before Intent.Expires. If you set that and rely on Worker.RunOnce, call RunOnce more often than
+// every ten minutes.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
 // such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.

@@ -31,7 +31,7 @@ import (
 //     unable to see the effect. Where no retry is safe, the action waits until [Contract.SettlesWithin] has
 //     passed. Otherwise this counts as ReasonNoLookup.
 //   - Any other error, if the lookup failed. The library asks again later, and meanwhile holds the
-//     action, unless it is pending or its target's InDoubt is AtLeastOnce.
+//     action, unless it is pending. If the target's InDoubt is AtLeastOnce, that wait has a limit.
 //
 // The receipt must carry the service's Reference for the effect, or the Key under which the service
 // recorded it. If the contract has a ParseObject, return the service's object as the receipt's Body, and

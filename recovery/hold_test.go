@@ -243,3 +243,18 @@ func TestExpiredHoldShowsRefusedLookup(t *testing.T) {
 		require.Equal(t, "lookup: status 401", s.hold(job).Message)
 	})
 }
+
+// A loop has no circuit breaker, so during an overload it would resend its whole backlog again and again.
+func TestRecoverIgnoresInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.target.Contract = receipt.Contract{}
+		s.target.InDoubt = intentlog.AtLeastOnce
+		job := s.place("order", 1, errReset)[0]
+		s.start()
+
+		time.Sleep(time.Hour)
+		require.Empty(t, s.received())
+		require.False(t, s.hold(job).AutoResolves)
+	})
+}

@@ -531,7 +531,7 @@ func TestInDoubtWithLookup(t *testing.T) {
 	}{
 		"at_least_once/absent":    {intentlog.AtLeastOnce, receipt.ErrAbsent, "confirmed", 2},
 		"at_least_once/no_lookup": {intentlog.AtLeastOnce, receipt.ReasonNoLookup, "confirmed", 2},
-		"at_least_once/failing":   {intentlog.AtLeastOnce, errReset, "confirmed", 2},
+		"at_least_once/failing":   {intentlog.AtLeastOnce, errReset, "in doubt: transport", 1},
 		"at_most_once/failing":    {intentlog.AtMostOnce, errReset, "in doubt: transport", 1},
 		"at_most_once/absent":     {intentlog.AtMostOnce, receipt.ErrAbsent, "abandoned", 1},
 	} {

@@ -150,7 +150,7 @@ func TestInDoubtEndsAtExpiry(t *testing.T) {
 		},
 		"failing_lookup": {
 			status: 503, contract: receipt.Contract{Lookup: lookupThatReturns(errReset)},
-			before: "in doubt: transport", autoResolves: true, requests: 7,
+			before: "in doubt: transport", autoResolves: true, requests: 5, // after 0, 30, 50, 51 and 56 minutes
 		},
 		"404_of_gateway": {
 			status: 404, contract: receipt.Contract{HTTP: receipt.HTTP{FromService: isJSON}},
@@ -323,7 +323,7 @@ func TestAtLeastOnceWithFailingLookup(t *testing.T) {
 				startRun(t, w)
 				require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 
-				time.Sleep(20 * time.Second)
+				time.Sleep(31 * time.Minute)
 				require.Equal(t, "confirmed", recorded(t, w))
 				require.Len(t, svc.received(), 2)
 			})

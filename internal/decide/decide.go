@@ -42,6 +42,8 @@ type Facts struct {
 	Now, LocalNow time.Time
 	// Jitter is a random number in [0, 1). It spreads the checks of holds over time.
 	Jitter float64
+
+	failedLookup *Result // see [Facts.setAsideFailedLookup]
 }
 
 // Verb is the kind of a [Step]. The zero Verb is Hold.
@@ -156,7 +158,7 @@ func (f Facts) whileUnsent() Step {
 // whileInDoubt decides on an action whose request may have arrived. The order of the cases
 // matters: the first group rules out another request, and the second lists what makes one safe.
 func (f Facts) whileInDoubt() Step {
-	f.Lookup = f.lookupInDoubt()
+	f = f.setAsideFailedLookup()
 	refusal := f.refusal()
 	needsReview := f.Action.Status == history.Held && (refusal != "" || f.Action.Hold.Manual || f.wasUnexpected())
 
@@ -263,7 +265,7 @@ func Later(f Facts, cause *Result) Step {
 	if isErrorPage && f.InDoubt == intentlog.AtLeastOnce && f.RetryableFor() <= 0 {
 		reason = receipt.ReasonTransport // As after a 5xx, the next step is a lookup or a resend.
 	}
-	return f.addFailures(later.hold(reason))
+	return f.addFailures(later.untilNextResend(later.hold(reason)))
 }
 
 // Unclaimed returns the step for a program that first told Claim.Finish that its request had no effect,

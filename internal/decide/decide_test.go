@@ -33,7 +33,7 @@ type value struct {
 	set  func(*Facts, *history.Action)
 }
 
-// All requests of these tests were sent an hour ago.
+// The requests of these tests were sent an hour ago, unless a column says otherwise.
 var now = time.UnixMilli(1e12)
 
 func sent(a *history.Action, n int) {
@@ -80,6 +80,15 @@ func response(name string, err error) value {
 		f.Response = result(err)
 		f.Unused = errors.Is(err, receipt.ErrUnprocessed)
 	}}
+}
+
+// durations returns a column whose values are named after durations.
+func durations(name string, set func(*Facts, *history.Action, time.Duration), all ...time.Duration) column {
+	c := column{name: name}
+	for _, d := range all {
+		c.values = append(c.values, value{d.String(), func(f *Facts, a *history.Action) { set(f, a, d) }})
+	}
+	return c
 }
 
 func terms(name string, t history.Terms) value {
@@ -153,6 +162,7 @@ var (
 		{"AtLeastOnce, waiting", func(f *Facts, a *history.Action) {
 			f.InDoubt = intentlog.AtLeastOnce
 			a.SettingRetries = 9
+			a.LastSendMS = now.Add(-15 * time.Minute).UnixMilli()
 		}},
 		{"AtLeastOnce, used up", func(f *Facts, a *history.Action) {
 			f.InDoubt = intentlog.AtLeastOnce
@@ -160,6 +170,14 @@ var (
 		}},
 		{"AtMostOnce", func(f *Facts, _ *history.Action) { f.InDoubt = intentlog.AtMostOnce }},
 	}}
+	requestAges = durations("request's age", func(f *Facts, a *history.Action, age time.Duration) {
+		f.InDoubt = intentlog.AtLeastOnce
+		sent(a, 1)
+		a.LastSendMS = now.Add(-age).UnixMilli()
+	}, 9*time.Second, 10*time.Second, 44*time.Second, 45*time.Second, 29*time.Minute, 30*time.Minute)
+	timesLeft = durations("expires in", func(f *Facts, _ *history.Action, left time.Duration) {
+		f.Expires = now.Add(left)
+	}, 10*time.Minute, 11*time.Minute)
 	endedLogs = column{"log", []value{
 		unsent, once, retried, forced, pending,
 		{"another pending", func(_ *Facts, a *history.Action) { accepted(a); a.Reference = "po_2" }},
@@ -234,6 +252,10 @@ func TestGolden(t *testing.T) {
 		{"What follows from a response, without a lookup", []column{responses, {"before", []value{unsent, once}}, contracts}, next},
 		{"What InDoubt adds, without a promise", []column{{"log", []value{once, refused, pending}}, lookups, expiries, settings}, next},
 		{"What InDoubt adds after a 403 or a 302, without a lookup", []column{{"log", []value{forbidden, redirected}}, expiries, settings}, next},
+		{"When AtLeastOnce first resends", []column{timesLeft, {"lookup", []value{
+			lookups.values[0], lookup("absent", receipt.ErrAbsent), lookup("can't", receipt.ReasonNoLookup), lookup("403", receipt.ReasonAuth),
+			lookup("error", errReset), lookup("throttled", receipt.ReasonThrottled),
+		}}, requestAges}, next},
 		{"What a rate limit changes", []column{
 			{"lookup", []value{notAsked, lookup("throttled", receipt.ReasonThrottled)}}, {"log", []value{once, throttledRetry, inReview}}, expiries, contracts,
 		}, next},

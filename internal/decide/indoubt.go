@@ -21,16 +21,29 @@ var resendWaits = [...]time.Duration{
 	30 * time.Minute, time.Hour, 3 * time.Hour, 7 * time.Hour, 12 * time.Hour,
 }
 
-// lookupInDoubt returns the lookup's result as it counts for an action in doubt. AtLeastOnce prefers a
-// duplicate to a loss, so it treats a failing lookup as no lookup. Otherwise one that lacks a permission
-// would block every resend. A lookup that has found an object in an unclear state still counts.
-func (f Facts) lookupInDoubt() *Result {
+// If the contract has a lookup, a resend that is due is put off to give that lookup a chance.
+const (
+	// lateRequestWait gives a late request time to arrive. With maxDelayJitter, it stays below the minute
+	// after which OnHold reports a hold.
+	lateRequestWait = 45 * time.Second
+	maxDelayJitter  = 5 * time.Second
+	// lookupOutageWait is how long after a request an outage of the lookup can delay its resend.
+	lookupOutageWait = 30 * time.Minute
+	// lastChance is the period before an intent's expiry in which no resend is put off.
+	lastChance = 10 * time.Minute
+)
+
+// setAsideFailedLookup keeps a lookup that has failed from ruling out a request under AtLeastOnce, which
+// prefers a duplicate to a loss. Such a failure can only delay a resend: see [Facts.delayForLookup]. A lookup
+// that has found an object in an unclear state still counts.
+func (f Facts) setAsideFailedLookup() Facts {
 	if f.InDoubt == intentlog.AtLeastOnce && f.Lookup.Failed() && !f.Lookup.isUnclear() {
 		undecided := *f.Lookup
 		undecided.Reason = receipt.ReasonNoLookup
-		return &undecided
+		f.failedLookup = f.Lookup
+		f.Lookup = &undecided
 	}
-	return f.Lookup
+	return f
 }
 
 // stuck holds an action for which no retry is known to be safe. Only a lookup, InDoubt or an operator
@@ -70,18 +83,17 @@ func (f Facts) reviewResponse() Step {
 	return f.review(receipt.ReasonUnexpectedResponse)
 }
 
-// resend holds an action until its next resend is due, and then allows that. The wait counts from the
-// recorded end of the last request, so neither a restart nor a redelivery starts it over.
+// resend holds an action until it is time for its next resend, and then allows that.
 func (f Facts) resend() Step {
-	a := f.Action
-	wait := resendWaits[a.SettingRetries]
-	if !f.mayBeSending() {
-		wait -= f.AskedAt.Sub(time.UnixMilli(a.LastSendMS)) // A lookup that began too early is repeated.
+	wait := max(f.scheduledWait(), f.PauseToRecord())
+	maxJitter := time.Minute
+	if wait == 0 && f.HasLookup {
+		wait = f.untilLastChance(f.delayForLookup())
+		maxJitter = maxDelayJitter
 	}
-	wait = max(wait, f.PauseToRecord())
 
 	// Without jitter, a burst that the service has shed would return as a burst, and be shed again.
-	spread := min(wait/2, time.Minute)
+	spread := min(wait/2, maxJitter)
 	if !f.Expires.IsZero() { // Leave time for the resends that would have fit before the expiry.
 		spread = min(spread, max(f.Expires.Sub(f.Now)-wait, 0)/10)
 	}
@@ -91,9 +103,61 @@ func (f Facts) resend() Step {
 	step.Wait = f.untilExpiry(wait)
 	if wait == 0 {
 		step.Resolve = history.Retry
-		step.Recorded = a.Status == history.Held
+		step.Recorded = f.Action.Status == history.Held
 	}
 	return step
+}
+
+// untilNextResend takes the hold for a request that has just failed. If that was a resend, the hold is checked in
+// time for the next one. Its own backoff can be an hour, after a long wait for a lookup that failed in many ways.
+func (f Facts) untilNextResend(hold Step) Step {
+	resends := f.Action.SettingRetries
+	if f.mayBeSending() && resends > 0 && resends < len(resendWaits) {
+		hold.Wait = min(hold.Wait, f.resend().Wait)
+	}
+	return hold
+}
+
+// requestAge returns how old the last request was when the lookup began, so a lookup that began too early is
+// repeated. It counts from the request's recorded end, so neither a restart nor a redelivery starts a wait over.
+func (f Facts) requestAge() time.Duration {
+	if f.mayBeSending() {
+		return 0
+	}
+	return f.AskedAt.Sub(time.UnixMilli(f.Action.LastSendMS))
+}
+
+// scheduledWait returns the time until the next resend is due.
+func (f Facts) scheduledWait() time.Duration {
+	interval := resendWaits[f.Action.SettingRetries]
+	wait := max(interval-f.requestAge(), 0)
+
+	// Delays for the lookup shift the schedule, and could push its last resend past the expiry. The time left
+	// counts from the request and not from now, because the check that ends the wait must come to the same result.
+	left := f.Expires.Sub(f.AskedAt.Add(-f.requestAge()))
+	if left > 2*lastChance && interval >= left {
+		return f.untilLastChance(wait)
+	}
+	return wait
+}
+
+// delayForLookup returns how long to put off a resend that is due, before asking the lookup again.
+func (f Facts) delayForLookup() time.Duration {
+	if !f.failedLookup.isOutage() {
+		return max(lateRequestWait-f.requestAge(), 0)
+	}
+
+	f.Lookup = f.failedLookup // for its Retry-After
+	left := max(lookupOutageWait, f.Terms.Settles) - f.requestAge()
+	return min(f.holdWait(f.Lookup.Reason), max(left, 0))
+}
+
+// untilLastChance shortens a wait that would reach into the intent's last minutes.
+func (f Facts) untilLastChance(wait time.Duration) time.Duration {
+	if f.Expires.IsZero() {
+		return wait
+	}
+	return min(wait, max(f.Expires.Sub(f.Now)-lastChance, 0))
 }
 
 // review holds an action for an operator's decision.

@@ -45,8 +45,8 @@ func (f Facts) keepHoldIfThrottled(step Step) Step {
 	replacesHold := step.Verb == Hold && step.Resolve == "" && f.Action.Status == history.Held
 	hasOtherNews := f.Response != nil && !f.Response.Is(Unprocessed)
 
-	// AtLeastOnce doesn't wait for lookups, so its resends keep their schedule, and must be able to run out.
-	isResending := f.InDoubt == intentlog.AtLeastOnce && reasons[f.Action.Hold.Reason].transient
+	// AtLeastOnce has its own limit on waiting for a lookup, and its resends must be able to run out.
+	isResending := f.InDoubt == intentlog.AtLeastOnce && (reasons[step.Reason].transient || reasons[f.Action.Hold.Reason].transient)
 
 	if replacesHold && f.Lookup.isThrottled() && !hasOtherNews && !isResending {
 		kept := f.keepHold()
