@@ -55,6 +55,9 @@ type Target struct {
 	// Timeout is how long a request waits without receiving any data from the service. For the Send function,
 	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
 	// Claim.Do uses the timeouts of your client and request instead.
+	//
+	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
+	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs.
 	Timeout time.Duration
 	// MaxDuration limits a whole request, including a streamed response. Defaults to 1 hour. It doesn't
 	// apply to Claim.Do.

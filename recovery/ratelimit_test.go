@@ -560,9 +560,13 @@ func (s *shop) pace() *rate.Limiter {
 		}
 		return intentlog.Bearer(paymentsKey)(req)
 	}
-	payments.PerSecond = float64(limiter.Limit()) / 2 // for a Worker
 
-	s.lookupTimeout = 30 * time.Second
+	if s.usesWorker {
+		payments.Timeout = 15 * time.Minute
+		payments.MaxDuration = 30 * time.Second
+	} else {
+		s.lookupTimeout = 15 * time.Minute
+	}
 	return limiter
 }
 
@@ -600,11 +604,19 @@ func TestPacing(t *testing.T) {
 	}
 }
 
-// A Worker's lookup can't wait for long. Without PerSecond, lookups would fail, and AtLeastOnce would resend.
+// Each lookup reads five pages, and waits in line for each. If it timed out, the loop would never finish, and
+// AtLeastOnce would resend.
 func TestPacingKeepsLookupsWorking(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t)
-		s.usesWorker = true
+	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
+		lastPage := s.target.Contract.Lookup
+		s.target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			for range 4 {
+				if _, err := lastPage(ctx, r); err != nil {
+					return nil, err
+				}
+			}
+			return lastPage(ctx, r)
+		}
 		s.gateway = tokenBucket(2*time.Second, 1)
 		s.target.Contract.KeyTTL = 0
 		s.target.InDoubt = intentlog.AtLeastOnce
@@ -617,6 +629,41 @@ func TestPacingKeepsLookupsWorking(t *testing.T) {
 		}
 		s.start()
 		s.requirePaidWithin(time.Hour, append(lost, orders...))
+	})
+}
+
+// Nothing fails, and orders arrive at two thirds of the limit.
+func TestPacingCostsNoOrders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.usesWorker = true
+		s.gateway = fixedWindow()
+		s.pace()
+		s.start()
+
+		var jobs []string
+		for minute := range 30 {
+			s.expires = time.Now().Add(5 * time.Minute)
+			jobs = append(jobs, s.place(fmt.Sprint("order-", minute), 20, receipt.ErrUnprocessed)...)
+			time.Sleep(time.Minute)
+		}
+		s.requirePaidWithin(time.Minute, jobs)
+	})
+}
+
+func TestPacingSurvivesHungConnection(t *testing.T) {
+	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
+		s.gateway = func(r *http.Request) *http.Response {
+			if len(s.received()) == 1 {
+				return hang(r)
+			}
+			return nil
+		}
+		s.pace()
+		s.expires = time.Now().Add(10 * time.Minute)
+		jobs := s.place("order", 1, receipt.ErrUnprocessed)
+		s.start()
+		s.requirePaidWithin(3*time.Minute, jobs)
 	})
 }
 

@@ -119,10 +119,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // lookup's Retry-After said. If a retry gets a 429, 503 or 403, Recover usually decides Retry again without
 // another lookup, as long as the idempotency key is valid or the request is Repeatable.
 //
-// Even so, lookups can use up a rate limit that they share with writes, and stall recovery. To prevent that,
-// [pace the target]: in its Auth, call Wait on a rate.Limiter that allows 85% of this process's share of the
-// limit. Options.Timeout and Target.Timeout must then exceed eight of the limiter's intervals, and new requests
-// wait in the same line. [Claim.Do] doesn't call Auth, so call Wait yourself, before you get the claim.
+// Even so, lookups can use up a rate limit that they share with writes. If that stalls recovery,
+// [pace the target].
 //
 // [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#rate-limits-that-count-lookups
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {

@@ -18,7 +18,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// These tests are about how long AtLeastOnce waits for a contract's lookup.
+// These tests are about how long a worker waits for a contract's lookup, mostly under AtLeastOnce.
 
 func lookupThatHangs(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
 	<-ctx.Done()
@@ -165,6 +165,7 @@ func TestDelaysCostNoDelivery(t *testing.T) {
 		cron            time.Duration // the interval of RunOnce, or zero for Run
 	}{
 		"minute":         {lookup: down, expires: time.Minute, outage: 5 * time.Second},
+		"hanging_lookup": {lookup: lookupThatHangs, expires: time.Minute, outage: 5 * time.Second},
 		"day":            {lookup: down, expires: 24 * time.Hour, outage: 23 * time.Hour},
 		"erratic_lookup": {lookup: erratic, expires: time.Hour, outage: 40 * time.Minute},
 		"cron":           {lookup: down, expires: 20 * time.Minute, outage: 5 * time.Second, cron: 9 * time.Minute},
@@ -172,7 +173,9 @@ func TestDelaysCostNoDelivery(t *testing.T) {
 	} {
 		runBubble(t, name, func(t *testing.T) {
 			svc := downBetween(time.Time{}, time.Now().Add(row.outage), 503)
-			w := open(t, memstore.New(nil), "w", withoutBreaker(atLeastOnce(svc.target(receipt.Contract{Lookup: row.lookup}))))
+			target := withoutBreaker(atLeastOnce(svc.target(receipt.Contract{Lookup: row.lookup})))
+			target.Timeout = time.Minute
+			w := open(t, memstore.New(nil), "w", target)
 			in := pay(1)
 			in.Expires = time.Now().Add(row.expires)
 			for i := range 10 {
@@ -208,4 +211,27 @@ func TestResendTakesOverHold(t *testing.T) {
 		time.Sleep(31 * time.Minute)
 		require.Equal(t, "confirmed", recorded(t, w))
 	})
+}
+
+func TestLookupTimeout(t *testing.T) {
+	for name, row := range map[string]struct{ timeout, expires, want time.Duration }{
+		"default":      {0, time.Hour, 10 * time.Second},
+		"shorter":      {time.Second, time.Hour, 10 * time.Second},
+		"longer":       {5 * time.Minute, time.Hour, 5 * time.Minute},
+		"near_expiry":  {5 * time.Minute, time.Minute, 30 * time.Second},
+		"last_seconds": {5 * time.Minute, 12 * time.Second, 10 * time.Second},
+	} {
+		runBubble(t, name, func(t *testing.T) {
+			target := answering(reply(503, "")).target(receipt.Contract{Lookup: lookupThatHangs})
+			target.Timeout = row.timeout
+			w := open(t, memstore.New(nil), "w", target)
+
+			begun := time.Now()
+			in := pay(1)
+			in.Expires = begun.Add(row.expires)
+			_, err := w.Do(t.Context(), "order", "charge", in)
+			require.Equal(t, "in doubt: transport", outcomeOf(err))
+			require.Equal(t, row.want, time.Since(begun).Round(time.Second))
+		})
+	}
 }

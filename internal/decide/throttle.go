@@ -56,14 +56,16 @@ func (f Facts) keepHoldIfThrottled(step Step) Step {
 	return step
 }
 
-// lookupPause returns how long a throttled lookup delays the action's next check. It always leaves time for
-// a retry before the key or the intent expires.
+// lookupPause returns how long a throttled lookup delays the action's next check.
 func (f Facts) lookupPause() time.Duration {
 	if !f.Lookup.isThrottled() {
 		return 0
 	}
+	return f.LeaveTimeForRetry(f.Lookup.RetryAfter)
+}
 
-	pause := f.Lookup.RetryAfter
+// LeaveTimeForRetry shortens a pause to half the time until the key or the intent expires.
+func (f Facts) LeaveTimeForRetry(pause time.Duration) time.Duration {
 	for _, left := range []time.Duration{f.KeyLeft(), f.Expires.Sub(f.Now)} {
 		if left > 0 {
 			pause = min(pause, left/2)

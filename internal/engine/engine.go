@@ -44,7 +44,7 @@ import (
 
 // Time limits within a call.
 const (
-	maxLookup       = 10 * time.Second      // for one lookup
+	maxLookup       = 10 * time.Second      // for one lookup, unless the user allows more
 	maxBusy         = 20 * time.Second      // for a service that is busy or unreachable
 	maxOtherWorker  = time.Minute           // for another worker that processes the job
 	maxStoreCall    = 30 * time.Second      // for one call of the store, and for appends that keep failing

@@ -166,9 +166,13 @@ func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) err
 		}
 	}
 
+	// A lookup that hangs must not use up the time in which the request could still be sent again.
+	a = s.journal.state.Action(s.action)
+	timeout := max(maxLookup, s.facts(a).LeaveTimeForRetry(s.svc.Timeout))
+
 	ctx, detach := s.engine.requestContext(ctx)
 	defer detach()
-	s.lookUp(ctx, s.journal.state.Action(s.action), maxLookup)
+	s.lookUp(ctx, a, timeout)
 	return nil
 }
 

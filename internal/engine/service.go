@@ -30,9 +30,10 @@ type Service struct {
 	TrustLog bool
 
 	// Either HTTP or Send sends the requests. If both are nil, the caller sends them itself.
-	HTTP        *httpcall.Service
-	Send        func(context.Context, receipt.Request) (*receipt.Receipt, error)
-	SendTimeout time.Duration // defaults to 30 seconds
+	HTTP *httpcall.Service
+	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
+	// Timeout is the target's own, or zero. It limits Send, and can lengthen a worker's lookup.
+	Timeout time.Duration
 
 	InDoubt    intentlog.InDoubt
 	MaxSends   int                                 // for one action in one call; defaults to 3
@@ -49,7 +50,7 @@ func NewService(t intentlog.Target) (*Service, error) {
 		return nil, err
 	}
 
-	svc := &Service{Contract: t.Contract, Send: t.Send, SendTimeout: t.Timeout, Equivalent: t.Equivalent}
+	svc := &Service{Contract: t.Contract, Send: t.Send, Timeout: t.Timeout, Equivalent: t.Equivalent}
 	if t.Send != nil || cmp.Or(t.Base, t.Contract.HTTP.Base) == "" {
 		return svc, nil
 	}
@@ -244,7 +245,7 @@ func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Resul
 	r.Intent.Payload = bytes.Clone(r.Intent.Payload)
 	r.Intent.Header = r.Intent.Header.Clone()
 
-	timeout := cmp.Or(s.SendTimeout, 30*time.Second)
+	timeout := cmp.Or(s.Timeout, 30*time.Second)
 	begun := time.Now()
 	result := callWithTimeout(ctx, timeout, "Target.Send", func(ctx context.Context) *decide.Result {
 		got, err := s.Send(ctx, r)

@@ -244,7 +244,7 @@ func (s setup) play(sc script) result {
 		return nil, receipt.ReasonUnexpectedResponse
 	}
 
-	svc := &engine.Service{Contract: s.contract(), MaxSends: maxRequests, SendTimeout: endless}
+	svc := &engine.Service{Contract: s.contract(), MaxSends: maxRequests, Timeout: endless}
 	svc.Send = func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return ask(forResponse, r) }
 	if s.lookup {
 		svc.Contract.Lookup = func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) { return ask(forLookup, r) }

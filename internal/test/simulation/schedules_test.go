@@ -23,7 +23,7 @@ import (
 // newEngine returns an engine that considers all other workers expired.
 func newEngine(log store.WorkerStore, name string, contract receipt.Contract, find func(), send func() (*receipt.Receipt, error)) *engine.Engine {
 	svc := &engine.Service{
-		Contract: contract, SendTimeout: time.Hour, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return send() },
+		Contract: contract, Timeout: time.Hour, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return send() },
 	}
 	return engine.New(log, engine.Options{Worker: name, Incarnation: name, Alone: true, Services: func(context.Context, string) (*engine.Service, error) {
 		find()
