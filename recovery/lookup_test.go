@@ -120,7 +120,6 @@ func TestLookupWithoutID(t *testing.T) {
 		`{"id":0}`: {receipt.ReasonUnexpectedResponse, noID},
 		`{"id":"00000000-0000-0000-0000-000000000000"}`: {receipt.ReasonUnexpectedResponse, noID},
 
-		`{"state":"queued"}`:                       {receipt.ReasonInFlight, "in progress"},
 		`{"state":"failed","error":"ratelimited"}`: {receipt.ReasonUnexpectedResponse, "state is failed: ratelimited"},
 		`{"state":"failed","id":0}`:                {receipt.ReasonUnexpectedResponse, "state is failed"},
 	} {
@@ -145,21 +144,36 @@ func TestLookupWithoutID(t *testing.T) {
 	}
 }
 
+// The response is lost. One lookup says "queued" without an ID, and the others fail until the payout is done.
 func TestPendingWithoutIDIsNotResent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t)
-		s.usesWorker = true
-		s.target.InDoubt = intentlog.AtLeastOnce
-		s.target.Contract.KeyTTL = 0
-		s.target.Contract.ParseObject = byState
-		s.gateway = answer("GET", `{"state":"queued"}`)
-		job := s.place("order", 1, errReset)[0]
-		s.start()
+	for name, allowResend := range map[string]func(*intentlog.Target){
+		"AtLeastOnce": func(target *intentlog.Target) { target.InDoubt = intentlog.AtLeastOnce },
+		"Repeatable":  func(target *intentlog.Target) { target.Contract.Repeatable = true },
+	} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract.KeyTTL = 0
+			s.target.Contract.ParseObject = byState
+			allowResend(&s.target)
+			done := time.Now().Add(3 * time.Hour)
+			s.gateway = func(*http.Request) *http.Response {
+				switch {
+				case len(s.received()) == 1:
+					return respond(http.StatusOK, `{"state":"queued"}`)
+				case time.Now().Before(done):
+					return respond(http.StatusBadGateway, "{}")
+				}
+				return nil
+			}
+			jobs := s.place("payout", 1, errReset)
+			s.charges["payout-0/charge"] = 1
+			s.start()
 
-		time.Sleep(48 * time.Hour)
-		require.Equal(t, receipt.ReasonInFlight, s.hold(job).Reason)
-		require.NotContains(t, s.received(), "POST")
-	})
+			time.Sleep(2 * time.Hour)
+			require.ErrorIs(t, s.outcome(jobs[0]), receipt.ErrPending, "a hold would be reported as stalled")
+			s.requirePaidWithin(3*time.Hour, jobs)
+			require.NotContains(t, s.received(), "POST")
+		})
+	}
 }
 
 // The service assigns an ID only on success, and a pending payout fails.

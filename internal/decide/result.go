@@ -149,7 +149,7 @@ func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err e
 	}
 
 	switch {
-	case err == nil && result.Receipt != nil && result.Receipt.Reference == "" && got.Key == "":
+	case err == nil && result.Receipt != nil && result.Receipt.Reference == "" && got.Key == "" && result.Proof != Pending:
 		return withoutID(c, r, result)
 	case result.Proof == Rejected && result.Receipt.Reference == "" && r.Pending != nil:
 		result.Receipt.Reference = r.Pending.Reference
@@ -159,7 +159,7 @@ func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err e
 	return indirect(result)
 }
 
-// withoutID replaces the verdict on a lookup's body that has neither an ID nor a key. Such a body ends no
+// withoutID replaces a final verdict on a lookup's body that has neither an ID nor a key. Such a body ends no
 // action, because it may be an empty list, or an error of the lookup itself.
 func withoutID(c receipt.Contract, r receipt.Request, verdict *Result) *Result {
 	switch {
@@ -167,9 +167,6 @@ func withoutID(c receipt.Contract, r receipt.Request, verdict *Result) *Result {
 		return unexpected(fmt.Errorf("the response has no ID in the field %q", c.Reference))
 	case verdict.Is(Confirmed):
 		return unexpected(errors.New("lookup returned a receipt without a reference or a key: set Contract.Reference, or the receipt's Reference"))
-	case verdict.Is(Pending):
-		err := Mark(fmt.Errorf("the response has no ID, and says: %v", verdict.Err), receipt.ErrInFlight)
-		return &Result{Proof: InFlight, Reason: receipt.ReasonInFlight, Err: err, path: r.Intent.Path}
 	}
 
 	// A service that assigns IDs only on success may mean it, and the action would then stay pending in silence.
