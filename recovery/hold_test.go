@@ -230,6 +230,29 @@ func TestDecisionShowsThrottledLookup(t *testing.T) {
 	}
 }
 
+func TestDecisionAndApplyShowSameMessage(t *testing.T) {
+	results := []error{
+		receipt.ErrAbsent, receipt.ErrInFlight, receipt.ErrConflict, receipt.ReasonNoLookup, receipt.ReasonThrottled, receipt.ReasonAuth,
+		errors.New("status 502"), fmt.Errorf("status 429: %w", receipt.ReasonThrottled), fmt.Errorf("on hold: %w", receipt.ReasonUnclearRefusal),
+	}
+	for _, response := range []error{errReset, fmt.Errorf("status 400: %w", receipt.ReasonUnclearRefusal)} {
+		for _, first := range results {
+			for _, second := range results {
+				log := memstore.New(nil)
+				_ = record(t, log, order, receipt.Contract{}).Finish(t.Context(), nil, response)
+
+				for _, result := range []error{first, second} {
+					d := decisionOf(t, log, finds(result, 0), nil)
+					_, err := d.Apply(t.Context())
+					var held *intentlog.HeldError
+					require.ErrorAs(t, err, &held)
+					require.Equal(t, d.Message, held.Message, "%v, then %v, then %v", response, first, second)
+				}
+			}
+		}
+	}
+}
+
 // An operator who renews the key may be spared the decision.
 func TestExpiredHoldShowsRefusedLookup(t *testing.T) {
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {

@@ -154,17 +154,26 @@ func (out *Outcome) explain(a *history.Action) {
 	out.OthersMayHaveArrived = a.Sent > 1 || (h.Unsent && a.Sent > 0)
 }
 
-// updateMessage replaces the recorded message of a hold with what a newer lookup says, where that fits.
-func (out *Outcome) updateMessage(a *history.Action, lookup *decide.Result) {
-	if a.Status != history.Held || a.Contradiction != nil {
-		return
+// holdMessage returns the message of a hold, brought up to date by the call's own lookup. The hold itself may not
+// show that lookup, because repeated checks and throttled lookups aren't recorded. lookup may be nil.
+func holdMessage(h history.Hold, lookup *decide.Result) string {
+	latest := lookup.Message()
+	if lookup.Failed() {
+		latest = cmp.Or(latest, string(lookup.Reason))
 	}
+	latest = withSource(history.FromLookup, latest)
 
-	message := lookup.Message()
-	isNewer := message != "" && a.Hold.From == history.FromLookup
-	if isNewer || decide.IsMessageOutdated(a.Hold, lookup) {
-		out.Message = withSource(history.FromLookup, message)
+	switch {
+	case history.IsContradiction(h.Reason):
+		return h.Message
+	case decide.IsMessageOutdated(h, lookup), h.From == history.FromLookup && latest != "":
+		return latest
+	case !lookup.Failed():
+		return withSource(h.From, h.Message)
+	case h.Message == "":
+		return latest
 	}
+	return decide.Clip(fmt.Sprintf("%.180s; %s", h.Message, latest))
 }
 
 // withSource labels a hold's message if it comes from a lookup. Otherwise a message such as

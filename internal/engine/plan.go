@@ -1,10 +1,8 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -94,27 +92,24 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	switch next.Verb {
 	case decide.Send:
 		p.Message = ""
-	case decide.Hold:
-		p.Message = withSource(next.From, next.Message)
-	case decide.Confirm, decide.Pend:
-		if !next.Recorded {
-			p.Receipt = next.Evidence.Receipt
-		}
+	case decide.Hold, decide.Pend: // A pending action has no message of its own, but shows a poll that has failed.
+		p.Message = holdMessage(holdAfter(a, next), s.lookup)
 	}
-	if s.lookup.Failed() && (next.Verb == decide.Hold || next.Verb == decide.Pend) {
-		p.Message = withFailure(next, s.lookup)
+	if (next.Verb == decide.Confirm || next.Verb == decide.Pend) && !next.Recorded {
+		p.Receipt = next.Evidence.Receipt
 	}
 	return true
 }
 
-// withFailure returns the message of a step whose lookup has failed. The step itself may not show that, because
-// it says only what to record, and a throttled lookup or a failed poll isn't recorded.
-func withFailure(next decide.Step, lookup *decide.Result) string {
-	failure := withSource(history.FromLookup, cmp.Or(lookup.Message(), string(lookup.Reason)))
-	if next.Message == "" || next.From == history.FromLookup {
-		return failure
+// holdAfter returns the reason and the message that the log will have once a step is applied.
+func holdAfter(a *history.Action, step decide.Step) history.Hold {
+	switch {
+	case step.Verb != decide.Hold:
+		return history.Hold{}
+	case step.Recorded:
+		return a.Hold
 	}
-	return decide.Clip(fmt.Sprintf("%.180s; %s", next.Message, failure))
+	return history.Hold{Reason: step.Reason, Message: step.Message, From: step.From}
 }
 
 // audit looks up a confirmed action, and reports whether the service disagrees with the log.

@@ -301,7 +301,9 @@ func (s *resolver) outcome() Outcome {
 	out.NoTarget = s.noTarget
 	if s.lookup != nil && s.lookup.Err != errNotAsked {
 		out.Checked = time.Now()
-		out.updateMessage(a, s.lookup)
+	}
+	if h := a.CurrentHold(); h != nil {
+		out.Message = holdMessage(*h, s.lookup)
 	}
 	if !s.endedWithResponse() {
 		return out
