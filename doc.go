@@ -2,8 +2,8 @@
 // safe across crashes. The library has three parts:
 //
 //   - An [intent.Intent] describes a request: a stable action ID, the exact bytes and their SHA-256.
-//   - A [github.com/intentlog/intentlog/store.Store] records it before it is sent, in SQLite,
-//     PostgreSQL, Apache Fluss or a database of your own.
+//   - A [github.com/intentlog/intentlog/store.Store] keeps it in SQLite, PostgreSQL, Apache Fluss or a
+//     database of your own. [github.com/intentlog/intentlog/recovery.Send] records it there, and then sends it.
 //   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads that log,
 //     asks the service what happened, and decides what to do.
 //
@@ -44,7 +44,7 @@
 //
 // # Errors
 //
-// Claim.Send, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil means that
+// recovery.Send, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil means that
 // the request took effect. [ErrNoEffect] means that it didn't and never will, so it is safe to try again
 // under a new name. [receipt.ErrPending] means that the service has accepted the request and will report
 // the result later. After any other error the outcome may be unknown: call again with the same names.

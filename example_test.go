@@ -35,12 +35,7 @@ func Example() {
 	ctx := context.Background()
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
 	log := memstore.New(nil) // Use sqlitestore.Open for a log that survives a crash.
-	claim, err := recovery.Record(ctx, log, in, payments, nil)
-	if err != nil {
-		panic(err)
-	}
-
-	_, err = claim.Send(ctx)
+	_, err := recovery.Send(ctx, log, in, payments, nil)
 	if held, ok := errors.AsType[*intentlog.HeldError](err); ok {
 		fmt.Println("held:", held.Reason)
 	}

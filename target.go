@@ -17,7 +17,7 @@ import (
 // URLs, so someone who can write to the log can't make your program send its credentials to another host.
 type Targets map[string]Target
 
-// Target describes one service. Pass the same value to recovery.Record and recovery.Recover, or give it to a
+// Target describes one service. Pass the same value to recovery.Send and recovery.Recover, or give it to a
 // Worker. Only a Worker uses the last six fields.
 type Target struct {
 	// Contract declares what the service guarantees, such as how long it remembers idempotency keys.
@@ -25,8 +25,8 @@ type Target struct {
 	// one, see https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
-	// Defaults to the contract's HTTP.Base. Unless Send is set, one of the two is required by Claim.Send, by a
-	// Worker, and by a lookup that calls Request.Get. Several targets may have the same Base.
+	// Defaults to the contract's HTTP.Base. Unless Send is set, one of the two is required by recovery.Send, Claim.Send, a
+	// Worker, and a lookup that calls Request.Get. Several targets may have the same Base.
 	//
 	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. Base isn't
 	// recorded, but a response that quotes it may be. As in net/http, user:password@ becomes basic
@@ -35,7 +35,7 @@ type Target struct {
 	Base string
 	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
 	// If it fetches a token, it must return when the request's context ends. Defaults to no credentials.
-	// Claim.Send, lookups and a Worker call it. Claim.Do doesn't, so add the credentials to that request yourself.
+	// Lookups use it too. Only Claim.Do doesn't call it, so add the credentials to that request yourself.
 	//
 	// If Auth changes the idempotency key, or the value of a header in the intent other than Content-Type,
 	// the action is held without being sent. After a 401, a Worker immediately calls Auth again and retries once.

@@ -93,7 +93,7 @@ func (alwaysTrue) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
 // To keep your type, use [POST] or an [Intent] literal, neither of which canonicalizes.
 //
 // The intent has no method or path, and its target is "". For an HTTP request, prefer [POST] with
-// [Intent.WithAction]: the log then shows where the request goes, and Claim.Send or a Worker can send it.
+// [Intent.WithAction]: the log then shows where the request goes, and recovery.Send or a Worker can send it.
 func New(job, name string, body any) Intent {
 	var in Intent
 	in.Payload, in.err = Canonical(body)

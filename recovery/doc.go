@@ -12,8 +12,7 @@
 //
 // # Sending a request
 //
-// [Record] writes the intent to the log and returns a [Claim], which is permission to send one request.
-// [Claim.Send] sends it and records the result:
+// [Send] writes the intent to the log, sends it once, and records the result:
 //
 //	payments := intentlog.Target{
 //		Base: "https://payments.example",
@@ -28,18 +27,11 @@
 //	}
 //	in := intent.POST("payments", "/charges", charge).WithAction("order-1729", "charge")
 //
-//	claim, err := recovery.Record(ctx, log, in, payments, nil)
-//	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-//		return before.Err // An earlier call recorded it. Nil means that it took effect.
-//	}
-//	if err != nil {
-//		return err
-//	}
-//	_, err = claim.Send(context.WithoutCancel(ctx))
-//	return err
+//	paid, err := recovery.Send(ctx, log, in, payments, nil) // Nil means that the card was charged.
 //
-// To keep your own HTTP client, call [Claim.Do] instead. For other protocols, set the target's Send
-// function, or send the request yourself and pass the result to [Claim.Finish].
+// To keep your own HTTP client, call [Record] instead. It returns a [Claim], which is permission to send one
+// request, and [Claim.Do] takes the place of client.Do. For other protocols, set the target's Send function, or
+// send the request yourself and pass the result to [Claim.Finish].
 //
 // # Recovering
 //
@@ -84,7 +76,7 @@
 //
 // # Outcomes
 //
-// Claim.Send, Claim.Do and Claim.Finish report an action's outcome as an error, and so does
+// Send, Claim.Send, Claim.Do and Claim.Finish report an action's outcome as an error, and so does
 // Decision.Apply when it returns no claim:
 //
 //   - nil: the request took effect.
@@ -98,9 +90,9 @@
 // [intentlog.IsPermanent] reports whether trying again is pointless.
 //
 // Your program can crash after an outcome is recorded but before it has updated its own data, and Recover
-// doesn't return finished actions. So before you call Record, save your own row with a state such as
+// doesn't return finished actions. So before you call Send, save your own row with a state such as
 // "charging", and periodically call [Receipt] for the rows in that state. If the error is
-// [intentlog.ErrNotRecorded], call Record again. With SQLite or PostgreSQL, the store's OnOutcome callback
+// [intentlog.ErrNotRecorded], call Send again. With SQLite or PostgreSQL, the store's OnOutcome callback
 // can update your rows instead.
 //
 // This package and a Worker use the same log format and rules, so either can finish what the other

@@ -13,7 +13,6 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
-	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
@@ -40,31 +39,26 @@ var contract = receipt.Contract{
 	ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 }
 
-func chargeOrder(ctx context.Context, log store.Store) error {
-	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
-	claim, err := recovery.Record(ctx, log, in, payments, nil)
-	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-		return before.Err // Already recorded. Err is nil if the charge took effect.
-	}
-	if err != nil {
-		return err
-	}
-	_, err = claim.Send(ctx)
-	return err
-}
-
 // A queue delivers the same order twice. The second delivery sends nothing, and gets the recorded
 // outcome.
-func ExampleRecord() {
+func ExampleSend() {
 	defer startPayments()()
 	ctx := context.Background()
 	log := memstore.New(nil)
-	fmt.Println(chargeOrder(ctx, log))
-	fmt.Println(chargeOrder(ctx, log))
+
+	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
+	for range 2 {
+		paid, err := recovery.Send(ctx, log, in, payments, nil)
+		if err != nil {
+			fmt.Println("not confirmed:", err)
+			continue
+		}
+		fmt.Println("paid:", paid.Reference)
+	}
 	// Output:
 	// received order-1729/charge {"amount":1799}
-	// <nil>
-	// <nil>
+	// paid: ch_1
+	// paid: ch_1
 }
 
 // The program keeps its own client, and adds its own credentials.
@@ -86,6 +80,10 @@ func ExampleClaim_Do() {
 
 	in := intent.POST("payments", "/charges", 1799).WithAction("order-1729", "charge")
 	claim, err := recovery.Record(ctx, memstore.New(nil), in, payments, nil)
+	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
+		fmt.Println(before.Err) // This is a redelivery. Err is nil only if the charge took effect.
+		return
+	}
 	if err != nil {
 		panic(err)
 	}

@@ -17,6 +17,35 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
+// Send writes an intent to the log, sends its request once, and records the result. It is [Record] followed by
+// [Claim.Send], and takes the same arguments as Record.
+//
+// A nil error always means that the request took effect, and [intentlog.ErrNoEffect] means that it never will.
+// After any other error, such as an [intentlog.HeldError], assume that it has or still may.
+//
+// It is safe to call Send again with the same intent, as after a redelivery. If the action is already confirmed,
+// Send returns the recorded receipt. For any other recorded action, it sends nothing and returns a
+// [*RecordedError], which unwraps to the outcome. Only [Recover] retries.
+//
+// If ctx has already ended, Send records nothing and returns its error. After that, neither cancellation nor a
+// deadline interrupts Send, because an interrupted request may need manual review. The target's Timeout and
+// MaxDuration limit the request instead. For more control, call Record yourself.
+func Send(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*receipt.Receipt, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("send %q: %w", in.Action, err)
+	}
+	ctx = context.WithoutCancel(ctx)
+
+	claim, err := Record(ctx, log, in, target, opts)
+	if before, ok := errors.AsType[*RecordedError](err); ok && before.Err == nil {
+		return before.Receipt, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return claim.Send(ctx)
+}
+
 // Record writes an intent to the log, and returns the claim for its first request. in.Action must be set;
 // see [intent.Intent.WithAction]. opts may be nil, and only its Lease and Alone are used.
 //
@@ -24,8 +53,8 @@ import (
 // only its name and the guarantees of its contract. If you send with [Claim.Do] or [Claim.Finish], a target
 // with only a Contract is enough.
 //
-// In an HTTP handler, pass a context from [context.WithoutCancel] to both Record and [Claim.Send]. Otherwise
-// a client that disconnects interrupts them, and can leave the outcome unknown.
+// Unless you need the claim, use [Send]. Unlike Send, Record and the claim's request are interrupted when their
+// context ends, which can leave the outcome unknown. So in an HTTP handler, use [context.WithoutCancel].
 //
 // A nil error means that this call has recorded the intent durably, and that you should send the
 // request now. If Record returns an error, don't send it:
@@ -75,6 +104,7 @@ func checkLog(log store.Store) error {
 
 // RecordedError is the error that [Record] returns if the action is already recorded with the same
 // request. Don't send it again. If the action is still open, [Recover] decides what happens next.
+// [Send] returns it too, but never for a confirmed action.
 type RecordedError struct {
 	// Request is the recorded request.
 	Request receipt.Request `json:"request"`

@@ -28,7 +28,7 @@ import (
 //	func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error)
 type ReceiptLookup = receipt.Lookup
 
-// Options configures [Record] and [Recover]. A nil *Options and zero fields select the defaults.
+// Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the defaults.
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
 	// may still be in flight. Set it higher than your longest request. It only affects when a job is

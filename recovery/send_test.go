@@ -2,6 +2,7 @@ package recovery_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -224,5 +225,85 @@ func TestSendAgainAfterOutage(t *testing.T) {
 		_, err = claim.Send(t.Context())
 		require.NoError(t, err)
 		s.requirePaidWithin(0, []string{"order"})
+	})
+}
+
+// A redelivery gets the first call's outcome, and sends nothing.
+func TestSendAgain(t *testing.T) {
+	for want, first := range map[string]struct {
+		status int
+		body   string
+	}{
+		"confirmed":             {200, `{"id":"ch_1"}`},
+		"pending":               {200, `{"id":"ch_1","state":"queued"}`},
+		"no effect: rejected":   {422, "{}"},
+		"held: unclear_refusal": {400, "{}"},
+		"held: throttled":       {429, "{}"},
+		"held: transport":       {504, "{}"},
+	} {
+		runShop(t, want, func(t *testing.T, s *shop) {
+			s.target.Contract = receipt.Contract{KeyTTL: time.Hour, Reference: "id", ParseObject: byState, HTTP: receipt.HTTP{FinalStatuses: []int{422}}}
+			s.gateway = func(*http.Request) *http.Response { return respond(first.status, first.body) }
+
+			for _, isRedelivery := range []bool{false, true} {
+				got, err := recovery.Send(t.Context(), s.log, order, s.target, nil)
+				require.Equal(t, want, outcomeOf(err))
+				if err == nil {
+					require.Equal(t, "ch_1", got.Reference)
+					require.Equal(t, first.body, string(got.Body))
+				} else {
+					require.Nil(t, got)
+					require.Equal(t, isRedelivery, errors.As(err, new(*recovery.RecordedError)))
+				}
+			}
+
+			_, err := recovery.Send(t.Context(), s.log, intent.POST("payments", "/charges", 2).WithAction("order", "charge"), s.target, nil)
+			require.ErrorIs(t, err, intentlog.ErrMismatch)
+			require.Len(t, s.received(), 1)
+		})
+	}
+}
+
+// cancelingLog ends a context as an append begins.
+type cancelingLog struct {
+	store.Store
+	cancel context.CancelFunc
+}
+
+func (l cancelingLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
+	l.cancel()
+	return l.Store.Append(ctx, job, after, events, index)
+}
+
+func TestSendAndItsContext(t *testing.T) {
+	runShop(t, "already ended", func(t *testing.T, s *shop) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err := recovery.Send(ctx, s.log, order, s.target, nil)
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, s.outcome("order"), intentlog.ErrNotRecorded)
+	})
+
+	runShop(t, "canceled while recording", func(t *testing.T, s *shop) {
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := recovery.Send(ctx, cancelingLog{s.log, cancel}, order, s.target, nil)
+		require.NoError(t, err)
+	})
+
+	runShop(t, "deadline during the request", func(t *testing.T, s *shop) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, err := recovery.Send(ctx, s.log, order, s.target, nil)
+		require.NoError(t, err)
+		require.Error(t, ctx.Err())
+	})
+
+	runShop(t, "service hangs", func(t *testing.T, s *shop) {
+		s.gateway = hang
+		s.target.Timeout = 5 * time.Second
+		begun := time.Now()
+		_, err := recovery.Send(t.Context(), s.log, order, s.target, nil)
+		require.Equal(t, "held: transport", outcomeOf(err))
+		require.Equal(t, s.target.Timeout, time.Since(begun))
 	})
 }

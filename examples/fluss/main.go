@@ -59,13 +59,11 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 
 	// Record the intent, and send it unless an earlier run has recorded it.
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1299}).WithAction("order-1729", "charge")
-	claim, err := recovery.Record(ctx, st, in, payments, nil)
-	if err != nil && !errors.As(err, new(*recovery.RecordedError)) {
-		return err
-	}
-	if claim != nil {
-		_, err := claim.Send(ctx)
-		fmt.Fprintln(stdout, "sent:", err)
+	if _, err := recovery.Send(ctx, st, in, payments, nil); err != nil {
+		if _, isHeld := errors.AsType[*intentlog.HeldError](err); !isHeld {
+			return err
+		}
+		fmt.Fprintln(stdout, "no outcome yet:", err)
 	}
 
 	// A real program does this in a loop, and alerts an operator to holds: see examples/recover.

@@ -15,7 +15,7 @@ func TestRunTwice(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), args, &out))
 	require.Equal(t, `the payment service received a request with key order-1729/charge
-sent: action order-1729/charge is held (transport): status 504
+no outcome yet: action order-1729/charge is held (transport): status 504
 decided: order-1729/charge: Reconcile
 the order is charged: ch_1
 `, out.String())

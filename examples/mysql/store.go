@@ -2,7 +2,7 @@
 // Its tests run on MariaDB. The file to copy is store.go.
 //
 //	log, err := mysql.Open(ctx, "shop:password@tcp(localhost:3306)/shop")
-//	claim, err := recovery.Record(ctx, log, in, payments, nil)
+//	paid, err := recovery.Send(ctx, log, in, payments, nil)
 //
 // # What it lacks
 //

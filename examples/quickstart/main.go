@@ -51,14 +51,7 @@ func main() {
 
 func chargeOrder(ctx context.Context, log store.Store, order string) error {
 	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction(order, "charge")
-	claim, err := recovery.Record(ctx, log, in, payments, nil)
-	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-		return before.Err // Already recorded. Err is nil if the charge took effect.
-	}
-	if err != nil {
-		return err
-	}
-	_, err = claim.Send(context.WithoutCancel(ctx)) // An interrupted request would have an unknown outcome.
+	_, err := recovery.Send(ctx, log, in, payments, nil) // Nil means that this call or an earlier one has charged it.
 	return err
 }
 

@@ -59,14 +59,7 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 		}
 
 		charge := intent.POST("payments", "/charges", map[string]any{"account": account, "amount": amount})
-		claim, err := recovery.Record(ctx, log, charge.WithAction(job, name), payments, nil)
-		if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
-			return before.Err // Another call was faster.
-		}
-		if err != nil {
-			return err
-		}
-		_, err = claim.Send(ctx)
+		_, err = recovery.Send(ctx, log, charge.WithAction(job, name), payments, nil)
 		return err
 	}
 }
