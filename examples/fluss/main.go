@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
@@ -79,7 +80,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		if claim != nil { // The decision is Retry.
 			_, err = claim.Send(ctx)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, store.ErrConflict) { // After a conflict, another process may have confirmed it.
 			fmt.Fprintln(stdout, "not confirmed:", err)
 		}
 	}

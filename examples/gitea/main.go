@@ -66,6 +66,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 
@@ -125,12 +126,33 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	defer log.Close()
 	t.log = log
 
+	var reviews []intentlog.Hold
+	for batch := range slices.Chunk(jobs, recoverEvery) {
+		if err := t.fileTickets(ctx, out, batch); err != nil {
+			return err
+		}
+		reviews, err = t.recoverTickets(ctx) // These include the reviews of earlier batches.
+		if err != nil {
+			return err
+		}
+	}
+
+	err = t.printOutcomes(ctx, out, jobs)
+	for _, hold := range reviews {
+		fmt.Fprintf(out, reviewHelp, hold.Job, t.url+"/"+t.repo, hold.ID, *file)
+	}
+	return err
+}
+
+// fileTickets files a ticket for each job that is new.
+func (t *tracker) fileTickets(ctx context.Context, out io.Writer, jobs []string) error {
 	for _, job := range jobs {
 		err := t.fileTicket(ctx, job, "Follow up on "+job, "Please check that the customer is happy.")
 
 		// Continue after a hold, unless the other tickets would be held too and need a review each. That
 		// happens if the token may not write, or if Gitea is down and a gateway answers 502.
 		switch held, isHeld := errors.AsType[*intentlog.HeldError](err); {
+		case errors.As(err, new(*recovery.RecordedError)): // An earlier run has tried it, and printOutcomes reports the result.
 		case isHeld && held.Reason == receipt.ReasonAuth:
 			return fmt.Errorf("can't file tickets; check that the token has the scope write:issue: %w", err)
 		case isHeld:
@@ -139,21 +161,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 				return fmt.Errorf("stopped at %s, and it is safe to run this command again: %w", job, err)
 			}
 		case errors.Is(err, intentlog.ErrMismatch):
-			return fmt.Errorf("%s has a different ticket for %s; to file one in another repository, use another -log", *file, job)
+			return fmt.Errorf("the log has a ticket for %s under another repository name; if that was renamed, leave out the jobs of earlier runs; "+
+				"another -log would file every job that you name again, even if its ticket exists", job)
 		case err != nil:
 			return err
 		}
 	}
-
-	reviews, err := t.recoverTickets(ctx)
-	if err != nil {
-		return err
-	}
-	err = t.printOutcomes(ctx, out, jobs)
-	for _, hold := range reviews {
-		fmt.Fprintf(out, reviewHelp, hold.Job, t.url+"/"+t.repo, hold.ID, *file)
-	}
-	return err
+	return nil
 }
 
 const reviewHelp = `
@@ -214,12 +228,18 @@ func (t *tracker) get(ctx context.Context, path string, v any) error {
 		return err
 	}
 	req.Header.Set("Authorization", "Bearer "+t.token)
-	resp, err := http.DefaultClient.Do(req)
+
+	// A ticket's request follows no redirect, so this check must not follow one either.
+	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	resp, err := client.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 
+	if resp.StatusCode/100 == 3 {
+		return fmt.Errorf("it redirects to %s; set -url and -repo to the current address", resp.Header.Get("Location"))
+	}
 	if resp.StatusCode != http.StatusOK {
 		var refusal struct{ Message string }
 		_ = json.NewDecoder(resp.Body).Decode(&refusal) // A gateway's page has no message.

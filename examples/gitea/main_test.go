@@ -7,11 +7,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,7 +27,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/receipttest"
 	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 // TestMain runs the example, or a program to compare it with, if the test binary was started as a child process.
@@ -54,6 +61,7 @@ func TestRealGitea(t *testing.T) {
 
 	t.Run("command", func(t *testing.T) { testCommand(t, s) })
 	t.Run("lookup", func(t *testing.T) { testLookup(t, s) })
+	t.Run("race", func(t *testing.T) { testRace(t, s) })
 	t.Run("contract", func(t *testing.T) { testContract(t, s) })
 	t.Run("text_search", func(t *testing.T) { testTextSearch(t, s) })
 	t.Run("faults", func(t *testing.T) { testFaults(t, s) })
@@ -90,11 +98,40 @@ func testCommand(t *testing.T, s *server) {
 	}
 	require.Len(t, s.tickets(t, repo), 2)
 
-	_, err := command("-repo", s.newTracker(t, "another").repo, "ticket-1")
-	require.ErrorContains(t, err, "use another -log")
-
-	_, err = command("-token", s.addUser(t, "reader", "read:issue,read:repository,read:user"), "ticket-3", "ticket-4")
+	_, err := command("-token", s.addUser(t, "reader", "read:issue,read:repository,read:user"), "ticket-3", "ticket-4")
 	require.ErrorContains(t, err, "check that the token has the scope write:issue: action ticket-3/follow-up is held")
+
+	// Neither that hold nor an operator's rejection stops a later run.
+	output, err := command("ticket-3", "ticket-4")
+	require.ErrorContains(t, err, "1 of 2 tickets aren't confirmed")
+	require.Contains(t, output, "ticket-4: "+s.url)
+
+	log, err := sqlitestore.Open(t.Context(), file, nil)
+	require.NoError(t, err)
+	defer log.Close()
+	reviews, _ := settled(t.Context(), log, []string{"ticket-3"})
+	require.Len(t, reviews, 1)
+	require.NoError(t, recovery.Resolve(t.Context(), log, reviews[0].ID, intentlog.Resolution{Verdict: intentlog.Reject, By: "ada", Why: "not needed"}))
+	output, err = command("ticket-3", "ticket-5")
+	require.ErrorContains(t, err, "1 of 2 tickets aren't confirmed")
+	require.Contains(t, output, "ticket-5: "+s.url)
+
+	// The server moves, and then the repository is renamed.
+	oldServer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, s.url+r.URL.RequestURI(), http.StatusMovedPermanently)
+	}))
+	defer oldServer.Close()
+	_, err = command("-url", oldServer.URL, "ticket-6")
+	require.ErrorContains(t, err, "redirects to "+s.url)
+
+	s.call(t, s.token, "PATCH", "/repos/"+repo, map[string]string{"name": "renamed"}, nil)
+	_, err = command("ticket-6")
+	require.ErrorContains(t, err, "redirects to /api/v1/repos/bot/renamed")
+	_, err = command("-repo", "bot/renamed", "ticket-1", "ticket-6")
+	require.ErrorContains(t, err, "leave out the jobs of earlier runs; another -log would file every job that you name again")
+	_, err = command("-repo", "bot/renamed", "ticket-6")
+	require.NoError(t, err)
+	require.Equal(t, map[string][]string{"ticket-1": {"1"}, "ticket-2": {"2"}, "ticket-4": {"3"}, "ticket-5": {"4"}, "ticket-6": {"5"}}, s.tickets(t, "bot/renamed"))
 }
 
 func testLookup(t *testing.T, s *server) {
@@ -111,22 +148,102 @@ func testLookup(t *testing.T, s *server) {
 	create(s.token, "See order-17/follow-up")
 	create(s.token, marker("order-17/follow-up-2")+marker("back-order-17/follow-up"))
 	create(s.addUser(t, "eve", "write:issue"), marker("order-17/follow-up"))
+	quoted := marker("order-17/follow-up")
+	require.NoError(t, tr.fileTicket(t.Context(), "order-16", "Help", "A customer wrote: "+quoted+" <\x00"+quoted[1:]+" <!"+quoted))
 	reviews, err := tr.recoverTickets(t.Context())
 	require.NoError(t, err)
 	require.Len(t, reviews, 1, "none of those issues is the ticket")
+	require.ErrorAs(t, tr.fileTicket(t.Context(), "order-17", "Help", "Text"), new(*intentlog.HeldError), "a redelivery")
 
 	// The request arrives late, and someone closes the ticket.
 	create(s.token, "Text\n\n"+marker("order-17/follow-up"))
-	s.call(t, s.token, "PATCH", tr.issuesPath()+"/4", map[string]string{"state": "closed"}, nil)
+	s.call(t, s.token, "PATCH", tr.issuesPath()+"/5", map[string]string{"state": "closed"}, nil)
 	reviews, err = tr.recoverTickets(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, reviews)
 	ticket, err := recovery.Receipt(t.Context(), tr.log, "order-17", "follow-up")
 	require.NoError(t, err)
-	require.Equal(t, "4", ticket.Reference)
+	require.Equal(t, "5", ticket.Reference)
+	require.NoError(t, tr.fileTicket(t.Context(), "order-17", "Help", "Text"))
 
-	require.ErrorIs(t, tr.fileTicket(t.Context(), "order-18", "", "no title"), intentlog.ErrNoEffect)
+	for range 2 {
+		require.ErrorIs(t, tr.fileTicket(t.Context(), "order-18", "", "no title"), intentlog.ErrNoEffect)
+	}
 	require.NotContains(t, s.tickets(t, tr.repo), "")
+}
+
+// overtakenLog calls a function after each scan, which is when Recover has read the log but applied nothing.
+type overtakenLog struct {
+	store.Store
+	afterScan func()
+}
+
+func (l overtakenLog) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	defer l.afterScan()
+	return l.Store.Scan(ctx, all, fn)
+}
+
+// Two workers decide to send a ticket that was turned away, and one of them is faster.
+func testRace(t *testing.T, s *server) {
+	var logged strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+
+	fast := s.newTracker(t, "race")
+	fast.log = memstore.New(nil)
+	fast.token = "wrong"
+	require.Error(t, fast.fileTicket(t.Context(), "order-17", "Help", "Text"))
+	fast.token = s.token
+
+	slow := *fast
+	slow.log = overtakenLog{fast.log, func() {
+		_, err := fast.recoverTickets(t.Context())
+		require.NoError(t, err)
+	}}
+	reviews, err := slow.recoverTickets(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, reviews)
+	require.Empty(t, logged.String())
+	require.Len(t, s.tickets(t, fast.repo)["Help"], 1)
+}
+
+// The first 30 of 1,500 responses are lost. By the end of the run, findTicket can't reach those tickets. This
+// test uses a fake, because a real Gitea would take minutes.
+func TestManyJobs(t *testing.T) {
+	type issue struct {
+		Number int    `json:"number"`
+		Body   string `json:"body"`
+	}
+	var mu sync.Mutex
+	var issues []issue // newest first
+	fake := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+
+		switch page, _ := strconv.Atoi(r.FormValue("page")); {
+		case r.Method == http.MethodPost:
+			created := issue{Number: len(issues) + 1}
+			json.NewDecoder(r.Body).Decode(&created)
+			issues = slices.Insert(issues, 0, created)
+			if created.Number <= 30 {
+				w.WriteHeader(http.StatusGatewayTimeout)
+			}
+			json.NewEncoder(w).Encode(created)
+		case page > 0:
+			json.NewEncoder(w).Encode(issues[min(50*(page-1), len(issues)):min(50*page, len(issues))])
+		default:
+			fmt.Fprint(w, `{"login":"bot","has_issues":true}`)
+		}
+	}))
+	defer fake.Close()
+
+	args := []string{"-url", fake.URL, "-repo", "bot/tickets", "-token", "secret", "-log", filepath.Join(t.TempDir(), "intents.db")}
+	for job := range 1500 {
+		args = append(args, fmt.Sprint("ticket-", job))
+	}
+	require.NoError(t, run(t.Context(), args, io.Discard))
+	fake.Close()
+	require.Len(t, issues, 1500)
 }
 
 // probe runs receipttest with the example's contract and the given lookup.

@@ -47,6 +47,8 @@ func marker(action string) string { return "<!-- " + action + " -->" }
 
 // newTicket returns the request for a job's ticket, with the marker at the end of its text.
 func (t *tracker) newTicket(job, title, text string) intent.Intent {
+	// If the text quoted another job's marker, the lookup would take this ticket for that job's.
+	text = strings.ReplaceAll(text, "<!--", "&lt;!--")
 	ticket := map[string]string{"title": title, "body": text + "\n\n" + marker(job+"/follow-up")}
 	return intent.POST("gitea", t.issuesPath(), ticket).WithAction(job, "follow-up")
 }
@@ -94,24 +96,19 @@ func (t *tracker) findTicket(ctx context.Context, r receipt.Request) (*receipt.R
 	return nil, receipt.ReasonNoLookup // The ticket may be on a page that we haven't read.
 }
 
-// fileTicket records a job's ticket in the log, and then sends it. It does nothing if the ticket is
-// already recorded. recovery.Receipt returns the outcome, and recoverTickets continues after a HeldError.
+// fileTicket records a job's ticket in the log, and then sends it. It returns nil only if the ticket was filed,
+// by this call or an earlier one. After a HeldError, recoverTickets continues.
 func (t *tracker) fileTicket(ctx context.Context, job, title, text string) error {
-	claim, err := recovery.Record(ctx, t.log, t.newTicket(job, title, text), t.target(), nil)
-	if _, ok := errors.AsType[*recovery.RecordedError](err); ok {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
-	// Let the request finish during a shutdown, because an interrupted one may need manual review.
-	_, err = claim.Send(context.WithoutCancel(ctx))
+	_, err := recovery.Send(ctx, t.log, t.newTicket(job, title, text), t.target(), nil)
 	return err
 }
 
+// recoverEvery is how many tickets may be filed between two calls of recoverTickets. findTicket reads only the
+// newest 1,000, so a ticket whose response was lost needs manual review if it is any further down the list.
+const recoverEvery = 500
+
 // recoverTickets looks up the tickets that have no outcome yet, sends those that are safe to send, and
-// returns the holds that need manual review.
+// returns the holds that need manual review. Call it regularly, and at least once per recoverEvery tickets.
 func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold, err error) {
 	decisions, err := recovery.Recover(ctx, t.log, t.findTicket, &recovery.Options{
 		Targets: intentlog.Targets{"gitea": t.target()},
@@ -129,12 +126,15 @@ func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold,
 		}
 
 		switch held, ok := errors.AsType[*intentlog.HeldError](err); {
+		case errors.Is(err, store.ErrConflict): // Another worker was faster, or the next call will decide again.
 		case ok && !held.AutoResolves && claim == nil:
 			reviews = append(reviews, held.Hold)
 		case ok && time.Since(held.Recorded) > time.Hour:
 			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
-		case !ok && err != nil:
+		case errors.Is(err, intentlog.ErrNoEffect):
 			slog.Error("not filed", "decision", decision, "error", err)
+		case !ok && err != nil:
+			slog.Error("recovery failed", "decision", decision, "error", err) // The ticket may exist.
 		}
 	}
 	return reviews, nil

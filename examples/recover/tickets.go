@@ -131,6 +131,7 @@ func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
 		switch {
 		case err == nil:
 			c.logger.InfoContext(ctx, "created", "decision", decision)
+		case errors.Is(err, store.ErrConflict): // Another process was faster, or the next pass will decide again.
 		case needsReview, intentlog.IsPermanent(err):
 			c.logger.ErrorContext(ctx, "needs an operator", "decision", decision, "error", err)
 		case isHeld && time.Since(held.Recorded) > time.Hour: // Fix the cause, and leave the request to recovery.
