@@ -65,7 +65,7 @@ soak:
 
 # Four programs file tickets on a real Gitea under the same faults.
 comparison:
-	go test -timeout 30m ./examples/gitea -run '^TestComparison$$' -v -compare
+	go test -timeout 50m ./examples/gitea -run '^TestComparison$$' -v -compare
 
 mutations:
 	go run ./internal/test/mutation

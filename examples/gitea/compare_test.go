@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	compare = flag.Bool("compare", false, "run TestComparison, which takes a few minutes")
+	compare = flag.Bool("compare", false, "run TestComparison, which takes about ten minutes")
 	seed    = flag.Uint64("seed", 1, "selects the faults of TestComparison")
 )
 
@@ -37,11 +37,12 @@ var (
 // have arrived and have been looked up. A lost ticket doesn't exist, although the program asks for no review.
 func TestComparison(t *testing.T) {
 	if !*compare {
-		t.Skip("it takes a few minutes; run it with -compare")
+		t.Skip("it takes about ten minutes; run it with -compare")
 	}
 	needGitea(t)
 
-	f := faults{jobs: 150, seed: *seed, spoiled: 0.18, maxDelay: 30 * time.Second}
+	// Some delays must outlast the wait of AtLeastOnce, or it couldn't make a duplicate.
+	f := faults{jobs: 150, seed: *seed, spoiled: 0.18, maxDelay: 5 * time.Minute}
 	rows := []struct{ program, label, cells string }{
 		{program: "retry", label: "a plain retry loop"},
 		{program: "search", label: "search first, and then create"},
@@ -128,6 +129,7 @@ func runWorker(ctx context.Context, t *tracker, file string, jobs []string) erro
 
 	target := t.target()
 	target.Contract.Lookup = t.findTicket
+	target.Timeout = 2 * time.Minute // for the lookup, as in recoverTickets
 	target.InDoubt = intentlog.AtLeastOnce
 	w, err := worker.Open(ctx, log, &worker.Options{WorkerID: "filer", Targets: intentlog.Targets{"gitea": target}})
 	if err != nil {
@@ -157,10 +159,10 @@ type progress struct {
 	done        bool
 }
 
-// isDue reports whether a request may be sent. The first waits are those of AtLeastOnce, and give a late
+// isDue reports whether a request may be sent. The waits are those of AtLeastOnce with a lookup, and give a late
 // request time to arrive.
 func (p progress) isDue() bool {
-	waits := []time.Duration{0, 10 * time.Second, 30 * time.Second, time.Minute}
+	waits := []time.Duration{0, 45 * time.Second, 45 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute}
 	return !p.done && time.Since(p.last) >= waits[min(p.requests, len(waits)-1)]
 }
 

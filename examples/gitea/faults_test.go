@@ -73,7 +73,7 @@ func (tr *trial) runUnderFaults(program string, isDone func(exit error) bool) {
 	defer tr.background.Wait()
 	defer proxy.Close()
 
-	ctx, cancel := context.WithTimeout(tr.t.Context(), 20*time.Minute)
+	ctx, cancel := context.WithTimeout(tr.t.Context(), 40*time.Minute)
 	defer cancel()
 	for {
 		output, err := tr.runOnce(ctx, program, proxy.URL)
