@@ -1,94 +1,102 @@
-// Command quickstart is the program that the README shows in three steps. It charges an order, and then
-// keeps recovering until you interrupt it. Run it again, and it reports the same charge without repeating it.
+// Command quickstart is the README's demo. It files three tickets at a fake help desk that has no idempotency
+// keys. Each request fails in a different way, so recovery makes each of its three main decisions.
 //
-// It needs a payment service, whose URL and API key it takes from PAYMENTS_URL and PAYMENTS_KEY. So adapt the
-// paths and the contract to a service of yours. For a demo that brings its own, run ./examples/recover.
+//	go run ./examples/quickstart
 //
-// The file to copy is main.go.
+// The file to copy is tickets.go. For a service that does have keys, see examples/charge.
 package main
 
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
-	"net/http"
+	"net/http/httptest"
 	"os"
-	"os/signal"
-	"time"
+	"path/filepath"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/intent"
-	"github.com/intentlog/intentlog/receipt"
-	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-var payments = intentlog.Target{
-	Base: os.Getenv("PAYMENTS_URL"),
-	Auth: intentlog.Bearer(os.Getenv("PAYMENTS_KEY")),
-	Contract: receipt.Contract{
-		KeyTTL:    24 * time.Hour,                          // how long it deduplicates by Idempotency-Key
-		Reference: "id",                                    // the JSON field that identifies a charge
-		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // statuses that always mean "nothing happened"
-		// A charge can exist and still have failed.
-		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
-	},
-}
-
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	log, err := sqlitestore.Open(ctx, "intents.db", nil)
-	if err != nil {
-		panic(err)
-	}
-	defer log.Close()
-
-	slog.Info("charge", "error", chargeOrder(ctx, log, "order-1729"))
-	keepRecovering(ctx, log) // Nothing else retries. In a server, run it in a goroutine.
-}
-
-func chargeOrder(ctx context.Context, log store.Store, order string) error {
-	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction(order, "charge")
-	_, err := recovery.Send(ctx, log, in, payments, nil) // Nil means that this call or an earlier one has charged it.
-	return err
-}
-
-func keepRecovering(ctx context.Context, log store.Store) {
-	for ctx.Err() == nil {
-		if err := recoverOnce(ctx, log); err != nil && ctx.Err() == nil {
-			slog.Error("recovery failed", "error", err)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Minute):
-		}
+	if err := run(context.Background(), os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "quickstart:", err)
+		os.Exit(1)
 	}
 }
 
-func recoverOnce(ctx context.Context, log store.Store) error {
-	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound) // 404 means "no such charge"
-	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
-	decisions, err := recovery.Recover(ctx, log, lookup, opts)
+func run(ctx context.Context, out io.Writer) error {
+	// A real program keeps its log. This one starts with a new help desk each time, so it needs a new log too.
+	dir, err := os.MkdirTemp("", "quickstart")
 	if err != nil {
 		return err
 	}
+	defer os.RemoveAll(dir)
 
-	for _, d := range decisions {
-		claim, err := d.Apply(ctx) // For Reconcile, this records the receipt, and err is nil.
-		if claim != nil {          // Retry, with the same key and the same bytes
-			_, err = claim.Send(context.WithoutCancel(ctx))
+	log, err := sqlitestore.Open(ctx, filepath.Join(dir, "intents.db"), nil)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	return demo(ctx, log, out)
+}
+
+var orders = []string{"order-1", "order-2", "order-3"}
+
+func demo(ctx context.Context, log store.Store, out io.Writer) error {
+	fake := &helpDesk{out: out}
+	server := httptest.NewServer(fake)
+	defer server.Close()
+	desk.Base = server.URL
+	slog.SetDefault(slog.New(narrator{out}))
+
+	fmt.Fprintln(out, "Filing three tickets:")
+	for _, order := range orders {
+		_, err := fileTicket(ctx, log, order)
+		if _, isHeld := errors.AsType[*intentlog.HeldError](err); err != nil && !isHeld {
+			return err
 		}
-		slog.Info("recovery", "decision", d, "error", err)
+	}
 
-		held, ok := errors.AsType[*intentlog.HeldError](err) // HoldUnknown, or a retry that failed
-		switch {
-		case ok && !held.AutoResolves && claim == nil: // After a retry, the next lookup may still settle it.
-			slog.Error("needs manual review", "hold", held.Hold)
-		case ok && time.Since(held.Recorded) > time.Hour:
-			slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
+	fmt.Fprintln(out, "Recovering:")
+	if err := recoverOnce(ctx, log); err != nil {
+		return err
+	}
+
+	fake.deliverStuckRequest()
+	fmt.Fprintln(out, "The stuck request arrives. Recovering again:")
+	if err := recoverOnce(ctx, log); err != nil {
+		return err
+	}
+
+	// A queue would deliver the orders again. That sends nothing, and now succeeds.
+	for _, order := range orders {
+		if _, err := fileTicket(ctx, log, order); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(out, "The help desk has %d tickets.\n", fake.count())
+	return nil
+}
+
+// narrator is a slog.Handler that prints only the decisions and the alerts from what report logs.
+type narrator struct{ out io.Writer }
+
+func (n narrator) Handle(_ context.Context, r slog.Record) error {
+	if r.Level == slog.LevelError {
+		fmt.Fprintf(n.out, "    alert: %s\n", r.Message)
+	}
+	for attr := range r.Attrs {
+		if attr.Key == "decision" {
+			fmt.Fprintf(n.out, "  %s\n", attr.Value.Resolve())
 		}
 	}
 	return nil
 }
+
+func (n narrator) Enabled(context.Context, slog.Level) bool { return true }
+func (n narrator) WithAttrs([]slog.Attr) slog.Handler       { return n }
+func (n narrator) WithGroup(string) slog.Handler            { return n }

@@ -1,12 +1,15 @@
 package main
 
 import (
-	"context"
-	"errors"
+	"bytes"
+	"crypto/rand"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,180 +18,140 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// service answers each request with a status and a body. With status 0, it never answers, and with
-// a negative one, it can't be reached.
-type service func(*http.Request) (status int, body string)
-
-func (s service) RoundTrip(r *http.Request) (*http.Response, error) {
-	status, body := s(r)
-	if status == 0 {
-		<-r.Context().Done()
-		return nil, r.Context().Err()
-	}
-	if status < 0 {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("connection refused")}
-	}
-	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil
+// transcript returns the output that the README shows.
+func transcript(t *testing.T) string {
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
+	match := regexp.MustCompile("(?s)\\$ go run ./examples/quickstart\n(.*?)```").FindSubmatch(readme)
+	require.NotNil(t, match)
+	return string(match[1])
 }
 
-// use makes the program call s, and returns what it logs.
-func use(t *testing.T, s service) *strings.Builder {
-	transport := http.DefaultTransport
+// restoreGlobals undoes a test's changes to the target and the logger.
+func restoreGlobals(t *testing.T) {
+	target := desk
 	logger := slog.Default()
 	t.Cleanup(func() {
-		http.DefaultTransport = transport
+		desk = target
 		slog.SetDefault(logger)
 	})
-
-	var logged strings.Builder
-	slog.SetDefault(slog.New(slog.NewJSONHandler(&logged, nil)))
-	http.DefaultTransport = s
-	payments.Base = "https://payments.example"
-	return &logged
 }
 
-// simulate charges an order, which must be held at first, and then recovers for a period of simulated time.
-// It returns what the program has logged, and the outcome that a redelivery gets.
-func simulate(t *testing.T, period time.Duration, s service) (_ string, outcome error) {
-	logged := use(t, s)
-	synctest.Test(t, func(t *testing.T) {
-		log := memstore.New(nil)
-		require.ErrorAs(t, chargeOrder(t.Context(), log, "order-1729"), new(*intentlog.HeldError))
+func TestTranscript(t *testing.T) {
+	restoreGlobals(t)
+	want := transcript(t)
+	dir := t.TempDir()
+	t.Chdir(dir)
+	t.Setenv("TMPDIR", dir)
 
-		deadline := time.Now().Add(period - time.Second)
-		ctx, cancel := context.WithDeadline(t.Context(), deadline)
-		defer cancel()
-		keepRecovering(ctx, log)
-		require.Less(t, time.Since(deadline), time.Minute, "the loop ends with its context, or with the request in flight")
+	var out strings.Builder
+	require.NoError(t, run(t.Context(), &out))
+	require.Equal(t, want, out.String())
 
-		outcome = chargeOrder(t.Context(), log, "order-1729")
-	})
-	return logged.String(), outcome
+	left, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Empty(t, left)
 }
 
-// The README's code gets a charge through an outage without a restart, and logs nothing that the service said.
-func TestREADMELoop(t *testing.T) {
-	var requests int
-	var charges []string
-	logged, outcome := simulate(t, 10*time.Minute, func(r *http.Request) (int, string) {
-		requests++
-		switch {
-		case requests <= 5:
-			return http.StatusServiceUnavailable, `{"message":"can't charge DE89370400440532013000"}`
-		case r.Method == http.MethodGet:
-			return http.StatusNotFound, "{}"
-		case requests == 7: // The first retry hangs.
-			return 0, ""
+func TestTranscriptOnFluss(t *testing.T) {
+	restoreGlobals(t)
+	opts := &flussstore.Options{Table: "t" + strings.ToLower(rand.Text()[:8]), Create: true}
+	log, err := flussstore.Open(t.Context(), flusstest.SharedCluster(t).Bootstrap(), opts)
+	require.NoError(t, err)
+	defer log.Close()
+
+	var out strings.Builder
+	require.NoError(t, demo(t.Context(), log, &out))
+	require.Equal(t, transcript(t), out.String())
+}
+
+// The README says how many tickets two simpler programs would have made.
+func TestWithoutLibrary(t *testing.T) {
+	for searches, want := range map[bool]int{false: 5, true: 4} {
+		fake := &helpDesk{out: io.Discard}
+		succeeds := func(method, path string, body []byte) bool {
+			w := httptest.NewRecorder()
+			fake.ServeHTTP(w, httptest.NewRequest(method, path, bytes.NewReader(body)))
+			return w.Code == http.StatusOK
 		}
-		charges = append(charges, r.Header.Get("Idempotency-Key"))
-		return http.StatusOK, `{"id":"ch_1","status":"paid"}`
-	})
-	require.NoError(t, outcome)
-	require.Equal(t, []string{"order-1729/charge"}, charges)
-	require.Contains(t, logged, "HoldUnknown")
-	require.NotContains(t, logged, "DE89")
-	require.NotContains(t, logged, "needs manual review")
-}
 
-// The 402 is lost, and the lookup finds the declined charge.
-func TestREADMELostDecline(t *testing.T) {
-	_, outcome := simulate(t, 10*time.Minute, func(r *http.Request) (int, string) {
-		if r.Method == http.MethodGet {
-			return http.StatusOK, `{"id":"x","status":"declined"}`
+		for open := slices.Clone(orders); len(open) > 0; {
+			open = slices.DeleteFunc(open, func(order string) bool {
+				in := newTicket(order)
+				return (searches && succeeds("GET", "/tickets/find?ref="+in.Action, nil)) || succeeds("POST", in.Path, in.Payload)
+			})
 		}
-		return 0, ""
-	})
-	require.ErrorIs(t, outcome, intentlog.ErrNoEffect)
-}
-
-func TestREADMEAlertsOperator(t *testing.T) {
-	logged, outcome := simulate(t, 10*time.Minute, func(r *http.Request) (int, string) {
-		if r.Method == http.MethodGet {
-			return http.StatusNotFound, "{}"
-		}
-		return http.StatusBadRequest, `{"message":"can't charge DE89370400440532013000"}`
-	})
-
-	var held *intentlog.HeldError
-	require.ErrorAs(t, outcome, &held)
-	require.Contains(t, logged, "status 400")
-	require.Contains(t, logged, `"needs manual review","hold":{"id":"`+held.ID)
-	require.NotContains(t, logged, "DE89")
-}
-
-// The request is lost, and its retry is declined. The next lookup settles that without an operator.
-func TestREADMEDeclinedRetry(t *testing.T) {
-	statuses := []int{0, http.StatusNotFound, http.StatusPaymentRequired, http.StatusOK}
-	requests := 0
-	logged, outcome := simulate(t, 10*time.Minute, func(*http.Request) (int, string) {
-		requests++
-		return statuses[requests-1], `{"id":"x","status":"declined"}`
-	})
-	require.ErrorIs(t, outcome, intentlog.ErrNoEffect)
-	require.NotContains(t, logged, "needs manual review")
-}
-
-// None of these needs a decision about the order, and none ends until somebody fixes its cause.
-func TestREADMEReportsStall(t *testing.T) {
-	const hangs, unreachable, notFound = 0, -1, http.StatusNotFound
-	for name, status := range map[string]struct{ request, lookup int }{
-		"wrong API key":         {401, 401},
-		"missing permission":    {403, notFound},
-		"unreachable":           {unreachable, unreachable},
-		"outage":                {503, 503},
-		"requests fail":         {500, notFound},
-		"requests hang":         {hangs, notFound},
-		"requests throttled":    {429, notFound},
-		"always in progress":    {409, notFound},
-		"lookups fail":          {hangs, 500},
-		"lookups hang":          {hangs, hangs},
-		"lookups throttled":     {hangs, 429},
-		"lookups not permitted": {hangs, 403},
-	} {
-		t.Run(name, func(t *testing.T) {
-			stalled := func(r *http.Request) (int, string) {
-				if r.Method == http.MethodGet {
-					return status.lookup, "{}"
-				}
-				return status.request, "{}"
-			}
-			logged, _ := simulate(t, 59*time.Minute, stalled)
-			require.NotContains(t, logged, `"level":"ERROR"`)
-
-			logged, _ = simulate(t, 65*time.Minute, stalled)
-			require.Contains(t, logged, `"level":"ERROR","msg":"stalled"`)
-			require.NotContains(t, logged, "needs manual review")
-		})
+		fake.deliverStuckRequest()
+		require.Equal(t, want, fake.count())
 	}
 }
 
-// The program is interrupted while the service is working on its request, or on the retry.
-func TestREADMEInterrupt(t *testing.T) {
-	for _, isRetry := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			ctx, interrupt := context.WithCancel(t.Context())
-			defer interrupt()
-			isReady := !isRetry
-			use(t, func(r *http.Request) (int, string) {
-				if !isReady {
-					return http.StatusTooManyRequests, "{}"
+// script answers requests with its statuses in order, and then repeats the last one.
+type script struct {
+	statuses []int
+	body     string
+
+	requests, posts int
+}
+
+func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
+	status := s.statuses[min(s.requests, len(s.statuses)-1)]
+	s.requests++
+	if r.Method == http.MethodPost {
+		s.posts++
+	}
+	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(s.body))}, nil
+}
+
+// A queue redelivers an order once a minute, and recovery runs as often.
+func TestFileToCopy(t *testing.T) {
+	const open, review = `{"id":7,"status":"open"}`, "needs manual review"
+	for name, row := range map[string]struct {
+		desk      script
+		posts     int
+		id, alert string
+		noEffect  bool
+	}{
+		"response lost":   {desk: script{statuses: []int{504, 200}, body: open}, posts: 1, id: "7"},
+		"retry unclear":   {desk: script{statuses: []int{429, 400, 200}, body: open}, posts: 2, id: "7"},
+		"refused":         {desk: script{statuses: []int{422}}, posts: 1, noEffect: true},
+		"request lost":    {desk: script{statuses: []int{504, 404}}, posts: 1, alert: review},
+		"declined in 200": {desk: script{statuses: []int{200}, body: `{"id":7,"status":"declined"}`}, posts: 1, alert: review},
+		"lookup down":     {desk: script{statuses: []int{504}}, posts: 1, alert: "stalled"},
+		"wrong token":     {desk: script{statuses: []int{401}}, posts: 66, alert: "stalled"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			restoreGlobals(t)
+			var alerts strings.Builder
+			slog.SetDefault(slog.New(slog.NewJSONHandler(&alerts, &slog.HandlerOptions{Level: slog.LevelError})))
+			desk.Base = "https://desk.example"
+			desk.Transport = &row.desk
+
+			synctest.Test(t, func(t *testing.T) {
+				log := memstore.New(nil)
+				id, err := fileTicket(t.Context(), log, "order-1")
+				for minute := range 65 {
+					require.NoError(t, recoverOnce(t.Context(), log))
+					id, err = fileTicket(t.Context(), log, "order-1")
+					if minute < 60 {
+						require.NotContains(t, alerts.String(), "stalled")
+					}
+					time.Sleep(time.Minute)
 				}
-				interrupt()
-				time.Sleep(time.Second)
-				if r.Context().Err() != nil {
-					return 0, ""
-				}
-				return http.StatusOK, `{"id":"ch_1","status":"paid"}`
+				require.Equal(t, row.id, id)
+				require.Equal(t, row.id != "", err == nil)
+				require.Equal(t, row.noEffect, intentlog.IsPermanent(err))
 			})
 
-			log := memstore.New(nil)
-			_ = chargeOrder(ctx, log, "order-1729")
-			isReady = true
-			keepRecovering(ctx, log)
-			require.NoError(t, chargeOrder(t.Context(), log, "order-1729"))
+			require.Equal(t, row.posts, row.desk.posts)
+			for _, alert := range []string{review, "stalled"} {
+				require.Equal(t, alert == row.alert, strings.Contains(alerts.String(), `"msg":"`+alert), alert)
+			}
 		})
 	}
 }

@@ -35,6 +35,16 @@ func Example() {
 	// Output:
 }
 
+// With only Create set, a new table gets the cluster's default number of replicas.
+func ExampleOpen_create() {
+	ctx := context.Background()
+	log, err := flussstore.Open(ctx, "localhost:9123", &flussstore.Options{Create: true})
+	if err != nil {
+		panic(err)
+	}
+	defer log.Close()
+}
+
 // This example requires three copies of each event, two of which must exist before an append is
 // acknowledged. The cluster promises less, so Open refuses it.
 func ExampleOpen() {

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
+)
+
+var desk = intentlog.Target{
+	Base: os.Getenv("DESK_URL"),
+	Auth: intentlog.Bearer(os.Getenv("DESK_TOKEN")),
+	Contract: receipt.Contract{
+		// A ticket looks like {"id": 7, "status": "open"}. Both statuses mean that it was filed.
+		Reference:   "id",
+		ParseObject: receipt.ByField("status", map[string]error{"open": nil, "closed": nil}),
+		HTTP: receipt.HTTP{
+			KeyHeader:     "-",        // Send no idempotency key.
+			FinalStatuses: []int{422}, // always means "nothing was created"
+		},
+	},
+}
+
+var lookup = receipt.LookupByKey("/tickets/find?ref={key}", http.StatusNotFound)
+
+// newTicket returns the request for an order's ticket. Its ref must equal the action's ID, which the lookup asks for.
+func newTicket(order string) intent.Intent {
+	body := map[string]string{"subject": "Parcel is late", "ref": order + "/ticket"}
+	return intent.POST("desk", "/tickets", body).WithAction(order, "ticket")
+}
+
+// fileTicket returns the ID of an order's ticket, if this call or an earlier one has filed it. After an error,
+// call it again later, unless intentlog.IsPermanent is true.
+func fileTicket(ctx context.Context, log store.Store, order string) (string, error) {
+	ticket, err := recovery.Send(ctx, log, newTicket(order), desk, nil)
+	if err != nil {
+		return "", err
+	}
+	return ticket.Reference, nil
+}
+
+// recoverOnce continues the tickets that have no outcome yet. Call it at startup and then once a minute,
+// because nothing else retries.
+func recoverOnce(ctx context.Context, log store.Store) error {
+	opts := &recovery.Options{Targets: intentlog.Targets{"desk": desk}}
+	decisions, err := recovery.Recover(ctx, log, lookup, opts)
+	if err != nil {
+		return err
+	}
+	for _, d := range decisions {
+		claim, err := d.Apply(ctx)
+		if claim != nil { // Retry: a claim is the permission to send once more.
+			_, err = claim.Send(context.WithoutCancel(ctx)) // Let it finish during a shutdown.
+		}
+		report(d, err) // Log it, and alert if it needs a person.
+	}
+	return nil
+}
+
+// report logs a decision and its result. Route the two errors that it can log to someone who will act on them.
+func report(d recovery.Decision, err error) {
+	slog.Info("recovery", "decision", d, "error", err)
+
+	switch held, ok := errors.AsType[*intentlog.HeldError](err); {
+	case ok && !held.AutoResolves && d.Kind != recovery.Retry: // After a retry, the next lookup may still settle it.
+		slog.Error("needs manual review", "hold", held.Hold)
+	case ok && time.Since(held.Recorded) > time.Hour:
+		slog.Error("stalled", "error", err) // Fix the cause, and leave the request to recovery.
+	}
+}
