@@ -52,9 +52,9 @@ func Example() {
 		if claim != nil { // The decision is Retry.
 			_, err = claim.Send(ctx)
 		}
-		fmt.Println(d, "paid:", err == nil)
+		fmt.Println(d, err) // Nil means that the card was charged.
 	}
 	// Output:
 	// held: transport
-	// order-1729/charge: Reconcile paid: true
+	// order-1729/charge: Reconcile <nil>
 }

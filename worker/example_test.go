@@ -37,7 +37,7 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 		Targets: intentlog.Targets{"payments": {
 			Base: paymentsURL,
 			Auth: intentlog.Bearer(paymentsKey),
-			Contract: receipt.Contract{ // Declare only what the service documents.
+			Contract: receipt.Contract{ // Declare only what the service documents. Without ParseObject, a 2xx means "paid".
 				KeyTTL: 24 * time.Hour,
 				HTTP:   receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
 			},
@@ -67,7 +67,7 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 			slog.Error("charge failed", "error", err)
 			http.Error(rw, "contact support", http.StatusConflict)
 		default: // The outcome isn't known yet. If the request is recorded, Run continues it.
-			http.Error(rw, "ask again later", http.StatusAccepted)
+			http.Error(rw, "ask again later", http.StatusServiceUnavailable)
 		}
 	})
 	return http.Serve(listener, nil)

@@ -60,9 +60,12 @@ func TestExampleHandler(t *testing.T) {
 	}()
 
 	for order, want := range map[string]string{"paid": "paid", "declined": "not paid", "unclear": "ask again later", "repriced": "contact support"} {
-		_, _, text, err := post(t.Context(), http.DefaultClient, "http://"+shop.Addr().String()+"/orders/"+order+"/charge", "")
-		require.NoError(t, err)
-		require.Equal(t, want+"\n", text)
+		for range 2 {
+			status, _, text, err := post(t.Context(), http.DefaultClient, "http://"+shop.Addr().String()+"/orders/"+order+"/charge", "")
+			require.NoError(t, err)
+			require.Equal(t, want+"\n", text)
+			require.Equal(t, order == "paid", status/100 == 2, "%s: status %d", order, status)
+		}
 	}
 
 	for line := range lines {

@@ -22,7 +22,8 @@ var tools = map[string]string{"refund": "/refunds", "email": "/emails"}
 
 // shopContract declares what the shop documents. Models often get an argument wrong, so it matters that
 // FinalStatuses lists the statuses with which the shop refuses a request without doing anything. After
-// most other 4xx responses, the conversation waits for an operator.
+// most other 4xx responses, the conversation waits for an operator. Even a 202 counts as a success, so set
+// ParseObject if a call can be pending.
 var shopContract = receipt.Contract{
 	KeyTTL: 24 * time.Hour,
 	HTTP:   receipt.HTTP{FinalStatuses: []int{400, 404, 422}},

@@ -185,6 +185,9 @@ func TestOrderRefused(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 
+	_, err = db.Exec("INSERT INTO orders VALUES ('order-4', 1799, '', 'declined')")
+	require.NoError(t, err)
+
 	routes := (&shop{db: db, worker: intenttest.Open(t, nil), logger: slog.Default()}).routes()
 	for _, c := range []struct {
 		body string
@@ -195,6 +198,7 @@ func TestOrderRefused(t *testing.T) {
 		{`{"id":"order-1","total":2599}`, http.StatusConflict},
 		{`{"id":"order-2","total":9999999999}`, http.StatusBadRequest},
 		{`{"id":"order-3","total":1799,"email":"\u0000"}`, http.StatusBadRequest},
+		{`{"id":"order-4","total":1799}`, http.StatusPaymentRequired},
 	} {
 		w := httptest.NewRecorder()
 		routes.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(c.body)))

@@ -58,7 +58,10 @@ type shop struct {
 	logger *slog.Logger
 }
 
-var errIDTaken = errors.New("a different order already has this ID")
+var (
+	errIDTaken  = errors.New("a different order already has this ID")
+	errDeclined = errors.New("the charge for this order was declined")
+)
 
 // check refuses an order that could never be placed, so that the browser isn't told to try again.
 func (o order) check() error {
@@ -74,7 +77,7 @@ func (o order) check() error {
 }
 
 // place commits an order and its charge together: both exist, or neither does. It is safe to call again
-// with the same order.
+// with the same order. Nil means that the charge is enqueued, and the order's state shows whether it is paid.
 func (s *shop) place(ctx context.Context, o order) error {
 	if err := o.check(); err != nil {
 		return err
@@ -110,14 +113,19 @@ func (s *shop) place(ctx context.Context, o order) error {
 	return tx.Commit()
 }
 
-// checkSame returns errIDTaken unless o is the order that was already placed under its ID.
+// checkSame returns errIDTaken unless o is the order that was already placed under its ID, and
+// errDeclined if that order will never be paid.
 func checkSame(ctx context.Context, tx *sql.Tx, o order) error {
 	earlier := order{ID: o.ID}
-	if err := tx.QueryRowContext(ctx, "SELECT total, email FROM orders WHERE id = $1", o.ID).Scan(&earlier.Total, &earlier.Email); err != nil {
+	var state string
+	if err := tx.QueryRowContext(ctx, "SELECT total, email, state FROM orders WHERE id = $1", o.ID).Scan(&earlier.Total, &earlier.Email, &state); err != nil {
 		return err
 	}
 	if earlier != o {
 		return errIDTaken
+	}
+	if state == "declined" {
+		return errDeclined
 	}
 	return nil
 }
@@ -171,6 +179,8 @@ func (s *shop) routes() http.Handler {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		case errors.Is(err, errIDTaken):
 			http.Error(w, err.Error(), http.StatusConflict)
+		case errors.Is(err, errDeclined):
+			http.Error(w, err.Error(), http.StatusPaymentRequired)
 		case err != nil: // The order may have been placed, so the browser retries with the same ID.
 			s.logger.WarnContext(r.Context(), "order not placed", "order", o.ID, "error", err)
 			http.Error(w, "please try again", http.StatusServiceUnavailable)

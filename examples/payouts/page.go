@@ -41,7 +41,7 @@ func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, intent.ErrInvalid), errors.Is(err, errNoTenant):
 		http.Error(w, err.Error(), http.StatusBadRequest)
-	case errors.Is(err, errIDTaken):
+	case errors.Is(err, errIDTaken), errors.Is(err, errNotPaid):
 		http.Error(w, err.Error(), http.StatusConflict)
 	case err != nil:
 		fail(w, r, err)

@@ -89,10 +89,12 @@ func (s *service) close() error { return errors.Join(s.worker.Close(), s.log.Clo
 var (
 	errNoTenant = errors.New("no such tenant")
 	errIDTaken  = errors.New("a different payout already has this ID")
+	errNotPaid  = errors.New("this payout has ended without being paid; to try again, use a new ID")
 )
 
 // create stores a payout and its request in one transaction, so neither exists without the other.
-// It is safe to call again with the same payout.
+// Nil doesn't mean that it is paid: the status column shows that. It is safe to call again with the same
+// payout, which keeps its first cut-off time.
 func (s *service) create(ctx context.Context, p payout) error {
 	job := jobID(p.Tenant, p.ID)
 	in := intent.POST("bank/"+p.Tenant, "/payouts", p)
@@ -110,8 +112,9 @@ func (s *service) create(ctx context.Context, p payout) error {
 
 	// If the ID exists, the no-op update returns the existing row, so that it can be compared.
 	var isSame bool
+	var status string
 	err = tx.QueryRowContext(ctx, `INSERT INTO payouts (job, iban, cents) SELECT ?1, ?2, ?3 FROM tenants WHERE name = ?4
-		ON CONFLICT DO UPDATE SET job = job RETURNING iban = ?2 AND cents = ?3`, job, p.IBAN, p.Cents, p.Tenant).Scan(&isSame)
+		ON CONFLICT DO UPDATE SET job = job RETURNING iban = ?2 AND cents = ?3, status`, job, p.IBAN, p.Cents, p.Tenant).Scan(&isSame, &status)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return errNoTenant
@@ -119,6 +122,10 @@ func (s *service) create(ctx context.Context, p payout) error {
 		return err
 	case !isSame:
 		return errIDTaken
+	case status == "paid": // If its job has been deleted from the log, enqueueing would pay it again.
+		return nil
+	case status != "open":
+		return errNotPaid
 	}
 	if _, err := tx.ExecContext(ctx, enqueue, args...); err != nil {
 		return err

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
@@ -244,4 +245,23 @@ func TestWebhook(t *testing.T) {
 		require.Equal(t, http.StatusOK, deliver("acme", "acme-webhook", status), status)
 	}
 	require.Eventually(t, func() bool { return strings.Contains(shown(), "<td>paid<td>tr_1") }, time.Minute, 10*time.Millisecond)
+}
+
+// A payout is submitted again after it has ended, and its job has been deleted from the log.
+func TestCreateAgain(t *testing.T) {
+	s, err := openService(t.Context(), filepath.Join(t.TempDir(), "payouts.db"), "https://bank.example")
+	require.NoError(t, err)
+	defer s.close()
+
+	for status, want := range map[string]error{"paid": nil, "failed": errNotPaid, "expired": errNotPaid, "canceled": errNotPaid} {
+		t.Run(status, func(t *testing.T) {
+			job := jobID("acme", status)
+			_, err := s.db.Exec("INSERT INTO payouts (job, iban, cents, status) VALUES (?, 'DE02', 100, ?)", job, status)
+			require.NoError(t, err)
+
+			require.ErrorIs(t, s.create(t.Context(), payout{Tenant: "acme", ID: status, IBAN: "DE02", Cents: 100}), want)
+			_, err = s.worker.Receipt(t.Context(), job, action)
+			require.ErrorIs(t, err, intentlog.ErrNotRecorded, "it must not be enqueued again")
+		})
+	}
 }

@@ -25,7 +25,8 @@ func targets(paymentsURL, paymentsKey, mailURL string) intentlog.Targets {
 	return intentlog.Targets{
 		// The payment service deduplicates by idempotency key for a day, and declines a card with 402. If a
 		// response is lost and the retry is declined, an operator has to check the first request. Set Replays
-		// to avoid that, if the service answers a retry with its first response.
+		// to avoid that, if the service answers a retry with its first response. Even a 202 counts as paid,
+		// so set ParseObject if a charge can be pending.
 		"payments": {Base: paymentsURL, Auth: intentlog.Bearer(paymentsKey), Timeout: timeout, Contract: receipt.Contract{
 			KeyTTL: 24 * time.Hour,
 			HTTP:   receipt.HTTP{FinalStatuses: []int{400, 402}},

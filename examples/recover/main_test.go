@@ -318,3 +318,30 @@ func TestStallIsReported(t *testing.T) {
 		require.Contains(t, logged.String(), "level=ERROR msg=stalled")
 	})
 }
+
+// overtaken is a log in which another process acts right after each scan.
+type overtaken struct {
+	store.Store
+	other func()
+}
+
+func (s overtaken) Scan(ctx context.Context, all bool, each func(store.History) error) error {
+	defer s.other()
+	return s.Store.Scan(ctx, all, each)
+}
+
+func TestOutdatedDecisionIsNotReported(t *testing.T) {
+	server := httptest.NewServer(new(helpDesk))
+	defer server.Close()
+	log := memstore.New(nil)
+	other := deskClient{url: "http://127.0.0.1:1", log: log, logger: slog.New(slog.DiscardHandler)}
+	require.Error(t, other.createTicket(t.Context(), "case-1", "Help"))
+	other.url = server.URL
+
+	var logged strings.Builder
+	client := deskClient{url: server.URL, logger: slog.New(slog.NewTextHandler(&logged, nil))}
+	client.log = overtaken{log, func() { require.NoError(t, other.recoverTickets(t.Context(), false)) }}
+	require.NoError(t, client.recoverTickets(t.Context(), false))
+	require.NoError(t, client.createTicket(t.Context(), "case-1", "Help"))
+	require.Empty(t, logged.String())
+}

@@ -101,7 +101,8 @@ func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *worker.Worker, id
 	return err
 }
 
-// collect takes a payment whose status is requires_capture. Calling it again is harmless.
+// collect enqueues the capture of a payment whose status is requires_capture. Calling it again is harmless.
+// Nil doesn't mean that the order is paid: only its state shows that.
 func collect(ctx context.Context, db *sql.DB, order, payment string) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
