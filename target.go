@@ -57,7 +57,8 @@ type Target struct {
 	// Claim.Do uses the timeouts of your client and request instead.
 	//
 	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
-	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs.
+	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs,
+	// and dozens of those keep Worker.Run from sending the target's other requests.
 	Timeout time.Duration
 	// MaxDuration limits a whole request, including a streamed response. Defaults to 1 hour. It doesn't
 	// apply to Claim.Do.
@@ -147,7 +148,7 @@ type InDoubt uint8
 // a lookup that lacks a permission. So a lost request is resent after about 50 seconds instead of 15, or after
 // half an hour if the lookup is broken. Neither delay applies to a retry that the contract makes safe, or in the
 // last ten minutes before Intent.Expires. If you set that and rely on Worker.RunOnce, call RunOnce more often than
-// every ten minutes.
+// every ten minutes. A broken lookup still leaves time for fewer resends, and the job's next action may expire meanwhile.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
 // such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.

@@ -651,6 +651,24 @@ func TestPacingCostsNoOrders(t *testing.T) {
 	})
 }
 
+// Orders arrive faster than the limiter allows, so some must expire. If those used up their turns, all would.
+func TestPacingUnderOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.usesWorker = true
+		limiter := s.pace()
+		s.start()
+
+		const period = 30 * time.Minute
+		for i := range int(period / (2 * time.Second)) {
+			s.expires = time.Now().Add(2 * time.Minute)
+			s.place(fmt.Sprint("order-", i), 1, receipt.ErrUnprocessed)
+			time.Sleep(2 * time.Second)
+		}
+		require.InEpsilon(t, float64(limiter.Limit())*period.Seconds(), len(s.received()), 0.05)
+	})
+}
+
 func TestPacingSurvivesHungConnection(t *testing.T) {
 	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
 		s.gateway = func(r *http.Request) *http.Response {

@@ -122,6 +122,12 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 	ctx, cancel := EndWith(context.WithoutCancel(ctx), s.engine.Options.Lifetime.Open)
 	defer cancel()
 
+	// Auth may also wait for a rate limiter. In a long line, every turn would go to a request that has expired.
+	if !out.BeginBy.IsZero() {
+		ctx, cancel = context.WithDeadline(ctx, out.BeginBy)
+		defer cancel()
+	}
+
 	prepared, notSent := s.svc.prepare(ctx, out)
 	if notSent != nil && notSent.Reason == receipt.ReasonAuth && ctx.Err() == nil {
 		return nil, notSent, limit.Result{Failure: receipt.ReasonAuth, RetryableFor: receipt.Forever}
