@@ -148,7 +148,8 @@ type InDoubt uint8
 // a lookup that lacks a permission. So a lost request is resent after about 50 seconds instead of 15, or after
 // half an hour if the lookup is broken. Neither delay applies to a retry that the contract makes safe, or in the
 // last ten minutes before Intent.Expires. If you set that and rely on Worker.RunOnce, call RunOnce more often than
-// every ten minutes. A broken lookup still leaves time for fewer resends, and the job's next action may expire meanwhile.
+// every ten minutes. Even so, fewer resends fit before the expiry while the lookup is broken, and the job's next
+// action may expire while it waits.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
 // such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.

@@ -38,7 +38,7 @@ import (
 // ParseObject decides what it means.
 //
 // A body with neither an ID nor a key ends no action, since it may be an empty list or the lookup's own
-// error. It can make the action pending, and so rule out any retry, so ParseObject must not default to ErrPending.
+// error. It can still make the action pending, which rules out any retry, so don't let ParseObject default to that.
 // If ParseObject calls it failed, the outcome stays unknown: a pending action is held for review, and any other may
 // still be sent again if the contract or InDoubt allows that. For a service that assigns IDs only on success, write
 // a Lookup that returns ErrRejected itself.

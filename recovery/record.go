@@ -21,7 +21,7 @@ import (
 // [Claim.Send], and takes the same arguments as Record.
 //
 // A nil error always means that the request took effect, and [intentlog.ErrNoEffect] means that it never will.
-// After any other error, such as an [intentlog.HeldError], assume that it has or still may.
+// After any other error, such as an [intentlog.HeldError], it may have taken effect, or still may.
 //
 // It is safe to call Send again with the same intent, as after a redelivery. If the action is already confirmed,
 // Send returns the recorded receipt. For any other recorded action, it sends nothing and returns a
