@@ -3,6 +3,7 @@
 
 GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 FUZZTIME ?= 20000x
 NEWEST_GO ?= go1.27.3
 # The bin directories of other versions of PostgreSQL, for make nightly.
@@ -19,7 +20,7 @@ each = set -e; for module in $(1); do (cd $$module && echo "\# $$module" && $(2)
 api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 	go run ./internal/test/api $(1) -module worker/otelintentlog internal/test/api/otelintentlog.txt
 
-.PHONY: test lint generate bench nightly sweeps soak comparison mutations fuzz slow-modules versions platforms
+.PHONY: test lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules versions platforms
 .NOTPARALLEL:
 
 test:
@@ -35,6 +36,11 @@ lint:
 	go run ./internal/test/readable
 	$(call api)
 	$(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
+
+# Checks the modules that users import. It needs the network, and its result changes without a commit,
+# so it isn't part of lint.
+vulnerabilities:
+	@$(call each,. worker/otelintentlog,$(GOVULNCHECK) ./...)
 
 generate:
 	go generate ./...

@@ -20,14 +20,9 @@ jobs:
   vulnerabilities:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    strategy:
-      fail-fast: false
-      matrix:
-        module: [., worker/otelintentlog] # the modules that users import
     steps:
       - uses: actions/checkout@v4
       # The oldest supported Go would be reported for flaws that its later patches have fixed.
       - uses: actions/setup-go@v5
         with: { go-version: stable }
-      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
-        working-directory: ${{ matrix.module }}
+      - run: make vulnerabilities

@@ -32,6 +32,11 @@ jobs:
           file=worker/otelintentlog/go.mod
           required=$(awk '$1 == "github.com/intentlog/intentlog" { print $2 }' "$file")
           [ "$required" = "$VERSION" ] || { echo "$file requires intentlog '$required'; change that to $VERSION"; exit 1; }
+      # The oldest supported Go would be reported for flaws that its later patches have fixed.
+      - uses: actions/setup-go@v5
+        with: { go-version: stable }
+      - name: Check for known vulnerabilities
+        run: make vulnerabilities
       - name: Create the release and its tags
         run: |
           gh release create "$VERSION" --target "$GITHUB_SHA" --title "$VERSION" --notes-file notes.md
