@@ -55,7 +55,8 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 // with only a Contract is enough.
 //
 // Unless you need the claim, use [Send]. Unlike Send, Record and the claim's request are interrupted when their
-// context ends, which can leave the outcome unknown. So in an HTTP handler, use [context.WithoutCancel].
+// context ends, as at a shutdown or when a customer closes the page. That can leave the outcome unknown, so check
+// that the context hasn't ended, and then detach it with [context.WithoutCancel].
 //
 // A nil error means that this call has recorded the intent durably, and that you should send the
 // request now. If Record returns an error, don't send it:

@@ -370,6 +370,10 @@ func decisionOf(p *engine.Plan) Decision {
 // the job has changed, if the decision was already applied, or if a hold was waiting for a Retry-After that has now
 // passed. So if two processes recover at the same time, only one of them gets a claim.
 //
+// If ctx ends while a Retry is being recorded, as during a shutdown, Apply lets that write finish, records that
+// the request wasn't sent, and returns the context's error without a claim. A later Recover offers the request
+// again. Each of the two writes gets five more seconds. If the log needs longer, the request may count as sent.
+//
 // A receipt that the lookup found is recorded even if the job has changed. The same goes for a failure
 // that it found, unless another request is in flight.
 //

@@ -190,3 +190,10 @@ func (s *shop) requirePaidWithin(limit time.Duration, jobs []string) {
 	}
 	s.t.Logf("%d paid after %v and %d requests", len(jobs), time.Since(begun), len(s.requests))
 }
+
+// allowResend resolves a job's hold as an operator who wants its request sent again.
+func (s *shop) allowResend(job string) {
+	s.t.Helper()
+	resend := intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "asked the service"}
+	require.NoError(s.t, recovery.Resolve(s.t.Context(), s.log, s.hold(job).ID, resend))
+}

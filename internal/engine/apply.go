@@ -28,7 +28,36 @@ func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 	if wasApplied {
 		return nil, actionError(p.s.action, fmt.Errorf("%w: the decision was already applied; call Recover again", store.ErrConflict))
 	}
+	if p.Decision == decide.Send {
+		return p.s.applyRetry(ctx)
+	}
 	return p.s.applyPlan(ctx, p.Decision, p.s.journal.seen)
+}
+
+// applyRetry is applyPlan for a plan that sends a request.
+//
+// An append that is interrupted, as by a SIGTERM, may be stored anyway. Recovery would then assume that its
+// claim has sent a request, and might ask for a review. So the append gets time to finish, and if the caller
+// has left by then, the claim is given back.
+//
+// [Engine.Record] must not do the same. Its append also records the request, so a call that has timed out on
+// a locked log would be sent later, when otherwise it leaves no trace.
+func (s *resolver) applyRetry(ctx context.Context) (*Claim, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, actionError(s.action, err)
+	}
+
+	extended, cancel := outlast(ctx, maxAfterCancel)
+	defer cancel()
+
+	claim, err := s.applyPlan(extended, decide.Send, s.journal.seen)
+	switch {
+	case claim != nil && ctx.Err() != nil:
+		return nil, actionError(s.action, claim.giveBack(ctx))
+	case err != nil && extended.Err() != nil:
+		return nil, actionError(s.action, fmt.Errorf("%w, and the log didn't acknowledge the write in time", ctx.Err()))
+	}
+	return claim, err
 }
 
 // errOutdated reports that a plan no longer fits its job.

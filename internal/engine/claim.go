@@ -83,6 +83,19 @@ func (c *Claim) Finish(ctx context.Context, got *receipt.Receipt, sendErr error)
 	return c.record(ctx)
 }
 
+// giveBack records that the claim's request was never sent, because ctx has ended. The error always
+// matches that of ctx.
+func (c *Claim) giveBack(ctx context.Context) error {
+	extended, cancel := outlast(ctx, maxAfterCancel)
+	defer cancel()
+
+	c.result = decide.NotSent(receipt.ReasonUnreachable, fmt.Errorf("not sent: %w", ctx.Err()))
+	if err := c.recordResult(extended); err != nil {
+		return fmt.Errorf("%w; the request wasn't sent, but the log may not show that: %v", ctx.Err(), err)
+	}
+	return ctx.Err()
+}
+
 // interpret takes the arguments of Finish as the result of the claim's request.
 func (c *Claim) interpret(got *receipt.Receipt, sendErr error) {
 	// If ParseObject ends this goroutine, the request is in doubt.
@@ -241,26 +254,29 @@ func (c *Claim) record(ctx context.Context) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)), maxStoreCall)
 	defer cancel()
 
+	if err := c.recordResult(ctx); err != nil {
+		return Outcome{}, actionError(c.s.action, err)
+	}
+
+	c.unclaimed = false
+	out := c.s.outcome()
+	out.Cause = c.cause
+	return out, nil
+}
+
+// recordResult appends the request's result, or fails once ctx has ended.
+func (c *Claim) recordResult(ctx context.Context) error {
 	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)
-	s := c.s
-	s.noteResponse(c.grant, c.result)
+	c.s.noteResponse(c.grant, c.result)
 
 	// A transaction gives up as soon as it can't read the job, which happens in any switchover. But only this
 	// process knows the result, so it keeps trying until the time limit.
 	for tries := 0; ; tries++ {
 		err := c.appendResult(ctx)
-		if err == nil {
-			break
-		}
 		if !isTransient(err) || backoff.Sleep(ctx, backoff.Exponential(minBackoff, maxBackoff, tries)) != nil {
-			return Outcome{}, actionError(s.action, err)
+			return err
 		}
 	}
-
-	c.unclaimed = false
-	out := s.outcome()
-	out.Cause = c.cause
-	return out, nil
 }
 
 // appendResult runs the transaction that records the request's result.

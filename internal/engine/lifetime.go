@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/protect"
 )
 
@@ -39,6 +40,20 @@ func EndWith(ctx, stage context.Context) (_ context.Context, cancel context.Canc
 	return ctx, func() {
 		stop()
 		cancelCopy()
+	}
+}
+
+// outlast returns a copy of ctx that ends only when grace has passed since ctx did. If ctx has already
+// ended, that time counts from now. The caller must call cancel.
+func outlast(ctx context.Context, grace time.Duration) (_ context.Context, cancel context.CancelFunc) {
+	extended, cancelExtended := context.WithCancel(context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)))
+	stop := context.AfterFunc(ctx, func() {
+		_ = backoff.Sleep(extended, grace)
+		cancelExtended()
+	})
+	return extended, func() {
+		stop()
+		cancelExtended()
 	}
 }
 
