@@ -50,7 +50,7 @@ func Example() {
 	for _, d := range decisions {
 		claim, err := d.Apply(ctx)
 		if claim != nil { // The decision is Retry.
-			_, err = claim.Send(ctx)
+			_, err = claim.Send(context.WithoutCancel(ctx))
 		}
 		fmt.Println(d, err) // Nil means that the card was charged.
 	}

@@ -69,6 +69,7 @@ func ExampleClaim_Do() {
 	token := "secret"
 
 	send := func(ctx context.Context, claim *recovery.Claim) error {
+		ctx = context.WithoutCancel(ctx) // An interrupted request may need manual review.
 		req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, payments.Base+claim.Intent.Path, nil)
 		if err != nil {
 			return err
@@ -79,7 +80,10 @@ func ExampleClaim_Do() {
 	}
 
 	in := intent.POST("payments", "/charges", 1799).WithAction("order-1729", "charge")
-	claim, err := recovery.Record(ctx, memstore.New(nil), in, payments, nil)
+	if ctx.Err() != nil {
+		return
+	}
+	claim, err := recovery.Record(context.WithoutCancel(ctx), memstore.New(nil), in, payments, nil)
 	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 		fmt.Println(before.Err) // This is a redelivery. Err is nil only if the charge took effect.
 		return
@@ -116,7 +120,7 @@ func ExampleRecover() {
 	for _, d := range decisions {
 		claim, err := d.Apply(ctx)
 		if claim != nil {
-			_, err = claim.Send(ctx)
+			_, err = claim.Send(context.WithoutCancel(ctx))
 		}
 		fmt.Println(d.Kind, err)
 	}

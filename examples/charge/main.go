@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -37,7 +38,7 @@ var payments = intentlog.Target{
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	log, err := sqlitestore.Open(ctx, "intents.db", nil)
 	if err != nil {
@@ -46,7 +47,7 @@ func main() {
 	defer log.Close()
 
 	slog.Info("charge", "error", chargeOrder(ctx, log, "order-1729"))
-	keepRecovering(ctx, log) // Nothing else retries. In a server, run it in a goroutine.
+	keepRecovering(ctx, log) // Nothing else retries. In a server, run it in a goroutine, and wait for that at shutdown.
 }
 
 func chargeOrder(ctx context.Context, log store.Store, order string) error {

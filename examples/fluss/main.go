@@ -78,7 +78,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		fmt.Fprintln(stdout, "decided:", d)
 		claim, err := d.Apply(ctx)
 		if claim != nil { // The decision is Retry.
-			_, err = claim.Send(ctx)
+			_, err = claim.Send(context.WithoutCancel(ctx))
 		}
 		if err != nil && !errors.Is(err, store.ErrConflict) { // After a conflict, another process may have confirmed it.
 			fmt.Fprintln(stdout, "not confirmed:", err)

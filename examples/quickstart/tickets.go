@@ -48,7 +48,7 @@ func fileTicket(ctx context.Context, log store.Store, order string) (string, err
 }
 
 // recoverOnce continues the tickets that have no outcome yet. Call it at startup and then once a minute,
-// because nothing else retries.
+// because nothing else retries. At shutdown, wait for it to return before you close the log.
 func recoverOnce(ctx context.Context, log store.Store) error {
 	opts := &recovery.Options{Targets: intentlog.Targets{"desk": desk}}
 	decisions, err := recovery.Recover(ctx, log, lookup, opts)

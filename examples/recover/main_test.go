@@ -345,3 +345,22 @@ func TestOutdatedDecisionIsNotReported(t *testing.T) {
 	require.NoError(t, client.createTicket(t.Context(), "case-1", "Help"))
 	require.Empty(t, logged.String())
 }
+
+// A shutdown lets the request in flight finish, and starts no other.
+func TestShutdown(t *testing.T) {
+	ctx, shutDown := context.WithCancel(t.Context())
+	defer shutDown()
+	desk := &helpDesk{}
+	server := httptest.NewServer(desk)
+	defer server.Close()
+
+	// The shutdown begins while the first ticket is being recorded.
+	log := memstore.New(&memstore.Options{Fault: func(string, string, []store.Event) (before, after error) {
+		shutDown()
+		return nil, nil
+	}})
+	c := deskClient{url: server.URL, log: log}
+	require.NoError(t, c.createTicket(ctx, "case-1", "Help"))
+	require.ErrorIs(t, c.createTicket(ctx, "case-2", "Help"), context.Canceled)
+	require.Equal(t, []string{"case-1/ticket"}, desk.tickets)
+}

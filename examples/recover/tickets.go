@@ -61,6 +61,11 @@ func (c deskClient) target() intentlog.Target {
 // created, either by this call or by an earlier one for the same job. After an error, call it again
 // later, unless intentlog.IsPermanent is true: recovery continues only requests that were recorded.
 func (c deskClient) createTicket(ctx context.Context, job, subject string) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // If a shutdown interrupted Record, an unsent ticket could count as sent.
+
 	in := intent.POST("desk", "/tickets", map[string]string{"subject": subject}).WithAction(job, "ticket")
 	claim, err := recovery.Record(ctx, c.log, in, c.target(), nil)
 	if recorded, ok := errors.AsType[*recovery.RecordedError](err); ok {
@@ -75,8 +80,9 @@ func (c deskClient) createTicket(ctx context.Context, job, subject string) error
 // send makes the HTTP request. It calls claim.Do in place of client.Do, which adds the idempotency
 // key and the recorded body, and records the outcome.
 func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
-	// Recovery leaves a request to its sender for a minute, and one that hung would block the loop.
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	// Let the request finish during a shutdown, but limit its time: recovery leaves it to its sender for
+	// only a minute, and one that hung would block the loop.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+"/tickets", nil)

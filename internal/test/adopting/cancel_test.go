@@ -113,7 +113,7 @@ func TestCancelPaymentWithoutWorker(t *testing.T) {
 		}
 
 		charge.Expires = time.Unix(1, 0)
-		_, _ = recovery.Record(ctx, log, charge.WithAction(id, "charge"), payments, nil)
+		_, _ = recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
 		if err := recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{}); err != nil {
 			return err
 		}

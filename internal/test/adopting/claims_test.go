@@ -61,7 +61,10 @@ func (b *billing) charge(ctx context.Context, order Order) error {
 	in := intent.POST("payments", "/charges", body).WithAction(order.ID, "charge").
 		WithHeader("Content-Type", "application/json").
 		WithHeader("Idempotency-Key", "charge-"+order.ID)
-	claim, err := recovery.Record(ctx, b.log, in, payments, nil)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	claim, err := recovery.Record(context.WithoutCancel(ctx), b.log, in, payments, nil)
 	if before, ok := errors.AsType[*recovery.RecordedError](err); ok {
 		return before.Err // This is a redelivery. Err is nil if the charge took effect.
 	}
@@ -72,6 +75,8 @@ func (b *billing) charge(ctx context.Context, order Order) error {
 }
 
 func (b *billing) send(ctx context.Context, claim *recovery.Claim) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, claim.Intent.Method, b.url+claim.Intent.Path, nil)
 	if err != nil {
 		return err
