@@ -48,6 +48,9 @@ func (w *Worker) Wake() { w.runner.Wake() }
 // see what it would do without doing it, call recovery.Recover with the same Targets. Like Recover,
 // and unlike Run, it also continues the holds that "intentctl restored" has made.
 //
+// A process that has only just started takes over the jobs of a dead one ten minutes later than usual, and
+// until then leaves them out without an error. See [Options.TakeoverAfter].
+//
 // RunOnce returns each action that was open, with its outcome, sorted by action ID. For a job that
 // can't be read, it returns an Action that has only Job and Err. If ctx ends early, RunOnce returns
 // the actions so far and the error of ctx. Requests and lookups in flight still complete, and their
@@ -65,6 +68,7 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 	done := make(chan error, 1)
 	go func() {
 		defer leave()
+		w.heartbeat.Wake(ctx)
 		done <- w.runner.RunOnce(ctx, jobs, func(r runner.Result) {
 			mu.Lock()
 			defer mu.Unlock()

@@ -148,5 +148,5 @@ func (w *Worker) keepAlive(ctx context.Context) {
 	defer cancel()
 
 	w.heartbeat.Run(ctx, w.lifetime.Log.Done(), w.engine.Release)
-	_ = w.heartbeat.Beat(ctx, true) // If it fails, the others wait for TakeoverAfter.
+	_ = w.heartbeat.Close(ctx) // If it fails, the others wait for TakeoverAfter.
 }

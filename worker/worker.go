@@ -53,6 +53,13 @@ type Options struct {
 	// A longer value delays recovery. A value that is too short treats a slow request as lost, which
 	// can cause an unnecessary hold. Even then, a request is retried only if the contract or
 	// Target.InDoubt allows it.
+	//
+	// An outage of the log silences every worker, so a worker takes over only after its own heartbeats have
+	// succeeded for half of TakeoverAfter. One that hasn't run for that long, such as a cron job or a serverless
+	// function, requires ten more minutes of silence instead, and no recent failure of its own heartbeat. So after
+	// an outage of more than eleven minutes (by default), a process that has just started can take over a
+	// request that is still in flight. On Fluss, a process counts only the silence that it has seen itself, so a
+	// short-lived one needs a fixed WorkerID.
 	TakeoverAfter time.Duration
 	// Retention is how long the log keeps a job after it has ended. Defaults to zero, which keeps all
 	// jobs. Open jobs are never deleted. Any other value must be at least 61 seconds, for the reason
@@ -200,7 +207,7 @@ func open(ctx context.Context, log store.WorkerStore, id string, opts *Options) 
 
 	// The first heartbeat must precede the first claim. Otherwise another worker would see a claim
 	// by a process that it doesn't know, and conclude that the process has ended.
-	if err := w.heartbeat.Beat(ctx, false); err != nil {
+	if err := w.heartbeat.Open(ctx); err != nil {
 		return nil, err
 	}
 	go w.keepAlive(ctx)

@@ -27,8 +27,21 @@ func (c *clock) latest() time.Time { return c.bound.Add(elapsed(c.boundAt)) }
 // earliest returns a lower bound on the store's time. Use it to check that a wait is over.
 func (c *clock) earliest() time.Time { return c.reading.Add(time.Since(c.got)) }
 
-// elapsed returns the time since t by the monotonic clock or the wall clock, whichever is longer.
-// The monotonic clock may stop while the machine is suspended.
-func elapsed(t time.Time) time.Duration {
-	return max(time.Since(t), time.Now().Round(0).Sub(t.Round(0)), 0)
+// localTimeOf returns an upper bound for the local time at which an event was committed. The event must have
+// been in the log at the last reading.
+func (c *clock) localTimeOf(commitMS int64) time.Time {
+	committed := time.UnixMilli(commitMS).Add(time.Second) // A store may report a time that is this early.
+	return c.got.Add(-max(c.reading.Sub(committed), 0))
 }
+
+// elapsed returns the time since t. See [between].
+func elapsed(t time.Time) time.Duration { return between(t, time.Now()) }
+
+// between returns the time from start to end by the monotonic clock or the wall clock, whichever is longer.
+// The monotonic clock may stop while the machine is suspended.
+func between(start, end time.Time) time.Duration {
+	return max(end.Sub(start), end.Round(0).Sub(start.Round(0)), 0)
+}
+
+// isAfter reports whether t is after u by both the monotonic clock and the wall clock.
+func isAfter(t, u time.Time) bool { return t.After(u) && t.Round(0).After(u.Round(0)) }

@@ -5,16 +5,23 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
 )
 
+// longOutage is how much longer than Expiry a process must have been silent before one that has only just
+// started takes over its jobs. See [Heartbeat.hasExpired].
+const longOutage = 10 * time.Minute
+
 // Heartbeat reports to the log that a worker is alive, and tracks the other workers. Workers use
 // it only to choose which jobs to take over, never to decide whether a request is safe to send.
 //
-// Set the exported fields before calling any method. The methods are safe for concurrent use.
+// Set the exported fields, and then call Open. The other methods are safe for concurrent use.
 type Heartbeat struct {
 	Log      store.WorkerStore
 	Me       store.Incarnation
@@ -25,7 +32,9 @@ type Heartbeat struct {
 	OnOthers func([]store.Incarnation) // receives the other running workers after each heartbeat
 	Soon     <-chan struct{}           // requests an early heartbeat, to publish a new note
 
-	beating sync.Mutex // serializes heartbeats
+	beating *semaphore.Weighted // serializes heartbeats
+	begun   atomic.Int64        // the number of heartbeats that have begun
+	closed  atomic.Bool
 
 	mu              sync.Mutex
 	others          map[string]store.Incarnation // by incarnation ID, as of the last heartbeat
@@ -33,38 +42,53 @@ type Heartbeat struct {
 	openedAt        time.Time                    // when the first successful heartbeat returned
 	sentAt          time.Time                    // when the last successful heartbeat began
 	steadySince     time.Time                    // start of the current run of successful heartbeats
+	followsFailure  bool                         // that run began soon after a heartbeat had failed
+	triedAt         time.Time                    // when the last finished heartbeat began, successful or not
+	failedAt        time.Time                    // when the last failed heartbeat returned
 	loggedDuplicate bool
-
-	// triedAt is when the last heartbeat began, successful or not. It has no monotonic reading,
-	// because the monotonic clock may stop while the machine is suspended.
-	triedAt time.Time
 }
 
-// Beat records that this worker is alive, or that it has closed.
-func (b *Heartbeat) Beat(ctx context.Context, closed bool) error {
-	b.beating.Lock()
-	defer b.beating.Unlock()
+// Open sends the first heartbeat.
+func (b *Heartbeat) Open(ctx context.Context) error {
+	b.beating = semaphore.NewWeighted(1)
+	return b.beat(ctx)
+}
+
+// Close records that this worker has ended. No heartbeat follows, because that would bring it back to life.
+func (b *Heartbeat) Close(ctx context.Context) error {
+	b.closed.Store(true)
+	if err := b.beating.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer b.beating.Release(1)
 
 	me := b.Me
-	me.Closed = closed
+	me.Closed = true
+	_, err := b.Log.Heartbeat(ctx, me)
+	return err
+}
+
+// beat records that this worker is alive. After Open, the caller holds beating.
+func (b *Heartbeat) beat(ctx context.Context) error {
+	b.begun.Add(1)
+	me := b.Me
 	me.Note = b.Note()
 
 	sentAt := time.Now()
-	b.mu.Lock()
-	b.triedAt = sentAt.Round(0)
-	b.mu.Unlock()
-
 	all, err := b.Log.Heartbeat(ctx, me)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.triedAt = sentAt
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		b.steadySince = time.Time{}
+		b.failedAt = time.Now()
 		return err
 	}
 
-	if b.steadySince.IsZero() || sentAt.Sub(b.sentAt) > b.Expiry/2 {
+	if b.steadySince.IsZero() || between(b.sentAt, sentAt) > b.Expiry/2 {
 		b.steadySince = sentAt
+		b.followsFailure = between(b.failedAt, sentAt) <= b.Expiry/2
 	}
 	if b.openedAt.IsZero() {
 		b.openedAt = time.Now()
@@ -142,7 +166,7 @@ func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess fun
 			}
 		}
 
-		if err := b.try(context.WithoutCancel(ctx)); err == nil {
+		if b.Refresh(context.WithoutCancel(ctx)) {
 			ctx, cancel := context.WithTimeout(ctx, b.Expiry/8)
 			onSuccess(ctx)
 			cancel()
@@ -150,70 +174,104 @@ func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess fun
 	}
 }
 
-// try sends a heartbeat with a timeout of its own.
-func (b *Heartbeat) try(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, min(b.Expiry/4+time.Second, 10*time.Second))
-	defer cancel()
+// Refresh sends a heartbeat now, which publishes the note and updates [Heartbeat.Others]. It reports whether
+// that has succeeded. If not, the last result still applies.
+func (b *Heartbeat) Refresh(ctx context.Context) bool {
+	b.refreshIf(ctx, func() bool { return true })
 
-	return b.Beat(ctx, false)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.steadySince.IsZero()
 }
 
-// Refresh sends a heartbeat now, which publishes the note and updates [Heartbeat.Others].
-func (b *Heartbeat) Refresh(ctx context.Context) {
-	_ = b.try(ctx) // After an error, the last result still applies.
+// refreshIf sends a heartbeat if one is needed, and waits for it. It calls isNeeded with mu held.
+//
+// Concurrent callers share a heartbeat. One that is in flight may meet their need, and one that begins
+// while they wait is as good as their own, even if it fails.
+func (b *Heartbeat) refreshIf(ctx context.Context, isNeeded func() bool) {
+	begun := b.begun.Load()
+	mustSend := func() bool {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return !b.closed.Load() && isNeeded()
+	}
+	if !mustSend() || b.beating.Acquire(ctx, 1) != nil {
+		return
+	}
+	defer b.beating.Release(1)
+
+	if b.begun.Load() == begun && mustSend() {
+		ctx, cancel := context.WithTimeout(ctx, min(b.Expiry/4+time.Second, 10*time.Second))
+		defer cancel()
+		_ = b.beat(ctx)
+	}
 }
 
 // Wake sends a heartbeat if the last one is overdue. Calls use it before they claim a job, because
 // the process may have been suspended, as a serverless function is between invocations.
 func (b *Heartbeat) Wake(ctx context.Context) {
-	b.mu.Lock()
-	overdue := time.Now().Round(0).Sub(b.triedAt) > b.Expiry/2
-	b.mu.Unlock()
-
-	if overdue {
-		b.Refresh(context.WithoutCancel(ctx))
-	}
+	b.refreshIf(context.WithoutCancel(ctx), func() bool { return elapsed(b.triedAt) > b.Expiry/2 })
 }
 
 // Ended reports whether the worker process that made a claim has ended. A process whose heartbeat
 // has expired counts as ended even if it holds its lock, or a frozen one would keep its jobs forever.
-func (b *Heartbeat) Ended(claim history.Claim) bool {
-	if claim.Incarnation == b.Me.ID {
+//
+// lastEvent is an upper bound for the time of the job's last event, by the local clock. A silence that was
+// seen before then doesn't count: the process may be a function that has since thawed and made the claim.
+func (b *Heartbeat) Ended(claim history.Claim, lastEvent time.Time) bool {
+	id := claim.Incarnation
+	if id == b.Me.ID {
 		return false
 	}
 
 	askedAt := time.Now()
-	if b.isOutdated(claim.Incarnation) {
-		b.Refresh(context.Background())
-	}
+	b.refreshIf(context.Background(), func() bool {
+		return b.isOutdated(id) || (b.wasSilent(id) && !isAfter(b.sentAt, lastEvent))
+	})
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	other, known := b.others[claim.Incarnation]
-	if !known {
-		// A process sends a heartbeat before its first claim. So if a heartbeat that began after
-		// we saw the claim doesn't list the process, it has ended.
-		if !b.sentAt.Before(askedAt) {
-			b.removed[claim.Incarnation] = true
-		}
-		return b.removed[claim.Incarnation]
-	}
-	if b.isPredecessor(other) {
+	other, known := b.others[id]
+	if known && b.isPredecessor(other) {
 		return true
 	}
 
-	// After an outage of the log, every worker's heartbeat is old. Give the others time to send
-	// a new one.
-	isSteady := !b.steadySince.IsZero() && b.sentAt.Sub(b.steadySince) >= b.Expiry/2
-	return other.Silent > b.Expiry && isSteady
+	// A process sends a heartbeat before its first claim. So if a heartbeat that began after
+	// we saw the claim doesn't list the process, it has ended.
+	isRefreshed := !b.sentAt.Before(askedAt)
+	if !known && isRefreshed {
+		b.removed[id] = true
+	}
+	return b.wasSilent(id) && (isRefreshed || isAfter(b.sentAt, lastEvent))
 }
 
-// isOutdated reports whether an incarnation may have started or expired since the last heartbeat.
-func (b *Heartbeat) isOutdated(incarnation string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// wasSilent reports whether the last heartbeat found an incarnation expired or removed. The caller holds mu.
+func (b *Heartbeat) wasSilent(incarnation string) bool {
+	if other, known := b.others[incarnation]; known {
+		return b.hasExpired(other)
+	}
+	return b.removed[incarnation]
+}
 
+// hasExpired reports whether another process has been silent for too long. The caller holds mu.
+//
+// After an outage of the log, every worker's heartbeat is old, so this process first watches the log work for
+// long enough that the others can send a new one. But a cron job or a function may never run for that
+// long. Unless it has seen the log fail, it accepts a silence that few outages would explain.
+func (b *Heartbeat) hasExpired(other store.Incarnation) bool {
+	switch {
+	case b.steadySince.IsZero():
+		return false
+	case b.sentAt.Sub(b.steadySince) >= b.Expiry/2:
+		return other.Silent > b.Expiry
+	}
+	return other.Silent-longOutage > b.Expiry && !b.followsFailure
+}
+
+// isOutdated reports whether an incarnation may have started or expired since the last heartbeat. The caller
+// holds mu.
+func (b *Heartbeat) isOutdated(incarnation string) bool {
 	other, known := b.others[incarnation]
 	if !known {
 		return !b.removed[incarnation]
@@ -223,9 +281,9 @@ func (b *Heartbeat) isOutdated(incarnation string) bool {
 
 // Alive reports whether another process made a claim, and may still be running. Unlike [Heartbeat.Ended],
 // it doesn't wait to be sure of a silent process, because a worker that has just started must be able to
-// list the unfinished jobs.
+// list the unfinished jobs. A listing takes nothing over, so it also accepts a silence that was seen earlier.
 func (b *Heartbeat) Alive(claim history.Claim) bool {
-	if claim.Incarnation == b.Me.ID || b.Ended(claim) {
+	if claim.Incarnation == b.Me.ID || b.Ended(claim, time.Time{}) {
 		return false
 	}
 

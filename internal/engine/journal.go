@@ -109,7 +109,7 @@ func (j *journal) free() bool {
 	case claim.Incarnation == "" || j.engine.Options.Ended == nil:
 		return j.clock.earliest().Sub(time.UnixMilli(j.state.LastMS)) >= claim.Lease()
 	}
-	return claim.Incarnation == j.engine.Options.Incarnation || j.engine.Options.Ended(claim)
+	return claim.Incarnation == j.engine.Options.Incarnation || j.engine.Options.Ended(claim, j.clock.localTimeOf(j.state.LastMS))
 }
 
 // transact runs an optimistic transaction on the job. It calls try, which examines j.state and may
