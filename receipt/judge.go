@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
@@ -28,7 +26,8 @@ import (
 //     needed but was omitted.
 //  3. HTTP.ParseResponse decides, unless it returns nil and nil.
 //  4. A stream or a gRPC call that ends in an error proves nothing.
-//  5. A 2xx status is a receipt.
+//  5. A 2xx status is a receipt. But if the contract has a Reference and no ParseObject, a web page
+//     proves nothing. A page has the type text/html, and starts with "<" after any space or byte order mark.
 //  6. A status in HTTP.FinalStatuses is [ErrRejected].
 //  7. A 307 or 308 is [ErrRedirect].
 //  8. A 409 is [ErrInFlight] if the request has a KeyTTL.
@@ -49,7 +48,8 @@ func (c Contract) Judge(r Request, resp Response) (*Receipt, error) {
 	if stored && c.HTTP.Stored != nil {
 		stored = c.HTTP.Stored(resp)
 	}
-	return got, &ResponseError{Response: c.HTTP.recordable(resp), RetryAfter: retryAfter(resp.Header), Stored: stored, Err: err}
+	wait, _ := headers.RetryAfter(resp.Header)
+	return got, &ResponseError{Response: c.HTTP.recordable(resp), RetryAfter: wait, Stored: stored, Err: err}
 }
 
 func (c Contract) judge(r Request, resp Response) (*Receipt, error) {
@@ -113,6 +113,12 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 	case status/100 == 2:
 		if err := httpbody.StreamError(resp.Header, resp.Body); err != nil {
 			return withMessage(reasonOfStream(err), "%v", err)
+		}
+
+		// A Reference shows that the service answers in JSON. Many web applications answer any other URL with a page.
+		if c.Reference != "" && c.ParseObject == nil && httpbody.IsPage(resp.Header.Get("Content-Type"), resp.Body) {
+			return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page instead of JSON; check the URL (Target.Base and the intent's path), "+
+				"or accept the page in HTTP.ParseResponse", status)
 		}
 		return nil
 	case slices.Contains(c.HTTP.FinalStatuses, status):
@@ -204,29 +210,6 @@ type messageError struct {
 
 func (e *messageError) Error() string { return e.text }
 func (e *messageError) Unwrap() error { return e.kind }
-
-// retryAfter returns how long the service asks the client to wait. It reads Retry-After, which holds
-// seconds or a date, and falls back to the time at which an exhausted rate limit resets. The result
-// is capped, so that one bad response can't stop a target for years.
-func retryAfter(h http.Header) time.Duration {
-	const longest = time.Hour
-	const year2001 = 1e9 // A smaller number isn't a Unix time, and its meaning varies by service.
-
-	value := strings.TrimSpace(h.Get("Retry-After"))
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
-		return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second))
-	}
-
-	until, err := http.ParseTime(value)
-	if err != nil {
-		reset, _ := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64)
-		if reset < year2001 || h.Get("X-Ratelimit-Remaining") != "0" {
-			return 0
-		}
-		until = time.Unix(reset, 0)
-	}
-	return min(max(time.Until(until), 0), longest)
-}
 
 // recordedHeaders lists the response headers to record. Headers that end in "-Id" or contain
 // "Error" are recorded too: AWS and Azure clients read the error code from them.

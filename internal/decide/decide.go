@@ -177,6 +177,8 @@ func (f Facts) whileInDoubt() Step {
 		return f.stuck(refusal)
 	case f.Lookup.Is(InFlight):
 		return f.hold(receipt.ReasonInFlight)
+	case f.responseOutweighsLookup():
+		return f.stuckOnResponse()
 	case f.Expired() && f.provenAbsent():
 		return f.expiry()
 	case f.Expired() && f.Lookup.Is(Absent) && f.Terms.Settles > 0:

@@ -106,6 +106,8 @@ var (
 	forbidden  = value{"403", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonForbidden) }}
 	redirected = value{"302", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnexpectedResponse) }}
 
+	resendRedirected = value{"302 to a retry", func(_ *Facts, a *history.Action) { sent(a, 2); held(a, receipt.ReasonUnexpectedResponse) }}
+
 	throttledRetry = value{"429", func(_ *Facts, a *history.Action) {
 		sent(a, 1)
 		held(a, receipt.ReasonThrottled)
@@ -252,6 +254,7 @@ func TestGolden(t *testing.T) {
 		{"What follows from a response, without a lookup", []column{responses, {"before", []value{unsent, once}}, contracts}, next},
 		{"What InDoubt adds, without a promise", []column{{"log", []value{once, refused, pending}}, lookups, expiries, settings}, next},
 		{"What InDoubt adds after a 403 or a 302, without a lookup", []column{{"log", []value{forbidden, redirected}}, expiries, settings}, next},
+		{"What a lookup adds after a 302", []column{{"log", []value{redirected, resendRedirected}}, lookups, expiries, contracts}, next},
 		{"When AtLeastOnce first resends", []column{timesLeft, {"lookup", []value{
 			lookups.values[0], lookup("absent", receipt.ErrAbsent), lookup("can't", receipt.ReasonNoLookup), lookup("403", receipt.ReasonAuth),
 			lookup("error", errReset), lookup("throttled", receipt.ReasonThrottled),

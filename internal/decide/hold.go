@@ -116,6 +116,8 @@ func (f Facts) lookupMessage(reason receipt.Reason) string {
 		return "no record"
 	case f.Lookup.Is(InFlight):
 		return "still in progress"
+	case f.Lookup.Failed() && reason == receipt.ReasonUnexpectedResponse:
+		return cmp.Or(f.Lookup.Message(), string(reason)) // Without a message, the hold would seem to be about the request.
 	}
 	return f.Lookup.Message()
 }

@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"net/http"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -62,25 +61,6 @@ func (f Facts) stuck(reason receipt.Reason) Step {
 		return f.review(reason)
 	}
 	return f.resend()
-}
-
-// wasUnexpected reports whether the last request got an answer that the contract doesn't describe, and that
-// isn't an error status. A 302, for example, may be how the service reports a success, and every further
-// copy would get it too.
-func (f Facts) wasUnexpected() bool {
-	if r := f.Response; r != nil {
-		return r.Reason == receipt.ReasonUnexpectedResponse && r.Response.StatusCode < http.StatusBadRequest
-	}
-
-	h := f.Action.Hold
-	return f.heldFor(receipt.ReasonUnexpectedResponse) && h.From == "" && h.Code < http.StatusBadRequest
-}
-
-// reviewResponse holds an action for its unexpected response. The result of a lookup must not replace that
-// hold, because the next check goes by it.
-func (f Facts) reviewResponse() Step {
-	f.Lookup = nil
-	return f.review(receipt.ReasonUnexpectedResponse)
 }
 
 // resend holds an action until it is time for its next resend, and then allows that.

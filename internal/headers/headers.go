@@ -1,5 +1,5 @@
 // Package headers validates the headers and paths of requests, and recognizes credentials by their
-// names so that they can be kept out of the log.
+// names so that they can be kept out of the log. It also reads the wait that a response asks for.
 package headers
 
 import (

@@ -27,6 +27,14 @@ func IsForm(contentType string) bool {
 	return MediaType(contentType) == "application/x-www-form-urlencoded"
 }
 
+// IsPage reports whether a body is a web page. The type alone doesn't show that, because some services
+// label their JSON as HTML.
+func IsPage(contentType string, body []byte) bool {
+	const blank = " \t\n\f\r" + "\xef\xbb\xbf" + "\xfe\xff\x00" // spaces and byte order marks, in UTF-8 or UTF-16
+	first := slices.IndexFunc(body, func(c byte) bool { return strings.IndexByte(blank, c) < 0 })
+	return first >= 0 && body[first] == '<' && MediaType(contentType) == "text/html"
+}
+
 // isJSON reports whether a Content-Type is JSON, including vendor types such as
 // application/x-amz-json-1.0.
 func isJSON(contentType string) bool { return strings.Contains(MediaType(contentType), "json") }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -250,6 +251,9 @@ func (s *Service) judgeLookup(resp receipt.Response) (receipt.Response, error) {
 		reason, _ := errors.AsType[receipt.Reason](err)
 		if reason == receipt.ReasonUnclearRefusal {
 			reason = receipt.ReasonUnexpectedResponse // The service refused the lookup, not the action.
+		}
+		if _, namesWait := headers.RetryAfter(resp.Header); namesWait && resp.StatusCode == http.StatusForbidden {
+			reason = receipt.ReasonThrottled // That is how GitHub, for one, reports a rate limit.
 		}
 		judged.Err = decide.Mark(errors.New(err.Error()), reason)
 	}

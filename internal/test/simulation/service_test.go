@@ -49,10 +49,10 @@ func (p promises) needsReview(reason receipt.Reason) bool {
 		return true
 	case reason == receipt.ReasonExpired:
 		return p.inDoubt == 0
-	case p.inDoubt == intentlog.AtLeastOnce:
-		return reason == receipt.ReasonUnexpectedResponse // the gateway's page with status 200
+	case p.inDoubt == intentlog.AtLeastOnce || p.settles > 0:
+		return reason == receipt.ReasonUnexpectedResponse // the gateway's page with status 200, which stops their resends
 	}
-	return p.keyTTL != receipt.Forever && !p.repeatable && p.settles == 0 && p.inDoubt == 0
+	return p.keyTTL != receipt.Forever && !p.repeatable && p.inDoubt == 0
 }
 
 const bankURL = "https://bank.example"

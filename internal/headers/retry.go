@@ -1,0 +1,32 @@
+package headers
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// RetryAfter returns how long the service asks the client to wait. It reads Retry-After, which holds
+// seconds or a date, and falls back to the time at which an exhausted rate limit resets. The result
+// is capped, so that one bad response can't stop a target for years. ok reports whether the headers
+// name a wait at all, even one that is already over.
+func RetryAfter(h http.Header) (wait time.Duration, ok bool) {
+	const longest = time.Hour
+	const year2001 = 1e9 // A smaller number isn't a Unix time, and its meaning varies by service.
+
+	value := strings.TrimSpace(h.Get("Retry-After"))
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
+		return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second)), true
+	}
+
+	until, err := http.ParseTime(value)
+	if err != nil {
+		reset, _ := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64)
+		if reset < year2001 || h.Get("X-Ratelimit-Remaining") != "0" {
+			return 0, false
+		}
+		until = time.Unix(reset, 0)
+	}
+	return min(max(time.Until(until), 0), longest), true
+}
