@@ -29,7 +29,7 @@ const lowBalance, topUpAmount = 500, 2000
 
 const topUpTables = `
 	CREATE TABLE accounts (id TEXT, balance INT, top_ups INT);
-	CREATE TABLE charges (action TEXT PRIMARY KEY, account TEXT, amount INT);
+	CREATE TABLE charges (action TEXT PRIMARY KEY, account TEXT, amount INT, declined BOOLEAN NOT NULL DEFAULT false);
 	INSERT INTO accounts VALUES ('ada', 0, 0)`
 
 func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.Target, account string, amount int) error {
@@ -52,13 +52,18 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 		}
 
 		// Save the amount for credit. If another call has already saved one for this attempt, charge that.
+		var saved int
+		var declined bool
 		err = db.QueryRowContext(ctx, `INSERT INTO charges (action, account, amount) VALUES ($1, $2, $3)
-			ON CONFLICT (action) DO UPDATE SET amount = charges.amount RETURNING amount`, job+"/"+name, account, amount).Scan(&amount)
+			ON CONFLICT (action) DO UPDATE SET amount = charges.amount RETURNING amount, declined`, job+"/"+name, account, amount).Scan(&saved, &declined)
 		if err != nil {
 			return err
 		}
+		if declined {
+			continue // The row outlives a deleted job.
+		}
 
-		charge := intent.POST("payments", "/charges", map[string]any{"account": account, "amount": amount})
+		charge := intent.POST("payments", "/charges", map[string]any{"account": account, "amount": saved})
 		_, err = recovery.Send(ctx, log, charge.WithAction(job, name), payments, nil)
 		return err
 	}
@@ -66,6 +71,10 @@ func topUp(ctx context.Context, db *sql.DB, log store.Store, payments intentlog.
 
 // credit is the store's OnOutcome.
 func credit(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
+	if o.State == store.OutcomeRejected {
+		_, err := tx.ExecContext(ctx, "UPDATE charges SET declined = true WHERE action = $1", o.Job+"/"+o.Name)
+		return err
+	}
 	if o.State != store.OutcomeConfirmed {
 		return nil
 	}
@@ -133,23 +142,9 @@ func TestTopUpAmountChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx := t.Context()
-				db, err := openDatabase(filepath.Join(t.TempDir(), "shop.db"))
-				require.NoError(t, err)
-				defer db.Close()
-				db.SetMaxOpenConns(1)
-				_, err = db.Exec(topUpTables)
-				require.NoError(t, err)
-				log, err := sqlitestore.New(ctx, db, &sqlitestore.Options{OnOutcome: credit})
-				require.NoError(t, err)
-				defer log.Close()
-
+				db, log := openAccounts(t)
 				bank := &service{hasKeys: true, faultAt: 1, fault: firstChargeFaults[name]}
-				var last struct{ Amount int } // the last request's body
-				target := intentlog.Target{Base: "https://pay.example", Transport: bank, Contract: payments.Contract}
-				target.Auth = func(r *http.Request) error {
-					body, _ := r.GetBody()
-					return json.NewDecoder(body).Decode(&last)
-				}
+				target, charged := watchAmount(bank)
 
 				require.Error(t, topUp(ctx, db, log, target, "ada", topUpAmount))
 				_ = topUp(ctx, db, log, target, "ada", newAmount)
@@ -160,11 +155,93 @@ func TestTopUpAmountChanges(t *testing.T) {
 				var balance int
 				require.NoError(t, db.QueryRow("SELECT balance FROM accounts").Scan(&balance))
 				require.Equal(t, 1, bank.ledger()[""])
-				require.Equal(t, want, last.Amount)
+				require.Equal(t, want, *charged)
 				require.Equal(t, want, balance)
 			})
 		})
 	}
+}
+
+// The table charges outlives the log's jobs, so a saved amount can belong to an action that isn't recorded.
+func TestTopUpSavedAmount(t *testing.T) {
+	for name, c := range map[string]struct {
+		declined bool
+		want     int
+	}{
+		"declined_and_deleted": {declined: true, want: 1000},
+		"never_recorded":       {want: 50000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx := t.Context()
+				db, log := openAccounts(t)
+				bank := &service{hasKeys: true}
+				target, charged := watchAmount(bank)
+
+				if c.declined {
+					bank.faultAt = 1
+					bank.fault = firstChargeFaults["declined"]
+					require.ErrorIs(t, topUp(ctx, db, log, target, "ada", 50000), intentlog.ErrNoEffect)
+					time.Sleep(time.Minute)
+					require.NoError(t, log.Delete(ctx, "top-up/ada/0"))
+				} else {
+					require.Error(t, topUp(ctx, db, unwritable{log}, target, "ada", 50000))
+				}
+
+				for range 2 {
+					require.NoError(t, topUp(ctx, db, log, target, "ada", 1000))
+				}
+				time.Sleep(time.Minute)
+
+				var balance int
+				require.NoError(t, db.QueryRow("SELECT balance FROM accounts").Scan(&balance))
+				require.Equal(t, 1, bank.ledger()[""])
+				require.Equal(t, c.want, *charged)
+				require.Equal(t, c.want, balance)
+			})
+		})
+	}
+}
+
+// An invalid job ID must not look like an endless series of declines.
+func TestTopUpInvalidAccount(t *testing.T) {
+	db, log := openAccounts(t)
+	_, err := db.Exec("UPDATE accounts SET id = '#7'")
+	require.NoError(t, err)
+	require.ErrorIs(t, topUp(t.Context(), db, log, payments, "#7", topUpAmount), intent.ErrInvalid)
+}
+
+// openAccounts returns the recipe's database, and a log in it that calls credit.
+func openAccounts(t *testing.T) (*sql.DB, *sqlitestore.Store) {
+	db, err := openDatabase(filepath.Join(t.TempDir(), "shop.db"))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	db.SetMaxOpenConns(1)
+	_, err = db.Exec(topUpTables)
+	require.NoError(t, err)
+
+	log, err := sqlitestore.New(t.Context(), db, &sqlitestore.Options{OnOutcome: credit})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = log.Close() })
+	return db, log
+}
+
+// watchAmount returns a target for bank, and a pointer to the amount of its last request.
+func watchAmount(bank *service) (intentlog.Target, *int) {
+	var last struct{ Amount int }
+	target := intentlog.Target{Base: "https://pay.example", Transport: bank, Contract: payments.Contract}
+	target.Auth = func(r *http.Request) error {
+		body, _ := r.GetBody()
+		return json.NewDecoder(body).Decode(&last)
+	}
+	return target, &last.Amount
+}
+
+// unwritable is a log whose appends fail.
+type unwritable struct{ store.Store }
+
+func (unwritable) Append(context.Context, string, store.Head, []store.Event, store.Index) (time.Time, error) {
+	return time.Time{}, errors.New("the disk is full")
 }
 
 // meeting is a log whose first two reads wait for each other before they return.
