@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"path"
 	"strings"
 
 	"github.com/intentlog/intentlog"
@@ -55,6 +56,10 @@ func needsAuthentication(err error) bool {
 
 // chargeWithCustomer starts a new payment once the customer is back. If they have to authenticate, it
 // returns the client secret for Stripe.js together with the PendingError.
+//
+// It makes only one attempt, so that reloading the page can't restart a payment that was withdrawn. Once
+// charge-2 is declined or withdrawn, stop calling it and continue with charge-3: it keeps returning
+// ErrNoEffect, even after another action has paid for the order.
 func chargeWithCustomer(ctx context.Context, w *worker.Worker, order string) (clientSecret string, err error) {
 	// Only a rejection makes a second payment safe.
 	if _, err := w.Receipt(ctx, order, "charge"); !errors.Is(err, intentlog.ErrNoEffect) {
@@ -93,34 +98,36 @@ func ExampleStripe_authenticationRequired() {
 	}
 	defer w.Close()
 
-	if err := chargeSavedCard(ctx, w, "order-1"); needsAuthentication(err) {
+	if err := chargeSavedCard(ctx, w, "eu/order-1"); needsAuthentication(err) {
 		fmt.Println("asking the customer to come back")
 	}
 
 	// The customer opens the payment page, and reloads it.
 	for range 2 {
-		fmt.Println(chargeWithCustomer(ctx, w, "order-1"))
+		fmt.Println(chargeWithCustomer(ctx, w, "eu/order-1"))
 	}
 
 	// They authenticate, and Stripe sends payment_intent.succeeded.
-	object := []byte(`{"object":"payment_intent","id":"pi_2","status":"succeeded","metadata":{"action":"order-1/charge-2"}}`)
+	object := []byte(`{"object":"payment_intent","id":"pi_2","status":"succeeded","metadata":{"action":"eu/order-1/charge-2"}}`)
 	var payment struct{ Metadata struct{ Action string } }
 	if err := json.Unmarshal(object, &payment); err != nil {
 		log.Fatal(err)
 	}
-	order, name, _ := strings.Cut(payment.Metadata.Action, "/")
-	if err := w.Report(ctx, order, name, object); err != nil {
+
+	// Split at the last slash, because a job ID may contain slashes and an action's name may not.
+	order, name := path.Split(payment.Metadata.Action)
+	if err := w.Report(ctx, strings.TrimSuffix(order, "/"), name, object); err != nil {
 		log.Fatal(err)
 	}
 
-	_, err = chargeWithCustomer(ctx, w, "order-1")
+	_, err = chargeWithCustomer(ctx, w, "eu/order-1")
 	fmt.Println("paid:", err == nil)
 	holds, err := w.Holds(ctx)
 	fmt.Println("holds:", len(holds), err)
 	// Output:
 	// asking the customer to come back
-	// pi_2_secret_1 action "order-1/charge-2" is pending
-	// pi_2_secret_1 action "order-1/charge-2" is pending
+	// pi_2_secret_1 action "eu/order-1/charge-2" is pending
+	// pi_2_secret_1 action "eu/order-1/charge-2" is pending
 	// paid: true
 	// holds: 0 <nil>
 }

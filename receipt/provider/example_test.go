@@ -36,10 +36,21 @@ func withdrawPayment(ctx context.Context, w *worker.Worker, order, name string) 
 	// The cancellation needs a job of its own. In the order's job, it would wait behind the very
 	// payment that it is meant to end.
 	payment := pending.Receipt.Reference
-	canceled, err := w.Do(ctx, "cancel-"+payment, "cancel", intent.POST("stripe", "/v1/payment_intents/"+payment+"/cancel", nil))
+	job := "cancel-" + payment
+	earlier, err := w.Actions(ctx, job)
+	if err != nil {
+		return err
+	}
+
+	// A refusal is recorded, so trying again needs a new name.
+	attempt := len(earlier)
+	if attempt == 0 || errors.Is(earlier[attempt-1].Err, intentlog.ErrNoEffect) {
+		attempt++
+	}
+	canceled, err := w.Do(ctx, job, fmt.Sprint("cancel-", attempt), intent.POST("stripe", "/v1/payment_intents/"+payment+"/cancel", nil))
 	switch {
 	case errors.Is(err, intentlog.ErrNoEffect):
-		// Stripe refused, usually because the customer has completed the payment after all. That
+		// Stripe refused, usually because the payment is processing or has succeeded. That
 		// error is about the cancellation and must not be returned as the payment's. A webhook or
 		// Worker.Run will record the payment's result.
 	case err != nil:
