@@ -43,7 +43,8 @@ func main() {
 func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	flags := flag.NewFlagSet("fluss", flag.ContinueOnError)
 	bootstrap := flags.String("bootstrap", "127.0.0.1:9123", "`host:port` of any server in the cluster")
-	table := flags.String("table", flussstore.DefaultTable, "`name` of the table that stores the log")
+	// Recover reads the whole log, so in a shared table it would send other programs' charges to the stand-in.
+	table := flags.String("table", "fluss_example", "`name` of a table for the log that no other program uses")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

@@ -2,12 +2,18 @@ package main
 
 import (
 	"bytes"
+	"io"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 func TestRunTwice(t *testing.T) {
@@ -22,4 +28,24 @@ the order is charged: ch_1
 	out.Reset()
 	require.NoError(t, run(t.Context(), args, &out))
 	require.Equal(t, "the order is charged: ch_1\n", out.String())
+}
+
+// The default table has another program's open charge, which the demo must leave alone.
+func TestOtherProgramsLog(t *testing.T) {
+	cluster, err := flusstest.NewFake(flusstest.FakeOptions{TCP: true})
+	require.NoError(t, err)
+	defer cluster.Close()
+	other, err := flussstore.Open(t.Context(), cluster.Bootstrap(), &flussstore.Options{Create: true})
+	require.NoError(t, err)
+	defer other.Close()
+
+	server := httptest.NewServer(paymentService(io.Discard))
+	defer server.Close()
+	charge := intent.POST("payments", "/charges", map[string]int{"amount": 500}).WithAction("invoice-7", "charge")
+	_, err = recovery.Send(t.Context(), other, charge, intentlog.Target{Base: server.URL, Contract: contract}, nil)
+	require.ErrorAs(t, err, new(*intentlog.HeldError))
+
+	var out bytes.Buffer
+	require.NoError(t, run(t.Context(), []string{"-bootstrap", cluster.Bootstrap()}, &out))
+	require.NotContains(t, out.String(), "invoice-7")
 }
