@@ -90,6 +90,9 @@ func runAgent(ctx context.Context, w *worker.Worker, job, task string, ask model
 // callTools performs the tool calls of one turn in parallel, and returns their results in order. Actions
 // are named after their position in the conversation, because the model's IDs may not be unique.
 //
+// If the model repeats a tool call, even with the same arguments, that is a new action and takes effect
+// again. The log only keeps a resumed conversation from repeating its earlier calls.
+//
 // The actions of a job run one at a time, so parallel calls each need a job of their own. Such a job ends
 // with its call, and once it is deleted, resuming the conversation would repeat that call. So if you set
 // Options.Retention, make it longer than a conversation can stay unfinished.

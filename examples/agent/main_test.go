@@ -107,6 +107,14 @@ func refund(id, arguments string) toolCall {
 	return toolCall{ID: id, Tool: "refund", Arguments: arguments}
 }
 
+// Actions are named after their position, so a call that the model repeats is a new action.
+func TestRepeatedCall(t *testing.T) {
+	shop, w := openShop(t)
+	turn := []toolCall{refund("a", `{"cents":500}`)}
+	results(t, w, scripted(turn, turn))
+	require.Len(t, shop.Effects(), 2)
+}
+
 // The model corrects its arguments twice, and uses the same call ID in every turn.
 func TestBadArguments(t *testing.T) {
 	shop, w := openShop(t)

@@ -27,8 +27,9 @@ import (
 // conversationID identifies the conversation that a call belongs to, and must be stable across
 // restarts. Within a conversation, calls to the same tool with the same arguments count as one action,
 // so a repeated call returns the first response. While an action is held or pending, no other request
-// is sent in that conversation, even if the model rephrases the call. The tool's result explains that
-// to the model.
+// is sent in that conversation, even if the model rephrases the call. But once the action has an outcome,
+// as it may after a brief outage, a rephrased call is sent as a new action, and both can take effect. The
+// tool's result warns the model of that.
 //
 // Models often get an argument wrong, so list the statuses with which each service refuses a request in
 // its contract's HTTP.FinalStatuses. After most other 4xx responses, the conversation waits for an operator.
@@ -113,15 +114,19 @@ func normalize(value any) any {
 // explain returns a message for the model about an action that isn't confirmed. err is the error of the
 // call, and outcome that of Worker.Receipt.
 func explain(err, outcome error) string {
-	const askAgain = " A rephrased call will be refused. Call again with the same arguments later, or tell the user."
+	const (
+		askAgain    = " Don't rephrase the call, because both could take effect. Call again with the same arguments later, or tell the user."
+		ifRephrased = " If this call rephrases that one, don't make it again, because both could take effect."
+	)
+
 	pending, isPending := errors.AsType[*intentlog.PendingError](err)
 	held, isHeld := errors.AsType[*intentlog.HeldError](err)
 	switch {
 	case isPending && pending.Waiting != "":
-		return "Nothing was sent. New requests are blocked until an earlier call in this conversation gets its result."
+		return "Nothing was sent. New requests are blocked until an earlier call in this conversation gets its result." + ifRephrased
 	case isHeld && held.Waiting != "":
-		return "Nothing was sent. New requests are blocked until the outcome of an earlier call in this conversation is known. " +
-			"That call's request was: " + string(held.Intent.Payload)
+		return "Nothing was sent. New requests are blocked until the outcome of an earlier call in this conversation is known." +
+			ifRephrased + " That call's request was: " + string(held.Intent.Payload)
 	case isPending:
 		return "The request is still pending, and may yet fail. The service has accepted it, and will report the result later." + askAgain
 	case isHeld:
@@ -133,8 +138,7 @@ func explain(err, outcome error) string {
 	}
 
 	// The log can't be read, or the server is shutting down.
-	return "It is not known whether the request took effect. Don't rephrase the call. " +
-		"Call again with the same arguments later, or tell the user. The error was: " + err.Error()
+	return "It is not known whether the request took effect." + askAgain + " The error was: " + err.Error()
 }
 
 func textResult(text string, isError bool) *mcp.CallToolResult {

@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
+	"net/http"
+	"sync/atomic"
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -79,6 +82,31 @@ func TestOutcomeUnreadable(t *testing.T) {
 	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
 	pay.Next(intenttest.Crash)
 	require.Contains(t, durableCharge(w, pay)(t, `{}`), "not known")
+}
+
+// A rephrased call is blocked only until the first call has an outcome, so the model must be warned.
+func TestRephrasedAfterOutage(t *testing.T) {
+	pay := intenttest.NewService(t, receipt.Contract{})
+	target := pay.Target()
+	var isUp atomic.Bool
+	target.Auth = func(*http.Request) error {
+		if !isUp.Load() {
+			return errors.New("the login service is down")
+		}
+		return nil
+	}
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": target}})
+	call := durableCharge(w, pay)
+
+	held := call(t, `{"for":"a book"}`)
+	blocked := call(t, `{"for":"one book"}`)
+	require.Contains(t, blocked, "Nothing was sent.")
+
+	isUp.Store(true)
+	require.Contains(t, call(t, `{"for":"one book"}`), "Done.")
+	require.Len(t, pay.Effects(), 2)
+	require.Contains(t, held, "both could take effect")
+	require.Contains(t, blocked, "both could take effect")
 }
 
 // durableCharge returns a function that calls a tool through Durable, and returns the result's text.
