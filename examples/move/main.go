@@ -3,6 +3,9 @@
 //	intentctl --log postgres://db.internal/shop migrate
 //	go run ./examples/move -from intents.db -to postgres://db.internal/shop
 //
+// If your program sets pgstore.Options.Schema, pass the same name to intentctl with --schema, and to move
+// with -schema. Otherwise the jobs end up in a log that your program never reads, and it can repeat them.
+//
 // The new log needs the finished jobs, so that a redelivered message still gets its
 // recorded outcome instead of a second payment. Open jobs must not be copied. A store stamps each
 // appended event with the current time, so the idempotency key of a week-old request would look new,
@@ -15,6 +18,9 @@
 // When all jobs are copied, move renames the file to intents.db.moved. A process that still has
 // the old configuration then fails to start, instead of using a log that the others no
 // longer read. The retention period (Options.Retention) of the copied jobs starts over.
+//
+// The whole file is renamed, but only the log is copied. If the file also holds your own tables, move
+// them to PostgreSQL first.
 package main
 
 import (
@@ -25,6 +31,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/intentlog/intentlog/store"
@@ -33,27 +40,28 @@ import (
 )
 
 func main() {
-	path := flag.String("from", "intents.db", "the SQLite `file` to move the log from")
+	path := flag.String("from", "intents.db", "the SQLite `file` to move the log from; it is renamed afterwards, even if it holds other tables")
 	url := flag.String("to", os.Getenv("DATABASE_URL"), "the `URL` of the PostgreSQL database; run intentctl migrate on it first")
+	schema := flag.String("schema", pgstore.DefaultSchema, "the `name` of the new log's schema; must match your program's pgstore.Options.Schema")
 	flag.Parse()
 
-	jobs, err := move(context.Background(), *path, *url)
+	jobs, err := move(context.Background(), *path, *url, *schema)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "move:", err)
 		os.Exit(1)
 	}
-	fmt.Printf("Moved %d jobs. Start the workers on PostgreSQL.\n", jobs)
+	fmt.Printf("Moved %d jobs to the schema %s, and renamed the file to %s.moved. Start the workers on PostgreSQL.\n", jobs, *schema, *path)
 }
 
-// move copies the log at path to the database at url, renames the file, and returns the number of jobs.
-func move(ctx context.Context, path, url string) (jobs int, err error) {
+// move copies the log at path to a schema of the database at url, renames the file, and returns the number of jobs.
+func move(ctx context.Context, path, url, schema string) (jobs int, err error) {
 	source, err := sqlitestore.Open(ctx, path, &sqlitestore.Options{MustExist: true})
 	if err != nil {
 		return 0, err
 	}
 	defer source.Close()
 
-	dest, err := pgstore.Open(ctx, url, nil)
+	dest, err := pgstore.Open(ctx, url, &pgstore.Options{Schema: schema})
 	if err != nil {
 		return 0, err
 	}
@@ -62,7 +70,7 @@ func move(ctx context.Context, path, url string) (jobs int, err error) {
 	if err := checkSource(ctx, source); err != nil {
 		return 0, err
 	}
-	if err := checkDestination(ctx, url); err != nil {
+	if err := checkDestination(ctx, url, schema); err != nil {
 		return 0, err
 	}
 
@@ -128,7 +136,7 @@ func checkSource(ctx context.Context, log *sqlitestore.Store) error {
 // checkDestination returns an error if the program has already used the new log. Once a log has
 // been opened with OnOutcome, it delivers every outcome that is appended, so the callback would
 // run a second time for each copied job.
-func checkDestination(ctx context.Context, url string) error {
+func checkDestination(ctx context.Context, url, schema string) error {
 	pool, err := pgxpool.New(ctx, url)
 	if err != nil {
 		return err
@@ -136,7 +144,8 @@ func checkDestination(ctx context.Context, url string) error {
 	defer pool.Close()
 
 	var used bool
-	err = pool.QueryRow(ctx, `SELECT on_outcome OR EXISTS (SELECT FROM intentlog.workers) FROM intentlog.log`).Scan(&used)
+	query := fmt.Sprintf(`SELECT on_outcome OR EXISTS (SELECT FROM %[1]s.workers) FROM %[1]s.log`, pgx.Identifier{schema}.Sanitize())
+	err = pool.QueryRow(ctx, query).Scan(&used)
 	if err != nil {
 		return err
 	}

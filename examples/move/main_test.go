@@ -84,11 +84,11 @@ func TestMove(t *testing.T) {
 	// The first attempt copies everything, but finds that another process has the file open.
 	reader, err := sqlitestore.Open(ctx, s.path, nil)
 	require.NoError(t, err)
-	_, err = move(ctx, s.path, s.url)
+	_, err = move(ctx, s.path, s.url, pgstore.DefaultSchema)
 	require.ErrorContains(t, err, "another process has the SQLite log open")
 	require.NoError(t, reader.Close())
 
-	jobs, err := move(ctx, s.path, s.url)
+	jobs, err := move(ctx, s.path, s.url, pgstore.DefaultSchema)
 	require.NoError(t, err)
 	require.Equal(t, 2, jobs)
 
@@ -116,12 +116,34 @@ func TestMove(t *testing.T) {
 	require.Equal(t, "new", <-delivered)
 }
 
+// The default schema has a log too, which belongs to another program.
+func TestMoveToSchema(t *testing.T) {
+	const schema = "Shop"
+	ctx := t.Context()
+	s := newShop(t)
+	require.NoError(t, pgstore.Migrate(ctx, s.url, &pgstore.MigrateOptions{Schema: schema}))
+	pay := func(w *worker.Worker) {
+		_, err := w.Do(ctx, "invoice", "pay", payout)
+		require.NoError(t, err)
+	}
+	s.onSQLite(t, nil, pay)
+
+	_, err := move(ctx, s.path, s.url, schema)
+	require.NoError(t, err)
+
+	log, err := pgstore.Open(ctx, s.url, &pgstore.Options{Schema: schema, OnOutcome: func(context.Context, pgx.Tx, store.Outcome) error { return nil }})
+	require.NoError(t, err)
+	s.run(t, log, pay)
+	require.EqualValues(t, 1, s.requests.Load())
+	require.ErrorContains(t, checkDestination(ctx, s.url, schema), "already opened")
+}
+
 func TestMoveRefuses(t *testing.T) {
 	ctx := t.Context()
 	s := newShop(t)
 	refuses := func(want string) {
 		t.Helper()
-		_, err := move(ctx, s.path, s.url)
+		_, err := move(ctx, s.path, s.url, pgstore.DefaultSchema)
 		require.ErrorContains(t, err, want)
 		require.FileExists(t, s.path)
 	}
