@@ -50,8 +50,11 @@ func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 type bank struct {
 	db     *sql.DB
 	url    string
-	tokens sync.Map // a *token for each tenant
+	tokens sync.Map // a *token for each login
 }
+
+// login includes the secret, because rotating it may revoke a cached token long before that expires.
+type login struct{ tenant, secret string }
 
 func newBank(db *sql.DB, url string) *bank { return &bank{db: db, url: url} }
 
@@ -65,7 +68,7 @@ func (b *bank) findTarget(ctx context.Context, name string) (intentlog.Target, e
 		return intentlog.Target{}, fmt.Errorf("%w: %q", intentlog.ErrUnknownTarget, name)
 	}
 
-	cached, _ := b.tokens.LoadOrStore(tenant, new(token))
+	cached, _ := b.tokens.LoadOrStore(login{tenant, secret}, new(token))
 	auth := func(r *http.Request) error {
 		value, err := cached.(*token).get(r.Context(), b.url+"/token", tenant, secret)
 		r.Header.Set("Authorization", "Bearer "+value)

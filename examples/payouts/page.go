@@ -46,7 +46,7 @@ func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		fail(w, r, err)
 	default:
-		http.Redirect(w, r, "/", http.StatusSeeOther)
+		redirectToList(w)
 	}
 }
 
@@ -60,7 +60,7 @@ func (s *service) postCancel(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		fail(w, r, err)
 	default: // The payout will never be sent.
-		http.Redirect(w, r, "/", http.StatusSeeOther)
+		redirectToList(w)
 	}
 }
 
@@ -98,6 +98,13 @@ func (s *service) showPayouts(w http.ResponseWriter, r *http.Request) {
 	_ = page.Execute(w, map[string]any{"Payouts": payouts, "ID": now.Format("20060102-150405"), "CutOff": now.Add(time.Minute).Format(time.RFC3339)})
 }
 
+// redirectToList sends the browser back to the list of payouts. http.Redirect would make the URL
+// absolute, and so lose any path prefix that a proxy has added.
+func redirectToList(w http.ResponseWriter) {
+	w.Header().Set("Location", "./")
+	w.WriteHeader(http.StatusSeeOther)
+}
+
 // fail responds with status 500, which tells the client to try again. The client may be a tenant or the
 // bank, so the details go only to the logs.
 func fail(w http.ResponseWriter, r *http.Request, err error) {
@@ -110,8 +117,8 @@ var page = template.Must(template.New("").Parse(`<!doctype html>
 <style>body { font-family: sans-serif } td, th { padding: .2em 1em .2em 0; text-align: left }</style>
 <h1>Payouts</h1>
 <p>Enter CLOSED as the IBAN to make a payout fail. Enter BUSY to make the fake bank answer 429, so that you can
-cancel the payout or let it expire. Reload this page to see progress, or open the <a href="/holds/">console</a>.
-<form method="post" action="/payouts">
+cancel the payout or let it expire. Reload this page to see progress, or open the <a href="holds/">console</a>.
+<form method="post" action="payouts">
   <label>Tenant <select name="tenant"><option>acme<option>globex</select></label>
   <label>ID <input name="id" value="{{.ID}}"></label>
   <label>IBAN <input name="iban" value="DE02120300000000202051"></label>
@@ -122,6 +129,6 @@ cancel the payout or let it expire. Reload this page to see progress, or open th
 <table>
 <tr><th>Payout<th>IBAN<th>Cents<th>Status<th>
 {{range .Payouts}}<tr><td>{{.Job}}<td>{{.IBAN}}<td>{{.Cents}}<td>{{.Status}}<td>{{.Note}}
-{{if eq .Status "open"}}<form method="post" action="/cancel"><button name="job" value="{{.Job}}">Cancel</button></form>{{end}}
+{{if eq .Status "open"}}<form method="post" action="cancel"><button name="job" value="{{.Job}}">Cancel</button></form>{{end}}
 {{end}}</table>
 `))

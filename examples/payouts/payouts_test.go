@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -263,5 +264,52 @@ func TestCreateAgain(t *testing.T) {
 			_, err = s.worker.Receipt(t.Context(), job, action)
 			require.ErrorIs(t, err, intentlog.ErrNotRecorded, "it must not be enqueued again")
 		})
+	}
+}
+
+// Rotating a secret revokes its tokens, even those that haven't expired.
+func TestSecretRotated(t *testing.T) {
+	var granted atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		granted.Add(1)
+		_, secret, _ := r.BasicAuth()
+		fmt.Fprintf(w, `{"access_token":"for-%s","expires_in":86400}`, secret)
+	}))
+	defer server.Close()
+	s, err := openService(t.Context(), filepath.Join(t.TempDir(), "payouts.db"), server.URL)
+	require.NoError(t, err)
+	defer s.close()
+
+	b := newBank(s.db, server.URL)
+	for _, secret := range []string{"old", "new", "new"} {
+		_, err := s.db.Exec("UPDATE tenants SET client_secret = ? WHERE name = 'acme'", secret)
+		require.NoError(t, err)
+
+		target, err := b.findTarget(t.Context(), "bank/acme")
+		require.NoError(t, err)
+		req := httptest.NewRequest(http.MethodPost, "/payouts", nil)
+		require.NoError(t, target.Auth(req))
+		require.Equal(t, "Bearer for-"+secret, req.Header.Get("Authorization"))
+	}
+	require.EqualValues(t, 2, granted.Load(), "tokens are still cached")
+}
+
+// A proxy serves the page under a path prefix.
+func TestPathPrefix(t *testing.T) {
+	s, err := openService(t.Context(), filepath.Join(t.TempDir(), "payouts.db"), "https://bank.example")
+	require.NoError(t, err)
+	defer s.close()
+	proxy := httptest.NewServer(http.StripPrefix("/finance", s.handler()))
+	defer proxy.Close()
+
+	form := url.Values{"tenant": {"acme"}, "id": {"p1"}, "cents": {"100"}, "cutoff": {"2100-01-01T00:00:00Z"}, "job": {"acme/p1"}}
+	for _, path := range []string{"/finance/payouts", "/finance/cancel"} {
+		resp, err := http.PostForm(proxy.URL+path, form)
+		require.NoError(t, err)
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		require.NoError(t, err)
+		require.Contains(t, string(body), "<td>acme/p1")
+		require.NotContains(t, string(body), `="/`, "links and forms must be relative")
 	}
 }
