@@ -145,6 +145,11 @@ func compareBooking(ctx context.Context, w *worker.Worker, job, bankID, cents st
 			return "on the statement as " + bankID + ", but pending as another payout", nil
 		}
 		return "", err
+	case isHeld && held.Reason == receipt.ReasonContradicted: // The payee may have been paid again after the rejection.
+		return "on the statement, but reported as both failed and paid", nil
+	case isHeld && pay.Pending != nil && pay.Pending.Reference != "" && pay.Pending.Reference != bankID:
+		// The payout was pending before it was held. Unlike Report, Resolve doesn't compare the IDs.
+		return "on the statement as " + bankID + ", but pending as another payout", nil
 	case isHeld && held.ID != "":
 		return "", w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "statement", Why: "the bank has booked it", Reference: bankID})
 	}
