@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -16,6 +17,8 @@ func Example_outcomes() {
 		switch {
 		case err == nil:
 			return "paid"
+		case errors.Is(err, intent.ErrInvalid): // Test this first, because it can match ErrNoEffect too.
+			return "not sent; fix the request"
 		case errors.Is(err, intentlog.ErrNoEffect):
 			return "not paid; try another card"
 		case errors.Is(err, receipt.ErrPending):
@@ -30,8 +33,10 @@ func Example_outcomes() {
 	fmt.Println(describe(&intentlog.RejectedError{Action: "order-1729/charge", Reason: receipt.ReasonRejected}))
 	fmt.Println(describe(&intentlog.PendingError{Action: "order-1730/charge"}))
 	fmt.Println(describe(&intentlog.HeldError{Hold: intentlog.Hold{Reason: receipt.ReasonKeyExpired}}))
+	fmt.Println(describe(errors.Join(intent.ErrInvalid, intentlog.ErrNoEffect)))
 	// Output:
 	// not paid; try another card
 	// waiting for the bank
 	// waiting for an operator
+	// not sent; fix the request
 }

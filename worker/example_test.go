@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"time"
@@ -61,6 +62,9 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 		switch {
 		case err == nil:
 			fmt.Fprintln(rw, "paid")
+		case errors.Is(err, intent.ErrInvalid): // Test this first, because it can match ErrNoEffect too.
+			slog.Error("invalid charge", "error", err)
+			http.Error(rw, "invalid order", http.StatusBadRequest)
 		case errors.Is(err, intentlog.ErrNoEffect):
 			http.Error(rw, "not paid", http.StatusPaymentRequired)
 		case intentlog.IsPermanent(err): // For example, the order was charged with another amount.
@@ -73,7 +77,8 @@ func serve(ctx context.Context, file, paymentsURL, paymentsKey string, listener 
 	return http.Serve(listener, nil)
 }
 
-// A customer clicks twice. The second call returns the recorded outcome and sends nothing.
+// A customer clicks twice. The second call returns the recorded outcome and sends nothing. The
+// third call is refused, because a job ID can't contain "#".
 func Example() {
 	requests := 0
 	payments := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -94,8 +99,8 @@ func Example() {
 	go func() {
 		ended <- serve(context.Background(), filepath.Join(dir, "intents.db"), payments.URL, "secret", shop)
 	}()
-	for range 2 {
-		resp, err := http.Post("http://"+shop.Addr().String()+"/orders/order-1729/charge", "", nil)
+	for _, order := range []string{"order-1729", "order-1729", "#1001"} {
+		resp, err := http.Post("http://"+shop.Addr().String()+"/orders/"+url.PathEscape(order)+"/charge", "", nil)
 		if err != nil {
 			panic(err)
 		}
@@ -108,5 +113,6 @@ func Example() {
 	// Output:
 	// paid
 	// paid
+	// invalid order
 	// 1 request
 }
