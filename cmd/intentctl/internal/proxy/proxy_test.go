@@ -19,6 +19,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -511,6 +512,39 @@ func TestDocumentedConfig(t *testing.T) {
 	require.Equal(t, 72*time.Hour, own.PendingLimit)
 	require.Equal(t, []int{401, 429}, own.HTTP.RetryStatuses)
 	require.Equal(t, "id", own.Reference)
+}
+
+// The guide's configuration can send the request that its SQL enqueues.
+func TestDocumentedSQL(t *testing.T) {
+	doc, err := os.ReadFile("../../../../docs/other-languages.md")
+	require.NoError(t, err)
+	_, text, _ := strings.Cut(string(doc), "```json\n")
+	text, _, _ = strings.Cut(text, "```")
+	c, err := parseConfig(variable.ReplaceAll([]byte(text), []byte("secret")))
+	require.NoError(t, err)
+
+	stripe := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, "1799", r.PostFormValue("amount"), "Stripe takes a form")
+		w.Header().Set("Request-Id", "req_1")
+		fmt.Fprint(w, `{"object":"charge","id":"ch_1","status":"succeeded"}`)
+	}))
+	defer stripe.Close()
+	payments := c.targets["payments"]
+	payments.Base = stripe.URL
+
+	log, conn := openPostgres(t)
+	_, err = conn.Exec(t.Context(), "CREATE TABLE orders (id text, total int)")
+	require.NoError(t, err)
+	_, err = conn.Exec(t.Context(), string(regexp.MustCompile("BEGIN;[^`]*").Find(doc)))
+	require.NoError(t, err)
+
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"payments": payments}})
+	require.NoError(t, err)
+	defer w.Close()
+	_, err = w.RunOnce(t.Context())
+	require.NoError(t, err)
+	_, err = w.Receipt(t.Context(), "order-1729", "charge")
+	require.NoError(t, err)
 }
 
 func TestBuiltInContractsAreComplete(t *testing.T) {
