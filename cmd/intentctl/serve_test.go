@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"strings"
 	"testing"
@@ -90,4 +92,30 @@ func TestServeBesideWorker(t *testing.T) {
 	r, err := w.Receipt(t.Context(), "invoice", "pay")
 	require.NoError(t, err)
 	require.Equal(t, "ada", r.By)
+}
+
+// A proxy serves the console under a path prefix, on a host that it shares with other programs.
+func TestServeBehindPrefix(t *testing.T) {
+	path := t.TempDir() + "/intents.db"
+	log, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	require.NoError(t, log.Close())
+
+	address, err := url.Parse(serving(t, "--log", path))
+	require.NoError(t, err)
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address.Host})
+	front := httptest.NewServer(http.StripPrefix("/console", forward))
+	defer front.Close()
+
+	jar, err := cookiejar.New(nil)
+	require.NoError(t, err)
+	browser := &http.Client{Jar: jar}
+	for _, page := range []string{"/console/?" + address.RawQuery, "/console/list"} {
+		status, body := read(t, func() (*http.Response, error) { return browser.Get(front.URL + page) })
+		require.Equal(t, http.StatusOK, status, body)
+	}
+
+	neighbor, err := url.Parse(front.URL + "/wiki/")
+	require.NoError(t, err)
+	require.Empty(t, jar.Cookies(neighbor), "the key must not be sent to other programs")
 }
