@@ -56,6 +56,9 @@ type Target struct {
 	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
 	// Claim.Do uses the timeouts of your client and request instead.
 	//
+	// With package recovery, keep Options.Lease longer than any request, for both Send and Recover. Otherwise your
+	// recovery loop takes a request that is still running for a lost one, and may ask for a review.
+	//
 	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
 	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs,
 	// and dozens of those keep Worker.Run from sending the target's other requests.
@@ -67,6 +70,10 @@ type Target struct {
 	// gRPC. A nil error means that the action took effect; the receipt may be nil. To report another
 	// outcome, return one of the errors of package receipt, such as [receipt.ErrRejected]. Any other
 	// error leaves the outcome unknown.
+	//
+	// Send must make only one attempt, so turn off your client's own retries, such as a gRPC retry policy or
+	// interceptor. Otherwise the request can take effect twice, or the refusal of a second attempt can be reported
+	// as [ErrNoEffect] although the first one succeeded.
 	//
 	// If Send is set, the fields for HTTP are ignored: Base, Auth, Transport, MaxDuration and
 	// MaxResponse. A Lookup then needs its own client, because Request.Get returns an error. Create the

@@ -56,7 +56,7 @@ import (
 //   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search index.
 //   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key contains a
 //     slash, and many routers answer 404 to it even if it is escaped. Put the key in the query, or set
-//     HTTP.Key to [UUIDKey].
+//     HTTP.Key to [UUIDKey] and take any key in the body from [Contract.Key].
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)
@@ -82,7 +82,8 @@ const Forever time.Duration = 1<<63 - 1
 // declined card is held, because nothing says that the error is final.
 //
 // The guarantees are recorded with each request. If you change the contract later, an open action
-// gets only the guarantees that both versions declare.
+// gets only the guarantees that both versions declare. But it gets the new Lookup, which must still find the
+// requests of earlier releases, or SettlesWithin would repeat them.
 type Contract struct {
 	// KeyTTL is how long the service remembers an idempotency key, counted from the first
 	// request that carries it. Set it if the service documents that a request with a known key

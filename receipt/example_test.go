@@ -114,7 +114,7 @@ func ExampleContract_Check() {
 	fmt.Println(c.Check())
 	// Output:
 	// <nil>
-	// HTTP.Key returns the same key for actions "a/b/c" and "a-b/c"; if you store your keys, leave it nil and put each key in its intent's header or body; if you have never sent any, use receipt.UUIDKey
+	// HTTP.Key returns the same key for actions "a/b/c" and "a-b/c"; if you store your keys, leave it nil and put each key in its intent's header or body; if you have never sent any, use receipt.UUIDKey, and take any key in the body from Contract.Key
 }
 
 // Pass the results of Worker.Do to As.

@@ -36,7 +36,7 @@ type HTTP struct {
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
 	// By default the key is the action ID itself. Set it if the service restricts the length or
 	// the format of keys; [UUIDKey] satisfies most services. Set it too if your program already passes
-	// keys to an SDK, because Worker.Call replaces those.
+	// keys to an SDK, because Worker.Call replaces those. A key in the body must then come from [Contract.Key].
 	//
 	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two must
 	// agree, or the intent is refused. Once an action is recorded, its key never changes.
@@ -274,7 +274,8 @@ func (h HTTP) checkKey() error {
 		key := h.Key(action)
 		if other, known := seen[key]; known {
 			return fmt.Errorf("HTTP.Key returns the same key for actions %q and %q; "+
-				"if you store your keys, leave it nil and put each key in its intent's header or body; if you have never sent any, use receipt.UUIDKey", other, action)
+				"if you store your keys, leave it nil and put each key in its intent's header or body; if you have never sent any, use receipt.UUIDKey, "+
+				"and take any key in the body from Contract.Key", other, action)
 		}
 		seen[key] = action
 	}
@@ -283,6 +284,10 @@ func (h HTTP) checkKey() error {
 
 // UUIDKey returns an [HTTP.Key] function that derives a 36-character UUID from each action ID. Use
 // it for services that require UUIDs or limit the length of keys.
+//
+// The library doesn't change a request's body or path, so a key in either must come from [Contract.Key].
+// Otherwise [LookupByKey] asks for a key that the service has never seen, and with SettlesWithin the request is
+// repeated. Switching to UUIDKey changes such a body, so a redelivery of an earlier action gets intentlog.ErrMismatch.
 //
 // secret may be nil. If the service shares one key space among all its customers, pass at least 16
 // random bytes, so that others can't guess your keys. Don't change the secret later: an action that

@@ -15,7 +15,8 @@ import (
 //	receipt.LookupByKey("/tickets/lookup?key={key}", http.StatusNotFound)
 //
 // The lookup sends a GET to path, relative to the target's Base and with the target's credentials.
-// {key} is replaced with the escaped key.
+// {key} is replaced with the escaped key. If the request carries its key in the body, take it from
+// [Contract.Key], so that the two agree even if HTTP.Key is set.
 //
 // If the service takes the key in the path instead of the query, set HTTP.Key to [UUIDKey]. The default
 // key, such as order-1729/charge, contains a slash. Routers such as Gin, Flask and FastAPI decode that
@@ -66,7 +67,7 @@ func LookupByKey(path string, absent int) Lookup {
 		case resp.StatusCode == absent && strings.Contains(path, placeholder) && strings.Contains(r.Key, "/"):
 			return nil, withMessage(errors.Join(ErrAbsent, ReasonNoLookup),
 				"status %d proves nothing, because many routers can't match a key that contains a slash; "+
-					"put the key in the lookup's query, or set HTTP.Key to receipt.UUIDKey for new actions", absent)
+					"put the key in the lookup's query, or set HTTP.Key to receipt.UUIDKey for new actions, and take any key in the body from Contract.Key", absent)
 		case resp.StatusCode == absent:
 			return nil, ErrAbsent
 		case err != nil:

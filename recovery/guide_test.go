@@ -3,6 +3,7 @@ package recovery_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"path"
@@ -355,4 +356,80 @@ func TestGuideLostDecline(t *testing.T) {
 		_, _ = d.Apply(t.Context())
 		require.ErrorIs(t, s.outcome(job), intentlog.ErrNoEffect)
 	})
+}
+
+// A response is lost, and the next release looks for its requests in another way.
+func TestGuideNewLookupJudgesOldRequests(t *testing.T) {
+	for path, charges := range map[string]int{"/charges/lookup?key=v2-{key}": 2, "/charges/lookup?version=2&key={key}": 1} {
+		withBothAPIs(t, fmt.Sprint(charges), func(t *testing.T, s *shop) {
+			s.target.Contract.KeyTTL = 0
+			s.target.Contract.SettlesWithin = time.Minute
+			job := s.place("order", 1, io.ErrUnexpectedEOF)[0]
+			s.charges[job+"/charge"] = 1
+
+			s.target.Contract.Lookup = receipt.LookupByKey(path, http.StatusNotFound)
+			time.Sleep(2 * time.Minute)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			require.NoError(t, s.outcome(job))
+			require.Equal(t, charges, s.charges[job+"/charge"])
+		})
+	}
+}
+
+// Twenty orders are waiting unsent when a gateway begins to answer 502.
+func TestGuidePauseLoopDuringOutage(t *testing.T) {
+	for isPaused, charges := range map[bool]int{false: 0, true: 20} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.target.Contract.KeyTTL = 0
+			s.place("order", 20, receipt.ErrUnprocessed)
+
+			healthy := s.gateway
+			s.gateway = func(*http.Request) *http.Response { return respond(http.StatusBadGateway, "") }
+			if !isPaused {
+				require.NoError(t, s.recoverOnce(t.Context()))
+			}
+
+			s.gateway = healthy
+			require.NoError(t, s.recoverOnce(t.Context()))
+			require.Len(t, s.charges, charges)
+		})
+	}
+}
+
+// A request takes three minutes, and the loop makes a pass after two.
+func TestGuideLeaseCoversTimeout(t *testing.T) {
+	for lease, reviews := range map[time.Duration]int{0: 1, 6 * time.Minute: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.target.Contract.KeyTTL = 0
+			s.target.Timeout = 5 * time.Minute
+			opts := s.options()
+			opts.Lease = lease
+
+			s.gateway = func(r *http.Request) *http.Response {
+				if r.Method == http.MethodPost {
+					time.Sleep(2 * time.Minute)
+					decisions, err := recovery.Recover(t.Context(), s.log, nil, opts)
+					assert.NoError(t, err)
+					assert.Len(t, decisions, reviews)
+					time.Sleep(time.Minute)
+				}
+				return nil
+			}
+			_, err := recovery.Send(t.Context(), s.log, order, s.target, opts)
+			require.NoError(t, err)
+		})
+	}
+}
+
+// The first attempt takes effect and loses its response. The service refuses a second one.
+func TestGuideSendMustNotRetry(t *testing.T) {
+	results := []error{io.ErrUnexpectedEOF, receipt.ErrRejected}
+	for retries, lastResult := range results {
+		withBothAPIs(t, fmt.Sprint(retries), func(t *testing.T, s *shop) {
+			s.target = intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, lastResult }}
+			require.Equal(t, retries > 0, errors.Is(s.submit(order), intentlog.ErrNoEffect))
+		})
+	}
 }

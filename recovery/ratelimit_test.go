@@ -23,6 +23,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/worker"
 )
 
 type gateway = func(*http.Request) *http.Response
@@ -564,6 +565,7 @@ func (s *shop) pace() *rate.Limiter {
 	if s.usesWorker {
 		payments.Timeout = 15 * time.Minute
 		payments.MaxDuration = 30 * time.Second
+		payments.PerSecond = 0.85 * 30 / 60
 	} else {
 		s.lookupTimeout = 15 * time.Minute
 	}
@@ -652,20 +654,85 @@ func TestPacingCostsNoOrders(t *testing.T) {
 }
 
 // Orders arrive faster than the limiter allows, so some must expire. If those used up their turns, all would.
+// PerSecond keeps most of them out of the line, and wastes a few turns at random.
 func TestPacingUnderOverload(t *testing.T) {
+	for hasPerSecond, maxWasted := range map[bool]float64{false: 0.05, true: 0.2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.usesWorker = true
+			limiter := s.pace()
+			if !hasPerSecond {
+				s.target.PerSecond = 0
+			}
+			s.start()
+
+			const period = 30 * time.Minute
+			for i := range int(period / (2 * time.Second)) {
+				s.expires = time.Now().Add(2 * time.Minute)
+				s.place(fmt.Sprint("order-", i), 1, receipt.ErrUnprocessed)
+				time.Sleep(2 * time.Second)
+			}
+			require.InEpsilon(t, float64(limiter.Limit())*period.Seconds(), len(s.received()), maxWasted)
+		})
+	}
+}
+
+// pacedWorkers starts n Workers that share the limit of pace.
+func (s *shop) pacedWorkers(n int) (workers []*worker.Worker) {
+	s.usesWorker = true
+	for range n {
+		limiter := s.pace()
+		limiter.SetLimit(limiter.Limit() / rate.Limit(n))
+		s.target.Timeout *= time.Duration(n)
+
+		w := s.openWorker()
+		go func() { _ = w.Run(s.t.Context()) }()
+		workers = append(workers, w)
+	}
+	return workers
+}
+
+// After one burst, orders arrive at two thirds of the limit, and their callers wait for 30 seconds. Without
+// PerSecond, the line would stay longer than that, and most turns would go to callers that have left.
+func TestPacingRecoversFromBurst(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		t.Run(fmt.Sprint(n, " workers"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newShop(t)
+				s.gateway = fixedWindow()
+				workers := s.pacedWorkers(n)
+				time.Sleep(time.Minute) // They learn of each other.
+
+				const burst = 60
+				var jobs []string
+				for i := range burst + 400 {
+					job := fmt.Sprint("order-", i)
+					go func() {
+						ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+						defer cancel()
+						_, _ = workers[i%n].Do(ctx, job, "charge", charge)
+					}()
+					if i >= burst {
+						jobs = append(jobs, job)
+						time.Sleep(3 * time.Second)
+					}
+				}
+				if n == 1 { // Several Workers need longer to catch up.
+					require.Greater(t, s.posts(), 350)
+				}
+				s.requirePaidWithin(time.Hour, jobs)
+			})
+		})
+	}
+}
+
+func TestPacingWithSeveralWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
-		s.usesWorker = true
-		limiter := s.pace()
-		s.start()
-
-		const period = 30 * time.Minute
-		for i := range int(period / (2 * time.Second)) {
-			s.expires = time.Now().Add(2 * time.Minute)
-			s.place(fmt.Sprint("order-", i), 1, receipt.ErrUnprocessed)
-			time.Sleep(2 * time.Second)
-		}
-		require.InEpsilon(t, float64(limiter.Limit())*period.Seconds(), len(s.received()), 0.05)
+		s.gateway = fixedWindow()
+		jobs := s.place("order", 150, errReset)
+		s.pacedWorkers(3)
+		s.requirePaidWithin(time.Hour, jobs)
 	})
 }
 

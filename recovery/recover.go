@@ -31,9 +31,9 @@ type ReceiptLookup = receipt.Lookup
 // Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the defaults.
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
-	// may still be in flight. Set it higher than your longest request. It only affects when a job is
-	// examined, never whether a retry is considered safe. It must be at least a second, and
-	// defaults to 1 minute.
+	// may still be in flight. Set it higher than your longest request, wherever you pass Options, or Recover
+	// may ask for a review of a request that is still running. It never affects whether a retry is considered
+	// safe. It must be at least a second, and defaults to 1 minute.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor

@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/memstore"
 )
@@ -68,6 +69,16 @@ func TestTranscriptOnFluss(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, demo(t.Context(), log, &out))
 	require.Equal(t, transcript(t), out.String())
+}
+
+// The lookup finds the tickets only if their ref follows the contract's key.
+func TestWithUUIDKey(t *testing.T) {
+	restoreGlobals(t)
+	desk.Contract.HTTP.Key = receipt.UUIDKey(nil)
+
+	var out strings.Builder
+	require.NoError(t, demo(t.Context(), memstore.New(nil), &out))
+	require.Contains(t, out.String(), "has 3 tickets")
 }
 
 // The README says how many tickets two simpler programs would have made.

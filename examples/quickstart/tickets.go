@@ -31,9 +31,9 @@ var desk = intentlog.Target{
 
 var lookup = receipt.LookupByKey("/tickets/find?ref={key}", http.StatusNotFound)
 
-// newTicket returns the request for an order's ticket. Its ref must equal the action's ID, which the lookup asks for.
+// newTicket returns the request for an order's ticket. Its ref must equal the action's key, which the lookup asks for.
 func newTicket(order string) intent.Intent {
-	body := map[string]string{"subject": "Parcel is late", "ref": order + "/ticket"}
+	body := map[string]string{"subject": "Parcel is late", "ref": desk.Contract.Key(order + "/ticket")}
 	return intent.POST("desk", "/tickets", body).WithAction(order, "ticket")
 }
 

@@ -253,7 +253,7 @@ func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Resul
 	})
 
 	if result.Is(decide.Unknown) && result.Err != nil && time.Since(begun) >= timeout {
-		result.Err = fmt.Errorf("%w; if Send needs longer than %v, raise Target.Timeout", result.Err, timeout)
+		result.Err = fmt.Errorf("%w; if Send needs longer than %v, raise Target.Timeout, and with package recovery, Options.Lease too", result.Err, timeout)
 	}
 	return result
 }

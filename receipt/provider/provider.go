@@ -77,7 +77,7 @@ func decode[T any](document []byte) T {
 func checkKeyLength(r receipt.Request, limit int) error {
 	if len(r.Key) > limit {
 		return fmt.Errorf("the idempotency key is %d bytes long, but the service allows %d; "+
-			"use shorter names, or set the contract's HTTP.Key to receipt.UUIDKey(nil)", len(r.Key), limit)
+			"use shorter names, or set the contract's HTTP.Key to receipt.UUIDKey(nil) and take any key in the body from Contract.Key", len(r.Key), limit)
 	}
 	return nil
 }
