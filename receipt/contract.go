@@ -51,6 +51,8 @@ import (
 //   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes it.
 //   - Accepting an object that mentions the action's ID but that this request didn't create, such as the
 //     refund of a charge.
+//   - Matching by amount and time, or by anything else that two actions can share. One object can then
+//     confirm both, although one of them never took effect.
 //   - Asking a different account than the request went to, such as the platform's instead of a tenant's.
 //     Put the account's header in the intent, so that [Request.Get] sends it too, or give each tenant a target.
 //   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search index.

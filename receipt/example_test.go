@@ -43,7 +43,7 @@ func ExampleByField() {
 			"bounced":    receipt.ErrRejected,
 		}),
 		Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			if r.Pending == nil {
+			if r.Pending == nil || r.Pending.Reference == "" {
 				return nil, receipt.ReasonNoLookup // the bank finds a payout only by its own ID
 			}
 			resp, err := r.Get(ctx, "/payouts/"+url.PathEscape(r.Pending.Reference))

@@ -41,7 +41,8 @@ type Request struct {
 	MayHaveArrived bool `json:"may_have_arrived"`
 
 	// Pending is the receipt with which the service accepted the request, if the action is or was
-	// pending, and otherwise nil. A Lookup can use its Reference to fetch the object. After that object
+	// pending, and otherwise nil. A Lookup can use its Reference to fetch the object, but must check
+	// for an empty one, because a service can accept a request without naming an ID. After that object
 	// has failed, Pending is nil in calls of a Lookup.
 	Pending *Receipt `json:"pending,omitempty"`
 

@@ -83,7 +83,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix
 // [0, H), where H is the end of the log when the call begins, and returns a decision for the first open
 // action of each job, sorted by action ID. It skips jobs that were claimed too recently; see
-// [Options.Lease] and [Options.Alone].
+// [Options.Lease] and [Options.Alone]. So an empty result doesn't mean that nothing is in doubt. To learn
+// an action's outcome, call [Receipt].
 //
 // Recover only decides. It records no events and sends nothing but lookups, so it is safe to call at
 // any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,

@@ -49,7 +49,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) error {
 	}
 	if c.Database == "" {
 		return errors.New(`DATABASE_URL is not set. Set it to the URL of a PostgreSQL database. To start one with Docker:
-  docker run --rm -d -p 5432:5432 -e POSTGRES_PASSWORD=shop postgres
+  docker run --rm -d -p 127.0.0.1:5432:5432 -e POSTGRES_PASSWORD=shop postgres
   export DATABASE_URL=postgres://postgres:shop@localhost:5432/postgres`)
 	}
 

@@ -38,7 +38,8 @@ func newTicket(order string) intent.Intent {
 }
 
 // fileTicket returns the ID of an order's ticket, if this call or an earlier one has filed it. After an error,
-// call it again later, unless intentlog.IsPermanent is true.
+// call it again later, unless intentlog.IsPermanent is true. The ID can be empty, as when an operator has run
+// "intentctl confirm" without --reference, so only the error shows whether the ticket was filed.
 func fileTicket(ctx context.Context, log store.Store, order string) (string, error) {
 	ticket, err := recovery.Send(ctx, log, newTicket(order), desk, nil)
 	if err != nil {
