@@ -27,10 +27,10 @@ import (
 // Send returns the recorded receipt. For any other recorded action, it sends nothing and returns a
 // [*RecordedError], which unwraps to the outcome. Only [Recover] retries.
 //
-// If ctx has already ended, Send records nothing and returns its error. After that, neither cancellation nor a
-// deadline interrupts Send, because an interrupted request may need manual review. The target's Timeout and
+// If ctx has already ended, Send records nothing and returns the context's error. Otherwise, neither cancellation
+// nor a deadline interrupts Send, because an interrupted request may need manual review. The target's Timeout and
 // MaxDuration limit the request instead, and a log that hangs can add about a minute. If the log stays down for
-// 30 seconds after the response, that response counts as lost. For more control over either, call Record yourself.
+// 30 seconds after the response, that response counts as lost. For more control, call Record yourself.
 func Send(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*receipt.Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("send %q: %w", in.Action, err)

@@ -323,7 +323,14 @@ func TestAtLeastOnceWithFailingLookup(t *testing.T) {
 				startRun(t, w)
 				require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
 
-				time.Sleep(31 * time.Minute)
+				switch {
+				case contract.KeyTTL > 0 || contract.Repeatable:
+					time.Sleep(20 * time.Second)
+				case failure == receipt.ReasonAuth:
+					time.Sleep(time.Minute)
+				default:
+					time.Sleep(31 * time.Minute)
+				}
 				require.Equal(t, "confirmed", recorded(t, w))
 				require.Len(t, svc.received(), 2)
 			})

@@ -1,4 +1,4 @@
-// Command charge calls a service that has idempotency keys, and may decline a card. It charges an order, and then
+// Command charge calls a payment service that has idempotency keys. It charges an order, and then
 // keeps recovering until you interrupt it. Run it again, and it reports the same charge without repeating it.
 //
 // It needs a payment service, whose URL and API key it takes from PAYMENTS_URL and PAYMENTS_KEY. So adapt the
