@@ -30,6 +30,7 @@ type heartbeatLog struct {
 	store.WorkerStore
 	beats  atomic.Int32
 	isDown atomic.Bool
+	hangs  atomic.Bool
 	freeze atomic.Bool // stops the heartbeats for an hour after the next one
 	last   atomic.Pointer[store.Incarnation]
 }
@@ -37,6 +38,9 @@ type heartbeatLog struct {
 func (l *heartbeatLog) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	l.beats.Add(1)
 	l.last.Store(&me)
+	if l.hangs.Load() {
+		<-ctx.Done()
+	}
 	if l.isDown.Load() {
 		return nil, errReset
 	}
@@ -140,9 +144,45 @@ func TestThawedWorkerKeepsItsRequests(t *testing.T) {
 
 			before := observer.beats.Load()
 			require.Zero(t, observer.takeOver())
-			require.Equal(t, before+1, observer.beats.Load(), "the jobs share one heartbeat")
+			require.LessOrEqual(t, observer.beats.Load(), before+1, "the jobs share one heartbeat")
 		})
 	}
+}
+
+// A function thaws and sends a request, but its heartbeat fails.
+func TestRecentClaimOutweighsSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		function := openPeer(t, st, "function")
+		function.isDown.Store(true)
+		time.Sleep(time.Hour)
+		function.begin("order")
+		require.Zero(t, openPeer(t, st, "first").takeOver())
+
+		// Events that others add to the job don't keep the claim alive.
+		time.Sleep(time.Minute)
+		timer := openPeer(t, st, "second")
+		require.NoError(t, timer.Enqueue(t.Context(), "order", "tip", pay(2)))
+		require.Equal(t, 1, timer.takeOver())
+	})
+}
+
+func TestCallsDoNotWaitForHangingHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &heartbeatLog{WorkerStore: memstore.New(nil)}
+		w := open(t, log, "w", new(fakeService).target(keysForDay))
+		log.hangs.Store(true)
+		defer time.Sleep(time.Minute) // The bubble must outlast the last one.
+		defer log.hangs.Store(false)
+
+		for _, job := range manyJobs(120) {
+			begun := time.Now()
+			_, err := w.Do(t.Context(), job, "charge", pay(1))
+			require.NoError(t, err)
+			require.Zero(t, time.Since(begun))
+			time.Sleep(time.Second)
+		}
+	})
 }
 
 func TestRunOnceSendsOverdueHeartbeat(t *testing.T) {

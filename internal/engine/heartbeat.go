@@ -201,24 +201,32 @@ func (b *Heartbeat) refreshIf(ctx context.Context, isNeeded func() bool) {
 	defer b.beating.Release(1)
 
 	if b.begun.Load() == begun && mustSend() {
-		ctx, cancel := context.WithTimeout(ctx, min(b.Expiry/4+time.Second, 10*time.Second))
+		ctx, cancel := context.WithTimeout(ctx, b.timeout())
 		defer cancel()
 		_ = b.beat(ctx)
 	}
 }
 
+func (b *Heartbeat) timeout() time.Duration { return min(b.Expiry/4+time.Second, 10*time.Second) }
+
 // Wake sends a heartbeat if the last one is overdue. Calls use it before they claim a job, because
 // the process may have been suspended, as a serverless function is between invocations.
 func (b *Heartbeat) Wake(ctx context.Context) {
-	b.refreshIf(context.WithoutCancel(ctx), func() bool { return elapsed(b.triedAt) > b.Expiry/2 })
+	b.refreshIf(context.WithoutCancel(ctx), func() bool {
+		interval := b.Expiry / 2
+		if b.steadySince.IsZero() {
+			interval += b.timeout() // Heartbeats that hang are further apart, and calls shouldn't wait for them.
+		}
+		return elapsed(b.triedAt) > interval
+	})
 }
 
 // Ended reports whether the worker process that made a claim has ended. A process whose heartbeat
 // has expired counts as ended even if it holds its lock, or a frozen one would keep its jobs forever.
 //
-// lastEvent is an upper bound for the time of the job's last event, by the local clock. A silence that was
-// seen before then doesn't count: the process may be a function that has since thawed and made the claim.
-func (b *Heartbeat) Ended(claim history.Claim, lastEvent time.Time) bool {
+// claimedAt and lastEvent are upper bounds for the times of the claim and of the job's last event, by the local
+// clock. A silence that was seen before that event doesn't count: the process may be a function that has since thawed.
+func (b *Heartbeat) Ended(claim history.Claim, claimedAt, lastEvent time.Time) bool {
 	id := claim.Incarnation
 	if id == b.Me.ID {
 		return false
@@ -226,7 +234,7 @@ func (b *Heartbeat) Ended(claim history.Claim, lastEvent time.Time) bool {
 
 	askedAt := time.Now()
 	b.refreshIf(context.Background(), func() bool {
-		return b.isOutdated(id) || (b.wasSilent(id) && !isAfter(b.sentAt, lastEvent))
+		return b.isOutdated(id) || (b.wasSilent(id, claimedAt) && !isAfter(b.sentAt, lastEvent))
 	})
 
 	b.mu.Lock()
@@ -243,13 +251,13 @@ func (b *Heartbeat) Ended(claim history.Claim, lastEvent time.Time) bool {
 	if !known && isRefreshed {
 		b.removed[id] = true
 	}
-	return b.wasSilent(id) && (isRefreshed || isAfter(b.sentAt, lastEvent))
+	return b.wasSilent(id, claimedAt) && (isRefreshed || isAfter(b.sentAt, lastEvent))
 }
 
 // wasSilent reports whether the last heartbeat found an incarnation expired or removed. The caller holds mu.
-func (b *Heartbeat) wasSilent(incarnation string) bool {
+func (b *Heartbeat) wasSilent(incarnation string, claimedAt time.Time) bool {
 	if other, known := b.others[incarnation]; known {
-		return b.hasExpired(other)
+		return b.hasExpired(other, claimedAt)
 	}
 	return b.removed[incarnation]
 }
@@ -258,15 +266,16 @@ func (b *Heartbeat) wasSilent(incarnation string) bool {
 //
 // After an outage of the log, every worker's heartbeat is old, so this process first watches the log work for
 // long enough that the others can send a new one. But a cron job or a function may never run for that
-// long. Unless it has seen the log fail, it accepts a silence that few outages would explain.
-func (b *Heartbeat) hasExpired(other store.Incarnation) bool {
+// long. Unless it has seen the log fail, it accepts a silence that few outages would explain. A recent claim
+// outweighs that silence, because the first heartbeat of a thawed function can fail on a stale connection.
+func (b *Heartbeat) hasExpired(other store.Incarnation, claimedAt time.Time) bool {
 	switch {
 	case b.steadySince.IsZero():
 		return false
 	case b.sentAt.Sub(b.steadySince) >= b.Expiry/2:
 		return other.Silent > b.Expiry
 	}
-	return other.Silent-longOutage > b.Expiry && !b.followsFailure
+	return other.Silent-longOutage > b.Expiry && !b.followsFailure && time.Since(claimedAt) > b.Expiry
 }
 
 // isOutdated reports whether an incarnation may have started or expired since the last heartbeat. The caller
@@ -283,7 +292,7 @@ func (b *Heartbeat) isOutdated(incarnation string) bool {
 // it doesn't wait to be sure of a silent process, because a worker that has just started must be able to
 // list the unfinished jobs. A listing takes nothing over, so it also accepts a silence that was seen earlier.
 func (b *Heartbeat) Alive(claim history.Claim) bool {
-	if claim.Incarnation == b.Me.ID || b.Ended(claim, time.Time{}) {
+	if claim.Incarnation == b.Me.ID || b.Ended(claim, time.Time{}, time.Time{}) {
 		return false
 	}
 

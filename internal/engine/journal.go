@@ -108,8 +108,10 @@ func (j *journal) free() bool {
 		return true
 	case claim.Incarnation == "" || j.engine.Options.Ended == nil:
 		return j.clock.earliest().Sub(time.UnixMilli(j.state.LastMS)) >= claim.Lease()
+	case claim.Incarnation == j.engine.Options.Incarnation:
+		return true
 	}
-	return claim.Incarnation == j.engine.Options.Incarnation || j.engine.Options.Ended(claim, j.clock.localTimeOf(j.state.LastMS))
+	return j.engine.Options.Ended(claim, j.clock.localTimeOf(j.state.ClaimMS), j.clock.localTimeOf(j.state.LastMS))
 }
 
 // transact runs an optimistic transaction on the job. It calls try, which examines j.state and may

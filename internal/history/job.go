@@ -24,6 +24,7 @@ type Job struct {
 	Attempt int32  // number of the claim; 0 if there is none
 	Call    string // ID of the call that made it, as in event IDs
 	Claim   Claim
+	ClaimMS int64 // its commit time
 
 	Actions   []Action
 	Results   []Computation // finished computations, in order
@@ -230,7 +231,7 @@ const Unstamped = -1
 
 // Stamp sets the commit time of the events that were applied with [Unstamped].
 func (j *Job) Stamp(ms int64) {
-	times := []*int64{&j.FirstMS, &j.LastMS}
+	times := []*int64{&j.FirstMS, &j.LastMS, &j.ClaimMS}
 	for _, id := range j.unstamped {
 		if a := j.Action(id); a != nil {
 			times = append(times, &a.RequestedMS, &a.FirstSendMS, &a.LastSendMS, &a.HeldMS, &a.AcceptedMS, &a.SettledMS)
@@ -348,6 +349,7 @@ func (j *Job) claim(r *store.Record, call string) error {
 	j.Attempt = r.Attempt
 	j.Call = call
 	j.Claim = c
+	j.ClaimMS = r.CommitMS
 	j.Computing = ""
 	j.Program = j.Program || c.Program
 

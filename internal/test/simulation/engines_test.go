@@ -48,7 +48,7 @@ func (w *world) process(worker string, dies bool) *process {
 			}
 			return svc, nil
 		},
-		Ended: func(history.Claim, time.Time) bool { return w.isCalm() || w.intN(4) == 0 },
+		Ended: func(history.Claim, time.Time, time.Time) bool { return w.isCalm() || w.intN(4) == 0 },
 	})
 	return p
 }
