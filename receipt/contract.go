@@ -134,10 +134,10 @@ type Contract struct {
 	// that froze just before sending. If Lookup returns [ErrAbsent] after that time, the request is
 	// known to have had no effect, and the library sends it again.
 	//
-	// The Lookup must find every kind of request that you send to the target, or a request that took effect
-	// is repeated. If it finds only some, declare SettlesWithin for those in Endpoints. To limit the damage, a
-	// resend that gets a 2xx or 3xx which the contract doesn't describe is the last, and the action is then
-	// held with [ReasonUnexpectedResponse].
+	// The Lookup must find every kind of request that you send to the target. Otherwise a request that took effect
+	// is repeated, or is reported as having had none. If it finds only some, declare SettlesWithin for those in
+	// Endpoints. To limit the damage, an absence proves nothing once a resend has had a 2xx or 3xx that the contract
+	// doesn't describe. The action is then held with [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
 	//
 	// The wait counts from the recorded end of the request. After a crash, that is when a Worker takes
 	// the job over, or when a decision about it is first applied, even a HoldUnknown.
@@ -173,7 +173,7 @@ type Contract struct {
 	// ID that has only zeros and hyphens counts as none.
 	//
 	// Setting it also declares that the service answers in JSON, so a web page with status 200, as from a
-	// wrong URL, doesn't count as a success. See [Contract.Judge].
+	// wrong URL, doesn't count as a success, unless ParseObject or HTTP.ParseResponse accepts it.
 	//
 	// If it is empty, receipts have a reference only if one of the contract's functions sets it.
 	Reference string
