@@ -135,8 +135,8 @@ type Contract struct {
 	// known to have had no effect, and the library sends it again.
 	//
 	// The Lookup must find every kind of request that you send to the target. Otherwise a request that took effect
-	// is repeated, or is reported as having had none. If it finds only some, declare SettlesWithin for those in
-	// Endpoints. To limit the damage, an absence proves nothing once a resend has had a 2xx or 3xx that the contract
+	// is repeated, or is reported as having had none. For a kind that it can't find, it must return
+	// [ReasonNoLookup]. To limit the damage, an absence proves nothing once a resend has had a 2xx or 3xx that the contract
 	// doesn't describe. The action is then held with [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
 	//
 	// The wait counts from the recorded end of the request. After a crash, that is when a Worker takes

@@ -96,7 +96,8 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 // them, at startup and at intervals.
 //
 // Jobs that have an open action, and jobs that a running worker has claimed, are omitted. The job of a
-// process that has died is listed after Options.TakeoverAfter at the latest. A job may be listed while
+// process that has died is listed after Options.TakeoverAfter at the latest, but on Fluss that time doesn't
+// begin before this process has started. A job may be listed while
 // another process is running it, for example until a rerun records its first new step, but two runs
 // don't repeat an action. If Unfinished returns an error, the list may be incomplete.
 func (w *Worker) Unfinished(ctx context.Context) ([]string, error) {

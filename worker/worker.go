@@ -56,7 +56,7 @@ type Options struct {
 	//
 	// An outage of the log silences every worker, so a worker takes over only after its own heartbeats have
 	// succeeded for half of TakeoverAfter. One that hasn't run for that long, such as a cron job or a serverless
-	// function, requires ten more minutes of silence instead, and no recent failure of its own heartbeat. So after
+	// function, requires a silence of TakeoverAfter plus ten minutes, and no recent failure of its own heartbeat. So after
 	// an outage of more than eleven minutes (by default), a process that has just started can take over a
 	// request that is still in flight. On Fluss, a process counts only the silence that it has seen itself, so a
 	// short-lived one needs a fixed WorkerID.

@@ -58,8 +58,8 @@ func needsAuthentication(err error) bool {
 // returns the client secret for Stripe.js together with the PendingError.
 //
 // It makes only one attempt, so that reloading the page can't restart a payment that was withdrawn. Once
-// charge-2 is declined or withdrawn, stop calling it and continue with charge-3: it keeps returning
-// ErrNoEffect, even after another action has paid for the order.
+// charge-2 is declined or withdrawn, it always returns ErrNoEffect, even after another action has paid
+// for the order, so continue with charge-3 instead.
 func chargeWithCustomer(ctx context.Context, w *worker.Worker, order string) (clientSecret string, err error) {
 	// Only a rejection makes a second payment safe.
 	if _, err := w.Receipt(ctx, order, "charge"); !errors.Is(err, intentlog.ErrNoEffect) {
