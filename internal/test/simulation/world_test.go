@@ -116,7 +116,7 @@ func (n network) RoundTrip(r *http.Request) (*http.Response, error) {
 		n.log.mu.Unlock()
 		switch {
 		case j.Head == last.head:
-		case last.at.Equal(time.Now()):
+		case time.Since(last.at) <= 100*time.Millisecond: // For this long, the engine trusts a new claim without another read.
 			n.mu.Lock()
 			n.windows[action]++
 			n.mu.Unlock()
