@@ -42,7 +42,6 @@ type Heartbeat struct {
 	openedAt        time.Time                    // when the first successful heartbeat returned
 	sentAt          time.Time                    // when the last successful heartbeat began
 	steadySince     time.Time                    // start of the current run of successful heartbeats
-	followsFailure  bool                         // that run began soon after a heartbeat had failed
 	triedAt         time.Time                    // when the last finished heartbeat began, successful or not
 	failedAt        time.Time                    // when the last failed heartbeat returned
 	loggedDuplicate bool
@@ -88,7 +87,6 @@ func (b *Heartbeat) beat(ctx context.Context) error {
 
 	if b.steadySince.IsZero() || between(b.sentAt, sentAt) > b.Expiry/2 {
 		b.steadySince = sentAt
-		b.followsFailure = between(b.failedAt, sentAt) <= b.Expiry/2
 	}
 	if b.openedAt.IsZero() {
 		b.openedAt = time.Now()
@@ -275,7 +273,9 @@ func (b *Heartbeat) hasExpired(other store.Incarnation, claimedAt time.Time) boo
 	case b.sentAt.Sub(b.steadySince) >= b.Expiry/2:
 		return other.Silent > b.Expiry
 	}
-	return other.Silent-longOutage > b.Expiry && !b.followsFailure && time.Since(claimedAt) > b.Expiry
+
+	followsFailure := between(b.failedAt, b.steadySince) <= b.Expiry/2
+	return other.Silent-longOutage > b.Expiry && !followsFailure && time.Since(claimedAt) > b.Expiry
 }
 
 // isOutdated reports whether an incarnation may have started or expired since the last heartbeat. The caller
