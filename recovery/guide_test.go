@@ -425,11 +425,25 @@ func TestGuideLeaseCoversTimeout(t *testing.T) {
 
 // The first attempt takes effect and loses its response. The service refuses a second one.
 func TestGuideSendMustNotRetry(t *testing.T) {
-	results := []error{io.ErrUnexpectedEOF, receipt.ErrRejected}
-	for retries, lastResult := range results {
+	for retries := range 2 {
 		withBothAPIs(t, fmt.Sprint(retries), func(t *testing.T, s *shop) {
-			s.target = intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, lastResult }}
+			create := func(key string) error {
+				if s.charges[key] > 0 {
+					return receipt.ErrRejected
+				}
+				s.charges[key]++
+				return io.ErrUnexpectedEOF
+			}
+			s.target = intentlog.Target{Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				err := create(r.Key)
+				for range retries {
+					err = create(r.Key)
+				}
+				return nil, err
+			}}
+
 			require.Equal(t, retries > 0, errors.Is(s.submit(order), intentlog.ErrNoEffect))
+			require.Equal(t, 1, s.charges["order/charge"])
 		})
 	}
 }

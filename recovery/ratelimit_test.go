@@ -477,8 +477,7 @@ func TestRecoverKeepsAskingForOperators(t *testing.T) {
 		}
 		for _, job := range s.place("resent", 10, errReset) {
 			s.charges[job+"/charge"] = 1
-			resend := intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "not on the statement"}
-			require.NoError(t, recovery.Resolve(t.Context(), s.log, s.hold(job).ID, resend))
+			s.allowResend(job)
 		}
 
 		opts := s.options()
@@ -701,7 +700,7 @@ func TestPacingRecoversFromBurst(t *testing.T) {
 				s := newShop(t)
 				s.gateway = fixedWindow()
 				workers := s.pacedWorkers(n)
-				time.Sleep(time.Minute) // They learn of each other.
+				time.Sleep(time.Minute) // The burst finds them idle.
 
 				const burst = 60
 				var jobs []string
