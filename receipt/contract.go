@@ -134,12 +134,12 @@ type Contract struct {
 	// that froze just before sending. If Lookup returns [ErrAbsent] after that time, the request is
 	// known to have had no effect, and the library sends it again.
 	//
-	// The Lookup must find every kind of request that you send to the target. Otherwise a request that took effect
-	// is repeated, or is reported as having had none. For a kind that it can't find, it must return
-	// [ReasonNoLookup]. To limit the damage, an absence proves nothing once a resend has had a 2xx or 3xx that the contract
+	// The Lookup must find every kind of request that you send to the target, or return [ReasonNoLookup] for
+	// those that it can't. Otherwise a request that took effect is repeated, or reported as having had none.
+	// As a safeguard, the library stops trusting ErrAbsent once a resend gets a 2xx or 3xx that the contract
 	// doesn't describe. The action is then held with [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
 	//
-	// The wait counts from the recorded end of the request. After a crash, that is when a Worker takes
+	// SettlesWithin counts from the recorded end of the request. After a crash, that is when a Worker takes
 	// the job over, or when a decision about it is first applied, even a HoldUnknown.
 	//
 	// If you would rather have a lost request fail than be sent again, give the intent an Expires that passes

@@ -36,7 +36,9 @@ type HTTP struct {
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
 	// By default the key is the action ID itself. Set it if the service restricts the length or
 	// the format of keys; [UUIDKey] satisfies most services. Set it too if your program already passes
-	// keys to an SDK, because Worker.Call replaces those. A key in the body must then come from [Contract.Key].
+	// keys to an SDK, because Worker.Call replaces those.
+	//
+	// If Key is set, a key in the body must come from [Contract.Key].
 	//
 	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two must
 	// agree, or the intent is refused. Once an action is recorded, its key never changes.
