@@ -186,7 +186,7 @@ func (f Facts) whileInDoubt() Step {
 	case f.Expired():
 		return f.stuck(receipt.ReasonExpired)
 
-	case f.allowed():
+	case f.Allowed():
 		return f.send("a decision allows one more request")
 	case f.Terms.Repeatable:
 		return f.send("the contract declares the request repeatable")

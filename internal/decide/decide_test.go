@@ -114,6 +114,12 @@ var (
 		a.Throttled = true
 		a.Hold.Unsent = true
 	}}
+	allowedUnderKey = value{"allowed", func(_ *Facts, a *history.Action) {
+		sent(a, 1)
+		a.Allowed = true
+		a.AllowedUnderKey = true
+		a.Forced = 1
+	}}
 	inReview = value{"in review", func(_ *Facts, a *history.Action) { sent(a, 1); held(a, receipt.ReasonUnsafeRetry) }}
 	notAsked = value{"not asked", func(f *Facts, _ *history.Action) { f.HasLookup = true }}
 
@@ -264,6 +270,9 @@ func TestGolden(t *testing.T) {
 		}, next},
 		{"What follows if a lookup that may be blind finds nothing", []column{
 			{"lookup", []value{lookup("blind", errors.Join(receipt.ErrAbsent, receipt.ReasonNoLookup))}}, {"log", []value{once}}, expiries, contracts, settings,
+		}, next},
+		{"What follows from an operator's retry that was given while the key was valid", []column{
+			{"log", []value{allowedUnderKey}}, {"lookup", []value{lookups.values[0], lookup("absent", receipt.ErrAbsent), lookup("error", errReset)}}, contracts,
 		}, next},
 		{"What follows from a report", []column{reports, endedLogs, contracts}, func(f Facts) string {
 			report := f.Lookup

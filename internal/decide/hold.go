@@ -55,7 +55,7 @@ func (f Facts) nobodyCanLookUp() bool {
 // refusal returns the reason if the service has refused the last request, and "" otherwise.
 func (f Facts) refusal() receipt.Reason {
 	switch a := f.Action; {
-	case f.allowed():
+	case f.Allowed():
 		return ""
 	case f.Response != nil && reasons[f.Response.Reason].refusal:
 		return f.Response.Reason

@@ -58,8 +58,14 @@ func (f Facts) KeyLeft() time.Duration {
 	return kept - age
 }
 
-// allowed reports whether a decision allows a request, and nobody has used that yet.
-func (f Facts) allowed() bool { return f.Action.Allowed && !f.mayBeSending() }
+// Allowed reports whether a decision allows a request, and nobody has used that yet.
+//
+// An operator who retries while the key is valid is told that this is safe, and may not have checked with the
+// service. If something such as a 401 then delays the request until the key has expired, that permission lapses.
+func (f Facts) Allowed() bool {
+	hasLapsed := f.Action.AllowedUnderKey && f.KeyLeft() <= 0
+	return f.Action.Allowed && !hasLapsed && !f.mayBeSending()
+}
 
 // provenAbsent reports whether the lookup has found nothing, at a time when no request could arrive
 // any more.

@@ -40,7 +40,7 @@ func (f Facts) responseOutweighsLookup() bool {
 		return false
 	case f.Lookup.isUnclear(): // It has found an object.
 		return false
-	case !f.Expired() && (f.allowed() || f.Terms.Repeatable || f.KeyLeft() > 0):
+	case !f.Expired() && (f.Allowed() || f.Terms.Repeatable || f.KeyLeft() > 0):
 		return false // The retry doesn't rest on the lookup.
 	case f.Terms.Settles > 0:
 		return f.requests() > 1

@@ -35,7 +35,7 @@ func NewLookups(timeout time.Duration) *Lookups {
 // ask looks up an open action, or counts its lookup as throttled if the target has stopped answering.
 func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
 	// An operator's resend goes out even if the lookup fails, so this is the last chance to find the effect.
-	if l.hasStopped(s.req.Target) && !a.Allowed {
+	if l.hasStopped(s.req.Target) && !s.facts(a).Allowed() {
 		s.lookup = &decide.Result{Reason: receipt.ReasonThrottled, Err: errNotAsked}
 		return
 	}

@@ -59,7 +59,10 @@ type Action struct {
 
 	// Allowed reports that an operator or the target's InDoubt has allowed a request without
 	// further evidence, and that Sent doesn't count that request yet.
-	Allowed         bool
+	Allowed bool
+	// AllowedUnderKey reports that an operator gave that permission while the idempotency key was valid, and
+	// so was told that the request is safe.
+	AllowedUnderKey bool
 	Forced          int // such decisions while a request may have arrived: each may add an effect
 	OperatorRetries int
 	SettingRetries  int

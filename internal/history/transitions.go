@@ -27,6 +27,7 @@ func (a *Action) endGrant(r *store.Record, unsent bool) {
 		a.Sent++
 		a.LastSendMS = r.CommitMS
 		a.Allowed = false
+		a.AllowedUnderKey = false
 		a.Throttled = false
 	case a.Sent == 0:
 		a.FirstSendMS = 0 // the service has not seen the key yet
@@ -247,7 +248,7 @@ func (a *Action) resolve(r *store.Record) error {
 
 	switch d.Decision {
 	case Retry:
-		return a.retry(d.By)
+		return a.retry(r, d.By)
 	case Confirm:
 		a.forgetFailedReference()
 		a.OperatorReference = d.Reference
@@ -285,7 +286,7 @@ func (a *Action) resolveContradiction(r *store.Record, d Resolution) error {
 }
 
 // retry resolves a hold so that another request can be sent.
-func (a *Action) retry(by string) error {
+func (a *Action) retry(r *store.Record, by string) error {
 	if a.Accepted != "" {
 		return fmt.Errorf("%w: retry of action %q, which the service has accepted", ErrMalformed, a.ID)
 	}
@@ -301,8 +302,15 @@ func (a *Action) retry(by string) error {
 	}
 
 	a.Allowed = true
+	a.AllowedUnderKey = by != BySetting && a.hasValidKey(r.CommitMS)
 	if a.Sent > 0 {
 		a.Forced++
 	}
 	return nil
+}
+
+// hasValidKey reports whether the idempotency key made a retry safe at the given time. It goes by the terms that
+// an operator sees.
+func (a *Action) hasValidKey(atMS int64) bool {
+	return a.Sent > 0 && millis(atMS-a.FirstSendMS) < a.KnownTerms().Kept()
 }

@@ -488,6 +488,7 @@ func reduce(a history.Action) history.Action {
 		a.ObjectAfterProof = ""
 		a.Void = 0
 		a.Allowed = false
+		a.AllowedUnderKey = false
 		a.Throttled = false
 		a.By = ""
 		a.Why = ""

@@ -1,0 +1,116 @@
+package recovery_test
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// refuseAfterCharge makes the service perform the first request, but answer 400. Without a lookup, that needs a review.
+func (s *shop) refuseAfterCharge() {
+	s.target.Contract.Lookup = nil
+	s.gateway = func(*http.Request) *http.Response { return respond(http.StatusBadRequest, "{}") }
+	require.Equal(s.t, "held: unclear_refusal", outcomeOf(s.submit(order)))
+	s.charges["order/charge"] = 1
+}
+
+// refuseWhile answers all requests with a status for as long as isDelayed is set.
+func refuseWhile(status int) func(*shop, *atomic.Bool) {
+	return func(s *shop, isDelayed *atomic.Bool) {
+		s.gateway = func(*http.Request) *http.Response {
+			if isDelayed.Load() {
+				return respond(status, "{}")
+			}
+			return nil
+		}
+	}
+}
+
+// delays has the ways in which a request can be kept from being processed, for as long as a flag is set.
+var delays = map[string]func(*shop, *atomic.Bool){
+	"401": refuseWhile(http.StatusUnauthorized),
+	"429": refuseWhile(http.StatusTooManyRequests),
+}
+
+// An operator retries because the key makes that safe, but the request can't be sent until the key has expired.
+func TestResendLapsesWithKey(t *testing.T) {
+	for name, delay := range delays {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract.KeyTTL = 10 * time.Minute
+			s.refuseAfterCharge()
+			var isDelayed atomic.Bool
+			isDelayed.Store(true)
+			delay(s, &isDelayed)
+
+			s.allowResend("order")
+			s.start()
+			time.Sleep(15 * time.Minute)
+			isDelayed.Store(false)
+			time.Sleep(15 * time.Minute)
+
+			hold := s.hold("order")
+			require.Equal(t, receipt.ReasonKeyExpired, hold.Reason)
+			require.False(t, hold.AutoResolves)
+
+			// This decision doesn't rest on the key, so it outlasts any delay.
+			isDelayed.Store(true)
+			s.allowResend("order")
+			time.Sleep(15 * time.Minute)
+			isDelayed.Store(false)
+			time.Sleep(10 * time.Minute)
+			require.NoError(t, s.outcome("order"))
+			require.Equal(t, 2, s.charges["order/charge"])
+		})
+	}
+
+	// The operator goes by the recorded contract until a hold shows the shorter one.
+	withBothAPIs(t, "KeyTTL was shortened", func(t *testing.T, s *shop) {
+		s.refuseAfterCharge()
+		s.gateway = func(*http.Request) *http.Response { return nil }
+		s.target.Contract.KeyTTL = 10 * time.Minute
+		time.Sleep(15 * time.Minute)
+
+		s.allowResend("order")
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.Equal(t, receipt.ReasonKeyExpired, s.hold("order").Reason)
+
+		s.allowResend("order")
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.NoError(t, s.outcome("order"))
+	})
+}
+
+func TestDelayedResendIsStillSent(t *testing.T) {
+	for name, change := range map[string]func(*intentlog.Target){
+		"no key":      func(t *intentlog.Target) { t.Contract.KeyTTL = 0 },
+		"valid key":   func(t *intentlog.Target) { t.Contract.KeyTTL = 24 * time.Hour },
+		"lasting key": func(t *intentlog.Target) { t.Contract.KeyTTL = receipt.Forever },
+		"Repeatable":  func(t *intentlog.Target) { t.Contract.Repeatable = true },
+	} {
+		for cause, delay := range delays {
+			withBothAPIs(t, fmt.Sprint(name, "/", cause), func(t *testing.T, s *shop) {
+				s.target.Contract.KeyTTL = 10 * time.Minute
+				change(&s.target)
+				s.refuseAfterCharge()
+				var isDelayed atomic.Bool
+				isDelayed.Store(true)
+				delay(s, &isDelayed)
+
+				s.allowResend("order")
+				s.start()
+				time.Sleep(15 * time.Minute)
+				isDelayed.Store(false)
+				time.Sleep(10 * time.Minute)
+				require.NoError(t, s.outcome("order"))
+				require.Equal(t, 2, s.charges["order/charge"])
+			})
+		}
+	}
+}
