@@ -230,6 +230,7 @@ func TestLookupThrottledWith403(t *testing.T) {
 		want   receipt.Reason
 	}{
 		"Retry-After":     {func() http.Header { return http.Header{"Retry-After": {"60"}} }, receipt.ReasonThrottled},
+		"no wait":         {func() http.Header { return http.Header{"Retry-After": {"0"}} }, receipt.ReasonAuth},
 		"quota used up":   {func() http.Header { return quota("0", time.Minute) }, receipt.ReasonThrottled},
 		"our clock ahead": {func() http.Header { return quota("0", -time.Second) }, receipt.ReasonThrottled},
 		"quota left":      {func() http.Header { return quota("4999", time.Minute) }, receipt.ReasonAuth},
@@ -260,4 +261,29 @@ func TestLookupThrottledWith403(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Some services put Retry-After: 0 on every response. If that made a 403 look like a rate limit, the hold would
+// forget that the request was forbidden.
+func TestZeroRetryAfterIsNoRateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.usesWorker = true
+		s.target.Contract.KeyTTL = 0
+		s.target.InDoubt = intentlog.AtMostOnce
+		until := time.Now().Add(10 * time.Minute)
+		s.gateway = func(*http.Request) *http.Response {
+			if time.Now().After(until) {
+				return nil
+			}
+			resp := respond(http.StatusForbidden, "{}")
+			resp.Header.Set("Retry-After", "0")
+			return resp
+		}
+
+		require.Error(t, s.submit(order))
+		s.start()
+		time.Sleep(5 * time.Hour)
+		require.Equal(t, "held: forbidden", outcomeOf(s.outcome("order")))
+	})
 }

@@ -10,13 +10,14 @@ import (
 // RetryAfter returns how long the service asks the client to wait. It reads Retry-After, which holds
 // seconds or a date, and falls back to the time at which an exhausted rate limit resets. The result
 // is capped, so that one bad response can't stop a target for years. ok reports whether the headers
-// name a wait at all, even one that is already over.
+// name a wait at all, even one that is already over. Zero seconds name none, because some services put that on
+// every response.
 func RetryAfter(h http.Header) (wait time.Duration, ok bool) {
 	const longest = time.Hour
 	const year2001 = 1e9 // A smaller number isn't a Unix time, and its meaning varies by service.
 
 	value := strings.TrimSpace(h.Get("Retry-After"))
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 { // Shopify sends 2.0
 		return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second)), true
 	}
 

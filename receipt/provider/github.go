@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -84,7 +85,8 @@ func parseGitHubResponse(r receipt.Request, resp receipt.Response) (*receipt.Rec
 // judgeGitHubError returns what a 4xx response proves, or nil to decide by the status.
 func judgeGitHubError(resp receipt.Response) error {
 	message := field(resp.Body, "message")
-	isRateLimit := resp.Header.Get("Retry-After") != "" || strings.Contains(message, "rate limit")
+	_, namesWait := headers.RetryAfter(http.Header{"Retry-After": resp.Header.Values("Retry-After")})
+	isRateLimit := namesWait || strings.Contains(message, "rate limit")
 	if (resp.StatusCode == http.StatusForbidden && isRateLimit) || containsAny(message, gitHubRetryMessages) {
 		return unprocessed(receipt.ReasonThrottled, message)
 	}
