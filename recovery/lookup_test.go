@@ -10,6 +10,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 )
 
 // keyInPath is the contract of a service without keys. Its lookup never finds the default key at a shop.
@@ -243,4 +244,21 @@ func TestErrorFlagInParseResponse(t *testing.T) {
 		require.NoError(t, s.recoverOnce(t.Context()))
 		require.Equal(t, receipt.ReasonUnexpectedResponse, s.hold(job).Reason)
 	})
+}
+
+func TestPollFindsNoRecord(t *testing.T) {
+	for want, lookup := range map[string]receipt.Lookup{
+		"lookup: no record": receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound),
+		"":                  keyInPath.Lookup, // It may be blind.
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.target.Contract.Lookup = lookup
+			s.place("order", 1, receipt.ErrPending)
+
+			d := decisionOf(t, s.log, nil, s.options())
+			require.Equal(t, recovery.Pending, d.Kind)
+			require.Equal(t, want, d.Message)
+		})
+	}
 }

@@ -349,7 +349,8 @@ type Decision struct {
 	Receipt *receipt.Receipt `json:"receipt,omitempty"`
 
 	// Reason says why the decision is HoldUnknown or Rejected. Message adds details for a person to
-	// read, in at most 256 bytes. For HoldUnknown and Pending, it also shows a lookup that has failed.
+	// read, in at most 256 bytes. For HoldUnknown and Pending, it also shows a lookup that has failed or found
+	// no record. It may quote the payload.
 	Reason  receipt.Reason `json:"reason,omitempty"`
 	Message string         `json:"message,omitempty"`
 

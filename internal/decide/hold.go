@@ -107,13 +107,16 @@ func (f Facts) heldFor(reason receipt.Reason) bool {
 	return f.Action.Status == history.Held && f.Action.Hold.Reason == reason
 }
 
+// NoRecord is the message for a lookup that has found nothing.
+const NoRecord = "no record"
+
 // lookupMessage returns what the lookup adds to the reason of a hold, in words for the log.
 func (f Facts) lookupMessage(reason receipt.Reason) string {
 	switch {
 	case f.Lookup.isOutage() && f.Lookup.Reason != reason:
 		return "" // The hold would outlast the failure, and go on telling an operator to wait.
 	case f.Lookup.Is(Absent) && !f.Lookup.MayBeBlind():
-		return "no record"
+		return NoRecord
 	case f.Lookup.Is(InFlight):
 		return "still in progress"
 	case f.Lookup.Failed() && reason == receipt.ReasonUnexpectedResponse:

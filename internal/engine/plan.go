@@ -89,10 +89,12 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	p.Decision = next.Verb
 	p.Reason = next.Reason
 	p.Message = next.Message
-	switch next.Verb {
-	case decide.Send:
+	switch {
+	case next.Verb == decide.Send:
 		p.Message = ""
-	case decide.Hold, decide.Pend: // A pending action has no message of its own, but shows a poll that has failed.
+	case next.Verb == decide.Pend && s.lookup.Is(decide.Absent) && !s.lookup.MayBeBlind():
+		p.Message = withSource(history.FromLookup, decide.NoRecord) // The service should know a request that it has accepted.
+	case next.Verb == decide.Hold || next.Verb == decide.Pend: // A pending action has no message of its own, but shows a poll that has failed.
 		p.Message = holdMessage(holdAfter(a, next), s.lookup)
 	}
 	if (next.Verb == decide.Confirm || next.Verb == decide.Pend) && !next.Recorded {
