@@ -167,6 +167,27 @@ func TestRecentClaimOutweighsSilence(t *testing.T) {
 	})
 }
 
+// The same happens in the middle of a Job, whose claim is as old as the run.
+func TestThawedJobKeepsItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New(nil)
+		function := openPeer(t, st, "function")
+		function.isDown.Store(true)
+		go func() {
+			_ = function.Job(t.Context(), "order", func(ctx context.Context, _ *worker.Job) error {
+				time.Sleep(time.Hour)
+				_, err := function.Do(ctx, "order", "charge", pay(1))
+				return err
+			})
+		}()
+		time.Sleep(time.Hour + 2*time.Second)
+		require.Zero(t, openPeer(t, st, "first").takeOver())
+
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, openPeer(t, st, "second").takeOver())
+	})
+}
+
 func TestCallsDoNotWaitForHangingHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &heartbeatLog{WorkerStore: memstore.New(nil)}

@@ -67,7 +67,7 @@ type Options struct {
 	// Ended reports whether another worker's process has ended, so that its jobs may be taken over.
 	// If nil, or for a claim without a heartbeat, the claim's lease decides. A wrong result delays
 	// jobs; it never causes duplicates. See [Heartbeat.Ended].
-	Ended func(claim history.Claim, claimedAt, lastEvent time.Time) bool
+	Ended func(claim history.Claim, activeAt, lastEvent time.Time) bool
 	// Alone declares that no other process uses the log, so that every claim may be taken over.
 	Alone bool
 	// Lifetime signals the stages of the worker's shutdown.

@@ -222,9 +222,10 @@ func (b *Heartbeat) Wake(ctx context.Context) {
 // Ended reports whether the worker process that made a claim has ended. A process whose heartbeat
 // has expired counts as ended even if it holds its lock, or a frozen one would keep its jobs forever.
 //
-// claimedAt and lastEvent are upper bounds for the times of the claim and of the job's last event, by the local
-// clock. A silence that was seen before that event doesn't count: the process may be a function that has since thawed.
-func (b *Heartbeat) Ended(claim history.Claim, claimedAt, lastEvent time.Time) bool {
+// activeAt is the time of the last event that the claim's own call has written, and lastEvent that of the job's
+// last event. Both are upper bounds, by the local clock. A silence that was seen before lastEvent doesn't count: the
+// process may be a function that has since thawed.
+func (b *Heartbeat) Ended(claim history.Claim, activeAt, lastEvent time.Time) bool {
 	id := claim.Incarnation
 	if id == b.Me.ID {
 		return false
@@ -232,7 +233,7 @@ func (b *Heartbeat) Ended(claim history.Claim, claimedAt, lastEvent time.Time) b
 
 	askedAt := time.Now()
 	b.refreshIf(context.Background(), func() bool {
-		return b.isOutdated(id) || (b.wasSilent(id, claimedAt) && !isAfter(b.sentAt, lastEvent))
+		return b.isOutdated(id) || (b.wasSilent(id, activeAt) && !isAfter(b.sentAt, lastEvent))
 	})
 
 	b.mu.Lock()
@@ -249,13 +250,13 @@ func (b *Heartbeat) Ended(claim history.Claim, claimedAt, lastEvent time.Time) b
 	if !known && isRefreshed {
 		b.removed[id] = true
 	}
-	return b.wasSilent(id, claimedAt) && (isRefreshed || isAfter(b.sentAt, lastEvent))
+	return b.wasSilent(id, activeAt) && (isRefreshed || isAfter(b.sentAt, lastEvent))
 }
 
 // wasSilent reports whether the last heartbeat found an incarnation expired or removed. The caller holds mu.
-func (b *Heartbeat) wasSilent(incarnation string, claimedAt time.Time) bool {
+func (b *Heartbeat) wasSilent(incarnation string, activeAt time.Time) bool {
 	if other, known := b.others[incarnation]; known {
-		return b.hasExpired(other, claimedAt)
+		return b.hasExpired(other, activeAt)
 	}
 	return b.removed[incarnation]
 }
@@ -264,9 +265,10 @@ func (b *Heartbeat) wasSilent(incarnation string, claimedAt time.Time) bool {
 //
 // After an outage of the log, every worker's heartbeat is old, so this process first watches the log work for
 // long enough that the others can send a new one. But a cron job or a function may never run for that
-// long. Unless it has seen the log fail, it accepts a silence that few outages would explain. A recent claim
-// outweighs that silence, because the first heartbeat of a thawed function can fail on a stale connection.
-func (b *Heartbeat) hasExpired(other store.Incarnation, claimedAt time.Time) bool {
+// long. Unless it has seen the log fail, it accepts a silence that few outages would explain. A recent event
+// of the claimant outweighs that silence, because the first heartbeat of a thawed function can fail on a stale
+// connection.
+func (b *Heartbeat) hasExpired(other store.Incarnation, activeAt time.Time) bool {
 	switch {
 	case b.steadySince.IsZero():
 		return false
@@ -275,7 +277,7 @@ func (b *Heartbeat) hasExpired(other store.Incarnation, claimedAt time.Time) boo
 	}
 
 	followsFailure := between(b.failedAt, b.steadySince) <= b.Expiry/2
-	return other.Silent-longOutage > b.Expiry && !followsFailure && time.Since(claimedAt) > b.Expiry
+	return other.Silent-longOutage > b.Expiry && !followsFailure && time.Since(activeAt) > b.Expiry
 }
 
 // isOutdated reports whether an incarnation may have started or expired since the last heartbeat. The caller

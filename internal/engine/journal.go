@@ -111,7 +111,7 @@ func (j *journal) free() bool {
 	case claim.Incarnation == j.engine.Options.Incarnation:
 		return true
 	}
-	return j.engine.Options.Ended(claim, j.clock.localTimeOf(j.state.ClaimMS), j.clock.localTimeOf(j.state.LastMS))
+	return j.engine.Options.Ended(claim, j.clock.localTimeOf(j.state.CallMS), j.clock.localTimeOf(j.state.LastMS))
 }
 
 // transact runs an optimistic transaction on the job. It calls try, which examines j.state and may

@@ -24,7 +24,7 @@ type Job struct {
 	Attempt int32  // number of the claim; 0 if there is none
 	Call    string // ID of the call that made it, as in event IDs
 	Claim   Claim
-	ClaimMS int64 // its commit time
+	CallMS  int64 // commit time of that call's last event; an Enqueue by another call doesn't count
 
 	Actions   []Action
 	Results   []Computation // finished computations, in order
@@ -231,7 +231,7 @@ const Unstamped = -1
 
 // Stamp sets the commit time of the events that were applied with [Unstamped].
 func (j *Job) Stamp(ms int64) {
-	times := []*int64{&j.FirstMS, &j.LastMS, &j.ClaimMS}
+	times := []*int64{&j.FirstMS, &j.LastMS, &j.CallMS}
 	for _, id := range j.unstamped {
 		if a := j.Action(id); a != nil {
 			times = append(times, &a.RequestedMS, &a.FirstSendMS, &a.LastSendMS, &a.HeldMS, &a.AcceptedMS, &a.SettledMS)
@@ -270,6 +270,10 @@ func (j *Job) apply(r *store.Record) error {
 	if err != nil {
 		return err
 	}
+	if r.Type == store.Started || call == j.Call {
+		j.CallMS = r.CommitMS
+	}
+
 	switch r.Type {
 	case store.Started:
 		return j.claim(r, call)
@@ -349,7 +353,6 @@ func (j *Job) claim(r *store.Record, call string) error {
 	j.Attempt = r.Attempt
 	j.Call = call
 	j.Claim = c
-	j.ClaimMS = r.CommitMS
 	j.Computing = ""
 	j.Program = j.Program || c.Program
 
