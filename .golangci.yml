@@ -68,7 +68,7 @@ linters:
         # What to send, what came back, and where both are kept.
         vocabulary:
           list-mode: strict
-          files: ["${base-path}/intent/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "${base-path}/internal/httpreq/*.go", "!$test"]
+          files: ["${base-path}/intent/*.go", "${base-path}/receipt/*.go", "${base-path}/receipt/provider/*.go", "${base-path}/store/*.go", "${base-path}/internal/httpreq/*.go", "${base-path}/internal/ready/*.go", "!$test"]
           allow:
             - $gostd
             - github.com/intentlog/intentlog/internal/duration
@@ -88,6 +88,7 @@ linters:
             - $gostd
             - github.com/intentlog/intentlog/internal/httpreq
             - github.com/intentlog/intentlog/internal/protect
+            - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/intent$
             - github.com/intentlog/intentlog/receipt$
         # What the events add up to, and the next step. Neither does I/O.
@@ -104,6 +105,7 @@ linters:
             - github.com/intentlog/intentlog/store$
             - github.com/intentlog/intentlog$
             - github.com/intentlog/intentlog/internal/history
+            - github.com/intentlog/intentlog/internal/ready
         # A store never decides or sends.
         stores:
           list-mode: strict
@@ -153,6 +155,7 @@ linters:
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/httpreq
             - github.com/intentlog/intentlog/internal/protect
+            - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/limit
             - github.com/intentlog/intentlog/internal/engine
             - github.com/google/uuid
@@ -173,6 +176,7 @@ linters:
             - github.com/intentlog/intentlog/internal/duration
             - github.com/intentlog/intentlog/internal/httpcall
             - github.com/intentlog/intentlog/internal/engine
+            - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/safelog
             - golang.org/x/sync
         # Package worker does so without package recovery. It works with any store, and links none.

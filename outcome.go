@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -48,13 +49,18 @@ func (h Hold) String() string {
 func (h Hold) GoString() string { return "intentlog.Hold{" + h.String() + "}" }
 
 // LogValue returns a group with the hold's ID, its action and its reason. It omits the payload and
-// Message, in which the service may have quoted the payload.
+// Message, in which the service may have quoted the payload. If [Target.Ready] has failed, the group
+// also has a cause that says so.
 func (h Hold) LogValue() slog.Value {
-	return slog.GroupValue(
+	attrs := []slog.Attr{
 		slog.String("id", h.ID),
 		slog.String("action", cmp.Or(h.Intent.Action, h.Job)),
 		slog.String("reason", string(h.Reason)),
-	)
+	}
+	if ready.IsFailure(h.Reason, h.Message) {
+		attrs = append(attrs, slog.String("cause", ready.Failed))
+	}
+	return slog.GroupValue(attrs...)
 }
 
 // HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it. If
@@ -112,12 +118,16 @@ func (e *HeldError) Error() string {
 func (e *HeldError) Unwrap() error { return e.Cause }
 
 // LogValue returns the error's text without Message, in which the service may have quoted the payload. It
-// shows the status code of Response instead, if there is one.
+// shows the status code of Response instead, if there is one, or says that [Target.Ready] has failed.
 func (e *HeldError) LogValue() slog.Value {
 	short := *e
-	short.Message = ""
-	if status := e.Response.StatusCode; status != 0 {
-		short.Message = fmt.Sprint("status ", status)
+	switch {
+	case ready.IsFailure(e.Reason, e.Message):
+		short.Message = ready.Failed
+	case e.Response.StatusCode != 0:
+		short.Message = fmt.Sprint("status ", e.Response.StatusCode)
+	default:
+		short.Message = ""
 	}
 	return slog.StringValue(short.Error())
 }

@@ -48,6 +48,27 @@ type Target struct {
 	// worker.Options.FindTarget. The worker logs a warning, once per target, if [Bearer], [HeaderAuth],
 	// [BasicAuth] or [BodyField] replaces a different credential.
 	Auth func(*http.Request) error
+	// Ready is called before each request, and keeps it from being sent while the service is down. Without it, every
+	// request that gets a gateway's 502 may have arrived, and needs manual review unless the contract allows a retry.
+	// Use [HealthCheck], or your own function, which can also pause the target by returning an error while a flag is
+	// set. It must be safe for concurrent use. Defaults to no check.
+	//
+	// After any error or panic, the request isn't sent, and the action is held as [receipt.ReasonUnreachable] until
+	// recovery sends it. That uses up neither an operator's retry nor a resend of [AtLeastOnce]. The error proves
+	// nothing, even if it is [receipt.ErrRejected], so an earlier request stays in doubt. Its text is recorded as the
+	// hold's Message, but isn't logged. A Worker's circuit breaker counts it as a failure.
+	//
+	// A success proves nothing about the request that follows. A service whose database is read-only, for example,
+	// may pass every check and answer 500 to every request. Those still need review.
+	//
+	// Ready should answer at once, and not wait for the service to return. It gets 10 seconds, so with package
+	// recovery, Options.Lease must cover that as well as the request. Claim.Send, Claim.Do and Recover give it at most
+	// half of the time that their context has left.
+	//
+	// It is called before Auth, and its result isn't cached. Recover also calls it, once for each target that has a
+	// retry to offer. Lookups don't, and neither do calls that only return a recorded outcome. With Claim.Finish, call
+	// it yourself before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
+	Ready func(context.Context) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
 	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
 	// Defaults to http.DefaultTransport. Claim.Do uses the client that you pass to it instead.

@@ -14,7 +14,7 @@ const (
 	// Recovery retries these, if the contract or the log makes that safe.
 	ReasonTransport   Reason = "transport"   // connection error, timeout or 5xx status
 	ReasonThrottled   Reason = "throttled"   // the service asked for a retry later, as with status 429
-	ReasonUnreachable Reason = "unreachable" // the last request was never sent
+	ReasonUnreachable Reason = "unreachable" // the last request was never sent, as after an error of Target.Ready
 	ReasonInFlight    Reason = "in_flight"   // the service is still processing the request
 	ReasonAuth        Reason = "auth"        // status 401, 403 or 407, or Target.Auth failed
 

@@ -29,7 +29,7 @@ import (
 //
 // If ctx has already ended, Send records nothing and returns the context's error. Otherwise, neither cancellation
 // nor a deadline interrupts Send, because an interrupted request may need manual review. The target's Timeout and
-// MaxDuration limit the request instead, and a log that hangs can add about a minute. If the log stays down for
+// MaxDuration limit the request instead, its Ready can add 10 seconds, and a log that hangs about a minute. If the log stays down for
 // 30 seconds after the response, that response counts as lost. For more control, call Record yourself.
 func Send(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*receipt.Receipt, error) {
 	if err := ctx.Err(); err != nil {
@@ -175,7 +175,7 @@ func claimOf(c *engine.Claim) *Claim {
 // bodies of up to about 1 MiB (750 KiB if they are binary), so save a larger one yourself.
 //
 // Send follows no redirects and never retries, even after a 401. It sends nothing if ctx has already ended,
-// if Auth fails, if the target has no Base, or if the claim is no longer valid. It then returns an
+// if Ready or Auth fails, if the target has no Base, or if the claim is no longer valid. It then returns an
 // [intentlog.HeldError] and records that nothing was sent, so Recover can offer the request again.
 //
 // Canceling ctx interrupts an HTTP request, which leaves its outcome unknown. It doesn't interrupt a
@@ -190,8 +190,8 @@ func (c *Claim) Send(ctx context.Context) (*receipt.Receipt, error) {
 // Do is like [Claim.Send], but takes the place of client.Do(req) in a program that builds its own requests.
 // If client is nil, Do uses [http.DefaultClient]. The client's Transport must not retry.
 //
-// req supplies the URL, the credentials and the context. Do uses only the target's Contract, and never
-// calls its Auth. It adds the idempotency key, the recorded headers and the recorded payload, so req.Body
+// req supplies the URL, the credentials and the context. Do uses only the target's Contract and Ready, and
+// never calls its Auth. It adds the idempotency key, the recorded headers and the recorded payload, so req.Body
 // may be nil, unless you sign the request, as for AWS: a signature must cover the real body and headers.
 // The receipt holds the response, and there is no body to close.
 //
@@ -225,6 +225,9 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 
 // Finish records the result of a request that you sent yourself, for example by SMTP or gRPC. For
 // HTTP prefer [Claim.Send] or [Claim.Do], because an http.Client may silently resend a request.
+//
+// Finish doesn't call the target's Ready. Call that before you send, and if it fails, send nothing and pass
+// [receipt.ErrUnprocessed].
 //
 // Send only one request per claim, even if it has an idempotency key, and turn off your client's
 // retries. Otherwise Finish could take the rejection of a second request as proof that the action

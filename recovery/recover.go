@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -31,9 +32,9 @@ type ReceiptLookup = receipt.Lookup
 // Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the defaults.
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
-	// may still be in flight. Set it higher than your longest request, wherever you pass Options, or Recover
-	// may ask for a review of a request that is still running. It never affects whether a retry is considered
-	// safe. It must be at least a second, and defaults to 1 minute.
+	// may still be in flight. Set it higher than your longest request plus its Target.Ready, wherever you pass Options,
+	// or Recover may ask for a review of a request that is still running. It never affects whether a retry is
+	// considered safe. It must be at least a second, and defaults to 1 minute.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor
@@ -86,8 +87,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // [Options.Lease] and [Options.Alone]. So an empty result doesn't mean that nothing is in doubt. To learn
 // an action's outcome, call [Receipt].
 //
-// Recover only decides. It records no events and sends nothing but lookups, so it is safe to call at
-// any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,
+// Recover only decides. It records no events and sends nothing but lookups and health checks, so it is safe to
+// call at any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,
 // because it appends a marker row to each bucket to be sure that it reads the log to its end.
 //
 // lookup is called for the actions whose requests may have arrived, in random order, for up to 8 at a time.
@@ -110,6 +111,9 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // store's List method. It returns the error instead if the store has no such method, or if Options.Audit is set.
 //
 // # Outages and rate limits
+//
+// If a target has a Ready function and a retry to offer, Recover calls that function once. If it fails, those
+// retries become HoldUnknown with [receipt.ReasonUnreachable]. They record nothing, and a later call offers them again.
 //
 // Recover never sleeps. If 24 consecutive lookups for one target time out, or are told to wait for more than a
 // second, it skips that target's remaining lookups and treats them as throttled, so that other services
@@ -196,6 +200,12 @@ func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration)
 		})
 	}
 	if err := cmp.Or(group.Wait(), ctx.Err()); err != nil {
+		return nil, err
+	}
+
+	// The checks come last, so that one that hangs takes no time from the lookups.
+	engine.HoldUnready(ctx, plans)
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 
@@ -380,8 +390,8 @@ func decisionOf(p *engine.Plan) Decision {
 // that it found, unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
-// events, a duplicate effect, an audit or an unknown target. A confirmed action stays confirmed
-// despite such a hold, so [Receipt] still returns its first receipt.
+// events, a duplicate effect, an audit, an unknown target or one that isn't ready. A confirmed action stays
+// confirmed despite such a hold, so [Receipt] still returns its first receipt.
 //
 // If the action was recorded by Worker.Call, and its request had credentials that were left out of
 // the log, Apply returns an error instead of a claim. Leave that action to a Worker.
@@ -394,11 +404,14 @@ func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 	return claimOf(claim), err
 }
 
-// String returns the action ID, the kind and the reason.
+// String returns the action ID, the kind and the reason. It also says if the target's Ready has failed.
 func (d Decision) String() string {
 	s := fmt.Sprintf("%s: %s", cmp.Or(d.Intent.Action, d.Job), d.Kind)
 	if d.Reason != "" {
 		s += " (" + string(d.Reason) + ")"
+	}
+	if ready.IsFailure(d.Reason, d.Message) {
+		s += ": " + ready.Failed
 	}
 	return s
 }

@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"sync/atomic"
@@ -37,6 +38,15 @@ func refuseWhile(status int) func(*shop, *atomic.Bool) {
 var delays = map[string]func(*shop, *atomic.Bool){
 	"401": refuseWhile(http.StatusUnauthorized),
 	"429": refuseWhile(http.StatusTooManyRequests),
+	"Ready": func(s *shop, isDelayed *atomic.Bool) {
+		s.gateway = func(*http.Request) *http.Response { return nil }
+		s.target.Ready = func(context.Context) error {
+			if isDelayed.Load() {
+				return errPaused
+			}
+			return nil
+		}
+	},
 }
 
 // An operator retries because the key makes that safe, but the request can't be sent until the key has expired.

@@ -56,7 +56,7 @@ type BacklogStats struct {
 type BreakerStats struct {
 	Worker   string
 	Target   string    // or, if targets on one host share the breaker, a pattern such as "bank/tenant-*"
-	Endpoint string    // such as "POST /orders/*/refunds"; segments with a digit become *
+	Endpoint string    // such as "POST /orders/*/refunds"; segments with a digit become *. "Target.Ready" if that has failed
 	Since    time.Time // when the breaker opened
 	Waiting  int       // jobs that wait to send a request to the target, at any of its endpoints
 }

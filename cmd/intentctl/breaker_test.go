@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -92,4 +94,43 @@ func testOpenBreaker(t *testing.T, log store.WorkerStore, address string) {
 
 	recovered.Store(true)
 	require.Eventually(t, func() bool { return !strings.Contains(list(), "circuit breaker") }, time.Minute, 100*time.Millisecond)
+}
+
+// A wrong health check stops every request, so the tools must name it, even if they hide its message.
+func TestFailingReadyIsShown(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "intents.db")
+	log, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	defer log.Close()
+
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	desk := intentlog.Target{Base: server.URL, Ready: intentlog.HealthCheck(server.URL + "/typo")}
+	_, err = recovery.Send(t.Context(), log, intent.POST("desk", "/tickets", []byte("{}")).WithAction("sent-once", "ticket"), desk, nil)
+	require.ErrorAs(t, err, new(*intentlog.HeldError))
+
+	w, err := worker.Open(t.Context(), log, &worker.Options{TakeoverAfter: 4 * time.Second, Targets: intentlog.Targets{"desk": desk}})
+	require.NoError(t, err)
+	defer w.Close()
+	for range 5 { // This opens the breaker.
+		_, err = w.RunOnce(t.Context())
+		require.NoError(t, err)
+	}
+	require.NoError(t, w.Enqueue(t.Context(), "enqueued", "ticket", intent.POST("desk", "/tickets", []byte("{}"))))
+
+	const cause = "Target.Ready failed: health check: status 404"
+	require.Contains(t, runAt(t, path, exitAttention, "list"), cause)
+	require.Contains(t, runAt(t, path, exitOK, "trace", "sent-once"), cause)
+	for command, status := range map[string]exitStatus{"list --hide": exitAttention, "trace --hide sent-once": exitOK} {
+		out := runAt(t, path, status, strings.Fields(command)...)
+		require.Contains(t, out, "Target.Ready failed")
+		require.NotContains(t, out, "health check")
+	}
+
+	list := func() string { return runAt(t, path, exitAttention, "list") }
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(list(), "circuit breaker") && time.Now().Before(deadline); {
+		time.Sleep(100 * time.Millisecond)
+	}
+	require.Regexp(t, `Desk isn't ready: the program's Target.Ready keeps failing.* 2 requests are waiting`, list())
+	t.Log(list(), runAt(t, path, exitOK, "trace", "sent-once"))
 }

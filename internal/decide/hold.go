@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -89,10 +90,11 @@ func (f Facts) hold(reason receipt.Reason) Step {
 		step.Wait = f.holdWait(reason)
 	}
 
-	// Repeated checks must not grow the log. A lookup that fails in a new way is worth an event,
-	// up to a limit.
+	// Repeated checks must not grow the log. A lookup or a Target.Ready that fails in a new way is worth an
+	// event, up to a limit.
 	const maxHolds = 20
-	isNews := step.From == history.FromLookup && step.Message != "" && a.Holds < maxHolds && !sameKind(a.Hold.Message, step.Message)
+	isAboutCheck := step.From == history.FromLookup || ready.IsFailure(reason, step.Message)
+	isNews := isAboutCheck && step.Message != "" && a.Holds < maxHolds && !sameKind(a.Hold.Message, step.Message)
 	step.Recorded = f.heldFor(reason) && a.Hold.Manual == step.Manual && !isNews
 	return step
 }

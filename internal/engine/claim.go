@@ -133,6 +133,10 @@ func (c *Claim) sendWithTarget(ctx context.Context) *decide.Result {
 		return decide.NotSent(receipt.ReasonUnreachable, c.cause)
 	}
 
+	if notSent := svc.checkReady(ctx); notSent != nil {
+		return notSent
+	}
+
 	if svc.HTTP != nil {
 		svc.HTTP = svc.HTTP.WithLongResponses()
 		return c.sendHTTP(ctx, &svc, httpcall.Outgoing{Request: c.Request, Significant: c.s.req.Header})
@@ -170,6 +174,10 @@ func (c *Claim) sendWithClient(client *http.Client, req *http.Request) *decide.R
 			return &decide.Result{Proof: decide.Conflict, Reason: receipt.ReasonConflict, Err: err}
 		}
 		return decide.NotSent(receipt.ReasonUnreachable, err)
+	}
+
+	if notSent := c.s.svc.checkReady(req.Context()); notSent != nil {
+		return notSent
 	}
 	return c.sendHTTP(req.Context(), svc, outgoing)
 }

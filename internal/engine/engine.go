@@ -18,7 +18,7 @@
 //   - do.go records the request of an action.
 //   - resolver.go is the loop that takes an open action to its outcome. Do, the requests of an SDK,
 //     recovery and takeovers all run it.
-//   - send.go sends one request: permit, credentials, claim, final check, send.
+//   - send.go sends one request: permit, Target.Ready (ready.go), credentials, claim, final check, send.
 //   - wait.go decides how long to wait between attempts, and when to leave the rest to a later call.
 //   - record.go turns a decision into events.
 //   - journal.go reads the events of one job, and append.go appends to them.

@@ -24,7 +24,8 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	var permit *limit.Permit
 	defer func() { permit.Release(feedback) }()
 
-	// First get a permit and the credentials. Either can take long, so they come before the claim.
+	// First get a permit, check that the service is ready, and get the credentials. Each can take long, so they
+	// come before the claim.
 	var prepared *httpcall.Prepared
 	var notSent *decide.Result
 	admission := s.admission(a) // These two read the journal, which the function below must not do.
@@ -32,13 +33,16 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	err := s.releasingGrantIfSlow(ctx, a, func() {
 		permit, notSent = s.acquirePermit(ctx, admission)
 		if notSent == nil {
+			notSent, feedback = s.checkReady(ctx)
+		}
+		if notSent == nil {
 			prepared, notSent, feedback = s.addCredentials(ctx, outgoing)
 		}
 	})
 	switch {
 	case err != nil:
 		return err
-	case s.engine.interruption(ctx) != nil:
+	case s.engine.interruption(ctx) != nil && !isNotReady(notSent): // A failed check is worth recording anyway.
 		return nil // The next step notices that too, and ends the call.
 	case notSent != nil:
 		s.attempts.backoffCause = notSent
@@ -110,6 +114,25 @@ func (s *resolver) acquirePermit(ctx context.Context, req limit.Request) (_ *lim
 		return nil, decide.NotSent(receipt.ReasonThrottled, err)
 	}
 	return permit, nil
+}
+
+// checkReady calls the target's Ready. If that fails, it returns why.
+func (s *resolver) checkReady(ctx context.Context) (notSent *decide.Result, _ limit.Result) {
+	if s.svc.Ready == nil {
+		return nil, limit.Result{}
+	}
+
+	// If the caller's deadline applied, a few impatient callers could open the breaker of a healthy service.
+	ctx, cancel := EndWith(context.WithoutCancel(ctx), s.engine.Options.Lifetime.Open)
+	defer cancel()
+
+	notSent = s.svc.checkReady(ctx)
+	if !isNotReady(notSent) {
+		return notSent, limit.Result{}
+	}
+
+	// This doesn't count as an outage of the host, because the check may only be pausing one tenant.
+	return notSent, limit.Result{Failure: notSent.Reason, NotReady: notSent.Message(), RetryableFor: receipt.Forever}
 }
 
 // addCredentials builds the HTTP request and calls the target's Auth. If that fails, it returns why.

@@ -34,6 +34,7 @@ type Service struct {
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 	// Timeout is the target's own, or zero. It limits Send, and can lengthen a worker's lookup.
 	Timeout time.Duration
+	Ready   func(context.Context) error // may be nil
 
 	InDoubt    intentlog.InDoubt
 	MaxSends   int                                 // for one action in one call; defaults to 3
@@ -50,7 +51,7 @@ func NewService(t intentlog.Target) (*Service, error) {
 		return nil, err
 	}
 
-	svc := &Service{Contract: t.Contract, Send: t.Send, Timeout: t.Timeout, Equivalent: t.Equivalent}
+	svc := &Service{Contract: t.Contract, Send: t.Send, Timeout: t.Timeout, Ready: t.Ready, Equivalent: t.Equivalent}
 	if t.Send != nil || cmp.Or(t.Base, t.Contract.HTTP.Base) == "" {
 		return svc, nil
 	}

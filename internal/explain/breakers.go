@@ -58,10 +58,15 @@ func (o *Overview) describeBreakers(oldestFirst []limit.Breaker) []string {
 		if strings.HasSuffix(b.Target, "*") {
 			name = "The service of the targets " + Plain(b.Target)
 		}
-		warnings = append(warnings, name+" keeps failing ("+strings.Join(failing, ", ")+"). "+
-			"Its circuit breaker has been open since "+Clock(b.Since, time.Now())+", and "+
-			Count(b.Waiting(o.counts), "request is", "requests are")+" waiting. "+
-			"Sending resumes automatically once the service responds again.")
+
+		problem := name + " keeps failing (" + strings.Join(failing, ", ") + ")."
+		remedy := "the service responds again"
+		if slices.Equal(failing, []string{limit.ReadyEndpoint}) {
+			problem = name + " isn't ready: the program's Target.Ready keeps failing, so the service is down or paused, or that check is wrong."
+			remedy = "the check passes"
+		}
+		warnings = append(warnings, problem+" Its circuit breaker has been open since "+Clock(b.Since, time.Now())+", and "+
+			Count(b.Waiting(o.counts), "request is", "requests are")+" waiting. Sending resumes automatically once "+remedy+".")
 	}
 	return warnings
 }

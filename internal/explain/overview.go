@@ -202,7 +202,9 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target)
 	}
 	if i := slices.IndexFunc(entries, isLate); i >= 0 {
-		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": processing is "+Age(time.Since(entries[i].Due))+" behind. Is a worker or a recovery loop running?")
+		// A loop records nothing while Ready fails, so the log can't tell the two causes apart.
+		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": processing is "+Age(time.Since(entries[i].Due))+" behind. "+
+			"Is a worker or a recovery loop running? A loop also waits while Target.Ready fails.")
 	}
 
 	// A worker can't record a hold in a job that it can't read, so only the events reveal such a job.

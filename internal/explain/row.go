@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ready"
 )
 
 // Row is one job in a list.
@@ -43,6 +44,8 @@ func RowOf(t *Timeline, hide bool) Row {
 		row.Failure = failure
 		if !hide {
 			row.Message = shortMessage(&t.Subject().Hold, failure)
+		} else {
+			row.Message = ownWords(&t.Subject().Hold)
 		}
 	}
 
@@ -54,6 +57,14 @@ func RowOf(t *Timeline, hide bool) Row {
 		row.Target = ""
 	}
 	return row
+}
+
+// ownWords returns the part of a hold's message that may be shown where payloads are hidden. It is usually empty.
+func ownWords(h *history.Hold) string {
+	if ready.IsFailure(h.Reason, h.Message) {
+		return ready.Failed
+	}
+	return ""
 }
 
 // shortMessage returns a hold's message as it is shown next to its failure.

@@ -250,9 +250,9 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate bool) {
 }
 
 // evidenceOf returns a sentence with the message of an action's last hold or rejection, or an empty
-// string if there is no message. If hide is true, it shows only the status code.
+// string if there is no message. If hide is true, it shows only the status code or [ownWords].
 func evidenceOf(a *history.Action, hide bool) string {
-	var message string
+	message := ownWords(&a.Hold)
 	if !hide {
 		message = Line(a.Hold.Message, 256)
 	}

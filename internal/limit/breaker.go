@@ -31,6 +31,10 @@ const (
 	otherEndpoints = "other endpoints"
 )
 
+// ReadyEndpoint is the Endpoint of a [Breaker] whose last failure was that of the target's Ready. No request was
+// sent then, so naming the real endpoint would send an operator to the wrong place.
+const ReadyEndpoint = "Target.Ready"
+
 // Breaker describes an open circuit breaker. If several targets share it, Target is the common prefix
 // of their names, followed by "*".
 type Breaker struct {
@@ -161,6 +165,14 @@ func (all *breakers) forgetUnused() {
 
 func (b *breaker) isOpen() bool { return b.closed != nil }
 
+// label returns the Endpoint to show for the breaker.
+func (b *breaker) label() string {
+	if b.lastFailure.NotReady != "" {
+		return ReadyEndpoint
+	}
+	return b.endpoint
+}
+
 // delay returns why a request must wait for the open breaker, or nil if the next probe is due. For this
 // request, it is due at most longest after the last one.
 func (b *breaker) delay(longest time.Duration) *DelayError {
@@ -180,13 +192,13 @@ func (b *breaker) delay(longest time.Duration) *DelayError {
 	if reason != receipt.ReasonAuth && reason != receipt.ReasonThrottled {
 		reason = receipt.ReasonUnreachable
 	}
-	return &DelayError{
-		Reason: reason,
-		Wait:   wait,
-		Closed: b.closed,
-		text: fmt.Sprintf("not sent: the circuit breaker has been open since %s, because requests to the service keep failing",
-			b.opened.UTC().Format(time.RFC3339)),
+
+	since := b.opened.UTC().Format(time.RFC3339)
+	text := fmt.Sprintf("not sent: the circuit breaker has been open since %s, because requests to the service keep failing", since)
+	if cause := b.lastFailure.NotReady; cause != "" {
+		text = fmt.Sprintf("%s (the circuit breaker has been open since %s)", cause, since)
 	}
+	return &DelayError{Reason: reason, Wait: wait, Closed: b.closed, text: text}
 }
 
 // nextProbe returns when the next request may test the open breaker. The wait counts from the start

@@ -230,6 +230,8 @@ type Result struct {
 	// IsOutage reports that the failure was a 5xx or a missing response, and IsRateLimit that the service
 	// declined to process the request because it gets too many, usually with a 429.
 	IsOutage, IsRateLimit bool
+	// NotReady is the message of a Target.Ready that has failed, and is otherwise empty. It must not be logged.
+	NotReady string
 	// RetryableFor is how long the failed request can be sent again without manual review.
 	RetryableFor time.Duration
 	// RetryAfter is the pause that the service asked for.
@@ -278,7 +280,7 @@ func (p *Permit) note(result Result) (changed []Breaker) {
 
 	add := func(name string, b *breaker) {
 		if b != nil {
-			changed = append(changed, Breaker{Target: name, Endpoint: b.endpoint, Since: b.opened})
+			changed = append(changed, Breaker{Target: name, Endpoint: b.label(), Since: b.opened})
 		}
 	}
 

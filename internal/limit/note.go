@@ -169,10 +169,14 @@ func BreakersOf(workers []store.Incarnation) []Breaker {
 // ownBreakers returns this worker's open breakers, oldest first. The caller holds s.mu.
 func (s *Set) ownBreakers(worker string) (open []Breaker) {
 	add := func(name string, all breakers) {
+		oldest := map[string]time.Time{} // Ready may have opened the breakers of several endpoints.
 		for _, b := range all.failing {
-			if b.isOpen() {
-				open = append(open, Breaker{Worker: worker, Target: name, Endpoint: b.endpoint, Since: b.opened})
+			if since, known := oldest[b.label()]; b.isOpen() && (!known || b.opened.Before(since)) {
+				oldest[b.label()] = b.opened
 			}
+		}
+		for endpoint, since := range oldest {
+			open = append(open, Breaker{Worker: worker, Target: name, Endpoint: endpoint, Since: since})
 		}
 	}
 

@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/protect"
+	"github.com/intentlog/intentlog/internal/ready"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -217,8 +218,11 @@ func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 		}
 	case out.Status == history.Held:
 		if r.notices.add(out, !r.Limits.IsAlerting()) {
-			r.Logger.WarnContext(ctx, "action held",
-				"action", req.Intent.Action, "target", req.Intent.Target, "reason", string(out.Reason), "status", out.Response.StatusCode)
+			attrs := []any{"action", req.Intent.Action, "target", req.Intent.Target, "reason", string(out.Reason), "status", out.Response.StatusCode}
+			if ready.IsFailure(out.Reason, out.Message) {
+				attrs = append(attrs, "cause", ready.Failed)
+			}
+			r.Logger.WarnContext(ctx, "action held", attrs...)
 		}
 	case out.Status != history.Unrequested && out.Status != history.Requested:
 		r.notices.remove(req.Job, req.Intent.Action)
