@@ -150,8 +150,8 @@ func (t *tracker) fileTickets(ctx context.Context, out io.Writer, jobs []string)
 	for _, job := range jobs {
 		err := t.fileTicket(ctx, job, "Follow up on "+job, "Please check that the customer is happy.")
 
-		// Continue after a hold, unless the other tickets would be held too and need a review each. That
-		// happens if the token may not write, or if Gitea is down and a gateway answers 502.
+		// Continue after a hold, unless the other tickets would be held too. That happens if the token may
+		// not write, if Gitea is down, or if the repository has moved.
 		switch held, isHeld := errors.AsType[*intentlog.HeldError](err); {
 		case errors.As(err, new(*recovery.RecordedError)): // An earlier run has tried it, and printOutcomes reports the result.
 		case isHeld && held.Reason == receipt.ReasonAuth:

@@ -64,6 +64,8 @@ func TestRealGitea(t *testing.T) {
 	t.Run("race", func(t *testing.T) { testRace(t, s) })
 	t.Run("contract", func(t *testing.T) { testContract(t, s) })
 	t.Run("text_search", func(t *testing.T) { testTextSearch(t, s) })
+	t.Run("stopped", func(t *testing.T) { testStopped(t, s) })
+	t.Run("frozen", func(t *testing.T) { testFrozen(t, s) })
 	t.Run("faults", func(t *testing.T) { testFaults(t, s) })
 }
 

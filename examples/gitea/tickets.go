@@ -37,7 +37,13 @@ type tracker struct {
 }
 
 func (t *tracker) target() intentlog.Target {
-	return intentlog.Target{Base: t.url + "/api/v1", Auth: intentlog.Bearer(t.token), Contract: contract}
+	return intentlog.Target{
+		Base:     t.url + "/api/v1",
+		Auth:     intentlog.Bearer(t.token),
+		Contract: contract,
+		// Without this, every ticket that gets a gateway's 502 during an outage would need manual review.
+		Ready: intentlog.HealthCheck(t.url + "/api/healthz"),
+	}
 }
 
 func (t *tracker) issuesPath() string { return "/repos/" + t.repo + "/issues" }
