@@ -67,6 +67,9 @@
 // shared loop, retries that hang delay those of every other service, which may expire meanwhile. Each
 // loop should skip the decisions whose Intent.Target belongs to another.
 //
+// If the contract allows no retry, each request that is sent during an outage can need manual review. Set the
+// target's Ready, for example to an [intentlog.HealthCheck], and requests wait unsent instead.
+//
 // If a lookup fails, the decision is HoldUnknown, unless the contract declares the request Repeatable or an
 // operator has asked to resend it.
 //
