@@ -41,7 +41,8 @@ type HTTP struct {
 	// If Key is set, a key in the body must come from [Contract.Key].
 	//
 	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two must
-	// agree, or the intent is refused. Once an action is recorded, its key never changes.
+	// agree, or the intent is refused. Once an action is recorded, its key never changes. An enqueued
+	// action gets its key when recovery first claims it.
 	//
 	// Different IDs must give different keys, or the service would drop the second action as a
 	// duplicate. A key must be printable ASCII without spaces, and at most 301 bytes long.
@@ -57,7 +58,8 @@ type HTTP struct {
 
 	// RetryStatuses lists the statuses which prove that a request wasn't processed, so that it is
 	// safe to send again even without any other guarantee. That must be true whether the service or
-	// a gateway sent the response, so add 503 only if it is documented for both.
+	// a gateway sent the response, so add 503 only if it is documented for both. Never add 502, which a
+	// gateway also sends if the service dies after doing the work. For outages, set Target.Ready instead.
 	//
 	// If it is nil, the list is 401, 407 and 429, which authentication layers and rate limiters
 	// send before any work starts. Your list replaces that one, so include those three if you add a
@@ -66,6 +68,7 @@ type HTTP struct {
 	// Use an empty, non-nil slice behind a gateway that resends requests, as nginx does by default with
 	// a PUT. There, the first copy may have taken effect although the second got a 429. The price is
 	// that after a 429, the action can't be canceled, and is retried only if the contract makes that safe.
+	// Leave 429 out too if the service itself can send it after doing the work.
 	RetryStatuses []int
 
 	// FromService reports whether a response came from the service itself, and not from a gateway,
@@ -290,6 +293,7 @@ func (h HTTP) checkKey() error {
 // The library doesn't change a request's body or path, so a key in either must come from [Contract.Key].
 // Otherwise [LookupByKey] asks for a key that the service has never seen, and with SettlesWithin the request is
 // repeated. Switching to UUIDKey changes such a body, so a redelivery of an earlier action gets intentlog.ErrMismatch.
+// Before you switch, let enqueued actions finish, because they would get the new key and keep the old body.
 //
 // secret may be nil. If the service shares one key space among all its customers, pass at least 16
 // random bytes, so that others can't guess your keys. Don't change the secret later: an action that

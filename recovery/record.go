@@ -305,9 +305,11 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 // [intentlog.ErrNotHeld]. If a field of r is invalid, the error matches [intent.ErrInvalid].
 //
 // Resolve itself sends nothing. After [intentlog.Resend], the next [Recover] decides Retry, unless its lookup
-// finds the request at the service. Resend is refused for an action that the service has accepted, that has
-// expired, or whose evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed
-// with [intentlog.Confirm].
+// finds the request at the service. If the idempotency key is valid now, but expires before the request is sent,
+// the decision lapses and the action is held again.
+//
+// Resend is refused for an action that the service has accepted, that has expired, or whose evidence is
+// contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with [intentlog.Confirm].
 func Resolve(ctx context.Context, log store.Store, hold string, r intentlog.Resolution) error {
 	return engine.New(log, engine.Options{}).Resolve(ctx, engine.ResolutionOf(hold, r))
 }

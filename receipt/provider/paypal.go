@@ -28,7 +28,8 @@ import (
 // deduplicated, and have taken effect once PayPal accepts them.
 //
 // Declines and validation errors reject the action. An error that says that the work is already
-// done, such as ORDER_ALREADY_CAPTURED or DUPLICATE_INVOICE_ID, holds it as a conflict.
+// done, such as ORDER_ALREADY_CAPTURED or DUPLICATE_INVOICE_ID, holds it as a conflict. A payout is also
+// rejected for good if your own balance is too low, so after a top-up, send it again under a new name.
 //
 // Creating an order takes effect even though the order is not paid yet. Once an order has a payment,
 // the contract judges that payment, because an order is COMPLETED even if its capture is DECLINED.

@@ -1,4 +1,4 @@
-// Package receipttest checks whether a service keeps the promises in its [receipt.Contract]. A
+// Package receipttest checks whether a service keeps the promises in its [receipt.Contract]. The
 // library relies on the contract without verifying it, so a wrong one can lead to duplicate effects.
 //
 // [Probe] sends repeated, concurrent and delayed requests, calls the contract's lookup, and reports

@@ -47,7 +47,7 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 
 // New opens a log inside your own database, using any driver for SQLite 3.38 or later. If the log's
 // tables are missing, it creates them with the prefix intentlog_. opts may be nil. Closing the
-// store doesn't close db.
+// store doesn't close db. Prefer SQLite 3.51.3 or later, which fixes a rare corruption known as the WAL-reset bug.
 //
 // Every connection of db needs a busy timeout, WAL mode and synchronous=FULL. With
 // modernc.org/sqlite or github.com/ncruces/go-sqlite3, use this data source name:
