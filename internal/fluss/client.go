@@ -106,8 +106,9 @@ func (c *Client) Close() error {
 // CreateTable creates a table and its database, unless they already exist. The table's buckets may
 // not have leaders yet when it returns.
 func (c *Client) CreateTable(ctx context.Context, path Path, d Descriptor) error {
-	createTable := &wire.CreateTableRequest{Path: path.message(), Json: d.json(), IgnoreIfExists: new(true)}
-	err := c.CallCoordinator(ctx, wire.API_CREATE_TABLE, createTable, &wire.Empty{})
+	req := &wire.CreateTableRequest{Path: path.message(), Json: d.json(), IgnoreIfExists: new(true)}
+	createTable := func() error { return c.CallCoordinator(ctx, wire.API_CREATE_TABLE, req, &wire.Empty{}) }
+	err := c.retryDuringCreation(ctx, createTable)
 
 	// Asking to create a database requires CREATE on the whole cluster, even if the database
 	// exists. So don't ask unless it is missing.
@@ -115,7 +116,7 @@ func (c *Client) CreateTable(ctx context.Context, path Path, d Descriptor) error
 		createDatabase := &wire.CreateDatabaseRequest{Name: &path.Database, IgnoreIfExists: new(true)}
 		err = c.CallCoordinator(ctx, wire.API_CREATE_DATABASE, createDatabase, &wire.Empty{})
 		if err == nil || CodeOf(err) == wire.Code_DATABASE_ALREADY_EXIST { // another client was faster
-			err = c.CallCoordinator(ctx, wire.API_CREATE_TABLE, createTable, &wire.Empty{})
+			err = c.retryDuringCreation(ctx, createTable)
 		}
 	}
 	if err != nil && CodeOf(err) != wire.Code_TABLE_ALREADY_EXIST {
@@ -145,7 +146,9 @@ func (c *Client) OpenTable(ctx context.Context, path Path) (*Table, error) {
 
 func (c *Client) describe(ctx context.Context, path Path) (info *TableInfo, err error) {
 	var m wire.TableInfoResponse
-	err = c.query(ctx, wire.API_GET_TABLE_INFO, &wire.TableInfoRequest{Path: path.message()}, &m)
+	err = c.retryDuringCreation(ctx, func() error {
+		return c.query(ctx, wire.API_GET_TABLE_INFO, &wire.TableInfoRequest{Path: path.message()}, &m)
+	})
 	switch CodeOf(err) {
 	case wire.Code_TABLE_NOT_EXIST, wire.Code_DATABASE_NOT_EXIST:
 		return nil, fmt.Errorf("%w: %s", ErrNotFound, path)
@@ -157,6 +160,26 @@ func (c *Client) describe(ctx context.Context, path Path) (info *TableInfo, err 
 		return nil, fmt.Errorf("describe table %s: %w", path, err)
 	}
 	return info, nil
+}
+
+// retryDuringCreation repeats an idempotent request about a table for a few seconds, as long as it
+// fails with UNKNOWN_SERVER_ERROR.
+//
+// Fluss registers a table's schema first and the table itself afterward. In between, it responds with
+// that code to anyone else who describes or creates the table, as happens when several processes
+// start together. On a busy coordinator, this outlasts the few quick retries that every request gets.
+// The code can also mean a permanent failure, so it isn't retried for the whole of Options.Timeout.
+func (c *Client) retryDuringCreation(ctx context.Context, request func() error) error {
+	giveUpAt := time.Now().Add(min(5*time.Second, c.opts.requestTimeout()))
+	for n := 0; ; n++ {
+		err := request()
+		if CodeOf(err) != wire.Code_UNKNOWN_SERVER_ERROR || ctx.Err() != nil || time.Now().After(giveUpAt) {
+			return err
+		}
+		if pause(ctx, n) != nil {
+			return fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+	}
 }
 
 // columns returns the columns of one version of a table's schema.

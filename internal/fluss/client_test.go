@@ -1,8 +1,10 @@
 package fluss_test
 
 import (
+	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
@@ -37,6 +39,64 @@ func TestCreateTable(t *testing.T) {
 			})
 		})
 	}
+}
+
+// While another client's table is half created, Fluss refuses both to describe it and to create it.
+// The durations are those of the synctest bubble.
+func TestConcurrentCreation(t *testing.T) {
+	calls := map[wire.API]func(context.Context, *fluss.Client) error{
+		wire.API_GET_TABLE_INFO: func(ctx context.Context, c *fluss.Client) error {
+			_, err := c.OpenTable(ctx, path)
+			return err
+		},
+		wire.API_CREATE_TABLE: func(ctx context.Context, c *fluss.Client) error {
+			return c.CreateTable(ctx, path, fluss.Descriptor{Schema: schema, Buckets: 1})
+		},
+	}
+	for api, call := range calls {
+		t.Run(api.String(), func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+				logTable(t, c)
+				refuse := nth(api, 1, always, flusstest.Action{Skip: true, Code: wire.Code_UNKNOWN_SERVER_ERROR})
+
+				fake.SetHook(refuse)
+				time.AfterFunc(3*time.Second, func() { fake.SetHook(nil) })
+				require.NoError(t, call(t.Context(), c), "it waits for a slow coordinator")
+
+				fake.SetHook(refuse)
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				require.Equal(t, wire.Code_UNKNOWN_SERVER_ERROR, fluss.CodeOf(call(ctx, c)))
+				require.NoError(t, ctx.Err(), "it gives up by itself if the error persists")
+
+				ctx, cancel = context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				began := time.Now()
+				require.ErrorIs(t, call(ctx, c), context.DeadlineExceeded)
+				require.Equal(t, time.Second, time.Since(began), "it stops when the context ends")
+			})
+		})
+	}
+}
+
+// An open table is described again if it is missing from the metadata. That happens inside the retries
+// of a request, which must not repeat the wait for a concurrent creation.
+func TestMissingTableCannotBeDescribed(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		table := logTable(t, c)
+		fake.SetHook(func(r flusstest.Request) flusstest.Action {
+			if r.API == wire.API_GET_METADATA || r.API == wire.API_GET_TABLE_INFO {
+				return flusstest.Action{Skip: true, Code: wire.Code_UNKNOWN_SERVER_ERROR}
+			}
+			return flusstest.Action{}
+		})
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := table.Append(ctx, 0, rowsOf("a"))
+		require.Equal(t, wire.Code_UNKNOWN_SERVER_ERROR, fluss.CodeOf(err))
+		require.NoError(t, ctx.Err())
+	})
 }
 
 func editMetadata(edit func(*wire.MetadataResponse)) flusstest.Action {
