@@ -6,12 +6,14 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store/memstore"
 )
 
 // refuseAfterCharge makes the service perform the first request, but answer 400. Without a lookup, that needs a review.
@@ -95,6 +97,45 @@ func TestResendLapsesWithKey(t *testing.T) {
 		require.NoError(t, s.recoverOnce(t.Context()))
 		require.NoError(t, s.outcome("order"))
 	})
+}
+
+// The log's clock was ahead, so by its times the key never gets older.
+func TestResendAfterClockSetBack(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		var ahead atomic.Int64
+		ahead.Store(int64(24 * time.Hour))
+		s.log = memstore.New(&memstore.Options{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
+		s.target.Contract = receipt.Contract{KeyTTL: 10 * time.Minute}
+		job := s.place("order", 1, errReset)[0]
+		ahead.Store(0)
+
+		time.Sleep(15 * time.Minute)
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.Equal(t, receipt.ReasonKeyExpired, s.hold(job).Reason)
+
+		s.allowResend(job)
+		require.NoError(t, s.recoverOnce(t.Context()))
+		require.NoError(t, s.outcome(job))
+	})
+}
+
+// AtLeastOnce resends anyway. AtMostOnce would abandon the action, although an operator has asked for it.
+func TestLapsedResendWithInDoubt(t *testing.T) {
+	for inDoubt, want := range map[intentlog.InDoubt]string{intentlog.AtLeastOnce: "confirmed", intentlog.AtMostOnce: "held: key_expired"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.usesWorker = true
+			s.target.InDoubt = inDoubt
+			s.target.Contract.KeyTTL = 10 * time.Minute
+			job := s.place("order", 1, errReset)[0]
+			s.allowResend(job)
+
+			time.Sleep(15 * time.Minute)
+			s.start()
+			time.Sleep(10 * time.Minute)
+			require.Equal(t, want, outcomeOf(s.outcome(job)))
+		})
+	}
 }
 
 func TestDelayedResendIsStillSent(t *testing.T) {

@@ -53,6 +53,8 @@ func (f Facts) stuck(reason receipt.Reason) Step {
 		return f.review(reason)
 	case reason == receipt.ReasonForbidden: // Otherwise an hour of wrong credentials would abandon every action.
 		return f.review(reason)
+	case f.InDoubt == intentlog.AtMostOnce && f.hasLapsed(): // An operator wants it sent, and must be able to decide again.
+		return f.review(reason)
 	case f.InDoubt == intentlog.AtMostOnce || reasons[reason].refusal:
 		return f.abandon(f.hold(reason))
 	case f.wasUnexpected():

@@ -59,12 +59,12 @@ func (f Facts) KeyLeft() time.Duration {
 }
 
 // Allowed reports whether a decision allows a request, and nobody has used that yet.
-//
-// An operator who retries while the key is valid is told that this is safe, and may not have checked with the
-// service. If something such as a 401 then delays the request until the key has expired, that permission lapses.
-func (f Facts) Allowed() bool {
-	hasLapsed := f.Action.AllowedUnderKey && f.KeyLeft() <= 0
-	return f.Action.Allowed && !hasLapsed && !f.mayBeSending()
+func (f Facts) Allowed() bool { return f.Action.Allowed && !f.hasLapsed() && !f.mayBeSending() }
+
+// hasLapsed reports whether an operator's retry is still unsent, and has outlived the key that made it safe. The
+// operator may not have checked with the service, and something such as a 401 can delay the retry for days.
+func (f Facts) hasLapsed() bool {
+	return f.Action.AllowedUnderKey && f.KeyLeft() <= 0 && !f.mayBeSending()
 }
 
 // provenAbsent reports whether the lookup has found nothing, at a time when no request could arrive
