@@ -229,9 +229,14 @@ func TestLookupThrottledWith403(t *testing.T) {
 		header func() http.Header
 		want   receipt.Reason
 	}{
-		"Retry-After":     {func() http.Header { return http.Header{"Retry-After": {"60"}} }, receipt.ReasonThrottled},
-		"no wait":         {func() http.Header { return http.Header{"Retry-After": {"0"}} }, receipt.ReasonAuth},
-		"quota used up":   {func() http.Header { return quota("0", time.Minute) }, receipt.ReasonThrottled},
+		"Retry-After":   {func() http.Header { return http.Header{"Retry-After": {"60"}} }, receipt.ReasonThrottled},
+		"no wait":       {func() http.Header { return http.Header{"Retry-After": {"0"}} }, receipt.ReasonAuth},
+		"quota used up": {func() http.Header { return quota("0", time.Minute) }, receipt.ReasonThrottled},
+		"no wait, no quota": {func() http.Header {
+			h := quota("0", time.Minute)
+			h.Set("Retry-After", "0")
+			return h
+		}, receipt.ReasonThrottled},
 		"our clock ahead": {func() http.Header { return quota("0", -time.Second) }, receipt.ReasonThrottled},
 		"quota left":      {func() http.Header { return quota("4999", time.Minute) }, receipt.ReasonAuth},
 	} {

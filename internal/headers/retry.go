@@ -16,15 +16,17 @@ func RetryAfter(h http.Header) (wait time.Duration, ok bool) {
 	const longest = time.Hour
 	const year2001 = 1e9 // A smaller number isn't a Unix time, and its meaning varies by service.
 
+	reset, _ := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64)
+	isExhausted := reset >= year2001 && h.Get("X-Ratelimit-Remaining") == "0"
+
 	value := strings.TrimSpace(h.Get("Retry-After"))
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 { // Shopify sends 2.0
-		return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second)), true
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 { // Shopify sends 2.0
+		return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second)), seconds > 0 || isExhausted
 	}
 
 	until, err := http.ParseTime(value)
 	if err != nil {
-		reset, _ := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64)
-		if reset < year2001 || h.Get("X-Ratelimit-Remaining") != "0" {
+		if !isExhausted {
 			return 0, false
 		}
 		until = time.Unix(reset, 0)
