@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 
@@ -20,7 +21,7 @@ import (
 //
 // The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials. In url,
 // user:password@ becomes basic authentication. The check follows no redirect, reads at most 64 KiB of the body, and
-// gives up after 10 seconds. Its errors may name the host, but never quote the URL, which may contain a secret.
+// gives up after 10 seconds. Its errors don't quote the URL, which may contain a secret.
 //
 // Write your own function if the target needs a custom transport, or to detect a revoked token or a maintenance
 // page that has status 200.
@@ -48,13 +49,10 @@ func getHealth(ctx context.Context, address string) error {
 		req.SetBasicAuth(user.Username(), password)
 	}
 
-	// An http.Client would follow redirects, and add URLs to its errors. A replaced transport may still add them.
+	// An http.Client would parse the location of a redirect, and quote that in an error.
 	resp, err := http.DefaultTransport.RoundTrip(req)
-	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		return withURL.Err
-	}
 	if err != nil {
-		return err
+		return withoutAddress(err)
 	}
 	defer resp.Body.Close()
 
@@ -62,5 +60,20 @@ func getHealth(ctx context.Context, address string) error {
 		return fmt.Errorf("status %d; if the service is up, correct the check's URL", resp.StatusCode)
 	}
 	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, maxBody)) // This lets the connection be reused.
+	return err
+}
+
+// withoutAddress removes the URL and the host from the error of a request. If a password has an unescaped slash, its
+// first part is taken for the host.
+func withoutAddress(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return withoutAddress(e.Err)
+	}
+	if e, ok := errors.AsType[*net.OpError](err); ok {
+		return withoutAddress(e.Err)
+	}
+	if e, ok := errors.AsType[*net.DNSError](err); ok {
+		return errors.New("DNS lookup: " + e.Err)
+	}
 	return err
 }

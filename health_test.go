@@ -2,8 +2,8 @@ package intentlog_test
 
 import (
 	"context"
-	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -79,9 +79,11 @@ func TestHealthCheckHidesURL(t *testing.T) {
 		requireHidden(url)
 	}
 
-	client := &http.Client{Transport: roundTrip(func(*http.Request) (*http.Response, error) { return nil, errors.New("refused") })}
+	client := &http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Name: r.URL.Host, Err: "no such host"}}
+	})}
 	replaceDefaultTransport(t, client.Do)
-	requireHidden("https://desk.example/secret")
+	requireHidden("https://secret/token@desk.example")
 }
 
 // endless is a body that never ends, and counts the bytes that were read.

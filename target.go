@@ -56,14 +56,16 @@ type Target struct {
 	// After any error or panic, the request isn't sent, and the action is held as [receipt.ReasonUnreachable] until
 	// recovery sends it. That uses up neither an operator's retry nor a resend of [AtLeastOnce]. The error proves
 	// nothing, even if it is [receipt.ErrRejected], so an earlier request stays in doubt. Its text is recorded as the
-	// hold's Message, but isn't logged. A Worker's circuit breaker counts it as a failure.
+	// hold's Message, but isn't logged. A Worker's circuit breaker counts it as a failure, so a Worker can take half a
+	// minute to notice that the service is back.
 	//
 	// A success proves nothing about the request that follows. A service whose database is read-only, for example,
 	// may pass every check and answer 500 to every request. Those still need review.
 	//
 	// Ready should answer at once, and not wait for the service to return. It gets 10 seconds, so with package
 	// recovery, Options.Lease must cover that as well as the request. Claim.Send, Claim.Do and Recover give it at most
-	// half of the time that their context has left.
+	// half of the time that their context has left. If the process crashes or the log goes down during a claim's check,
+	// the request counts as sent.
 	//
 	// It is called before Auth, and its result isn't cached. Recover also calls it, once for each target that has a
 	// retry to offer. Lookups don't, and neither do calls that only return a recorded outcome. With Claim.Finish, call
@@ -149,8 +151,9 @@ type Target struct {
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
 // has expired, and the contract's Lookup, if there is one, hasn't found the effect.
 // After a refusal that the contract doesn't list as final, such as status 400, both values abandon the
-// action without another request. After a 403, both hold it for an operator. If a status means that your
-// account is out of credit, list it in HTTP.RetryStatuses, and the requests will wait instead.
+// action without another request. After a 403, both hold it for an operator, and so does AtMostOnce if an
+// operator's retry has lapsed with the key. If a status means that your account is out of credit, list it in
+// HTTP.RetryStatuses, and the requests will wait instead.
 //
 // If your program has no operator, set Intent.Expires too. After that time, both values abandon an
 // action that is still in doubt, even if it is held or its Lookup is failing. The worker logs a warning for

@@ -370,6 +370,32 @@ func TestReadyFollowsPermit(t *testing.T) {
 	})
 }
 
+// Thirty requests are waiting for their checks when the first response arrives.
+func TestSlowReadyObeysLimits(t *testing.T) {
+	for name, c := range map[string]struct {
+		gateway  gateway
+		maxPosts int
+	}{
+		"breaker": {func(*http.Request) *http.Response { return respond(http.StatusInternalServerError, "") }, 15},
+		"pause":   {throttle(http.MethodPost, time.Minute), 1},
+	} {
+		runShop(t, name, func(t *testing.T, s *shop) {
+			s.target.Ready = takes(t, 3*time.Second)
+			w := s.openWorker()
+			_, err := w.Do(t.Context(), "first", "charge", charge)
+			require.NoError(t, err)
+
+			s.gateway = c.gateway
+			for i := range 50 {
+				go w.Do(t.Context(), fmt.Sprint("order-", i), "charge", charge)
+				time.Sleep(100 * time.Millisecond)
+			}
+			time.Sleep(5 * time.Second)
+			require.LessOrEqual(t, s.posts()-1, c.maxPosts)
+		})
+	}
+}
+
 // A probe that would cost a review is made only every five minutes, but one that stops at the check is free.
 func TestReadyOpensBreaker(t *testing.T) {
 	runShop(t, "", func(t *testing.T, s *shop) {
@@ -424,7 +450,7 @@ func TestRecoverChecksEachTargetOnce(t *testing.T) {
 			calls.Add(1)
 			return takes(t, time.Hour)(ctx)
 		}
-		healthy, idle := &check{}, &check{}
+		var healthy, idle check
 		targets := intentlog.Targets{}
 		for name, ready := range map[string]func(context.Context) error{"payments": hangs, "mail": hangs, "desk": healthy.ready, "idle": idle.ready} {
 			target := s.target

@@ -33,7 +33,7 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	err := s.releasingGrantIfSlow(ctx, a, func() {
 		permit, notSent = s.acquirePermit(ctx, admission)
 		if notSent == nil {
-			notSent, feedback = s.checkReady(ctx)
+			notSent, feedback = s.checkReady(ctx, permit)
 		}
 		if notSent == nil {
 			prepared, notSent, feedback = s.addCredentials(ctx, outgoing)
@@ -116,8 +116,8 @@ func (s *resolver) acquirePermit(ctx context.Context, req limit.Request) (_ *lim
 	return permit, nil
 }
 
-// checkReady calls the target's Ready. If that fails, it returns why.
-func (s *resolver) checkReady(ctx context.Context) (notSent *decide.Result, _ limit.Result) {
+// checkReady calls the target's Ready. If the request may not be sent after that, it returns why.
+func (s *resolver) checkReady(ctx context.Context, permit *limit.Permit) (notSent *decide.Result, _ limit.Result) {
 	if s.svc.Ready == nil {
 		return nil, limit.Result{}
 	}
@@ -127,12 +127,18 @@ func (s *resolver) checkReady(ctx context.Context) (notSent *decide.Result, _ li
 	defer cancel()
 
 	notSent = s.svc.checkReady(ctx)
-	if !isNotReady(notSent) {
+	switch {
+	case isNotReady(notSent): // This isn't an outage of the host, because the check may only be pausing one tenant.
+		return notSent, limit.Result{Failure: notSent.Reason, NotReady: notSent.Message(), RetryableFor: receipt.Forever}
+	case notSent != nil:
 		return notSent, limit.Result{}
 	}
 
-	// This doesn't count as an outage of the host, because the check may only be pausing one tenant.
-	return notSent, limit.Result{Failure: notSent.Reason, NotReady: notSent.Message(), RetryableFor: receipt.Forever}
+	// An overloaded service passes its check slowly. Meanwhile, other requests may have opened the breaker.
+	if delay, ok := errors.AsType[*limit.DelayError](permit.Renew()); ok {
+		return decide.NotSent(delay.Reason, delay), limit.Result{}
+	}
+	return nil, limit.Result{}
 }
 
 // addCredentials builds the HTTP request and calls the target's Auth. If that fails, it returns why.

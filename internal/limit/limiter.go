@@ -154,6 +154,15 @@ func (p *Permit) admit() error {
 	return nil
 }
 
+// Renew admits the request again after a delay, in which the service may have failed or asked for a pause. It
+// returns a [DelayError] if so. A probe keeps its turn. p may be nil.
+func (p *Permit) Renew() error {
+	if p == nil || len(p.probes) > 0 {
+		return nil
+	}
+	return p.admit()
+}
+
 // check returns a [DelayError] if the request may not be sent now.
 func (p *Permit) check() error {
 	t := p.target
