@@ -22,9 +22,6 @@ import (
 // The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials. In url,
 // user:password@ becomes basic authentication. The check follows no redirect, reads at most 64 KiB of the body, and
 // gives up after 10 seconds. Its errors don't quote the URL, which may contain a secret.
-//
-// Write your own function if the target needs a custom transport, or to detect a revoked token or a maintenance
-// page that has status 200.
 func HealthCheck(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := getHealth(ctx, url); err != nil {
@@ -42,7 +39,7 @@ func getHealth(ctx context.Context, address string) error {
 	// The parser's own error would quote the URL.
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil || (req.URL.Scheme != "http" && req.URL.Scheme != "https") || req.URL.Host == "" {
-		return errors.New("invalid URL; it must begin with http:// or https://")
+		return errors.New("the URL is malformed, or doesn't begin with http:// or https://")
 	}
 	if user := req.URL.User; user != nil {
 		password, _ := user.Password()

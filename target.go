@@ -48,28 +48,30 @@ type Target struct {
 	// worker.Options.FindTarget. The worker logs a warning, once per target, if [Bearer], [HeaderAuth],
 	// [BasicAuth] or [BodyField] replaces a different credential.
 	Auth func(*http.Request) error
-	// Ready is called before each request, and keeps it from being sent while the service is down. Without it, every
-	// request that gets a gateway's 502 may have arrived, and needs manual review unless the contract allows a retry.
-	// Use [HealthCheck], or your own function, which can also pause the target by returning an error while a flag is
-	// set. It must be safe for concurrent use. Defaults to no check.
+	// Ready is called before each request, and an error keeps that request from being sent. Without it, every request
+	// that gets a gateway's 502 during an outage may have arrived, and needs manual review unless the contract allows
+	// a retry. Use [HealthCheck], or your own function, which can also pause the target by returning an error while a
+	// flag is set. It must be safe for concurrent use. Defaults to no check.
 	//
-	// After any error or panic, the request isn't sent, and the action is held as [receipt.ReasonUnreachable] until
-	// recovery sends it. That uses up neither an operator's retry nor a resend of [AtLeastOnce]. The error proves
-	// nothing, even if it is [receipt.ErrRejected], so an earlier request stays in doubt. Its text is recorded as the
-	// hold's Message, but isn't logged. A Worker's circuit breaker counts it as a failure, so a Worker can take half a
-	// minute to notice that the service is back.
+	// After any error or panic, the action is held as [receipt.ReasonUnreachable] until recovery sends it. That uses
+	// up neither an operator's retry nor a resend of [AtLeastOnce]. The error proves nothing, even if it is
+	// [receipt.ErrRejected], so an earlier request stays in doubt. Its text is recorded in the hold's Message, but
+	// isn't logged. A Worker's circuit breaker counts the failure, so a Worker can take half a minute to notice that
+	// the service is back.
 	//
 	// A success proves nothing about the request that follows. A service whose database is read-only, for example,
-	// may pass every check and answer 500 to every request. Those still need review.
+	// may pass every check and answer 500 to every request. Those still need review. HealthCheck also can't detect a
+	// revoked token or a maintenance page with status 200, and doesn't use Transport, so write your own function
+	// for those cases.
 	//
-	// Ready should answer at once, and not wait for the service to return. It gets 10 seconds, so with package
-	// recovery, Options.Lease must cover that as well as the request. Claim.Send, Claim.Do and Recover give it at most
-	// half of the time that their context has left. If the process crashes or the log goes down during a claim's check,
-	// the request counts as sent.
+	// Ready should answer at once instead of waiting for the service, and use a URL that the service's rate limit
+	// doesn't count. It gets 10 seconds. With package recovery, Options.Lease must cover that as well as the request,
+	// and Claim.Send, Claim.Do and Recover give it at most half of the time that their context has left. If the
+	// process crashes or the log goes down during Ready, the request may count as sent.
 	//
-	// It is called before Auth, and its result isn't cached. Recover also calls it, once for each target that has a
-	// retry to offer. Lookups don't, and neither do calls that only return a recorded outcome. With Claim.Finish, call
-	// it yourself before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
+	// Ready runs before Auth, and its result isn't cached. It isn't called for a lookup, or to return a recorded
+	// outcome. Recover also calls it, once for each target that has retries. With Claim.Finish, call it yourself
+	// before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
 	Ready func(context.Context) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
 	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
@@ -151,9 +153,8 @@ type Target struct {
 // InDoubt applies when the contract doesn't allow a retry, for example because the idempotency key
 // has expired, and the contract's Lookup, if there is one, hasn't found the effect.
 // After a refusal that the contract doesn't list as final, such as status 400, both values abandon the
-// action without another request. After a 403, both hold it for an operator, and so does AtMostOnce if an
-// operator's retry has lapsed with the key. If a status means that your account is out of credit, list it in
-// HTTP.RetryStatuses, and the requests will wait instead.
+// action without another request. After a 403, both hold it for an operator. If a status means that your
+// account is out of credit, list it in HTTP.RetryStatuses, and the requests will wait instead.
 //
 // If your program has no operator, set Intent.Expires too. After that time, both values abandon an
 // action that is still in doubt, even if it is held or its Lookup is failing. The worker logs a warning for
@@ -196,7 +197,8 @@ type InDoubt uint8
 const AtLeastOnce InDoubt = 1
 
 // AtMostOnce abandons the action without another request. If the contract's Lookup is failing, it first
-// waits for an answer.
+// waits for an answer. If an operator has asked for a retry, and the idempotency key expires before that is sent, it
+// holds the action for a new decision.
 const AtMostOnce InDoubt = 2
 
 // Bearer returns an Auth function that sends a bearer token.

@@ -41,8 +41,8 @@ type HTTP struct {
 	// If Key is set, a key in the body must come from [Contract.Key].
 	//
 	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two must
-	// agree, or the intent is refused. Once an action is recorded, its key never changes. An enqueued
-	// action gets its key when recovery first claims it.
+	// agree, or the intent is refused. The key is fixed when the action is recorded or, if it was
+	// enqueued, when recovery first claims it.
 	//
 	// Different IDs must give different keys, or the service would drop the second action as a
 	// duplicate. A key must be printable ASCII without spaces, and at most 301 bytes long.

@@ -62,7 +62,7 @@ type Request struct {
 	//
 	// For a status other than 2xx, Get returns both the response and an error, so check the status
 	// first if you expect a 404. If the response is incomplete or fails HTTP.FromService, Get returns
-	// a zero Response and an error. For a 429, and for a 403 that names a wait in Retry-After or as the
+	// a zero Response and an error. For a 429, and for a 403 that names a nonzero wait in Retry-After or as the
 	// X-RateLimit-Reset of an exhausted limit, the error matches [ReasonThrottled].
 	Get func(ctx context.Context, path string) (Response, error) `json:"-"`
 }

@@ -29,8 +29,9 @@ import (
 //
 // If ctx has already ended, Send records nothing and returns the context's error. Otherwise, neither cancellation
 // nor a deadline interrupts Send, because an interrupted request may need manual review. The target's Timeout and
-// MaxDuration limit the request instead, its Ready can add 10 seconds, and a log that hangs about a minute. If the log stays down for
-// 30 seconds after the response, that response counts as lost. For more control, call Record yourself.
+// MaxDuration limit the request instead. Its Ready can add 10 seconds, and a log that hangs can add about a minute.
+// If the log stays down for 30 seconds after the response, that response counts as lost. For more control, call
+// Record yourself.
 func Send(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*receipt.Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("send %q: %w", in.Action, err)
@@ -305,8 +306,8 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 // [intentlog.ErrNotHeld]. If a field of r is invalid, the error matches [intent.ErrInvalid].
 //
 // Resolve itself sends nothing. After [intentlog.Resend], the next [Recover] decides Retry, unless its lookup
-// finds the request at the service. If the idempotency key is valid now, but expires before the request is sent,
-// the decision lapses and the action is held again.
+// finds the request at the service. A Resend that is chosen while the idempotency key is valid lapses if the key
+// expires before the request is sent.
 //
 // Resend is refused for an action that the service has accepted, that has expired, or whose evidence is
 // contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with [intentlog.Confirm].

@@ -112,8 +112,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 //
 // # Outages and rate limits
 //
-// If a target has a Ready function and a retry to offer, Recover calls that function once. If it fails, those
-// retries become HoldUnknown with [receipt.ReasonUnreachable]. They record nothing, and a later call offers them again.
+// Recover calls Ready once for each target that has retries. If it fails, those retries become HoldUnknown with
+// [receipt.ReasonUnreachable]. Applying them records nothing, and a later Recover offers them again.
 //
 // Recover never sleeps. If 24 consecutive lookups for one target time out, or are told to wait for more than a
 // second, it skips that target's remaining lookups and treats them as throttled, so that other services
@@ -390,7 +390,7 @@ func decisionOf(p *engine.Plan) Decision {
 // that it found, unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
-// events, a duplicate effect, an audit, an unknown target or one that isn't ready. A confirmed action stays
+// events, a duplicate effect, an audit, an unknown target or a failed Ready. A confirmed action stays
 // confirmed despite such a hold, so [Receipt] still returns its first receipt.
 //
 // If the action was recorded by Worker.Call, and its request had credentials that were left out of

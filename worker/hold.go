@@ -49,8 +49,8 @@ func (w *Worker) Holds(ctx context.Context) ([]intentlog.Hold, error) {
 // longer wanted, such as the charge to a second card, call [Worker.Cancel] for it first.
 //
 // Resolve itself sends nothing. [Worker.Run] carries out a Resend within about a second, and so do
-// [Worker.RunOnce] and the next call for the action. If the idempotency key is valid now, but expires
-// before the request is sent, the decision lapses and the action is held again.
+// [Worker.RunOnce] and the next call for the action. A Resend that is chosen while the idempotency key
+// is valid lapses if the key expires before the request is sent.
 func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolution) error {
 	leave, err := w.enter()
 	if err != nil {

@@ -42,7 +42,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "Requests to {{ $labels.intentlog_target }} have been failing for {{ $value | humanizeDuration }}"
+          summary: "Requests or health checks for {{ $labels.intentlog_target }} have been failing for {{ $value | humanizeDuration }}"
           description: "Its circuit breaker is open. Actions wait unsent until a probe succeeds."
           runbook_url: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentlogbreakeropen
 
