@@ -131,6 +131,6 @@ func TestFailingReadyIsShown(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(list(), "circuit breaker") && time.Now().Before(deadline); {
 		time.Sleep(100 * time.Millisecond)
 	}
-	require.Regexp(t, `Desk isn't ready: the program's Target.Ready keeps failing.* 2 requests are waiting`, list())
+	require.Regexp(t, `Desk isn't ready: the program's health check keeps failing.* 2 requests are waiting`, list())
 	t.Log(list(), runAt(t, path, exitOK, "trace", "sent-once"))
 }

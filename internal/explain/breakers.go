@@ -62,7 +62,7 @@ func (o *Overview) describeBreakers(oldestFirst []limit.Breaker) []string {
 		problem := name + " keeps failing (" + strings.Join(failing, ", ") + ")."
 		remedy := "the service responds again"
 		if slices.Equal(failing, []string{limit.ReadyEndpoint}) {
-			problem = name + " isn't ready: the program's Target.Ready keeps failing, so the service is down or paused, or that check is wrong."
+			problem = name + " isn't ready: the program's health check keeps failing, so the service is down or paused, or that check is wrong."
 			remedy = "the check passes"
 		}
 		warnings = append(warnings, problem+" Its circuit breaker has been open since "+Clock(b.Since, time.Now())+", and "+

@@ -204,7 +204,7 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 	if i := slices.IndexFunc(entries, isLate); i >= 0 {
 		// A loop records nothing while Ready fails, so the log can't tell the two causes apart.
 		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": processing is "+Age(time.Since(entries[i].Due))+" behind. "+
-			"Is a worker or a recovery loop running? A loop also waits while Target.Ready fails.")
+			"Is a worker or a recovery loop running? A loop also waits while its health check fails.")
 	}
 
 	// A worker can't record a hold in a job that it can't read, so only the events reveal such a job.
