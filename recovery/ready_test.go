@@ -548,7 +548,7 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 			var out lines
 			slog.New(slog.NewTextHandler(&out, nil)).Info("", "value", value)
 			require.Contains(t, out.String(), "Target.Ready failed")
-			require.NotContains(t, out.String(), "ada")
+			require.NotContains(t, out.String(), errPaused.Error())
 		}
 	}
 
@@ -575,7 +575,7 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 		}
 		require.Regexp(t, `"circuit breaker opened" target=payments endpoint=Target.Ready`, out.String())
 		require.Regexp(t, `"action held" .* cause="Target.Ready failed"`, out.String())
-		require.NotContains(t, out.String(), "ada")
+		require.NotContains(t, out.String(), errPaused.Error())
 	})
 }
 
