@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/worker"
@@ -518,24 +518,6 @@ func TestReadyReplacesOlderCause(t *testing.T) {
 	})
 }
 
-// lines is a log handler's output.
-type lines struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // Errors show the check's own message. Logs name Ready, but in our words only.
 func TestReadyIsNamedAsCause(t *testing.T) {
 	requireNamed := func(t *testing.T, err error, values ...any) {
@@ -545,7 +527,7 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 		require.ErrorAs(t, err, &held)
 
 		for _, value := range append(values, err, held.Hold) {
-			var out lines
+			var out sqltest.LockedText
 			slog.New(slog.NewTextHandler(&out, nil)).Info("", "value", value)
 			require.Contains(t, out.String(), "Target.Ready failed")
 			require.NotContains(t, out.String(), errPaused.Error())
@@ -564,7 +546,7 @@ func TestReadyIsNamedAsCause(t *testing.T) {
 
 	runShop(t, "Worker", func(t *testing.T, s *shop) {
 		s.pause()
-		var out lines
+		var out sqltest.LockedText
 		w, err := worker.Open(t.Context(), s.log, &worker.Options{Targets: s.options().Targets, Logger: slog.New(slog.NewTextHandler(&out, nil))})
 		require.NoError(t, err)
 		defer w.Close()

@@ -1,7 +1,6 @@
 package recovery_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"sync/atomic"
@@ -24,31 +23,42 @@ func (s *shop) refuseAfterCharge() {
 	s.charges["order/charge"] = 1
 }
 
-// refuseWhile answers all requests with a status for as long as isDelayed is set.
-func refuseWhile(status int) func(*shop, *atomic.Bool) {
-	return func(s *shop, isDelayed *atomic.Bool) {
+// A delay keeps the shop's requests from being processed for as long as the returned flag is set, which it is at first.
+type delay func(*shop) (isDelayed *atomic.Bool)
+
+func refuseWith(status int) delay {
+	return func(s *shop) *atomic.Bool {
+		var isDelayed atomic.Bool
+		isDelayed.Store(true)
 		s.gateway = func(*http.Request) *http.Response {
 			if isDelayed.Load() {
 				return respond(status, "{}")
 			}
 			return nil
 		}
+		return &isDelayed
 	}
 }
 
-// delays has the ways in which a request can be kept from being processed, for as long as a flag is set.
-var delays = map[string]func(*shop, *atomic.Bool){
-	"401": refuseWhile(http.StatusUnauthorized),
-	"429": refuseWhile(http.StatusTooManyRequests),
-	"Ready": func(s *shop, isDelayed *atomic.Bool) {
+var delays = map[string]delay{
+	"401": refuseWith(http.StatusUnauthorized),
+	"429": refuseWith(http.StatusTooManyRequests),
+	"Ready": func(s *shop) *atomic.Bool {
 		s.gateway = func(*http.Request) *http.Response { return nil }
-		s.target.Ready = func(context.Context) error {
-			if isDelayed.Load() {
-				return errPaused
-			}
-			return nil
-		}
+		return &s.pause().isPaused
 	},
+}
+
+// delayResend has an operator retry a refused request, and delays that for 15 minutes. It returns the delay's flag.
+func (s *shop) delayResend(begin delay) (isDelayed *atomic.Bool) {
+	s.refuseAfterCharge()
+	isDelayed = begin(s)
+
+	s.allowResend("order")
+	s.start()
+	time.Sleep(15 * time.Minute)
+	isDelayed.Store(false)
+	return isDelayed
 }
 
 // An operator retries because the key makes that safe, but the request can't be sent until the key has expired.
@@ -56,15 +66,7 @@ func TestResendLapsesWithKey(t *testing.T) {
 	for name, delay := range delays {
 		withBothAPIs(t, name, func(t *testing.T, s *shop) {
 			s.target.Contract.KeyTTL = 10 * time.Minute
-			s.refuseAfterCharge()
-			var isDelayed atomic.Bool
-			isDelayed.Store(true)
-			delay(s, &isDelayed)
-
-			s.allowResend("order")
-			s.start()
-			time.Sleep(15 * time.Minute)
-			isDelayed.Store(false)
+			isDelayed := s.delayResend(delay)
 			time.Sleep(15 * time.Minute)
 
 			hold := s.hold("order")
@@ -149,15 +151,7 @@ func TestDelayedResendIsStillSent(t *testing.T) {
 			withBothAPIs(t, fmt.Sprint(name, "/", cause), func(t *testing.T, s *shop) {
 				s.target.Contract.KeyTTL = 10 * time.Minute
 				change(&s.target)
-				s.refuseAfterCharge()
-				var isDelayed atomic.Bool
-				isDelayed.Store(true)
-				delay(s, &isDelayed)
-
-				s.allowResend("order")
-				s.start()
-				time.Sleep(15 * time.Minute)
-				isDelayed.Store(false)
+				s.delayResend(delay)
 				time.Sleep(10 * time.Minute)
 				require.NoError(t, s.outcome("order"))
 				require.Equal(t, 2, s.charges["order/charge"])
