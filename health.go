@@ -2,12 +2,13 @@ package intentlog
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/url"
+	"syscall"
 
 	"github.com/intentlog/intentlog/internal/ready"
 )
@@ -21,7 +22,7 @@ import (
 //
 // The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials. In url,
 // user:password@ becomes basic authentication. The check follows no redirect, reads at most 64 KiB of the body, and
-// gives up after 10 seconds. Its errors don't quote the URL, which may contain a secret.
+// fails if it hasn't finished after 10 seconds. Its errors don't quote the URL, which may contain a secret.
 func HealthCheck(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := getHealth(ctx, url); err != nil {
@@ -46,31 +47,37 @@ func getHealth(ctx context.Context, address string) error {
 		req.SetBasicAuth(user.Username(), password)
 	}
 
-	// An http.Client would parse the location of a redirect, and quote that in an error.
+	// Unlike an http.Client, a transport follows no redirect.
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	if err != nil {
-		return withoutAddress(err)
+		return causeOf(ctx, err)
 	}
 	defer resp.Body.Close()
 
 	if resp.StatusCode/100 != 2 {
 		return fmt.Errorf("status %d; if the service is up, correct the check's URL", resp.StatusCode)
 	}
-	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, maxBody)) // This lets the connection be reused.
-	return err
+
+	// Reading the body lets the connection be reused.
+	if _, err := io.Copy(io.Discard, io.LimitReader(resp.Body, maxBody)); err != nil {
+		return causeOf(ctx, err)
+	}
+	return nil
 }
 
-// withoutAddress removes the URL and the host from the error of a request. If a password has an unescaped slash, its
-// first part is taken for the host.
-func withoutAddress(err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return withoutAddress(e.Err)
+// causeOf describes a failed request without the text of err, which can quote any part of the URL. A password with an
+// unescaped slash is taken for the host, for example, and an invalid response may echo the path.
+func causeOf(ctx context.Context, err error) error {
+	var errno syscall.Errno
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.As(err, new(*net.DNSError)):
+		return errors.New("the host name can't be resolved")
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return errors.New("the server's TLS certificate can't be verified")
+	case errors.As(err, &errno):
+		return errno // such as "connection refused"
 	}
-	if e, ok := errors.AsType[*net.OpError](err); ok {
-		return withoutAddress(e.Err)
-	}
-	if e, ok := errors.AsType[*net.DNSError](err); ok {
-		return errors.New("DNS lookup: " + e.Err)
-	}
-	return err
+	return errors.New("no valid HTTP response; if the service is up, correct the check's URL")
 }

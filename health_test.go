@@ -2,7 +2,9 @@ package intentlog_test
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -79,6 +81,16 @@ func TestHealthCheckHidesURL(t *testing.T) {
 		requireHidden(url)
 	}
 
+	// A password's first digits pass for a port, and a peer that echoes the request quotes its path.
+	require.NotContains(t, intentlog.HealthCheck("http://127.0.0.1:987654/x@desk.example")(t.Context()).Error(), "987654")
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		fmt.Fprintf(conn, "GET %s HTTP/1.1\r\n\r\n", r.RequestURI)
+	}))
+	defer echo.Close()
+	requireHidden(echo.URL + "/healthz?token=secret")
+
 	client := &http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 		return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Name: r.URL.Host, Err: "no such host"}}
 	})}
@@ -112,4 +124,15 @@ func TestHealthCheckIsBounded(t *testing.T) {
 		require.ErrorIs(t, intentlog.HealthCheck("https://desk.example/hang")(t.Context()), context.DeadlineExceeded)
 		require.Equal(t, 10*time.Second, time.Since(begun))
 	})
+}
+
+func TestHealthCheckNamesCause(t *testing.T) {
+	untrusted := httptest.NewUnstartedServer(nil)
+	untrusted.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	untrusted.StartTLS()
+	defer untrusted.Close()
+	require.ErrorContains(t, intentlog.HealthCheck(untrusted.URL)(t.Context()), "TLS certificate")
+
+	untrusted.Close()
+	require.ErrorContains(t, intentlog.HealthCheck(untrusted.URL)(t.Context()), "refused")
 }
