@@ -57,7 +57,8 @@ type Target struct {
 	// up neither an operator's retry nor a resend of [AtLeastOnce]. The error proves nothing, even if it is
 	// [receipt.ErrRejected], so an earlier request stays in doubt. Its text is recorded in the hold's Message, but
 	// isn't logged. A Worker's circuit breaker counts the failure, so a Worker can take half a minute to notice that
-	// the service is back.
+	// the service is back, and a few minutes to resume a backlog. As always, retries that the contract makes safe
+	// bypass the breaker, and each of them calls Ready.
 	//
 	// A success proves nothing about the request that follows. A service whose database is read-only, for example,
 	// may pass every check and answer 500 to every request. Those still need review. HealthCheck also can't detect a

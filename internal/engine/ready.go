@@ -40,8 +40,9 @@ func (s *Service) checkReady(ctx context.Context) (notSent *decide.Result) {
 	return nil
 }
 
-// callReady calls the user's function, and returns after timeout even if that ignores its context. It keeps only
-// the text of an error, so that nothing in its chain can be taken for evidence about the action.
+// callReady calls the user's function, and returns after timeout even if that ignores its context. Unlike
+// [callWithTimeout], it accepts no late success, which would leave the request less time. It keeps only the text of
+// an error, so that nothing in its chain can be taken for evidence about the action.
 func (s *Service) callReady(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

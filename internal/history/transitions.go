@@ -310,7 +310,8 @@ func (a *Action) retry(r *store.Record, by string) error {
 }
 
 // hasValidKey reports whether the idempotency key made a retry safe at the given time. It goes by the terms that
-// an operator sees. It also believes a hold that says otherwise, because the store's clock may have been set back.
+// an operator sees. After a key_expired hold it reports false whatever the commit times say, because the store's clock
+// may have been set back.
 func (a *Action) hasValidKey(atMS int64) bool {
 	return a.Sent > 0 && a.Hold.Reason != receipt.ReasonKeyExpired && millis(atMS-a.FirstSendMS) < a.KnownTerms().Kept()
 }
