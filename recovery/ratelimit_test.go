@@ -691,15 +691,18 @@ func (s *shop) pacedWorkers(n int) (workers []*worker.Worker) {
 	return workers
 }
 
-// After one burst, orders arrive at two thirds of the limit, and their callers wait for 30 seconds. Without
+// After one burst, orders arrive at two thirds of the limit, and their callers don't wait long. Without
 // PerSecond, the line would stay longer than that, and most turns would go to callers that have left.
 func TestPacingRecoversFromBurst(t *testing.T) {
-	for _, n := range []int{1, 3} {
-		t.Run(fmt.Sprint(n, " workers"), func(t *testing.T) {
+	for _, c := range []struct {
+		workers  int
+		patience time.Duration
+	}{{1, 5 * time.Second}, {1, 30 * time.Second}, {3, 30 * time.Second}} {
+		t.Run(fmt.Sprint(c.workers, " workers/", c.patience), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newShop(t)
 				s.gateway = fixedWindow()
-				workers := s.pacedWorkers(n)
+				workers := s.pacedWorkers(c.workers)
 				time.Sleep(time.Minute) // The burst finds them idle.
 
 				const burst = 60
@@ -707,17 +710,17 @@ func TestPacingRecoversFromBurst(t *testing.T) {
 				for i := range burst + 400 {
 					job := fmt.Sprint("order-", i)
 					go func() {
-						ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+						ctx, cancel := context.WithTimeout(t.Context(), c.patience)
 						defer cancel()
-						_, _ = workers[i%n].Do(ctx, job, "charge", charge)
+						_, _ = workers[i%c.workers].Do(ctx, job, "charge", charge)
 					}()
 					if i >= burst {
 						jobs = append(jobs, job)
 						time.Sleep(3 * time.Second)
 					}
 				}
-				if n == 1 { // Several Workers need longer to catch up.
-					require.Greater(t, s.posts(), 350)
+				if c.workers == 1 { // Several Workers need longer to catch up.
+					require.Greater(t, s.posts(), 430)
 				}
 				s.requirePaidWithin(time.Hour, jobs)
 			})

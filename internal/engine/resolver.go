@@ -159,11 +159,13 @@ func (s *resolver) contactService(ctx context.Context, a *history.Action, verb d
 
 // lookUpWhenAllowed calls the lookup as soon as the target's rate limit allows.
 func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) error {
-	if wait := s.svc.Limiter.ReserveLookup(); wait > 0 {
-		err := s.releasingGrantIfSlow(ctx, a, func() { _ = s.engine.sleep(ctx, wait, nil) })
-		if err != nil || s.engine.interruption(ctx) != nil {
-			return err
-		}
+	err := s.releasingGrantIfSlow(ctx, a, func() {
+		ctx, cancel := EndWith(ctx, s.engine.Options.Lifetime.Open)
+		defer cancel()
+		_ = s.svc.Limiter.AwaitLookup(ctx) // An error is an interruption.
+	})
+	if err != nil || s.engine.interruption(ctx) != nil {
+		return err
 	}
 
 	// A lookup that hangs must not use up the time in which the request could still be sent again.

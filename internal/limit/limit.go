@@ -2,7 +2,7 @@
 //
 // Three independent things can delay a request:
 //
-//   - The target's quota, which limits concurrent requests and requests per second (quota.go).
+//   - The target's quota, which limits concurrent requests and requests per second (quota.go, line.go).
 //   - A pause that the service asked for with Retry-After. It covers the whole target, and all
 //     workers observe it (limiter.go).
 //   - A circuit breaker, which opens when the requests to one endpoint keep failing (breaker.go).

@@ -94,15 +94,16 @@ func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 	return p, nil
 }
 
-// ReserveLookup returns how long the next lookup must wait for the target's rate limit.
-func (l *Limiter) ReserveLookup() time.Duration {
+// AwaitLookup waits until the target's rate limit allows a lookup, however long that takes. It fails only if ctx ends.
+func (l *Limiter) AwaitLookup(ctx context.Context) error {
 	if l == nil || l.config.PerSecond <= 0 {
-		return 0
+		return nil
 	}
 
 	l.set.mu.Lock()
-	defer l.set.mu.Unlock()
-	return l.set.target(l).quota.lookups.Reserve().Delay()
+	lookups := l.set.target(l).quota.lookups
+	l.set.mu.Unlock()
+	return lookups.wait(ctx, receipt.Forever)
 }
 
 // Permit is the right to send one request. Its holder must call [Permit.Release] once.

@@ -3,15 +3,10 @@ package limit
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/time/rate"
-
-	"github.com/intentlog/intentlog/internal/backoff"
-	"github.com/intentlog/intentlog/receipt"
 )
 
 const (
@@ -27,8 +22,8 @@ const (
 type quota struct {
 	config   Config
 	slots    *semaphore.Weighted
-	requests *rate.Limiter // nil if there is no rate limit
-	lookups  *rate.Limiter // likewise
+	requests *line // nil if there is no rate limit
+	lookups  *line // likewise
 
 	mu         sync.Mutex
 	firstBegun bool
@@ -46,8 +41,8 @@ func newQuota(config Config) *quota {
 	}
 	q.endFirst = sync.OnceFunc(func() { close(q.firstEnded) })
 	if config.PerSecond > 0 {
-		q.requests = rate.NewLimiter(rate.Limit(config.PerSecond), max(1, int(config.PerSecond)))
-		q.lookups = rate.NewLimiter(q.requests.Limit(), q.requests.Burst())
+		q.requests = newLine(config.PerSecond)
+		q.lookups = newLine(config.PerSecond)
 	}
 	return q
 }
@@ -62,22 +57,7 @@ func (q *quota) acquire(ctx context.Context) (hasSlot bool, err error) {
 	if q.requests == nil {
 		return true, nil
 	}
-
-	reservation := q.requests.Reserve()
-	switch wait := reservation.Delay(); {
-	case wait > longestRateWait:
-		err = &DelayError{
-			Reason: receipt.ReasonThrottled,
-			Wait:   wait,
-			text:   fmt.Sprintf("not sent: the target's rate limit is used up for the next %s", wait.Round(time.Second)),
-		}
-	case wait > 0:
-		err = backoff.Sleep(ctx, wait)
-	}
-	if err != nil {
-		reservation.Cancel()
-	}
-	return true, err
+	return true, q.requests.wait(ctx, longestRateWait)
 }
 
 // awaitFirst lets the first request go alone, and makes the others wait for its result for up to a
@@ -122,10 +102,9 @@ func (q *quota) release(hasSlot bool) {
 // divide reduces the limits to one worker's equal share.
 func (q *quota) divide(workers int) {
 	if q.requests != nil {
-		for _, limiter := range []*rate.Limiter{q.requests, q.lookups} {
-			limiter.SetLimit(rate.Limit(q.config.PerSecond / float64(workers)))
-			limiter.SetBurst(max(1, int(q.config.PerSecond)/workers))
-		}
+		share := q.config.PerSecond / float64(workers)
+		q.requests.setRate(share)
+		q.lookups.setRate(share)
 	}
 	if q.config.Parallel <= 0 {
 		return // The default applies to each worker.
