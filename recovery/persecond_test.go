@@ -73,3 +73,30 @@ func TestPerSecondWithAbandonedLookups(t *testing.T) {
 		s.requirePaidWithin(10*time.Minute, jobs)
 	})
 }
+
+// Orders arrive at twice the limit, so the oldest in the backlog is always about to expire.
+func TestPerSecondWithExpiringBacklog(t *testing.T) {
+	for _, kind := range []string{"HTTP", "function"} {
+		runShop(t, kind, func(t *testing.T, s *shop) {
+			if kind == "function" {
+				s.useSendFunction()
+			}
+			s.target.PerSecond = 10
+			w := s.openWorker()
+			go w.Run(t.Context())
+
+			for i := range 20 * 60 {
+				in := charge
+				in.Expires = time.Now().Add(10*time.Second + 25*time.Millisecond) // not at the very moment of a turn
+				require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", in))
+				time.Sleep(50 * time.Millisecond)
+			}
+			require.InDelta(t, 10*60, s.posts(), 20)
+
+			time.Sleep(15 * time.Second)
+			stats, err := w.Stats(t.Context())
+			require.NoError(t, err)
+			require.Zero(t, stats.Active+stats.Held, "the others have expired")
+		})
+	}
+}

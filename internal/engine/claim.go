@@ -185,9 +185,7 @@ func (c *Claim) sendWithClient(client *http.Client, req *http.Request) *decide.R
 // sendHTTP sends one HTTP request. It follows the order of [resolver.send] and uses the same HTTP code, but
 // has no limiter to ask for a permit.
 func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Outgoing) *decide.Result {
-	if expires := c.s.req.Expires; !expires.IsZero() {
-		outgoing.BeginBy = time.Now().Add(expires.Sub(c.s.journal.clock.latest()))
-	}
+	outgoing.BeginBy = c.s.beginBy()
 	prepared, notSent := svc.prepare(ctx, outgoing)
 	if notSent != nil {
 		return notSent

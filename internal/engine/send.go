@@ -28,10 +28,11 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	// come before the claim.
 	var prepared *httpcall.Prepared
 	var notSent *decide.Result
-	admission := s.admission(a) // These two read the journal, which the function below must not do.
+	admission := s.admission(a) // These three read the journal, which the function below must not do.
+	beginBy := s.beginBy()
 	outgoing := s.outgoing(a)
 	err := s.releasingGrantIfSlow(ctx, a, func() {
-		permit, notSent = s.acquirePermit(ctx, admission)
+		permit, notSent = s.acquirePermit(ctx, admission, beginBy)
 		if notSent == nil {
 			notSent, feedback = s.checkReady(ctx, permit)
 		}
@@ -94,17 +95,31 @@ func (s *resolver) outgoing(a *history.Action) httpcall.Outgoing {
 		return httpcall.Outgoing{}
 	}
 
-	out := httpcall.Outgoing{Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing, Client: s.client, Location: s.attempts.redirect}
-	if !s.req.Expires.IsZero() {
-		out.BeginBy = time.Now().Add(s.req.Expires.Sub(s.journal.clock.latest()))
+	return httpcall.Outgoing{
+		Request: s.request(a), Significant: s.req.Header, Missing: s.req.Missing,
+		Client: s.client, Location: s.attempts.redirect, BeginBy: s.beginBy(),
 	}
-	return out
+}
+
+// beginBy returns when the intent expires by the local clock, or the zero time if it never does.
+func (s *resolver) beginBy() time.Time {
+	if s.req.Expires.IsZero() {
+		return time.Time{}
+	}
+	return time.Now().Add(s.req.Expires.Sub(s.journal.clock.latest()))
 }
 
 // acquirePermit waits until the target's limits admit a request. If they don't, it returns why.
-func (s *resolver) acquirePermit(ctx context.Context, req limit.Request) (_ *limit.Permit, notSent *decide.Result) {
+func (s *resolver) acquirePermit(ctx context.Context, req limit.Request, beginBy time.Time) (_ *limit.Permit, notSent *decide.Result) {
 	ctx, cancel := EndWith(ctx, s.engine.Options.Lifetime.Open)
 	defer cancel()
+
+	// A request leaves the line when it expires. Under overload, the oldest ones are always about to, and they
+	// would use up the whole rate without being sent.
+	if !beginBy.IsZero() {
+		ctx, cancel = context.WithDeadline(ctx, beginBy)
+		defer cancel()
+	}
 
 	permit, err := s.svc.Limiter.Acquire(ctx, req)
 	if delay, ok := errors.AsType[*limit.DelayError](err); ok {
