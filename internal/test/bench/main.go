@@ -3,6 +3,7 @@
 //
 //	go run ./internal/test/bench calls      # latency and throughput on each store, next to DBOS
 //	go run ./internal/test/bench recovery   # Record, Claim.Do and Recover on each store; Fluss needs Java
+//	go run ./internal/test/bench backlog    # how much of a target's limit 10,000 enqueued actions use; Fluss needs Java
 //	go run ./internal/test/bench replicas   # CPU per call with 1, 4 and 16 processes on one PostgreSQL
 //	go run ./internal/test/bench start      # startup on a log with a long history
 //	go run ./internal/test/bench operator   # intentctl and the console with 100,000 holds
@@ -38,7 +39,7 @@ func main() {
 }
 
 var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error{
-	"calls": calls, "recovery": recoveryCommand, "replicas": replicas, "start": start, "operator": operator,
+	"calls": calls, "recovery": recoveryCommand, "backlog": backlog, "replicas": replicas, "start": start, "operator": operator,
 	"fluss-appends": flussAppends, "fluss-calls": flussCalls, "fluss-start": flussStart,
 	// Child processes of the commands above.
 	"call-one": callOne, "start-one": startOne, "fluss-start-one": flussStartOne,
@@ -47,7 +48,7 @@ var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []str
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("usage: bench calls|recovery|replicas|start|operator|fluss-appends|fluss-calls|fluss-start [-json] [flags]")
+		return errors.New("usage: bench calls|recovery|backlog|replicas|start|operator|fluss-appends|fluss-calls|fluss-start [-json] [flags]")
 	}
 	fs := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	r := &report{out: out}

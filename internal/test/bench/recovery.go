@@ -18,6 +18,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -41,7 +42,13 @@ func recoveryCommand(ctx context.Context, fs *flag.FlagSet, args []string, r *re
 	}
 
 	for name := range strings.SplitSeq(*stores, ",") {
-		err := withNewLog(ctx, name, func(log store.WorkerStore) error {
+		err := withNewLog(ctx, name, func(open logOpener) (err error) {
+			log, err := open()
+			if err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, log.Close()) }()
+
 			if err := b.calls(ctx, name, log); err != nil {
 				return err
 			}
@@ -54,15 +61,11 @@ func recoveryCommand(ctx context.Context, fs *flag.FlagSet, args []string, r *re
 	return nil
 }
 
-// withNewLog calls use with an empty log of the given kind.
-func withNewLog(ctx context.Context, kind string, use func(store.WorkerStore) error) error {
-	useAndClose := func(log store.WorkerStore, err error) error {
-		if err != nil {
-			return err
-		}
-		return errors.Join(use(log), log.Close())
-	}
+// logOpener opens a log. Each call returns a store of its own, as another process would get.
+type logOpener func() (store.WorkerStore, error)
 
+// withNewLog creates an empty log of the given kind, which exists until use returns.
+func withNewLog(ctx context.Context, kind string, use func(logOpener) error) error {
 	switch kind {
 	case "sqlite":
 		dir, err := os.MkdirTemp(".", ".bench-") // the directory for temporary files may be in memory
@@ -70,7 +73,7 @@ func withNewLog(ctx context.Context, kind string, use func(store.WorkerStore) er
 			return err
 		}
 		defer os.RemoveAll(dir)
-		return useAndClose(sqlitestore.Open(ctx, filepath.Join(dir, "intents.db"), nil))
+		return use(func() (store.WorkerStore, error) { return sqlitestore.Open(ctx, filepath.Join(dir, "intents.db"), nil) })
 
 	case "postgres":
 		server, err := pgtest.Start(ctx, nil)
@@ -81,7 +84,7 @@ func withNewLog(ctx context.Context, kind string, use func(store.WorkerStore) er
 		if err := pgstore.Migrate(ctx, server.URL("postgres"), nil); err != nil {
 			return err
 		}
-		return useAndClose(pgstore.Open(ctx, server.URL("postgres"), nil))
+		return use(func() (store.WorkerStore, error) { return pgstore.Open(ctx, server.URL("postgres"), nil) })
 
 	case "fluss":
 		cluster, log, err := newFlussLog(ctx, 1)
@@ -89,7 +92,10 @@ func withNewLog(ctx context.Context, kind string, use func(store.WorkerStore) er
 			return err
 		}
 		defer cluster.Close()
-		return useAndClose(log, nil)
+		if err := log.Close(); err != nil {
+			return err
+		}
+		return use(func() (store.WorkerStore, error) { return flussstore.Open(ctx, cluster.Bootstrap(), nil) })
 	}
 	return errors.New("unknown store: use sqlite, postgres or fluss")
 }
