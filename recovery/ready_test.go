@@ -257,6 +257,94 @@ func TestReadyUsesUpNoResend(t *testing.T) {
 	})
 }
 
+// A response was lost, and the service has been down for so long that AtLeastOnce no longer waits for the lookup.
+// It comes back during a call whose lookup has already failed.
+func TestResendRepeatsLookupAfterOutage(t *testing.T) {
+	fails := func(context.Context, <-chan struct{}) error { return receipt.ReasonUnreachable }
+	hangs := func(ctx context.Context, _ <-chan struct{}) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	thaws := func(ctx context.Context, up <-chan struct{}) error {
+		select {
+		case <-up:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}
+
+	type fault func(_ context.Context, up <-chan struct{}) error
+	for name, c := range map[string]struct{ lookup, ready fault }{
+		"Ready fails":  {fails, fails},
+		"Ready thaws":  {fails, thaws},
+		"lookup hangs": {hangs, fails},
+		"no Ready":     {fails, nil},
+	} {
+		runShop(t, name, func(t *testing.T, s *shop) {
+			up := make(chan struct{})
+			whileDown := func(ctx context.Context, f fault) error {
+				select {
+				case <-up:
+					return nil
+				default:
+					return f(ctx, up)
+				}
+			}
+
+			s.usesWorker = true
+			s.target.InDoubt = intentlog.AtLeastOnce
+			s.target.Send = func(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
+				err := whileDown(ctx, fails)
+				assert.Error(t, err, "the request was repeated")
+				return nil, errors.Join(err, receipt.ErrUnprocessed)
+			}
+			s.target.Contract.Lookup = func(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
+				if err := whileDown(ctx, c.lookup); err != nil {
+					return nil, err
+				}
+				return &receipt.Receipt{Reference: "ch_1"}, nil
+			}
+			if c.ready != nil {
+				s.target.Ready = func(ctx context.Context) error { return whileDown(ctx, c.ready) }
+			}
+
+			job := s.place("order", 1, errReset)[0]
+			time.Sleep(40 * time.Minute)
+			require.NoError(t, s.recoverOnce(t.Context()))
+
+			time.AfterFunc(3*time.Second, func() { close(up) })
+			_, err := s.openWorker().Do(t.Context(), job, "charge", charge)
+			require.NoError(t, err)
+		})
+	}
+}
+
+// The service comes back, but its lookup doesn't.
+func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
+	runShop(t, "", func(t *testing.T, s *shop) {
+		var lookups atomic.Int32
+		s.usesWorker = true
+		s.target.InDoubt = intentlog.AtLeastOnce
+		s.target.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			lookups.Add(1)
+			time.Sleep(time.Second)
+			return nil, errReset
+		}
+		c := s.pause()
+		job := s.place("order", 1, errReset)[0]
+		time.Sleep(40 * time.Minute)
+		require.NoError(t, s.recoverOnce(t.Context()))
+
+		c.isPaused.Store(false)
+		lookups.Store(0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, s.recoverOnce(ctx))
+		require.NoError(t, s.outcome(job))
+		require.EqualValues(t, 2, lookups.Load())
+	})
+}
+
 func TestReadyGetsTenSeconds(t *testing.T) {
 	for name, send := range senders {
 		runShop(t, name, func(t *testing.T, s *shop) {

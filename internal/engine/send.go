@@ -24,6 +24,10 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	var permit *limit.Permit
 	defer func() { permit.Release(feedback) }()
 
+	// If a resend has been kept waiting, the outage may end during its lookup or its Ready, which can each hang
+	// for ten seconds. So the first time that Ready passes, a failed lookup is repeated instead of sending.
+	asksAgain := s.svc.Ready != nil && a.Allowed && a.Status == history.Held && s.lookup.Failed() && !s.attempts.passedReady
+
 	// First get a permit, check that the service is ready, and get the credentials. Each can take long, so they
 	// come before the claim.
 	var prepared *httpcall.Prepared
@@ -36,7 +40,7 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 		if notSent == nil {
 			notSent, feedback = s.checkReady(ctx, permit)
 		}
-		if notSent == nil {
+		if notSent == nil && !asksAgain {
 			prepared, notSent, feedback = s.addCredentials(ctx, outgoing)
 		}
 	})
@@ -47,6 +51,10 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 		return nil // The next step notices that too, and ends the call.
 	case notSent != nil:
 		s.attempts.backoffCause = notSent
+		return nil
+	case asksAgain:
+		s.attempts.passedReady = true
+		s.forgetFailedLookup()
 		return nil
 	}
 
