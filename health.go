@@ -54,7 +54,10 @@ func getHealth(ctx context.Context, address string) error {
 	}
 	defer resp.Body.Close()
 
-	if resp.StatusCode/100 != 2 {
+	switch {
+	case resp.StatusCode/100 == 5: // This is what an outage looks like, and the message may be read long after it.
+		return fmt.Errorf("status %d", resp.StatusCode)
+	case resp.StatusCode/100 != 2:
 		return fmt.Errorf("status %d; if the service is up, correct the check's URL", resp.StatusCode)
 	}
 

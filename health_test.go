@@ -35,6 +35,7 @@ func TestHealthCheck(t *testing.T) {
 			require.NoError(t, err)
 		} else {
 			require.ErrorContains(t, err, "status "+status)
+			require.Equal(t, status[0] != '5', strings.Contains(err.Error(), "correct the check's URL"), status)
 		}
 
 		r := <-requests
