@@ -213,7 +213,8 @@ func TestJudgeRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(20 * 365 * 24 * time.Hour) // the bubble begins in 2000, when a Unix time had nine digits
 		date := func(d time.Duration) string { return "Retry-After: " + time.Now().Add(d).UTC().Format(http.TimeFormat) }
-		reset := "X-Ratelimit-Reset: " + strconv.FormatInt(time.Now().Add(time.Minute).Unix(), 10)
+		reset := func(at int64) string { return "X-Ratelimit-Reset: " + strconv.FormatInt(at, 10) }
+		inAMinute := time.Now().Add(time.Minute)
 		for _, row := range []struct {
 			headers []string
 			want    time.Duration
@@ -230,8 +231,13 @@ func TestJudgeRetryAfter(t *testing.T) {
 			{[]string{date(time.Minute)}, time.Minute},
 			{[]string{date(-time.Minute)}, 0},
 			{[]string{"Retry-After: Fri, 31 Dec 9999 23:59:59 GMT"}, time.Hour},
-			{[]string{reset, "X-Ratelimit-Remaining: 0"}, time.Minute},
-			{[]string{reset, "X-Ratelimit-Remaining: 5"}, 0},
+			{[]string{reset(inAMinute.Unix()), "X-Ratelimit-Remaining: 0"}, time.Minute},
+			{[]string{reset(inAMinute.UnixMilli()), "X-Ratelimit-Remaining: 0"}, time.Minute},
+			{[]string{reset(inAMinute.UnixMicro()), "X-Ratelimit-Remaining: 0"}, time.Minute},
+			{[]string{reset(inAMinute.UnixNano()), "X-Ratelimit-Remaining: 0"}, time.Minute},
+			{[]string{reset(inAMinute.UnixMilli() + 1), "X-Ratelimit-Remaining: 0"}, 61 * time.Second},
+			{[]string{reset(inAMinute.UnixNano() + 1), "X-Ratelimit-Remaining: 0"}, 61 * time.Second},
+			{[]string{reset(inAMinute.Unix()), "X-Ratelimit-Remaining: 5"}, 0},
 			{[]string{"X-Ratelimit-Reset: 60", "X-Ratelimit-Remaining: 0"}, 0},
 			{[]string{"X-Ratelimit-Reset: 253402300799", "X-Ratelimit-Remaining: 0"}, time.Hour},
 		} {

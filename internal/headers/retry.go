@@ -29,7 +29,18 @@ func RetryAfter(h http.Header) (wait time.Duration, ok bool) {
 		if !isExhausted {
 			return 0, false
 		}
-		until = time.Unix(reset, 0)
+		until = resetTime(reset)
 	}
 	return min(max(time.Until(until), 0), longest), true
+}
+
+// resetTime converts the Unix time in X-RateLimit-Reset, whose unit varies: GitHub sends seconds, but
+// Rocket.Chat and Upstash send milliseconds. A number that is too large for seconds is read as milliseconds,
+// microseconds or nanoseconds. It is rounded up to a second, so that the wait doesn't end before the reset.
+func resetTime(reset int64) time.Time {
+	const tooLarge = 1e12 // the year 33658 in seconds, and 2001 in milliseconds
+	for reset >= tooLarge {
+		reset = (reset-1)/1000 + 1
+	}
+	return time.Unix(reset, 0)
 }
