@@ -379,6 +379,19 @@ func TestVerifyStopped(t *testing.T) {
 	require.EqualError(t, err, "stopped after 0 events: connection lost")
 }
 
+// Without their labels, the key would look like a field named "body", and the worker's ID like a stray word.
+func TestTraceLabels(t *testing.T) {
+	f := filled(t, 0)
+	in := intent.POST("desk", "/tickets", []byte("Ref: order/ticket")).WithAction("order", "ticket")
+	claim, err := recovery.Record(t.Context(), f.Store, in, intentlog.Target{}, nil)
+	require.NoError(t, err)
+	require.Error(t, claim.Finish(t.Context(), nil, io.ErrUnexpectedEOF))
+
+	out := f.run(t.Context(), exitOK, "trace order")
+	require.Contains(t, out, "  ID in the body: order/ticket\n")
+	require.Contains(t, out, "A worker started the job. (worker: recovery)\n")
+}
+
 // A command that trace suggests applies only to the hold that it has shown.
 func TestTraceHoldChanged(t *testing.T) {
 	f := filled(t, 0)

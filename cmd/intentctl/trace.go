@@ -108,7 +108,7 @@ func printClues(t *tool, c *explain.Case) {
 		}
 	}
 	if c.Clues.Key != "" {
-		t.printf("  %s: %s\n    %s\n", c.Clues.In, c.Clues.Key, c.Clues.Caution)
+		t.printf("  ID in the %s: %s\n    %s\n", c.Clues.In, c.Clues.Key, c.Clues.Caution)
 	}
 }
 
@@ -116,7 +116,10 @@ func printSteps(t *tool, timeline *explain.Timeline) {
 	const maxBody = 4000
 	t.printf("\nWhat happened (UTC)\n")
 	for _, step := range explain.StepsOf(timeline) {
-		text := strings.TrimSpace(step.Text + " " + step.Worker)
+		text := step.Text
+		if step.Worker != "" {
+			text += " (worker: " + step.Worker + ")"
+		}
 		if step.State != "" {
 			text += " [" + string(step.State) + "]"
 		}
