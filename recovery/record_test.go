@@ -174,6 +174,28 @@ func TestRecordRefuses(t *testing.T) {
 	}
 }
 
+func TestRecordSuggestsWithAction(t *testing.T) {
+	refusal := func(in intent.Intent) string {
+		_, err := recovery.Record(t.Context(), memstore.New(nil), in, intentlog.Target{Contract: keys}, nil)
+		require.ErrorIs(t, err, intent.ErrInvalid)
+		require.ErrorIs(t, err, intentlog.ErrNoEffect)
+		return err.Error()
+	}
+	require.Contains(t, refusal(charge), "WithAction")
+	require.Contains(t, refusal(intent.Intent{Action: "charge"}), "WithAction")
+
+	for want, in := range map[string]intent.Intent{
+		`job ID "a@b.c" contains '@'`:    charge.WithAction("a@b.c", "charge"),
+		"job ID is empty":                charge.WithAction("", "charge"),
+		"action name is empty":           charge.WithAction("order", ""),
+		`action name "a b" contains ' '`: intent.New("order", "a b", 1),
+	} {
+		message := refusal(in)
+		require.Contains(t, message, want)
+		require.NotContains(t, message, "WithAction")
+	}
+}
+
 // A program that passes its lookup to Recover need not put it into the contract as well.
 func TestRecordWithoutContractLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

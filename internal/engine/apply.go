@@ -144,7 +144,10 @@ func (s *resolver) changedSince(head store.Head) bool {
 func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
 	job, name := ids.Split(in.Action)
 	if err := checkNames(job, name); err != nil {
-		return nil, nil, decide.Mark(fmt.Errorf("%w: name the action with Intent.WithAction", err), intentlog.ErrNoEffect)
+		if !strings.Contains(in.Action, "/") { // WithAction always adds a slash, so it wasn't called.
+			err = fmt.Errorf("%w: name the action with Intent.WithAction", err)
+		}
+		return nil, nil, decide.Mark(err, intentlog.ErrNoEffect)
 	}
 	want := &Request{Request: history.Request{Intent: in}}
 	request, invalid := e.requestEvent(ctx, svc, want)
