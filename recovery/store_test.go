@@ -57,6 +57,21 @@ func TestIncompleteHistory(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrCorrupt)
 }
 
+// If the scan finds damage that none of the listed jobs explains, the list may be missing an open job.
+func TestDamageOutsideListedJobs(t *testing.T) {
+	log := memstore.New(&memstore.Options{Fault: func(method, _ string, _ []store.Event) (before, after error) {
+		if method == "Scan" {
+			return store.ErrCorrupt, nil
+		}
+		return nil, nil
+	}})
+	record(t, log, order, keys)
+
+	decisions, err := recovery.Recover(t.Context(), log, nil, alone)
+	require.ErrorIs(t, err, store.ErrCorrupt)
+	require.Empty(t, decisions)
+}
+
 // silent is a store that drops the error of a failed Load.
 type silent struct{ store.Store }
 

@@ -214,6 +214,7 @@ func TestReadMalformed(t *testing.T) {
 		"completed while open":          begun().add(store.Completed, "", "", ""),
 		"requested after the end":       new(eventBuilder).claim(callA, "w").add(store.Completed, "", "", "").request("pay"),
 		"invalid JSON":                  begun().add(store.HoldUnknown, "pay", "pay", "x"),
+		"a hold of another payload":     begun().add(store.HoldUnknown, "pay", "other", history.Hold{Reason: receipt.ReasonTransport}),
 		"a result of another digest":    new(eventBuilder).claim(callA, "w").add(store.ComputeFinished, "", "x", history.NewComputation("sum", []byte("y"))),
 	} {
 		t.Run(name, func(t *testing.T) {
