@@ -157,8 +157,8 @@ func (l *incarnation) recoverOnce() (outcomes []error) {
 	return outcomes
 }
 
-// observed fails the test if a request is sent before it is recorded, or with a
-// different body (guarantees 1 and 2).
+// observed fails the test if a request is sent before it is recorded (guarantee 1).
+// [world.verify] checks that every request had the same body and key (guarantee 2).
 type observed struct {
 	http.RoundTripper
 	w *world
