@@ -191,6 +191,66 @@ func TestOnHoldUnknownTarget(t *testing.T) {
 		}
 	})
 
+	// The worker that lacks the target holds the action twice, and doesn't see the other worker's hold in between.
+	runBubble(t, "grace_period_starts_over", func(t *testing.T) {
+		svc := &fakeService{}
+		svc.throttleAll()
+		st := memstore.New(nil)
+		bank := open(t, st.Reopen(), "bank", svc.target(receipt.Contract{}))
+		alerts := &holdRecorder{}
+		mail := open(t, st.Reopen(), "mail", intentlog.Target{}, alerts.option, func(o *worker.Options) { o.Targets = nil })
+		startRun(t, mail)
+		require.NoError(t, mail.Enqueue(t.Context(), "order", "charge", pay(1)))
+
+		time.Sleep(35 * time.Second) // just after a sweep
+		_, err := bank.Do(t.Context(), "order", "charge", pay(1))
+		require.Equal(t, receipt.ReasonThrottled, heldFor(err))
+		_, err = mail.RunOnce(t.Context(), "order")
+		require.NoError(t, err)
+
+		time.Sleep(50 * time.Second)
+		require.Empty(t, alerts.counts())
+		time.Sleep(15 * time.Second)
+		require.Equal(t, map[string]int{"order/charge": 1}, alerts.counts())
+	})
+
+	runBubble(t, "grace_period_after_retry", func(t *testing.T) {
+		alerts := &holdRecorder{}
+		w := open(t, memstore.New(nil), "mail", intentlog.Target{}, alerts.option, func(o *worker.Options) { o.Targets = nil })
+		startRun(t, w)
+		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+		time.Sleep(5 * time.Minute)
+
+		_, err := w.Receipt(t.Context(), "order", "charge")
+		var held *intentlog.HeldError
+		require.ErrorAs(t, err, &held)
+		require.NoError(t, w.Resolve(t.Context(), held.ID, intentlog.Resolution{Verdict: intentlog.Resend, By: "ada", Why: "deployed"}))
+		_, err = w.RunOnce(t.Context(), "order")
+		require.NoError(t, err)
+
+		time.Sleep(50 * time.Second)
+		require.Equal(t, map[string]int{"order/charge": 1}, alerts.counts())
+		time.Sleep(15 * time.Second)
+		require.Equal(t, map[string]int{"order/charge": 2}, alerts.counts())
+	})
+
+	// Each redelivery records a new hold for the same reason, which must not postpone the alert.
+	runBubble(t, "held_repeatedly", func(t *testing.T) {
+		st := memstore.New(nil)
+		w, alerts := alerting(t, st, "bank", withoutBreaker(intentlog.Target{
+			Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+				return nil, fmt.Errorf("%w: %w", receipt.ErrUnprocessed, receipt.ReasonUnknownTarget)
+			},
+		}))
+		for range 7 {
+			_, err := w.Do(t.Context(), "order", "charge", pay(1))
+			require.Equal(t, receipt.ReasonUnknownTarget, heldFor(err))
+			time.Sleep(10 * time.Second)
+		}
+		require.GreaterOrEqual(t, countEvents(t, st, store.HoldUnknown), 7)
+		require.Equal(t, map[string]int{"order/charge": 1}, alerts.counts())
+	})
+
 	runBubble(t, "nobody_knows_it_yet", func(t *testing.T) {
 		svc := (&fakeService{}).next(loseResponse)
 		st := memstore.New(nil)

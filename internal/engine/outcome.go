@@ -37,6 +37,7 @@ type Outcome struct {
 	OperatorRetries int       // how many retries operators have forced
 	Requested       time.Time // when the request was committed, by the log's clock
 	Since           time.Time // when the action got its status
+	ReasonSince     time.Time // for a hold: when the first of the successive holds with this reason began
 	Checked         time.Time // time of the call's last lookup; zero if there was none
 
 	// Lookup is the result of the call's last lookup, or nil if there was none.
@@ -140,6 +141,7 @@ func (out *Outcome) explain(a *history.Action) {
 	case history.Held:
 		out.HoldID = a.HoldID
 		out.Since = time.UnixMilli(a.HeldMS)
+		out.ReasonSince = time.UnixMilli(a.ReasonMS)
 		out.AutoResolves = decide.AutoResolves(h.Reason, h.Manual)
 	case history.Rejected:
 		out.Decision = decide.Reject

@@ -79,6 +79,8 @@ type Action struct {
 	HoldID string // event ID of the last hold, including a Contradiction
 	HeldMS int64
 	Holds  int // number of holds
+	// ReasonMS is when Hold got its reason. Unlike HeldMS, it stays the same if the next hold repeats that reason.
+	ReasonMS int64
 	// HadRetryAfter reports that one of the holds has recorded a pause that the service asked for.
 	HadRetryAfter bool
 	// Throttled reports that the last hold is for a request that got status 429, 503 or 403, and that

@@ -104,6 +104,9 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	a.HadRetryAfter = a.HadRetryAfter || h.RetryAfterMS > 0
 	a.Throttled = mayBeRateLimit(h.Code) && h.From == ""
 	if a.Status.Open() {
+		if h.Reason != a.Hold.Reason {
+			a.ReasonMS = r.CommitMS
+		}
 		a.Status = Held
 		a.Hold = h
 	}

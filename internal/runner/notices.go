@@ -47,10 +47,11 @@ type notice struct {
 	subject subject // zero until the hold was read
 	hold    string  // ID of the last hold that a call in this process returned; may be empty
 
-	isHeld   bool
-	urgency  urgency
-	since    time.Time // when the grace period began
-	reported [needsDecision + 1]bool
+	isHeld      bool
+	urgency     urgency
+	since       time.Time // when the grace period began
+	lackedSince time.Time // by the log's clock, when the reason last changed to unknown_target
+	reported    [needsDecision + 1]bool
 
 	listed  version // the job's entry in the last sweep
 	isStale bool    // the job has changed since it was last read
@@ -96,7 +97,13 @@ func (n *notice) update(h engine.Outcome) {
 	}
 
 	urgency := urgencyOf(h.Reason, h.AutoResolves)
-	if n.since.IsZero() || (urgency == lacksTarget && n.urgency != lacksTarget) {
+	switch {
+	case urgency == lacksTarget && h.ReasonSince.After(n.lackedSince):
+		// The grace period starts over whenever the reason changes to unknown_target. Only the log shows
+		// that: between two holds of this worker, one that knows the target may have tried the action.
+		n.lackedSince = h.ReasonSince
+		n.since = notAfterNow(h.Since)
+	case n.since.IsZero():
 		n.since = notAfterNow(h.Since)
 	}
 	n.isHeld = true
