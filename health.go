@@ -18,11 +18,15 @@ import (
 //	desk.Ready = intentlog.HealthCheck("https://desk.example/healthz")
 //
 // Choose a URL that goes through the same gateway as your requests, that the service itself answers, and that its
-// rate limit doesn't count. A wrong URL stops every request of the target.
+// rate limit doesn't count. Any cheap page will do, such as GitHub's /rate_limit. A wrong URL stops every request of the target.
 //
 // The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials. In url,
 // user:password@ becomes basic authentication. The check follows no redirect, reads at most 64 KiB of the body, and
 // fails if it hasn't finished after 10 seconds. Its errors don't quote the URL, which may contain a secret.
+//
+// Unless the target has a Transport, a request usually reuses the connection that has just passed the check. But some
+// servers close each connection without saying so, as uWSGI does without a proxy in front. Many requests then end up in doubt,
+// which intentctl lists as "disconnected (EOF)". For such a server, set Target.Transport to an [http.Transport] with DisableKeepAlives.
 func HealthCheck(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := getHealth(ctx, url); err != nil {
@@ -47,7 +51,8 @@ func getHealth(ctx context.Context, address string) error {
 		req.SetBasicAuth(user.Username(), password)
 	}
 
-	// Unlike an http.Client, a transport follows no redirect.
+	// Unlike an http.Client, a transport follows no redirect. Sharing its connections with the requests is deliberate:
+	// behind a TCP load balancer, a check says something only about the backend at the other end of its connection.
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	if err != nil {
 		return causeOf(ctx, err)

@@ -118,7 +118,8 @@ type Target struct {
 	// Worker.Run. A request that couldn't connect doesn't count. Defaults to 3.
 	MaxSends int
 	// Parallel (Worker only) limits the number of concurrent requests to the target, across all workers of the log,
-	// although each worker may always send one. Defaults to 64 for each worker.
+	// although each worker may always send one. Defaults to 64 for each worker. It is only an upper limit: however high
+	// it is, each Worker.Run sends about 32 requests at once to a target.
 	//
 	// After startup, the first request is sent alone, and the others wait up to a second for its
 	// response.
@@ -126,6 +127,10 @@ type Target struct {
 	// PerSecond (Worker only) limits the rate of requests to the target, across all workers of the log. Lookups
 	// have a separate limit of the same size, so that polling can't crowd out requests. Defaults to
 	// no limit.
+	//
+	// Requests wait in order of arrival, and one that expires or whose caller gives up leaves the line. One that would
+	// wait for more than 10 seconds is tried again later instead. Before you enqueue thousands, see
+	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit breaker of an
 	// endpoint. While it is open, the worker sends only an occasional probe, and all other actions

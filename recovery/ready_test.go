@@ -65,6 +65,13 @@ func (s *shop) events(job string) int32 {
 	return h.Events
 }
 
+// serveDefaultTransport sends the requests of health checks to the shop too.
+func (s *shop) serveDefaultTransport() {
+	original := http.DefaultTransport
+	http.DefaultTransport = s
+	s.t.Cleanup(func() { http.DefaultTransport = original })
+}
+
 // useSendFunction makes the shop send its requests with Target.Send.
 func (s *shop) useSendFunction() {
 	s.target.Send = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
@@ -591,6 +598,54 @@ func TestWaitingForReadyDoesNotGrowLog(t *testing.T) {
 	})
 }
 
+// The check is the one that docs/operations.md shows. Without it, each pass would add three events.
+func TestReadyDetectsRevokedToken(t *testing.T) {
+	runShop(t, "", func(t *testing.T, s *shop) {
+		token := "revoked"
+		s.serveDefaultTransport()
+		s.gateway = func(r *http.Request) *http.Response {
+			switch {
+			case r.Header.Get("Authorization") != "Bearer renewed":
+				return respond(http.StatusUnauthorized, "{}")
+			case r.URL.Path == "/me":
+				return respond(http.StatusOK, "{}")
+			}
+			return nil
+		}
+
+		desk := &s.target
+		desk.Auth = func(r *http.Request) error { return intentlog.Bearer(token)(r) }
+		desk.Ready = func(ctx context.Context) error {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, desk.Base+"/me", nil)
+			if err != nil {
+				return err
+			}
+			req.Header.Set("Authorization", "Bearer "+token)
+
+			resp, err := http.DefaultTransport.RoundTrip(req) // follows no redirect
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			if resp.StatusCode != http.StatusOK {
+				return fmt.Errorf("GET /me: status %d", resp.StatusCode)
+			}
+			return nil
+		}
+
+		require.ErrorContains(t, s.submit(order), "GET /me: status 401")
+		for range 3 * 24 * 60 {
+			require.NoError(t, s.recoverOnce(t.Context()))
+			time.Sleep(time.Minute)
+		}
+		require.EqualValues(t, 3, s.events("order"))
+
+		token = "renewed"
+		require.NoError(t, s.recoverOnce(t.Context()))
+		s.requirePaidWithin(0, []string{"order"})
+	})
+}
+
 // A hold that was already unreachable gets the new cause.
 func TestReadyReplacesOlderCause(t *testing.T) {
 	runShop(t, "", func(t *testing.T, s *shop) {
@@ -674,9 +729,7 @@ func TestOutageNeedsNoReview(t *testing.T) {
 
 // reviewsAfter runs the outage, and returns how many orders need a review ten minutes later. The others must be paid.
 func (s *shop) reviewsAfter(outage gateway, ready func(context.Context) error) (reviews int) {
-	original := http.DefaultTransport
-	http.DefaultTransport = s
-	s.t.Cleanup(func() { http.DefaultTransport = original })
+	s.serveDefaultTransport()
 
 	const interval = 6 * time.Second
 	begun := time.Now()
