@@ -187,7 +187,8 @@ type InDoubt uint8
 // half an hour if the lookup is broken. Neither delay applies to a retry that the contract makes safe, or in the
 // last ten minutes before Intent.Expires. If you set that and rely on Worker.RunOnce, call RunOnce more often than
 // every ten minutes. Even so, fewer resends fit before the expiry while the lookup is broken, and the job's next
-// action may expire while it waits.
+// action may expire while it waits. If a resend has had to wait for Target.Ready, a lookup that failed is tried once more
+// just before the request is sent, and PerSecond doesn't count that lookup.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
 // such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.

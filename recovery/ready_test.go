@@ -326,30 +326,42 @@ func TestResendRepeatsLookupAfterOutage(t *testing.T) {
 	}
 }
 
-// The service comes back, but its lookup doesn't.
+// The service comes back, but its lookup keeps hanging. There is time for neither two whole lookups nor a second turn.
 func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
-	runShop(t, "", func(t *testing.T, s *shop) {
-		var lookups atomic.Int32
-		s.usesWorker = true
-		s.target.InDoubt = intentlog.AtLeastOnce
-		s.target.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
-			lookups.Add(1)
-			time.Sleep(time.Second)
-			return nil, errReset
-		}
-		c := s.pause()
-		job := s.place("order", 1, errReset)[0]
-		time.Sleep(40 * time.Minute)
-		require.NoError(t, s.recoverOnce(t.Context()))
+	const timeLeft = 15 * time.Second
+	for _, limit := range []string{"deadline", "expiry"} {
+		runShop(t, limit, func(t *testing.T, s *shop) {
+			var lookups atomic.Int32
+			s.target.InDoubt = intentlog.AtLeastOnce
+			s.target.PerSecond = 0.01
+			s.target.Contract.Lookup = func(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
+				lookups.Add(1)
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			c := s.pause()
 
-		c.isPaused.Store(false)
-		lookups.Store(0)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		require.NoError(t, s.recoverOnce(ctx))
-		require.NoError(t, s.outcome(job))
-		require.EqualValues(t, 2, lookups.Load())
-	})
+			end := time.Now().Add(time.Hour)
+			ctx, cancel := context.WithDeadline(t.Context(), end)
+			defer cancel()
+			if limit == "expiry" {
+				ctx = t.Context()
+				s.expires = end
+			}
+
+			s.usesWorker = true
+			job := s.place("order", 1, errReset)[0]
+			time.Sleep(40 * time.Minute)
+			require.NoError(t, s.recoverOnce(ctx))
+			require.EqualValues(t, 1, lookups.Load(), "the lookup isn't repeated while Ready fails")
+
+			time.Sleep(time.Until(end) - timeLeft)
+			c.isPaused.Store(false)
+			require.NoError(t, s.recoverOnce(ctx))
+			require.NoError(t, s.outcome(job))
+			require.EqualValues(t, 3, lookups.Load())
+		})
+	}
 }
 
 func TestReadyGetsTenSeconds(t *testing.T) {

@@ -168,29 +168,44 @@ func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) err
 		return err
 	}
 
-	// A lookup that hangs must not use up the time in which the request could still be sent again.
 	a = s.journal.state.Action(s.action)
-	timeout := max(maxLookup, s.facts(a).LeaveTimeForRetry(s.svc.Timeout))
-
 	ctx, detach := s.engine.requestContext(ctx)
 	defer detach()
-	s.lookUp(ctx, a, timeout)
+	s.lookUp(ctx, a, s.lookupTimeout(a))
 	return nil
+}
+
+// lookupTimeout limits a worker's lookup. One that hangs must not use up the time in which the request could still
+// be sent again.
+func (s *resolver) lookupTimeout(a *history.Action) time.Duration {
+	return max(maxLookup, s.facts(a).LeaveTimeForRetry(s.svc.Timeout))
 }
 
 // lookUp asks the service about the action.
 func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.Duration) {
+	s.prepareLookup(a)(ctx, timeout)
+}
+
+// prepareLookup reads what a lookup needs from the journal. The function that it returns makes the lookup, and doesn't
+// use the journal.
+func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, timeout time.Duration) {
 	r := s.request(a)
-	ctx, endSpan := s.engine.Options.Trace(ctx, s.span("lookup"))
-	s.askedAt = s.journal.clock.earliest()
-	s.lookup = s.svc.lookUp(ctx, r, s.req.Missing, timeout)
-	if s.lookup.Is(decide.Absent) && (s.keyReplaced || a.KeyReplaced) {
-		// The lookup may have asked for a key that the service never got. "No record" would invite an
-		// operator to retry.
-		err := errors.New("the Transport may have changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
-		s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: err}
+	span := s.span("lookup")
+	askedAt := s.journal.clock.earliest()
+	keyReplaced := s.keyReplaced || a.KeyReplaced
+
+	return func(ctx context.Context, timeout time.Duration) {
+		ctx, endSpan := s.engine.Options.Trace(ctx, span)
+		s.askedAt = askedAt
+		s.lookup = s.svc.lookUp(ctx, r, s.req.Missing, timeout)
+		if s.lookup.Is(decide.Absent) && keyReplaced {
+			// The lookup may have asked for a key that the service never got. "No record" would invite an
+			// operator to retry.
+			err := errors.New("the Transport may have changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
+			s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: err}
+		}
+		endSpan(s.lookup.Err)
 	}
-	endSpan(s.lookup.Err)
 }
 
 func (s *resolver) span(kind string) Span {

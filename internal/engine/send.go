@@ -24,23 +24,24 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	var permit *limit.Permit
 	defer func() { permit.Release(feedback) }()
 
-	// If a resend has been kept waiting, the outage may end during its lookup or its Ready, which can each hang
-	// for ten seconds. So the first time that Ready passes, a failed lookup is repeated instead of sending.
-	asksAgain := s.svc.Ready != nil && a.Allowed && a.Status == history.Held && s.lookup.Failed() && !s.attempts.passedReady
-
 	// First get a permit, check that the service is ready, and get the credentials. Each can take long, so they
 	// come before the claim.
 	var prepared *httpcall.Prepared
 	var notSent *decide.Result
-	admission := s.admission(a) // These three read the journal, which the function below must not do.
+	admission := s.admission(a) // These four read the journal, which the function below must not do.
 	beginBy := s.beginBy()
 	outgoing := s.outgoing(a)
+	lookUpAgain := s.repeatedLookup(a, beginBy)
 	err := s.releasingGrantIfSlow(ctx, a, func() {
 		permit, notSent = s.acquirePermit(ctx, admission, beginBy)
 		if notSent == nil {
 			notSent, feedback = s.checkReady(ctx, permit)
 		}
-		if notSent == nil && !asksAgain {
+		if notSent == nil && lookUpAgain != nil {
+			lookUpAgain(ctx)
+			notSent = renew(permit)
+		}
+		if notSent == nil {
 			prepared, notSent, feedback = s.addCredentials(ctx, outgoing)
 		}
 	})
@@ -52,10 +53,6 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	case notSent != nil:
 		s.attempts.backoffCause = notSent
 		return nil
-	case asksAgain:
-		s.attempts.passedReady = true
-		s.forgetFailedLookup()
-		return nil
 	}
 
 	// Then claim the request in the log, or check that the call's claim is still the latest.
@@ -63,7 +60,8 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 		return err
 	}
 
-	// Decide once more, because the idempotency key or the intent may have expired in the meantime.
+	// Decide once more, because the idempotency key or the intent may have expired in the meantime, or a repeated
+	// lookup may have found the effect.
 	a = s.journal.state.Action(s.action)
 	if !s.mayBegin(a) || decide.Next(s.facts(a)).Verb != decide.Send || s.engine.interruption(ctx) != nil {
 		return nil
@@ -158,10 +156,45 @@ func (s *resolver) checkReady(ctx context.Context, permit *limit.Permit) (notSen
 	}
 
 	// An overloaded service passes its check slowly. Meanwhile, other requests may have opened the breaker.
+	return renew(permit), limit.Result{}
+}
+
+// renew asks the limiter again after a delay. If the request may no longer be sent, it returns why.
+func renew(permit *limit.Permit) (notSent *decide.Result) {
 	if delay, ok := errors.AsType[*limit.DelayError](permit.Renew()); ok {
-		return decide.NotSent(delay.Reason, delay), limit.Result{}
+		return decide.NotSent(delay.Reason, delay)
 	}
-	return nil, limit.Result{}
+	return nil
+}
+
+// repeatedLookup returns a function that repeats a failed lookup before a resend, or nil if there is no need.
+//
+// AtLeastOnce and operators allow a resend even if the lookup fails. But a resend that waits out an outage is sent
+// just when the lookup works again, and could find the effect. The lookup may also stay broken, so repeating it must
+// not cost the resend: the call keeps its permit, and the lookup gets at most half of the time that is left.
+func (s *resolver) repeatedLookup(a *history.Action, beginBy time.Time) func(context.Context) {
+	hasWaited := s.attempts.backoffs > 0 || (a.Status == history.Held && s.svc.Ready != nil) // in this call, or in earlier ones
+	if !a.Allowed || !s.lookup.Failed() || !hasWaited {
+		return nil
+	}
+
+	lookUp := s.prepareLookup(a)
+	timeout := s.lookupTimeout(a)
+	return func(ctx context.Context) {
+		deadline, _ := ctx.Deadline()
+		for _, end := range []time.Time{deadline, beginBy} {
+			if !end.IsZero() {
+				timeout = min(timeout, time.Until(end)/2)
+			}
+		}
+		if timeout <= 0 || s.engine.interruption(ctx) != nil {
+			return // Nothing will be sent.
+		}
+
+		ctx, detach := s.engine.requestContext(ctx)
+		defer detach()
+		lookUp(ctx, timeout)
+	}
 }
 
 // addCredentials builds the HTTP request and calls the target's Auth. If that fails, it returns why.

@@ -36,7 +36,6 @@ type attempts struct {
 	redirects       int
 	reauthenticated bool
 	hadRetryAfter   bool // a response has asked for a pause, which may not be recorded
-	passedReady     bool // a resend that was waiting for Ready has seen it pass; see [resolver.send]
 }
 
 // noteAttempt counts a request, and decides whether the next one must back off.
@@ -110,18 +109,8 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 	if s.engine.sleep(ctx, wait, breakerClosed) == nil {
 		s.attempts.backoffCause = nil
 		s.attempts.backoffs++
-		s.forgetFailedLookup()
 	}
 	return false, nil
-}
-
-// forgetFailedLookup makes the next step repeat a lookup that failed before a wait for the service. AtLeastOnce and
-// operators allow a resend despite such a failure. But a resend that waits out an outage is sent just when the lookup
-// works again, and could find the effect.
-func (s *resolver) forgetFailedLookup() {
-	if s.lookup.Failed() {
-		s.lookup = nil
-	}
 }
 
 // awaitHold waits out a hold that only needs a little time, and reports whether it did.
