@@ -49,7 +49,8 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// Entry is an open job in the index.
+// Entry is an open job in the index. Its Wait is the time that was left until Due when the store
+// returned the entry, so it is zero for a job that is due. A Wait of [Never] stays Never.
 type Entry struct {
 	Job    string
 	Events int32 // number of events

@@ -125,8 +125,14 @@ func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry
 			})
 		}
 	}
+
+	now := s.clock.now() // the clock that Due uses, so that both agree on which jobs are due
 	for _, e := range page {
-		entries = append(entries, *e)
+		entry := *e
+		if !entry.Due.IsZero() {
+			entry.Wait = max(entry.Due.Sub(now), 0)
+		}
+		entries = append(entries, entry)
 	}
 	return entries, nil
 }
@@ -207,6 +213,7 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	}
 
 	for _, e := range page {
+		e.Wait = lease
 		e.Due = dueAfter(now, lease)
 		entries = append(entries, *e)
 	}

@@ -35,6 +35,27 @@ var indexCases = []testCase{
 			}
 		}
 	}},
+	{"index/remaining_wait", "List and Due return the Wait that is left, which is zero for a job that is due.", func(l *log) {
+		l.put("long", 1, store.Index{Wait: time.Hour})
+		l.put("short", 1, store.Index{State: store.Pending, Wait: 50 * time.Millisecond})
+		listed := func(job string) []store.Entry { return l.list(store.Filter{Contains: job}) }
+
+		// The tolerance is wide, so that a slow machine can't fail the test.
+		aboutAnHour := func(e store.Entry) bool { return e.Wait.Round(time.Hour) == time.Hour }
+
+		l.await("List returns a Wait of zero for the job that is due", func() bool {
+			return slices.ContainsFunc(listed("short"), dueNow)
+		})
+		l.await("List returns a shorter Wait for the job that is not due yet", func() bool {
+			return slices.ContainsFunc(listed("long"), func(e store.Entry) bool { return aboutAnHour(e) && e.Wait < time.Hour })
+		})
+		l.await("Due returns the job with its lease as the Wait", func() bool {
+			return slices.ContainsFunc(get(l.workerStore().Due(l.ctx, 9, time.Hour, nil)), aboutAnHour)
+		})
+		l.await("List returns the rest of the lease as the Wait", func() bool {
+			return slices.ContainsFunc(listed("short"), aboutAnHour)
+		})
+	}},
 	{"list/pages", "List returns the open jobs after After, ordered by Since and then by job ID.", func(l *log) {
 		const jobs = 130
 		each(jobs, func(i int) {
