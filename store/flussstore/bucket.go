@@ -34,7 +34,7 @@ type bucket struct {
 	}
 
 	savedNext, savedMS int64   // the end of the last checkpoint, and the commit time there
-	nextAttempt        int64   // after a failure, the offset at which to try a checkpoint again
+	attemptedNext      int64   // the value of next when a checkpoint was last due, even if none was written
 	saving             bool    // a task is writing a checkpoint because the log has grown
 	renewing           mutex   // held while a checkpoint is written because the last one is old
 	renewal            failure // the result of the last such checkpoint; renewing guards it
@@ -205,9 +205,18 @@ func (s *Store) readUpTo(ctx context.Context, b *bucket, to int64) error {
 	return nil
 }
 
-// maxUnindexed limits how many bytes of events can accumulate before their jobs' index entries are
-// updated. Updating an entry is what frees the events of an ended job.
+// maxUnindexed is how many bytes of events can accumulate before their jobs' index entries are
+// updated, if the histories are short. Updating an entry is what frees the events of an ended job.
 const maxUnindexed = 512 << 10
+
+// needsReindex reports whether enough events have accumulated to update their jobs' index entries.
+//
+// An update parses a job's whole history. A store that is catching up on long histories would parse
+// all of them again for every maxUnindexed bytes, which takes minutes. So it also waits for as many
+// bytes as it parsed the last time, which at most doubles the memory that those histories take anyway.
+func (m *jobs) needsReindex() bool {
+	return m.staleSize > max(maxUnindexed, m.parsedSize)
+}
 
 // apply atomically adds a batch of records to a bucket's state. If estimated is true, the batch is
 // one that this store has written and not read back, and its commit times are only lower bounds.
@@ -244,9 +253,9 @@ func (s *Store) apply(ctx context.Context, b *bucket, batch []logRecord, estimat
 	}
 
 	s.spillIfFullLocked(b)
-	unindexed := b.staleSize
+	needsReindex := b.needsReindex()
 	s.mu.Unlock()
-	if unindexed > maxUnindexed {
+	if needsReindex {
 		_ = s.reindex(ctx, b) // the remaining jobs stay stale
 	}
 	return nil

@@ -125,11 +125,18 @@ func (s *Store) keepRecords(b *bucket, records []store.Record, firstOffset int64
 }
 
 // saveIfGrownLocked starts a checkpoint if enough records have followed the last one. A large
-// checkpoint is written less often, so that it adds at most about a fifth to the log's volume.
+// checkpoint is written less often, so that with short histories it adds at most about a fifth to
+// the log's volume.
+//
+// A checkpoint copies every event of the open jobs, and an action that is retried for days has
+// thousands. At a fixed interval, the total size of the checkpoints would grow with the square of the
+// time. So the bucket must also have grown by half of its open events, which limits the copies to two
+// for each new record. The checkpoints that protect against the TTL don't wait for this; see
+// [Store.renewCheckpoint].
 func (s *Store) saveIfGrownLocked(b *bucket) {
 	size := int64(summarySize*len(b.ended) + 1000*len(b.open))
-	interval := max(s.checkpointEvery, size/100)
-	isDue := b.next >= max(b.savedNext+interval, b.nextAttempt)
+	interval := max(s.checkpointEvery, size/100, int64(b.openEvents/2))
+	isDue := b.next >= max(b.savedNext, b.attemptedNext)+interval
 	if !isDue || b.saving || !s.isWriter {
 		return
 	}
@@ -150,7 +157,7 @@ func (s *Store) saveIfGrownLocked(b *bucket) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		b.saving = false
-		b.nextAttempt = next + interval
+		b.attemptedNext = next
 	})
 }
 
@@ -327,8 +334,11 @@ func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
 			Head: store.Head{Events: last.Step, Last: last.EventID}, claim: claimOf(last.EventID),
 			firstMS: o.FirstMS, lastMS: last.CommitMS, offsets: o.Offsets, records: o.Records,
 		}
-		state.open[keyOf(last.JobID)] = j
+		state.addOpen(keyOf(last.JobID), j)
 		state.markStale(j)
+
+		// The checkpoint's writer has just parsed this history, so doing that again now would free nothing.
+		state.parsedSize += sizeOf(j.records...)
 	}
 
 	s.mu.Lock()

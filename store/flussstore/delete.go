@@ -63,7 +63,7 @@ func (m *jobs) remove(r *logRecord) {
 		if j.Events == 0 || j.lastOffset() != t.lastOffset {
 			continue
 		}
-		delete(m.open, t.key)
+		m.removeOpen(t.key)
 		delete(m.ended, t.key)
 		latestMS := min(j.lastMS+maxEarly.Milliseconds(), r.CommitMS) // lastMS may be a lower bound
 		m.deletedMS = max(m.deletedMS, j.lastMS, latestMS)

@@ -41,6 +41,7 @@ func (s *Store) reindex(ctx context.Context, b *bucket) (readErr error) {
 	stale := b.stale
 	b.stale = nil
 	b.staleSize = 0
+	parsedSize := 0
 	for _, j := range stale {
 		k := keyOf(j.name())
 		if !j.stale || b.open[k] != j {
@@ -62,6 +63,9 @@ func (s *Store) reindex(ctx context.Context, b *bucket) (readErr error) {
 			s.logger.ErrorContext(ctx, "job is damaged; inspect it with intentctl trace", "job", h.Job, "error", err)
 			err = nil
 		}
+		if x.State != store.Ended { // an ended job won't be parsed again
+			parsedSize += sizeOf(h.Records...)
+		}
 
 		s.mu.Lock()
 		readErr = cmp.Or(readErr, err)
@@ -75,6 +79,8 @@ func (s *Store) reindex(ctx context.Context, b *bucket) (readErr error) {
 			j.needsLease = x.Worker != "" && (x.State == store.Active || x.State == store.Held)
 		}
 	}
+
+	b.parsedSize = parsedSize
 	return readErr
 }
 

@@ -24,13 +24,24 @@ type jobs struct {
 	ended map[key]summary
 	runs  []*run // the summaries that are not in memory
 
+	openEvents int // the number of events of the jobs in open
+
 	deletedMS int64 // no event of a deleted job was committed later
 	// An ended job that took longer than maxSpanMS stays in open, because the TTL could remove its
 	// first events before its retention is over. Zero means no limit.
 	maxSpanMS int64
 
-	stale     []*job // jobs whose index entry must be derived
-	staleSize int    // the approximate size of their new events, in bytes
+	stale      []*job // jobs whose index entry must be derived
+	staleSize  int    // the approximate size of their new events, in bytes
+	parsedSize int    // the approximate size of the open jobs' histories that the last reindex parsed
+}
+
+// sizeOf returns about how many bytes some events take in memory.
+func sizeOf(records ...store.Record) (size int) {
+	for i := range records {
+		size += 512 + len(records[i].Detail)
+	}
+	return size
 }
 
 func newJobs(retention time.Duration) jobs {
@@ -110,17 +121,35 @@ func (m *jobs) add(k key, r *logRecord) *job {
 		j.firstMS = j.lastMS
 	}
 
+	if m.open[k] == nil { // the job is new, or had ended
+		m.addOpen(k, j)
+		delete(m.ended, k)
+	}
+
 	j.Events = r.Step
 	j.Last = r.EventID
 	j.claim = claimOf(r.EventID)
 	j.lingers = false
 	j.offsets = append(j.offsets, r.offset)
 	j.records = append(j.records, store.Record{CommitMS: j.lastMS, Event: r.Event})
-	m.open[k] = j
-	delete(m.ended, k)
+	m.openEvents++
 	m.markStale(j)
-	m.staleSize += 512 + len(r.Detail)
+	m.staleSize += sizeOf(r.Record)
 	return j
+}
+
+// addOpen adds a job to the open jobs, which must not contain it yet.
+func (m *jobs) addOpen(k key, j *job) {
+	m.open[k] = j
+	m.openEvents += len(j.offsets)
+}
+
+// removeOpen removes a job from the open jobs, if it is one of them.
+func (m *jobs) removeOpen(k key) {
+	if j := m.open[k]; j != nil {
+		m.openEvents -= len(j.offsets)
+		delete(m.open, k)
+	}
 }
 
 func (m *jobs) markStale(j *job) {
@@ -157,7 +186,7 @@ func (m *jobs) setIndex(k key, j *job, x store.Index, waitStart time.Time) {
 		j.entry = store.Entry{}
 	default:
 		m.ended[k] = j.summary()
-		delete(m.open, k)
+		m.removeOpen(k)
 	}
 }
 
