@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -33,6 +34,12 @@ func ExampleReceiptLookup() {
 			return nil, errors.New("the response is not a charge")
 		}
 		return &receipt.Receipt{Reference: found.ID, Key: found.Key, Digest: found.SHA256, Response: resp}, nil
+	}
+
+	contract := receipt.Contract{
+		KeyTTL:      24 * time.Hour,
+		Reference:   "id",
+		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 	}
 
 	// A process has recorded a charge, and crashed.

@@ -17,7 +17,7 @@ import (
 // enqueueCharge enqueues an order's charge in the transaction that creates the order. On PostgreSQL,
 // use pgstore.Enqueue, which also takes the name of the log's schema.
 func enqueueCharge(ctx context.Context, tx *sql.Tx) error {
-	charge := intent.POST("payments", "/charges", Charge{Amount: 1799})
+	charge := intent.POST("payments", "/charges", map[string]int{"amount": 1799})
 	query, args, err := sqlitestore.Enqueue("order-1729", "charge", charge)
 	if err != nil {
 		return err

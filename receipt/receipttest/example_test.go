@@ -3,35 +3,44 @@ package receipttest_test
 import (
 	"context"
 	"fmt"
-	"log"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"time"
 
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
 
-// This service checks the idempotency key when a request arrives, but not again when it performs the
-// effect. The probe finds the bug by letting a retry overtake the first request.
+// The contract says that this service keeps idempotency keys for a day, but the service ignores them.
+// The probe finds that out by repeating requests and counting the tickets.
 func ExampleProbe() {
-	tickets := newService(checkOnEntry)
+	var tickets atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"id": %d}`, tickets.Add(1))
+	}))
+	defer service.Close()
 
-	report, err := receipttest.Probe(context.Background(), tickets.target(), &receipttest.Options{
-		Effects: tickets.countEffects,
-		Delay:   tickets.delay,
+	target := intentlog.Target{Base: service.URL, Contract: receipt.Contract{KeyTTL: 24 * time.Hour, Reference: "id"}}
+	report, err := receipttest.Probe(context.Background(), target, &receipttest.Options{
+		Effects: func(context.Context) (int, error) { return int(tickets.Load()), nil },
 	})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	fmt.Print(report)
 	// Output:
-	// FAIL  delayed request: 2 effects after a retry overtook the first request
+	// FAIL  repeated request: 2 effects after sending one request twice
+	// FAIL  same key, different payload: 3 effects for one key: the different payload was processed as a new request
+	// FAIL  concurrent requests: 9 effects after 8 concurrent requests
+	// skip  delayed request: set Options.Delay
+	// skip  lookup during a request: the contract has no Lookup
+	// skip  lookup after a request: the contract has no Lookup
+	// skip  lookup of an unknown key: the contract has no Lookup
+	// skip  lookup without credentials: the contract has no Lookup
 	// skip  crash during a request: set Options.Crash and Options.Effects
 	// skip  key expiry: set Options.Expire
-	// ok    repeated request: 1 effect
-	// ok    same key, different payload: the result is conflict
-	// ok    concurrent requests: 1 effect after 8 concurrent requests, 4 times
-	// ok    lookup during a request: the result is absent
-	// ok    lookup after a request: found the effect 8 times
-	// ok    lookup of an unknown key: the result is absent
-	// ok    lookup without credentials: the result is unknown (auth): status 401
 	// KeyTTL: not confirmed
-	// Lookup: confirmed
+	// Lookup: not confirmed
 }

@@ -52,6 +52,28 @@ func TestProbeHonestService(t *testing.T) {
 	require.True(t, report.Lookup)
 }
 
+// The report lists the failed checks first, and says how to run the skipped ones.
+func TestReportString(t *testing.T) {
+	report, err := probe(t, checkOnEntry, func(_ *intentlog.Target, opts *receipttest.Options) {
+		opts.Crash = nil
+		opts.Expire = nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, `FAIL  delayed request: 2 effects after a retry overtook the first request
+skip  crash during a request: set Options.Crash and Options.Effects
+skip  key expiry: set Options.Expire
+ok    repeated request: 1 effect
+ok    same key, different payload: the result is conflict
+ok    concurrent requests: 1 effect after 8 concurrent requests, 4 times
+ok    lookup during a request: the result is absent
+ok    lookup after a request: found the effect 8 times
+ok    lookup of an unknown key: the result is absent
+ok    lookup without credentials: the result is unknown (auth): status 401
+KeyTTL: not confirmed
+Lookup: confirmed
+`, report.String())
+}
+
 // The probe checks what the contract promises for the probe's own requests.
 func TestProbeEndpoints(t *testing.T) {
 	for pattern, want := range map[string]time.Duration{"POST /": retention, "POST /other": 0} {

@@ -5,21 +5,18 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
-	"github.com/intentlog/intentlog/worker"
 )
 
-// The first worker creates the log's table, with three copies of each event.
+// The first process creates the log's table, with three copies of each event. That takes a cluster
+// of at least three tablet servers.
 func Example() {
-	fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 3, TCP: true})
-	if err != nil {
-		panic(err)
-	}
-	defer fake.Close()
 	ctx := context.Background()
-	bootstrap := fake.Bootstrap() // the host and port of any server in the cluster
+	bootstrap := "localhost:9123" // the host and port of any server in the cluster
 
 	log, err := flussstore.Open(ctx, bootstrap, &flussstore.Options{Create: true, Replicas: 3})
 	if err != nil {
@@ -27,12 +24,11 @@ func Example() {
 	}
 	defer log.Close()
 
-	w, err := worker.Open(ctx, log, nil)
-	if err != nil {
-		panic(err)
+	desk := intentlog.Target{Base: "https://desk.example"}
+	in := intent.POST("desk", "/tickets", map[string]string{"subject": "Parcel is late"}).WithAction("order-1", "ticket")
+	if _, err := recovery.Send(ctx, log, in, desk, nil); err != nil {
+		fmt.Println("not confirmed:", err)
 	}
-	defer w.Close()
-	// Output:
 }
 
 // With only Create set, a new table gets the cluster's default number of replicas.
@@ -46,25 +42,18 @@ func ExampleOpen_create() {
 }
 
 // This example requires three copies of each event, two of which must exist before an append is
-// acknowledged. The cluster promises less, so Open refuses it.
+// acknowledged. Open refuses a cluster that promises less.
 func ExampleOpen() {
-	fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 3, TCP: true})
-	if err != nil {
-		panic(err)
-	}
-	defer fake.Close()
-
-	st, err := flussstore.Open(context.Background(), fake.Bootstrap(), &flussstore.Options{
+	log, err := flussstore.Open(context.Background(), "localhost:9123", &flussstore.Options{
 		Create: true, Buckets: 3, Replicas: 3,
 		Require: flussstore.Durability{Replicas: 3, MinISR: 2},
 	})
 	if errors.Is(err, store.ErrNotDurableEnough) {
-		fmt.Println("refused:", store.ErrNotDurableEnough)
+		fmt.Println("refused:", err)
 		return
 	}
 	if err != nil {
 		panic(err)
 	}
-	defer st.Close()
-	// Output: refused: the log does not meet the required durability
+	defer log.Close()
 }

@@ -240,6 +240,20 @@ func TestOpenRequire(t *testing.T) {
 	})
 }
 
+// A cluster with the default settings can keep three copies, but may acknowledge an append that has only one.
+func TestOpenRequireOnDefaultCluster(t *testing.T) {
+	fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 3, TCP: true})
+	require.NoError(t, err)
+	t.Cleanup(fake.Close)
+
+	o := flussstore.Options{Create: true, Buckets: 3, Replicas: 3}
+	begin(t, mustOpen(t, fake.Bootstrap(), o), "job")
+
+	o.Require = flussstore.Durability{Replicas: 3, MinISR: 2}
+	_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
+	require.ErrorIs(t, err, store.ErrNotDurableEnough)
+}
+
 func TestAppendLoweredDurability(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var minISR atomic.Value

@@ -6,6 +6,7 @@ import (
 	"go/doc/comment"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"os"
 	"path"
 	"path/filepath"
@@ -23,7 +24,7 @@ type reference struct {
 	decls    []ast.Decl      // the exported declarations, without function bodies and unexported fields
 	comments []string        // the comments of the package, of decls and of the examples
 	internal map[string]bool // the names of the internal packages that it imports
-	examples int
+	examples []*doc.Example
 }
 
 // references returns the packages that users can import, including those of nested modules, by
@@ -57,7 +58,7 @@ func references(t *testing.T) map[string]*reference {
 }
 
 func newReference(pkg *doc.Package, examples []*doc.Example) *reference {
-	r := &reference{Package: pkg, comments: []string{pkg.Doc}, internal: map[string]bool{}, examples: len(examples)}
+	r := &reference{Package: pkg, comments: []string{pkg.Doc}, internal: map[string]bool{}, examples: examples}
 	for _, imported := range pkg.Imports {
 		r.internal[path.Base(imported)] = strings.HasPrefix(imported, module+"/internal/")
 	}
@@ -148,10 +149,45 @@ func TestReferenceHasNoVariablesButErrors(t *testing.T) {
 
 func TestReferenceHasExamples(t *testing.T) {
 	for _, r := range references(t) {
-		if r.examples == 0 {
+		if len(r.examples) == 0 {
 			t.Errorf("package %s has no Example", r.Name)
 		}
 	}
+}
+
+// pkg.go.dev shows an example as a whole program, which must compile in the reader's own module.
+func TestReferenceExamplesCanBeCopied(t *testing.T) {
+	for _, r := range references(t) {
+		for _, example := range r.examples {
+			if !isWholeProgram(example.Play) {
+				t.Errorf("%s: Example%s isn't a whole program; put it in package %[1]s_test, and declare its helpers in the same file", r.Name, example.Name)
+				continue
+			}
+			for node := range ast.Preorder(example.Play) {
+				if spec, ok := node.(*ast.ImportSpec); ok && strings.Contains(spec.Path.Value, "/internal/") {
+					t.Errorf("%s: Example%s imports %s, which is internal", r.Name, example.Name, spec.Path.Value)
+				}
+			}
+		}
+	}
+}
+
+// isWholeProgram reports whether an example's program declares or imports every name that it uses.
+// Usually go/doc makes no program otherwise, but it doesn't check an example that has a file to itself.
+func isWholeProgram(program *ast.File) bool {
+	if program == nil {
+		return false
+	}
+	for _, ident := range program.Unresolved {
+		imported := slices.ContainsFunc(program.Imports, func(spec *ast.ImportSpec) bool {
+			elements := strings.Split(strings.Trim(spec.Path.Value, `"`), "/")
+			return spec.Name.String() == ident.Name || slices.Contains(elements, ident.Name)
+		})
+		if !imported && types.Universe.Lookup(ident.Name) == nil {
+			return false
+		}
+	}
+	return true
 }
 
 var (
