@@ -33,7 +33,7 @@ type jobs struct {
 
 	stale      []*job // jobs whose index entry must be derived
 	staleSize  int    // the approximate size of their new events, in bytes
-	parsedSize int    // the approximate size of the open jobs' histories that the last reindex parsed
+	parsedSize int    // the approximate size of the open jobs' histories that were last parsed or restored
 }
 
 // sizeOf returns about how many bytes some events take in memory.

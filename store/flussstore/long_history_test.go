@@ -144,12 +144,33 @@ func TestLongHistoryEndedElsewhere(t *testing.T) {
 		scanOpen()
 
 		finish(t, st, jobIn(0, 0), head)
+		scanOpen() // reads the end
 		scanOpen()
 		require.Equal(t, 1, other.Summaries()[0])
 
 		parsed.Store(0)
 		scanOpen()
 		require.Zero(t, parsed.Load())
+	})
+}
+
+// An event after the scan's time would look like a clock that was set back.
+func TestScanTimeCoversSlowParsing(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		begin(t, st, jobIn(0, 0))
+		other := another(t, fake)
+		_, err := other.View(t.Context(), jobIn(0, 0))
+		require.NoError(t, err)
+		other.SetIndexer(func(*store.History) (store.Index, error) {
+			time.Sleep(10 * time.Second)
+			return store.Index{}, nil
+		})
+
+		time.AfterFunc(5*time.Second, func() { begin(t, other, jobIn(0, 1)) })
+		require.NoError(t, other.Scan(t.Context(), false, func(h store.History) error {
+			require.LessOrEqual(t, h.Records[h.Events-1].CommitMS, h.Now.UnixMilli(), h.Job)
+			return nil
+		}))
 	})
 }
 

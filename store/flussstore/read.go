@@ -195,14 +195,16 @@ func (s *Store) scan(ctx context.Context, update bucketReader, all bool, fn func
 	if err := s.usable(ctx); err != nil {
 		return err
 	}
+
+	// Index what earlier calls have read. Otherwise a program that only scans would keep holding and parsing the long
+	// histories that another process has ended. That can take seconds, so it must not separate a snapshot from its time.
+	if !all {
+		_ = s.eachBucket(func(b *bucket) error { return s.reindex(ctx, b) }) // the jobs that stay stale are read again below
+	}
+
 	snapshots := make([]snapshot, len(s.buckets))
 	err := s.eachBucket(func(b *bucket) (err error) {
 		snapshots[b.id].now, err = update(ctx, b)
-		if err == nil && !all {
-			// The scan has to find out which jobs have ended anyway. Keep the result, or a program that
-			// only scans would go on holding and parsing the long histories that another process has ended.
-			_ = s.reindex(ctx, b) // the jobs that stay stale are read again below
-		}
 		return err
 	})
 	if err != nil {
