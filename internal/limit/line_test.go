@@ -56,6 +56,13 @@ func TestLineKeepsOrderAndClosesGaps(t *testing.T) {
 			require.Len(t, admitted, 1)
 			require.Equal(t, want, <-admitted)
 		}
+
+		// Those who gave up no longer take up room.
+		for range 10 {
+			go func() { _, _ = l.Acquire(t.Context(), post("/a")) }()
+		}
+		synctest.Wait()
+		require.Equal(t, 10, l.set.targets["bank"].permits)
 	})
 }
 
