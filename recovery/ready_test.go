@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -326,18 +328,20 @@ func TestResendRepeatsLookupAfterOutage(t *testing.T) {
 	}
 }
 
-// The service comes back, but its lookup keeps hanging. There is time for neither two whole lookups nor a second turn.
+// The service comes back, but its lookup keeps failing slowly. There is time for neither two whole lookups nor a second turn.
 func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
 	const timeLeft = 15 * time.Second
-	for _, limit := range []string{"deadline", "expiry"} {
+	for _, limit := range []string{"deadline", "expiry", "hang"} {
 		runShop(t, limit, func(t *testing.T, s *shop) {
 			var lookups atomic.Int32
 			s.target.InDoubt = intentlog.AtLeastOnce
 			s.target.PerSecond = 0.01
 			s.target.Contract.Lookup = func(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
 				lookups.Add(1)
-				<-ctx.Done()
-				return nil, ctx.Err()
+				if limit == "hang" {
+					<-ctx.Done()
+				}
+				return nil, cmp.Or(backoff.Sleep(ctx, 9*time.Second), errReset)
 			}
 			c := s.pause()
 
@@ -360,6 +364,9 @@ func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
 			require.NoError(t, s.recoverOnce(ctx))
 			require.NoError(t, s.outcome(job))
 			require.EqualValues(t, 3, lookups.Load())
+			if limit == "hang" { // It keeps the permit for only a second, after ten for the first lookup.
+				require.Equal(t, timeLeft-11*time.Second, time.Until(end).Round(time.Second))
+			}
 		})
 	}
 }

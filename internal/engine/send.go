@@ -180,6 +180,10 @@ func (s *resolver) repeatedLookup(a *history.Action, beginBy time.Time) func(con
 
 	lookUp := s.prepareLookup(a)
 	timeout := s.lookupTimeout(a)
+	if isTimeout(s.lookup.Err) {
+		timeout = time.Second // It may hang again, and other requests may be waiting for the permit.
+	}
+
 	return func(ctx context.Context) {
 		deadline, _ := ctx.Deadline()
 		for _, end := range []time.Time{deadline, beginBy} {
