@@ -128,8 +128,8 @@ type Target struct {
 	// have a separate limit of the same size, so that polling can't crowd out requests. Defaults to
 	// no limit.
 	//
-	// Requests wait in order of arrival, and one that expires or whose caller gives up leaves the line. One that would
-	// wait for more than 10 seconds is tried again later instead. Before you enqueue thousands, see
+	// Requests wait in order of arrival, and one that expires or whose caller gives up leaves the line. One whose turn
+	// is more than 10 seconds away is tried again later instead. Before you enqueue thousands, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit breaker of an
@@ -187,7 +187,7 @@ type InDoubt uint8
 // half an hour if the lookup is broken. Neither delay applies to a retry that the contract makes safe, or in the
 // last ten minutes before Intent.Expires. If you set that and rely on Worker.RunOnce, call RunOnce more often than
 // every ten minutes. Even so, fewer resends fit before the expiry while the lookup is broken, and the job's next
-// action may expire while it waits. If a resend has had to wait for Target.Ready, a lookup that failed is tried once more
+// action may expire while it waits. If Target.Ready has turned a resend away, a lookup that failed is tried once more
 // just before the request is sent, and PerSecond doesn't count that lookup.
 //
 // A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
