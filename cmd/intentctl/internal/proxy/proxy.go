@@ -142,6 +142,13 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	// Only the server may close the body. After a timeout, the library closes it in the background,
+	// and the server could then keep the connection and take the rest of the body for a new request.
+	r = r.WithContext(r.Context()) // a copy, because the server still uses the original
+	if r.Body != http.NoBody {
+		r.Body = io.NopCloser(r.Body)
+	}
+
 	target, path := splitTarget(r.RequestURI)
 	switch service := p.services[target]; {
 	case r.Method == http.MethodPost && r.RequestURI == "/-/cancel":
@@ -367,7 +374,7 @@ func writeOutcome(w http.ResponseWriter, resp *http.Response, err error) {
 // update handles a cancellation or a report. It passes the action and the request's body to record.
 func (p *proxy) update(w http.ResponseWriter, r *http.Request, record func(ctx context.Context, job, name string, body []byte) error) {
 	job, name, actionErr := actionOf(r)
-	body, bodyErr := httpcall.BufferBody(r.WithContext(r.Context()))
+	body, bodyErr := httpcall.BufferBody(r)
 	err := cmp.Or(actionErr, bodyErr)
 	if err == nil {
 		err = record(r.Context(), job, name, body)

@@ -23,7 +23,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -606,9 +608,49 @@ func TestBodyNeverEnds(t *testing.T) {
 			fmt.Fprintf(client, "POST %s HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer t\r\nIntentlog-Action: 1/a\r\nContent-Length: 9\r\n\r\n{", path)
 
 			response, err := io.ReadAll(client)
-			require.NoError(t, err)
+			require.NoError(t, err, "the connection stayed open after %q", response)
 			require.Contains(t, string(response), "HTTP/1.1 500", "a timeout must not look permanent")
 			require.Contains(t, string(response), "read the request body")
+		})
+	}
+}
+
+type watchedBody struct {
+	io.Reader
+	closed atomic.Bool
+}
+
+func (b *watchedBody) Close() error {
+	b.closed.Store(true)
+	return nil
+}
+
+// Closing the body races with the server, which TestBodyNeverEnds notices only once in about 100 runs.
+func TestHandlerDoesNotCloseBody(t *testing.T) {
+	for name, row := range map[string]struct{ path, action string }{
+		"action":    {"/bank/charges", "1/a"},
+		"no_action": {"/bank/charges", ""},
+		"report":    {"/-/report", "1/a"},
+		"cancel":    {"/-/cancel", "1/a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config, err := parseConfig([]byte(`{"token": "t", "targets": {"bank": {"base": "http://bank.example"}}}`))
+			require.NoError(t, err)
+			w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: config.targets})
+			require.NoError(t, err)
+			defer w.Close()
+
+			body := &watchedBody{Reader: iotest.ErrReader(io.ErrUnexpectedEOF)}
+			req := httptest.NewRequest(http.MethodPost, row.path, body)
+			req.Header.Set(tokenHeader, "t")
+			if row.action != "" {
+				req.Header.Set(actionHeader, row.action)
+			}
+			resp := httptest.NewRecorder()
+			(&proxy{worker: w, services: config.services, token: config.token}).ServeHTTP(resp, req)
+
+			require.Equal(t, http.StatusBadRequest, resp.Code, resp.Body)
+			require.False(t, body.closed.Load())
 		})
 	}
 }
