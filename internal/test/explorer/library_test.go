@@ -426,9 +426,11 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 		}
 	}
 
-	var limits [4]bool
+	var limits [5]bool
 	if a.Status.Open() && !a.Disputed() {
-		sum.settled = s.settles && a.Sent > 0 && a.Grant == 0 && since(a.LastSendMS) > settlesWithin
+		// This matters even during a grant, which leaves LastSendMS as it is if its request is turned away.
+		earlierSettled := s.settles && a.Sent > 0 && since(a.LastSendMS) > settlesWithin
+		sum.settled = earlierSettled && a.Grant == 0
 		sum.rested = s.resends && a.Sent > 0 && since(a.LastSendMS) >= shortTick.duration()
 		sum.expired = s.expires && m.now.Sub(epoch) > expiresAfter
 		limits = [...]bool{
@@ -436,6 +438,7 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 			s.key && a.Sent > 0 && since(a.FirstSendMS)-since(a.LastSendMS) > keyTTL,
 			a.Accepted != "" && m.now.After(a.Overdue()),
 			sum.settled && a.Throttled && since(a.LastSendMS)-since(a.HeldMS) > settlesWithin,
+			earlierSettled,
 		}
 	}
 

@@ -73,6 +73,7 @@ func quickSetups() []setup {
 		setup{settles: true, lookup: true, judged: true},
 		setup{judged: true, forced: true},
 		setup{judged: true, overlap: true},
+		setup{settles: true, lookup: true, forced: true},
 		setup{settles: true, lookup: true, overlap: true},
 		setup{settles: true, lookup: true, expires: true},
 		setup{lookup: true, judged: true, oldReplica: true},
