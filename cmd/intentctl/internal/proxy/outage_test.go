@@ -34,8 +34,7 @@ type simulation struct {
 
 func simulate(t *testing.T, respond func(*http.Request) (int, http.Header)) *simulation {
 	s := &simulation{t: t, log: memstore.New(nil), respond: respond}
-	config, err := parseConfig([]byte(`{"token": "t", "targets": {"bank": {"base": "http://bank.example"}}}`))
-	require.NoError(t, err)
+	config := minimalConfig(t)
 	target := config.targets["bank"]
 	target.Transport = s
 	config.targets["bank"] = target

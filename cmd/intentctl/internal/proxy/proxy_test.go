@@ -567,6 +567,14 @@ func TestBuiltInContractsAreComplete(t *testing.T) {
 	require.ElementsMatch(t, names, slices.Collect(maps.Keys(builtInContracts)))
 }
 
+// minimalConfig returns a configuration with the token "t" and one target, "bank".
+func minimalConfig(t *testing.T) *config {
+	t.Helper()
+	config, err := parseConfig([]byte(`{"token": "t", "targets": {"bank": {"base": "http://bank.example"}}}`))
+	require.NoError(t, err)
+	return config
+}
+
 // pipeListener accepts in-memory connections, whose deadlines follow the clock of synctest.
 type pipeListener struct {
 	conns  chan net.Conn
@@ -593,8 +601,7 @@ func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 func TestBodyNeverEnds(t *testing.T) {
 	for _, path := range []string{"/bank/charges", "/-/report"} {
 		synctest.Test(t, func(t *testing.T) {
-			config, err := parseConfig([]byte(`{"token": "t", "targets": {"bank": {"base": "http://bank.example"}}}`))
-			require.NoError(t, err)
+			config := minimalConfig(t)
 			listener := pipeListener{conns: make(chan net.Conn)}
 			listener.closed, listener.close = context.WithCancel(t.Context())
 			done := make(chan error, 1)
@@ -634,8 +641,7 @@ func TestHandlerDoesNotCloseBody(t *testing.T) {
 		"cancel":    {"/-/cancel", "1/a"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			config, err := parseConfig([]byte(`{"token": "t", "targets": {"bank": {"base": "http://bank.example"}}}`))
-			require.NoError(t, err)
+			config := minimalConfig(t)
 			w, err := worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: config.targets})
 			require.NoError(t, err)
 			defer w.Close()
