@@ -243,6 +243,12 @@ func outgoing(r *http.Request, service *httpcall.Service, path string) (*http.Re
 // forward sends a request that isn't an action to the service, without recording it. It refuses
 // requests that may have an effect.
 func forward(w http.ResponseWriter, r *http.Request, service *httpcall.Service, path string) {
+	// The service may answer while the transport is still reading the body. If that read then fails on a malformed
+	// trailer, the server may not notice, and take the bytes after it for a new request.
+	if r.ContentLength < 0 {
+		w.Header().Set("Connection", "close")
+	}
+
 	req, err := outgoing(r, service, path)
 	if err != nil {
 		writeError(w, http.StatusBadRequest, "invalid", err)

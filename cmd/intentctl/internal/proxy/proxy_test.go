@@ -622,6 +622,22 @@ func TestBodyNeverEnds(t *testing.T) {
 	}
 }
 
+// The service may answer before the body has been read, so the server can't be trusted to notice a malformed trailer.
+func TestForwardedChunkedRequestEndsConnection(t *testing.T) {
+	url, _ := start(t, memstore.New(nil), `"bank": {"base": "`+newBank(t).url+`"}`)
+	for body, closes := range map[io.Reader]bool{http.NoBody: false, iotest.OneByteReader(strings.NewReader("{}")): true} {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/bank/paid", body)
+		require.NoError(t, err)
+		req.Header.Set(tokenHeader, clientToken)
+
+		resp, err := http.DefaultClient.Do(req)
+		require.NoError(t, err)
+		resp.Body.Close()
+		require.Equal(t, http.StatusOK, resp.StatusCode)
+		require.Equal(t, closes, resp.Close)
+	}
+}
+
 type watchedBody struct {
 	io.Reader
 	closed atomic.Bool
