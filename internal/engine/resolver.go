@@ -101,6 +101,9 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	}
 
 	a := s.journal.state.Action(s.action)
+	if s.steps == 0 {
+		s.attempts.wasThrottled = a.Status == history.Held && a.Hold.Unsent && a.Hold.Reason == receipt.ReasonThrottled && a.Hold.From == ""
+	}
 
 	// A caller doesn't poll a pending action, because Worker.Run does that at the contract's pace. It
 	// only deals with evidence that it has gathered itself.

@@ -178,6 +178,11 @@ func (s *resolver) repeatedLookup(a *history.Action, beginBy time.Time) func(con
 		return nil
 	}
 
+	// If the service's rate limit counts lookups, the repeat may use up the very call that the resend needs, every time.
+	if s.attempts.wasThrottled || s.attempts.throttled >= 2 {
+		return nil
+	}
+
 	lookUp := s.prepareLookup(a)
 	timeout := s.lookupTimeout(a)
 	if isTimeout(s.lookup.Err) {

@@ -34,7 +34,9 @@ type attempts struct {
 	sends           int // requests that count toward MaxSends; see noteAttempt
 	backoffs        int
 	redirects       int
+	throttled       int // requests that a rate limit has turned away
 	reauthenticated bool
+	wasThrottled    bool // that happened in the last call before this one
 	hadRetryAfter   bool // a response has asked for a pause, which may not be recorded
 }
 
@@ -43,6 +45,10 @@ func (s *resolver) noteAttempt(result *decide.Result, redirect *url.URL) {
 	const maxRedirects = 5
 
 	s.attempts.hadRetryAfter = s.attempts.hadRetryAfter || result.RetryAfter > 0
+	if result.Proof == decide.Unprocessed && result.Reason == receipt.ReasonThrottled {
+		s.attempts.throttled++
+	}
+
 	s.attempts.redirect = redirect
 	s.attempts.backoffCause = nil
 	switch {
