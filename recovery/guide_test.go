@@ -399,7 +399,7 @@ func TestGuidePauseLoopDuringOutage(t *testing.T) {
 
 // A request takes three minutes, and the loop makes a pass after two.
 func TestGuideLeaseCoversTimeout(t *testing.T) {
-	for lease, reviews := range map[time.Duration]int{0: 1, 6 * time.Minute: 0} {
+	for lease, reviews := range map[time.Duration]int{0: 0, time.Minute: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)
 			s.target.Contract.KeyTTL = 0

@@ -73,7 +73,7 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 //   - If the store failed, the intent may have been recorded anyway. Call Record again. If that
 //     returns a RecordedError, leave the action to [Recover].
 func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
-	svc, err := engine.NewService(target)
+	svc, err := opts.service(target)
 	if err := cmp.Or(checkContract(target.Contract), err, opts.check(), checkLog(log)); err != nil {
 		return nil, fmt.Errorf("record %q: %w", in.Action, err)
 	}

@@ -75,6 +75,23 @@ func (opts *Options) check() error {
 	return cmp.Or(duration.Check("Lease", opts.Lease, time.Second), duration.Check("Timeout", opts.Timeout, time.Millisecond))
 }
 
+// service converts a target for the engine. opts may be nil.
+func (opts *Options) service(t intentlog.Target) (*engine.Service, error) {
+	const forReadyAndLog = 30 * time.Second
+
+	svc, err := engine.NewService(t)
+	if err != nil || (opts != nil && opts.Lease != 0) {
+		return svc, err
+	}
+
+	longest := max(t.Timeout, 0)
+	if svc.HTTP != nil {
+		longest = min(longest, svc.HTTP.MaxDuration)
+	}
+	svc.Lease = longest + forReadyAndLog
+	return svc, nil
+}
+
 // engine returns an engine for a program without a heartbeat. opts may be nil.
 func (opts *Options) engine(log store.Store, services func(context.Context, string) (*engine.Service, error)) *engine.Engine {
 	opts = cmp.Or(opts, &Options{})
@@ -277,7 +294,7 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 			return nil, fmt.Errorf("target %q has its own lookup; set Contract.Lookup to the one that you want, and pass a nil lookup", name)
 		}
 
-		svc, err := engine.NewService(t)
+		svc, err := opts.service(t)
 		if err := cmp.Or(t.Contract.Check(), err); err != nil {
 			return nil, fmt.Errorf("target %q: %w", name, err)
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,8 +55,8 @@ func encode(detail any) string {
 // workerClaim returns the claim under which the call may send requests.
 func (j *journal) workerClaim() history.Claim {
 	claim := history.Claim{Worker: j.engine.Options.Worker, Incarnation: j.engine.Options.Incarnation, Program: j.program}
-	if j.engine.Options.Lease != history.DefaultLease {
-		claim.LeaseMS = max(j.engine.Options.Lease.Milliseconds(), 1)
+	if lease := cmp.Or(j.lease, j.engine.Options.Lease); lease != history.DefaultLease {
+		claim.LeaseMS = max(lease.Milliseconds(), 1)
 	}
 	return claim
 }

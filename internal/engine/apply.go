@@ -154,6 +154,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 
 	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
 	j := e.newJournal(job)
+	j.lease = svc.leaseFor(want.Terms.Kept())
 	if !needsRead(want, invalid) {
 		j.assume(&history.Job{ID: job}, clock{})
 	}

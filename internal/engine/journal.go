@@ -32,6 +32,7 @@ type journal struct {
 	job     string
 	program bool // the call runs the function of a Worker.Job
 	begun   time.Time
+	lease   time.Duration // of the call's claims; zero for Options.Lease
 
 	// id identifies the call, and is part of its event IDs. After an unacknowledged append the call
 	// takes a new ID, so that its later events can't be confused with those that may still be

@@ -35,6 +35,8 @@ type Service struct {
 	// Timeout is the target's own, or zero. It limits Send, and can lengthen a worker's lookup.
 	Timeout time.Duration
 	Ready   func(context.Context) error // may be nil
+	// Lease is how long a request of package recovery can be in flight, or zero if Options.Lease applies.
+	Lease time.Duration
 
 	InDoubt    intentlog.InDoubt
 	MaxSends   int                                 // for one action in one call; defaults to 3
@@ -61,6 +63,18 @@ func NewService(t intentlog.Target) (*Service, error) {
 		Timeout: t.Timeout, MaxDuration: t.MaxDuration, MaxResponse: t.MaxResponse,
 	}
 	return svc, svc.HTTP.Check()
+}
+
+// leaseFor returns the lease for a claim, or zero for Options.Lease. It must end in time for a retry with the
+// same idempotency key, which does no harm even if the request is still in flight.
+func (s *Service) leaseFor(keyLeft time.Duration) time.Duration {
+	switch {
+	case s.Lease == 0:
+		return 0
+	case keyLeft > 0:
+		return max(min(s.Lease, keyLeft/2), history.DefaultLease)
+	}
+	return max(s.Lease, history.DefaultLease)
 }
 
 // Service returns the service of a target.
