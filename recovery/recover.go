@@ -32,14 +32,18 @@ type ReceiptLookup = receipt.Lookup
 // Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the defaults.
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
-	// may still be in flight. Set it higher than your longest request plus its Target.Ready, wherever you pass Options,
-	// or Recover may ask for a review of a request that is still running. It never affects whether a retry is
-	// considered safe. It must be at least a second, and defaults to 1 minute.
+	// may still be in flight. It defaults to the target's Timeout plus 30 seconds, but to at most half the time that
+	// the idempotency key has left, and to at least a minute.
+	// It must be at least a second, and never affects whether a retry is considered safe.
+	//
+	// Timeout doesn't bound a streamed response, or a request that you send with [Claim.Do] or by yourself. For those,
+	// set Lease higher than your longest request plus its Target.Ready, wherever you pass Options. Otherwise Recover
+	// may ask for a review of a request that is still running.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor
 	// another goroutine. That is typically true at the startup of a single-instance program.
-	// Recover then examines every open job at once. Otherwise it skips jobs whose lease hasn't ended.
+	// Recover then examines every open job at once, and doesn't back off. Otherwise it skips jobs whose lease hasn't ended.
 	Alone bool
 
 	// Targets describes each service, under the name that its intents use ("" for intent.New). Only Recover uses
@@ -128,6 +132,12 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // store's List method. It returns the error instead if the store has no such method, or if Options.Audit is set.
 //
 // # Outages and rate limits
+//
+// Recover backs off if an action's retries keep failing. The first ten aren't delayed. After that, the wait starts
+// at up to two seconds, and doubles every ten retries, up to 15 minutes. It never exceeds half the time until the
+// intent expires or, if a request may have arrived, until its idempotency key does. Meanwhile the decision is
+// HoldUnknown, and its Apply records nothing and returns an [intentlog.HeldError] that says when the retry is due.
+// Lookups aren't delayed, and [Options.Alone] and an operator's [intentlog.Resend] skip the wait.
 //
 // Recover calls Ready once for each target that has retries. If it fails, those retries become HoldUnknown with
 // [receipt.ReasonUnreachable]. Applying them records nothing, and a later Recover offers them again.
@@ -407,7 +417,7 @@ func decisionOf(p *engine.Plan) Decision {
 // that it found, unless another request is in flight.
 //
 // Some decisions have nothing to record: those that are already in the log, and holds for damaged
-// events, a duplicate effect, an audit, an unknown target or a failed Ready. A confirmed action stays
+// events, a duplicate effect, an audit, an unknown target, a failed Ready or a backoff. A confirmed action stays
 // confirmed despite such a hold, so [Receipt] still returns its first receipt.
 //
 // If the action was recorded by Worker.Call, and its request had credentials that were left out of

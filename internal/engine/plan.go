@@ -89,6 +89,10 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	}
 
 	p.Request = s.request(a)
+	if next.Verb == decide.Send && p.backOff(a) {
+		return true
+	}
+
 	p.Decision = next.Verb
 	p.Reason = next.Reason
 	p.Message = next.Message

@@ -165,13 +165,13 @@ func (c *Case) describeCheck(f decide.Facts) {
 	c.Check = "it stays on hold, unless the program is set up to decide such cases itself."
 	switch {
 	case step.Verb == decide.Send && !c.MayHaveArrived:
-		c.Check = "The worker will try to send it."
+		c.Check = "A worker will try to send it. " + LoopKeepsSchedule
 		return
 	case !c.MayHaveArrived:
 		c.Check = "The worker will record that it has expired."
 		return
 	case step.Verb == decide.Send:
-		c.Check = "it is sent again: " + step.Message + "."
+		c.Check = "it is sent again: " + step.Message + ". " + LoopKeepsSchedule
 	case step.Verb == decide.Reject:
 		c.Check = "it expires without an effect."
 	case step.Reason == receipt.ReasonInFlight:
@@ -182,6 +182,9 @@ func (c *Case) describeCheck(f decide.Facts) {
 	}
 	c.Check = "The worker asks " + c.Service + " about the request, if it can, and records any result. Otherwise " + c.Check
 }
+
+// LoopKeepsSchedule qualifies the promise of a check. The log doesn't show whether a Worker is running.
+const LoopKeepsSchedule = "A program with its own recovery loop keeps to its schedule instead."
 
 // CheckNow can be used in place of a decision. It asks a worker to check the hold now.
 const CheckNow = "check"

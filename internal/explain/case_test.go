@@ -42,7 +42,7 @@ func TestCase(t *testing.T) {
 	}{
 		"never_sent": {
 			send: failing(refused), reason: receipt.ReasonAuth, offers: all[:1],
-			says: []string{"Bank has not processed it.", "within a minute", "The worker will try to send it.", "That is safe: no request was processed."},
+			says: []string{"Bank has not processed it.", "within a minute", "A worker will try to send it.", explain.LoopKeepsSchedule, "That is safe: no request was processed."},
 		},
 		"lost": {
 			send: lose, reason: receipt.ReasonTransport, offers: all,

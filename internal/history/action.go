@@ -66,6 +66,8 @@ type Action struct {
 	Forced          int // such decisions while a request may have arrived: each may add an effect
 	OperatorRetries int
 	SettingRetries  int
+	// LoopRetries counts the holds that package recovery has resolved with a retry, since an operator last did.
+	LoopRetries int
 
 	// NeedsTerms reports that the action was enqueued, and its [Terms] aren't recorded yet. A claim
 	// must record them before the first request is sent.

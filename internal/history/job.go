@@ -304,6 +304,12 @@ func (j *Job) apply(r *store.Record) error {
 
 	if r.Type == store.HoldResolved {
 		j.grant(a, r)
+		switch {
+		case j.Claim.Worker == "": // an operator
+			a.LoopRetries = 0
+		case j.Claim.Incarnation == "":
+			a.LoopRetries++
+		}
 	}
 	return nil
 }

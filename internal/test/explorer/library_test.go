@@ -468,6 +468,7 @@ func reduce(a history.Action) history.Action {
 	a.FirstSendMS = 0
 	a.LastSendMS = 0
 	a.Holds = 0
+	a.LoopRetries = 0
 	a.Grant = min(a.Grant, 1)
 	a.Accepted = a.Accepted[:min(len(a.Accepted), 1)]
 	a.Receipt = a.Receipt[:min(len(a.Receipt), 1)]
