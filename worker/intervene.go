@@ -48,8 +48,8 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // Outside a Job, if the action isn't recorded, the error matches [intentlog.ErrNotRecorded], and a later call
 // can still perform it.
 //
-// Cancel blocks while another call is processing the job, for up to a minute if that call is in
-// another worker.
+// Cancel blocks while another call has claimed the job, for up to a minute if that call is in
+// another worker. It doesn't wait for a job that only stands in line for the target's limits.
 //
 // In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded, for
 // example because an SDK's login failed. It records the name as canceled and returns nil, so that no later

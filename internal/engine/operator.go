@@ -2,8 +2,10 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -59,8 +61,11 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	})
 }
 
-// Cancel rejects an action, provided that none of its requests can have arrived. If another call is
-// processing the job, Cancel waits for it instead of taking its claim.
+// Cancel rejects an action, provided that none of its requests can have arrived. If another call has claimed
+// the job, Cancel waits for it instead of taking its claim.
+//
+// It doesn't wait for a call without a claim, such as one that stands in line for the target's limits, because that call
+// would then always send first. Both must append before they have any effect, and the store accepts only one.
 func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome, error) {
 	if err := checkNames(job, name); err != nil {
 		return Outcome{}, err
@@ -71,19 +76,46 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 		}
 	}
 
-	ctx, unlock, err := e.locks.Lock(ctx, job)
-	if err != nil {
+	// The first try doesn't wait for the job's lock at all. Later ones wait only briefly, because the call that has the
+	// lock may give its claim back and then stand in line.
+	for patience := time.Duration(0); ; patience = min(2*patience+minBackoff, maxClaimedWait) {
+		out, err := e.tryCancel(ctx, job, name, by, why, patience)
+		if !errors.Is(err, errUsedLocally) {
+			return out, err
+		}
+	}
+}
+
+// errUsedLocally reports that the answer depends on what a call in this process is doing.
+var errUsedLocally = errors.New("another call is using the job")
+
+// tryCancel waits for the job's lock for at most patience, and otherwise continues without it.
+func (e *Engine) tryCancel(ctx context.Context, job, name, by, why string, patience time.Duration) (Outcome, error) {
+	briefly, stop := context.WithTimeout(ctx, patience)
+	defer stop()
+
+	_, unlock, err := e.locks.Lock(briefly, job)
+	isLocked := err == nil
+	if isLocked {
+		defer unlock()
+	} else if ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 		return Outcome{}, err
 	}
-	defer unlock()
 
-	return e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
-		if a.Status.Open() && a.Sent == 0 && !s.journal.free() {
+	out, err := e.intervene(ctx, job, name, func(s *resolver, a *history.Action) (decide.Step, error) {
+		mayBeUnsent := a.Status.Open() && a.Sent == 0
+		switch {
+		case mayBeUnsent && !isLocked && !s.journal.state.Idle():
+			return decide.Step{}, errUsedLocally
+		case mayBeUnsent && !s.journal.free():
 			return decide.Step{}, s.journal.await(ctx)
 		}
-
 		return decide.Cancel(s.facts(a), by, why)
 	})
+	if !isLocked && errors.Is(err, intentlog.ErrNotRecorded) {
+		return Outcome{}, errUsedLocally // The other call may be about to record the action.
+	}
+	return out, err
 }
 
 // HoldRestored holds the actions of a job that appear to be unsent or in flight. Call it after
