@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"log/slog"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -372,5 +374,26 @@ func TestFailingFindTargetGetsLouder(t *testing.T) {
 		time.Sleep(30 * time.Minute)
 		require.Len(t, logged.with("FindTarget failed"), 2)
 		require.Len(t, logged.with(`level=ERROR msg="FindTarget failed" target=bank`), 1)
+	})
+}
+
+// The test replaces the default logger, so it must not be parallel.
+func TestNilLoggerUsesDefault(t *testing.T) {
+	var logged logLines
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+
+	synctest.Test(t, func(t *testing.T) {
+		svc := &fakeService{}
+		w := open(t, openFile(t, filepath.Join(t.TempDir(), "log.db")), "w", svc.target(receipt.Contract{}))
+		startRun(t, w)
+		require.NoError(t, w.Enqueue(t.Context(), "healthy", "charge", pay(1)))
+		time.Sleep(time.Minute)
+		require.Empty(t, logged.with(""))
+
+		svc.next(loseResponse)
+		require.NoError(t, w.Enqueue(t.Context(), "order", "charge", pay(1)))
+		time.Sleep(time.Minute)
+		require.Len(t, logged.with("WARN action held action=order/charge"), 1)
 	})
 }

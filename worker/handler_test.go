@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"io"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -28,9 +29,11 @@ func (lines lineWriter) Write(line []byte) (int, error) {
 func TestExampleHandler(t *testing.T) {
 	mux := http.DefaultServeMux
 	logger := slog.Default()
+	output := log.Writer()
 	t.Cleanup(func() {
 		http.DefaultServeMux = mux
 		slog.SetDefault(logger)
+		log.SetOutput(output) // SetDefault has redirected it, and nobody reads the channel any more.
 	})
 	lines := make(lineWriter, 100)
 	http.DefaultServeMux = http.NewServeMux()

@@ -96,7 +96,8 @@ type Options struct {
 	Tracer Tracer // if nil, tracing is disabled
 	// Logger receives what happens in the background. A failure that repeats is logged as a warning at
 	// first, and as an error once it has lasted, so alert on errors. A panic in the logger's handler is
-	// recovered. If Logger is nil, logging is disabled.
+	// recovered. If Logger is nil, warnings and errors go to [slog.Default]. To silence them, pass
+	// slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 

@@ -40,8 +40,7 @@ func writeIf(write bool) access {
 type logFlags struct {
 	flag, schema string
 
-	// logger receives what the store logs. It is nil for commands that report their own errors, which are
-	// all but the proxy.
+	// logger receives what the store logs. Only the proxy sets it, so other commands print just the warnings.
 	logger *slog.Logger
 
 	// loss is set by open if the log is marked as having lost events.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -229,7 +230,13 @@ func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 			if ready.IsFailure(out.Reason, out.Message) {
 				attrs = append(attrs, "cause", ready.Failed)
 			}
-			r.Logger.WarnContext(ctx, "action held", attrs...)
+
+			// A graceful shutdown leaves the requests that it hasn't sent to the next process, which is routine.
+			level := slog.LevelWarn
+			if r.Engine.Options.Lifetime.Open.Err() != nil && out.AutoResolves && !out.Request.MayHaveArrived {
+				level = slog.LevelInfo
+			}
+			r.Logger.Log(ctx, level, "action held", attrs...)
 		}
 	case out.Status != history.Unrequested && out.Status != history.Requested:
 		r.notices.remove(req.Job, req.Intent.Action)

@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -78,16 +76,13 @@ func (s *Store) Durability() Durability {
 	return d
 }
 
-// warnOfSingleReplica warns if the log is lost in part whenever one server is killed. That is a cluster's
-// default, so the warning must also reach a program that has set no options. opts may be nil.
-func (s *Store) warnOfSingleReplica(ctx context.Context, opts *Options) {
-	opts = cmp.Or(opts, &Options{})
-	if s.Durability().Replicas != 1 || opts.Require.Replicas == 1 {
+// warnOfSingleReplica warns if the log is lost in part whenever one server is killed, which is a cluster's default.
+func (s *Store) warnOfSingleReplica(ctx context.Context, require Durability) {
+	if s.Durability().Replicas != 1 || require.Replicas == 1 {
 		return
 	}
 
-	logger := safelog.New(cmp.Or(opts.Logger, slog.Default()))
-	logger.WarnContext(ctx, "the log has a single replica: if its server is killed, the latest events are lost and their requests are sent again",
+	s.logger.WarnContext(ctx, "the log has a single replica: if its server is killed, the latest events are lost and their requests are sent again",
 		"table", s.log.Info().Path.String(),
 		"hint", "create the log with "+propReplicas+" 3 (flussstore.Options.Replicas), or set Options.Require.Replicas to 1 to accept the risk")
 }

@@ -99,8 +99,8 @@ type Options struct {
 	// the maximum, because an append must arrive within [store.MaxAppendDelay].
 	Timeout time.Duration
 
-	// Logger receives the failures of work in the background, such as checkpoints. If nil,
-	// logging is disabled, except for the warning of [Open] about a single replica.
+	// Logger receives the failures of work in the background, such as checkpoints. If nil, warnings and errors go to
+	// [slog.Default]. To silence them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 

@@ -75,8 +75,8 @@ var (
 // and [ErrNoLeader] if the table will never get a leader.
 //
 // If the table has a single replica, killing its server loses the latest events, and workers send their
-// requests again. Open warns of that, through [slog.Default] if Options.Logger is nil. To accept the risk
-// without a warning, set Options.Require.Replicas to 1.
+// requests again. Open warns of that. To accept the risk without a warning, set
+// Options.Require.Replicas to 1.
 //
 // If a bucket loses acknowledged events while the store is open, all later calls for that
 // bucket return store.ErrLogRegressed. Don't just restart your program: Open doesn't remember the
@@ -95,7 +95,7 @@ func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) 
 	if err != nil {
 		return nil, err
 	}
-	s.warnOfSingleReplica(ctx, opts)
+	s.warnOfSingleReplica(ctx, o.Require)
 	return s, nil
 }
 

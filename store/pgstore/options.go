@@ -88,7 +88,8 @@ type Options struct {
 	// it in a timer that opens and closes its own store, because [Store.Close] delivers what is due.
 	OnOutcome func(ctx context.Context, tx pgx.Tx, o store.Outcome) error
 
-	// Logger receives warnings and errors from background work. If nil, they are discarded.
+	// Logger receives warnings and errors from background work. If nil, they go to [slog.Default].
+	// To silence them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 

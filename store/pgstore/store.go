@@ -122,6 +122,11 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 		disconnect()
 		return nil, fmt.Errorf("open log %s: %w", s.opts.Schema, err)
 	}
+
+	// One server is a normal setup, which loses nothing when it is killed. So a program without a Logger hears nothing.
+	if d := s.Durability(); d.Standbys == 0 && opts != nil && opts.Logger != nil {
+		s.opts.Logger.Warn("log is on one server", "schema", s.opts.Schema, "durability", d.String())
+	}
 	return s, nil
 }
 
@@ -204,9 +209,6 @@ func (s *Store) connect(ctx context.Context, config *pgxpool.Config) (err error)
 	}
 
 	c.Release()
-	if d := s.Durability(); d.Standbys == 0 {
-		s.opts.Logger.Warn("log is on one server", "schema", s.opts.Schema, "durability", d.String())
-	}
 	return nil
 }
 

@@ -60,7 +60,8 @@ type Options struct {
 	// the log was first opened with OnOutcome are never delivered.
 	OnOutcome func(ctx context.Context, tx *sql.Tx, o store.Outcome) error
 
-	// Logger receives warnings and errors from background work. If nil, they are discarded.
+	// Logger receives warnings and errors from background work. If nil, they go to [slog.Default].
+	// To silence them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 

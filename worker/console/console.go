@@ -45,7 +45,8 @@ type Options struct {
 	// Name is shown at the top of each page, for example "billing". Defaults to "Requests".
 	Name string
 
-	// Logger receives errors, such as a failure to read the log. If nil, nothing is logged.
+	// Logger receives errors, such as a failure to read the log. If nil, they go to [slog.Default].
+	// To silence them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 

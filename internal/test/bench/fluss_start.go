@@ -19,6 +19,9 @@ import (
 
 const flussBuckets = 4
 
+// oneReplica accepts the risk of a cluster of one server, so that Open doesn't warn of it.
+var oneReplica = flussstore.Durability{Replicas: 1}
+
 // newFlussLog starts a cluster of one server, and creates a log in it.
 func newFlussLog(ctx context.Context, buckets int) (*flusstest.Cluster, *flussstore.Store, error) {
 	c, err := flusstest.StartCluster(ctx, flusstest.ClusterOptions{Config: map[string]string{
@@ -28,7 +31,7 @@ func newFlussLog(ctx context.Context, buckets int) (*flusstest.Cluster, *flussst
 		return nil, nil, err
 	}
 
-	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Buckets: buckets})
+	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Buckets: buckets, Require: oneReplica})
 	if err != nil {
 		c.Close()
 		return nil, nil, err

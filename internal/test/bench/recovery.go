@@ -95,7 +95,9 @@ func withNewLog(ctx context.Context, kind string, use func(logOpener) error) err
 		if err := log.Close(); err != nil {
 			return err
 		}
-		return use(func() (store.WorkerStore, error) { return flussstore.Open(ctx, cluster.Bootstrap(), nil) })
+		return use(func() (store.WorkerStore, error) {
+			return flussstore.Open(ctx, cluster.Bootstrap(), &flussstore.Options{Require: oneReplica})
+		})
 	}
 	return errors.New("unknown store: use sqlite, postgres or fluss")
 }

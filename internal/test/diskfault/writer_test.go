@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -57,7 +58,7 @@ func write(job string) {
 	first, _ := strconv.Atoi(part[0])
 	count, _ := strconv.Atoi(part[1])
 	ctx := context.Background()
-	st, err := sqlitestore.Open(ctx, part[2], nil)
+	st, err := sqlitestore.Open(ctx, part[2], &sqlitestore.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		fmt.Printf("end %q\n", fmt.Sprint(err))
 		return
