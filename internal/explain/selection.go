@@ -149,7 +149,7 @@ func (t *Tally) Notes() (notes []string) {
 	switch {
 	case t.Saved == 0:
 	case s.Decision == CheckNow:
-		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe.")
+		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+LoopKeepsSchedule)
 	default:
 		notes = append(notes, IfWrong(s.Decision, "the service"))
 	}
