@@ -160,7 +160,6 @@ linters:
             - github.com/intentlog/intentlog/internal/engine
             - github.com/google/uuid
             - golang.org/x/sync
-            - golang.org/x/time/rate
         # Package recovery drives the engine itself, without package worker.
         recovery:
           list-mode: strict

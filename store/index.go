@@ -14,7 +14,7 @@ type Index struct {
 	State  State
 	Worker string // ID of the worker that is processing the job; empty if there is none
 	Target string // target of the open action; empty if there is none
-	Reason string // why the open action is held; empty if it is not
+	Reason string // why the open action is held, or was held before the retry that it is waiting for; otherwise empty
 
 	// Since is when the open action's request was committed. If it is zero, Append uses the current
 	// commit time.
@@ -49,6 +49,28 @@ func (s State) String() string {
 	return "unknown"
 }
 
+// Queue is one of the three queues in which open jobs wait for a worker. A Worker serves them side by side,
+// so that a backlog in one doesn't delay the others.
+type Queue uint8
+
+// The queues. The indexes of the SQL stores contain these values.
+const (
+	Enqueued Queue = 0 // actions that no worker has tried yet
+	Retries  Queue = 1 // holds, retries that an operator has allowed, and claims, which are due when their lease ends
+	Polls    Queue = 2 // pending actions
+)
+
+// Queue returns the queue in which the job waits.
+func (x Index) Queue() Queue {
+	switch {
+	case x.State == Pending:
+		return Polls
+	case x.State == Active && x.Worker == "" && x.Reason == "":
+		return Enqueued
+	}
+	return Retries
+}
+
 // Entry is an open job in the index. Its Wait is the time that was left until Due when the store
 // returned the entry, so it is zero for a job that is due. A Wait of [Never] stays Never.
 type Entry struct {
@@ -56,19 +78,6 @@ type Entry struct {
 	Events int32 // number of events
 	Index
 	Due time.Time // when a worker should process the job, by the store's clock; zero for [Never]
-}
-
-// CompareDue defines the order of [WorkerStore.Due]. The entries that have been due longest come first,
-// except that pending entries come after all others, so that a new request never waits behind a
-// backlog of status lookups.
-func CompareDue(a, b *Entry) int {
-	switch {
-	case a.State == Pending && b.State != Pending:
-		return 1
-	case a.State != Pending && b.State == Pending:
-		return -1
-	}
-	return a.Due.Compare(b.Due)
 }
 
 // Filter selects index entries. An entry must match every field that is set.

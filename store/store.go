@@ -119,13 +119,16 @@ type WorkerStore interface {
 	// appends by other processes.
 	View(ctx context.Context, job string) (History, error)
 
-	// Due returns up to limit open jobs that are due, and postpones each of them by lease so that
-	// other workers leave it alone. It picks jobs in roughly the order of [CompareDue], and ignores
-	// those whose target is in skip. The lease is only an optimization: callers must tolerate that
-	// two workers occasionally receive the same job.
-	Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]Entry, error)
+	// Due returns up to limit jobs of a queue that are due, and postpones each of them by lease so that
+	// other workers leave it alone. It picks roughly those that have been due longest. The lease is only an
+	// optimization: callers must tolerate that two workers occasionally receive the same job.
+	//
+	// If a target is in room, Due returns at most that many of its jobs, which may be zero. The rest of
+	// that target's backlog must not keep Due from returning the jobs of other targets. room may be nil.
+	Due(ctx context.Context, queue Queue, limit int, lease time.Duration, room map[string]int) ([]Entry, error)
 
-	// Postpone makes an open job due after wait. events is the length of the history that the
+	// Postpone makes an open job due after wait. A negative wait makes it overdue by that much, which
+	// puts it ahead of the jobs that have fallen due since. events is the length of the history that the
 	// caller has seen; if the job's length differs, Postpone does nothing.
 	Postpone(ctx context.Context, job string, events int32, wait time.Duration) error
 

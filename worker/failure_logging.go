@@ -82,9 +82,9 @@ func (l *watchedLog) Append(ctx context.Context, job string, after store.Head, e
 	return now, l.watch(ctx, "Append", begun, err)
 }
 
-func (l *watchedLog) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
+func (l *watchedLog) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
 	begun := time.Now()
-	due, err := l.WorkerStore.Due(ctx, limit, lease, skip)
+	due, err := l.WorkerStore.Due(ctx, queue, limit, lease, room)
 	return due, l.watch(ctx, "Due", begun, err)
 }
 

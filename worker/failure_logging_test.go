@@ -79,11 +79,11 @@ func (s *brokenStore) Append(ctx context.Context, job string, after store.Head, 
 	return s.WorkerStore.Append(ctx, job, after, events, x)
 }
 
-func (s *brokenStore) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
+func (s *brokenStore) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
 	if err := s.check(ctx, "Due", ""); err != nil {
 		return nil, err
 	}
-	return s.WorkerStore.Due(ctx, limit, lease, skip)
+	return s.WorkerStore.Due(ctx, queue, limit, lease, room)
 }
 
 func (s *brokenStore) List(ctx context.Context, f store.Filter) ([]store.Entry, error) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/store"
 )
 
 func holdsOf(outcomes []engine.Outcome) (holds []intentlog.Hold) {
@@ -64,6 +65,7 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolutio
 	}
 
 	w.logger.InfoContext(ctx, "hold resolved", "hold", hold, "decision", decision.Decision, "by", r.By)
-	w.Wake()
+	w.runner.Wake(store.Retries)
+	w.runner.Wake(store.Enqueued) // The job's next action may be due now.
 	return nil
 }

@@ -181,7 +181,7 @@ func TestOutageCost(t *testing.T) {
 	}
 }
 
-// The service fails half of its requests at random. The figures are those in docs/guarantees.md.
+// The service fails half of its requests at random.
 func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
 	testenv.Sweep(t)
 	t.Parallel()
@@ -355,7 +355,6 @@ func TestWhileBreakerIsOpen(t *testing.T) {
 	})
 }
 
-// The backlog of a target is always due before its pending actions.
 func TestPendingIsPolledDuringOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/runner"
+	"github.com/intentlog/intentlog/store"
 )
 
 // Run does the worker's background work until ctx ends or the worker shuts down, and then returns the
@@ -17,7 +18,7 @@ import (
 //
 // Run sends enqueued actions, recovers the actions that a crash or a lost response left open, polls
 // pending actions, and takes over the jobs of workers that have died. It also deletes old jobs and
-// calls Options.OnHold.
+// calls Options.OnHold. Each target's enqueued actions are sent roughly in order, and its retries don't wait for them.
 //
 // A held action is checked again after a second at first, and then at growing intervals: up to 5
 // minutes while the service is unreachable, and up to several hours for other reasons. If an action
@@ -40,7 +41,7 @@ func (w *Worker) Run(ctx context.Context) error {
 
 // Wake makes [Worker.Run] check for enqueued actions immediately, instead of within a second. Call it
 // after committing a transaction that enqueued one.
-func (w *Worker) Wake() { w.runner.Wake() }
+func (w *Worker) Wake() { w.runner.Wake(store.Enqueued) }
 
 // RunOnce does once what [Worker.Run] does continuously, for the given jobs: it looks up the
 // outcomes of their open actions, sends requests again where that is safe, and records the results.

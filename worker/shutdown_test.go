@@ -398,8 +398,8 @@ func TestClosedBeforeResponseIsRecorded(t *testing.T) {
 // slowDue leases jobs at once, but takes a second to say which.
 type slowDue struct{ store.WorkerStore }
 
-func (s slowDue) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	due, err := s.WorkerStore.Due(ctx, limit, lease, skip)
+func (s slowDue) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+	due, err := s.WorkerStore.Due(ctx, queue, limit, lease, room)
 	select {
 	case <-time.After(time.Second):
 		return due, err

@@ -68,12 +68,12 @@ func openPeer(t *testing.T, st *memstore.Store, name string) *peer {
 	return &peer{open(t, log, name, slow), log, t}
 }
 
-// begin leaves a request in flight for each job.
+// begin leaves a request in flight for each job. It outlasts the two heartbeats that announce the use of a limit.
 func (p *peer) begin(jobs ...string) {
 	for _, job := range jobs {
 		go func() { _, _ = p.Do(p.t.Context(), job, "charge", pay(1)) }()
 	}
-	time.Sleep(2 * time.Second)
+	time.Sleep(3 * time.Second)
 }
 
 // takeOver calls RunOnce, and returns how many actions it has processed.
@@ -140,7 +140,7 @@ func TestThawedWorkerKeepsItsRequests(t *testing.T) {
 			time.Sleep(observerAge)
 
 			function.begin(manyJobs(100)...)
-			require.EqualValues(t, 3, function.beats.Load(), "the calls share the overdue heartbeat")
+			require.EqualValues(t, 3+2, function.beats.Load(), "the calls share the overdue heartbeat")
 
 			before := observer.beats.Load()
 			require.Zero(t, observer.takeOver())

@@ -48,8 +48,7 @@ type Options struct {
 	// locks tell them apart.
 	WorkerID string
 	// TakeoverAfter is how long another worker must go without a heartbeat before this worker takes
-	// over its jobs. It must be at least a second, and defaults to 1 minute. Those jobs then wait behind any
-	// backlog of their target.
+	// over its jobs. It must be at least a second, and defaults to 1 minute.
 	//
 	// A longer value delays recovery. A value that is too short treats a slow request as lost, which
 	// can cause an unnecessary hold. Even then, a request is retried only if the contract or

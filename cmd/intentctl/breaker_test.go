@@ -124,7 +124,7 @@ func TestFailingReadyIsShown(t *testing.T) {
 	for command, status := range map[string]exitStatus{"list --hide": exitAttention, "trace --hide sent-once": exitOK} {
 		out := runAt(t, path, status, strings.Fields(command)...)
 		require.Contains(t, out, "Target.Ready failed")
-		require.NotContains(t, out, "health check")
+		require.NotContains(t, out, "health check: status")
 	}
 
 	list := func() string { return runAt(t, path, exitAttention, "list") }

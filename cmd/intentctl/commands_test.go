@@ -351,7 +351,7 @@ func TestListNoWorker(t *testing.T) {
 		f.run(t.Context(), exitOK, "retry invoice-0 --by ada --why absent")
 		f.run(t.Context(), exitOK, "list")
 		time.Sleep(time.Hour)
-		require.Contains(t, f.run(t.Context(), exitAttention, "list"), "1 request to Bank: processing is 1 h behind.")
+		require.Contains(t, f.run(t.Context(), exitAttention, "list"), "1 request to Bank: processing is 1 h behind. The target's limits may be pacing a large batch.")
 	})
 }
 

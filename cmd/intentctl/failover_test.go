@@ -97,7 +97,7 @@ func TestAsynchronousFailover(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrLogRegressed, "a restart")
 	_, err = unaware.Heartbeat(ctx, store.Incarnation{Worker: "unaware", ID: "1"})
 	require.ErrorIs(t, err, store.ErrLogRegressed)
-	_, err = unaware.Due(ctx, 10, time.Minute, nil)
+	_, err = unaware.Due(ctx, store.Enqueued, 10, time.Minute, nil)
 	require.ErrorIs(t, err, store.ErrLogRegressed)
 
 	require.Contains(t, intentctl(exitOK, "restored"), "3 requests would be put on hold")

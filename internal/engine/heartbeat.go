@@ -150,18 +150,28 @@ func (b *Heartbeat) mayBeRunning(other store.Incarnation) bool {
 }
 
 // Run sends heartbeats until stop is closed. It calls onSuccess after each successful one.
+//
+// A new note is published at once. A second heartbeat follows shortly, because other workers may have had the
+// same news at about the same time, as when they all start on a batch.
 func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess func(context.Context)) {
-	for {
+	interval := b.Expiry / 4
+	followUp := min(2*time.Second, interval)
+
+	var announced time.Time
+	for wait := interval; ; {
 		select {
 		case <-stop:
 			return
-		case <-time.After(b.Expiry / 4):
+		case <-time.After(wait):
+			wait = interval
 		case <-b.Soon:
 			select {
 			case <-stop:
 				return
-			case <-time.After(min(time.Second, b.Expiry/8)): // More changes may follow.
+			case <-time.After(time.Until(announced.Add(followUp / 2))): // A stream of changes shares its heartbeats.
 			}
+			announced = time.Now()
+			wait = followUp
 		}
 
 		if b.Refresh(context.WithoutCancel(ctx)) {

@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -46,8 +47,9 @@ type Outcome struct {
 	NoTarget error
 	// Decision is what the call did, or would do: Send, Confirm, Pend, Reject or Hold.
 	Decision decide.Verb
-	// Postponed reports that the target's limits kept the action waiting, and nothing was recorded.
-	Postponed bool
+	// Postponed is the refusal of the target's limits, if that kept the action waiting and nothing was recorded.
+	// Otherwise it is nil.
+	Postponed *limit.DelayError
 	// IsFirstSend reports that a [Recovery] found the action waiting for its first request, as after Enqueue.
 	IsFirstSend bool
 	// IsPlaceholder is the result of [history.Action.IsPlaceholder].

@@ -11,6 +11,8 @@ type Recovery struct {
 	j      *journal
 	role   role
 	unlock func()
+
+	Place Place // may be set before the first ResolveNext
 }
 
 // BeginRecovery locks a job within the process, and doesn't read it yet. The caller must use the
@@ -46,7 +48,9 @@ func (r *Recovery) ResolveNext(ctx context.Context) (Outcome, error) {
 	if a := j.state.Open(); a != nil && j.state.Blocker() == nil {
 		id := a.ID
 		isFirstSend := a.Holds == 0 && !a.MayHaveArrived()
-		out, err := j.newResolver(id, r.role).run(ctx)
+		s := j.newResolver(id, r.role)
+		s.place = r.Place
+		out, err := s.run(ctx)
 		out.IsFirstSend = isFirstSend
 		return out, actionError(id, err)
 	}
@@ -57,13 +61,8 @@ func (r *Recovery) ResolveNext(ctx context.Context) (Outcome, error) {
 	return Outcome{}, nil
 }
 
-// NextTarget returns the target of the next open action, according to the last known state.
-func (r *Recovery) NextTarget() (target string, ok bool) {
-	if r.j.state == nil || r.j.state.Open() == nil {
-		return "", false
-	}
-	return r.j.state.Open().Target(), true
-}
+// HasNext reports whether the job has an open action, according to the last known state.
+func (r *Recovery) HasNext() bool { return r.j.state != nil && r.j.state.Open() != nil }
 
 // End releases the job for other calls.
 func (r *Recovery) End() {

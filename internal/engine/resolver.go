@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
+	"github.com/intentlog/intentlog/internal/limit"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -51,7 +52,10 @@ type resolver struct {
 	keyReplaced      bool // by any of this call's requests; see [decide.Result]
 
 	attempts  attempts
-	postponed bool // see Outcome.Postponed
+	postponed *limit.DelayError // see Outcome.Postponed
+
+	place      Place // nil unless Run's scheduler has started the resolver
+	isAdmitted bool  // by place
 }
 
 func (j *journal) newResolver(action string, r role) *resolver {
@@ -124,6 +128,8 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		return true, nil
 	case !next.HasReceipt() && !s.journal.free(): // A receipt is recorded even if the job is claimed.
 		return false, s.yield(ctx)
+	case !s.admit(next):
+		return true, ErrNoRoom
 	case next.Verb == decide.Send || next.Verb == decide.LookUp:
 		return s.contactService(ctx, a, next.Verb)
 	case next.Verb == decide.Hold && s.awaitHold(ctx, next):
@@ -165,7 +171,10 @@ func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) err
 	err := s.releasingGrantIfSlow(ctx, a, func() {
 		ctx, cancel := EndWith(ctx, s.engine.Options.Lifetime.Open)
 		defer cancel()
+
+		s.setWaiting(true)
 		_ = s.svc.Limiter.AwaitLookup(ctx) // An error is an interruption.
+		s.setWaiting(false)
 	})
 	if err != nil || s.engine.interruption(ctx) != nil {
 		return err

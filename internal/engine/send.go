@@ -22,11 +22,18 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	// The limiter learns how the request went when its permit is released.
 	var feedback limit.Result
 	var permit *limit.Permit
-	defer func() { permit.Release(feedback) }()
+	var prepared *httpcall.Prepared
+	defer func() {
+		// Auth may wait for a rate limiter of its own, which takes no turn back. If ours did, each caller who leaves
+		// during that wait would make it longer for the next.
+		if prepared != nil && ctx.Err() != nil {
+			permit.Use()
+		}
+		permit.Release(feedback)
+	}()
 
 	// First get a permit, check that the service is ready, and get the credentials. Each can take long, so they
 	// come before the claim.
-	var prepared *httpcall.Prepared
 	var notSent *decide.Result
 	admission := s.admission(a) // These four read the journal, which the function below must not do.
 	beginBy := s.beginBy()
@@ -67,6 +74,7 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 		return nil
 	}
 
+	permit.Use()
 	result := s.transmit(ctx, a, prepared)
 	feedback = s.feedbackOf(a, result)
 	return nil
@@ -86,6 +94,7 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 		SafeRetry: isSafeRetry,
 		SDKRetry:  s.isSDKRetry,
 		Backlog:   s.role == forRun,
+		Scheduled: s.place != nil,
 
 		FirstOfCall:   s.role == forCaller && s.response == nil,
 		HadRetryAfter: a.HadRetryAfter || s.attempts.hadRetryAfter,
@@ -120,14 +129,15 @@ func (s *resolver) acquirePermit(ctx context.Context, req limit.Request, beginBy
 	ctx, cancel := EndWith(ctx, s.engine.Options.Lifetime.Open)
 	defer cancel()
 
-	// A request leaves the line when it expires. Under overload, the oldest ones are always about to, and they
-	// would use up the whole rate without being sent.
+	// A request leaves the line when it expires, so that it delays neither its caller nor the requests behind it.
 	if !beginBy.IsZero() {
 		ctx, cancel = context.WithDeadline(ctx, beginBy)
 		defer cancel()
 	}
 
+	s.setWaiting(true)
 	permit, err := s.svc.Limiter.Acquire(ctx, req)
+	s.setWaiting(false)
 	if delay, ok := errors.AsType[*limit.DelayError](err); ok {
 		return nil, decide.NotSent(delay.Reason, delay)
 	}

@@ -210,7 +210,7 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	// The failures of other requests say nothing about this action. A backlog must not turn into
 	// holds, nor grow the log, so it only moves to the back of the queue.
 	if !hasGrant && (a.Status == history.Held || s.role == forRun) {
-		s.postponed = true
+		s.postponed = delay
 		later.Recorded = true
 	}
 	return s.record(ctx, a, later)
@@ -225,7 +225,7 @@ func (s *resolver) rereadInterval(a *history.Action) time.Duration {
 	if !s.req.Expires.IsZero() {
 		interval = min(interval, s.req.Expires.Sub(now)/2)
 	}
-	return max(interval, limit.RestInterval)
+	return max(interval, 5*time.Second)
 }
 
 // releasingGrantIfSlow calls wait, which may block for an unknown time. If the call has an unused grant

@@ -202,9 +202,10 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target)
 	}
 	if i := slices.IndexFunc(entries, isLate); i >= 0 {
-		// A loop records nothing while Ready fails, so the log can't tell the two causes apart.
+		// None of these waits is recorded, so the log can't tell the causes apart.
 		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": processing is "+Age(time.Since(entries[i].Due))+" behind. "+
-			"Is a worker or a recovery loop running? A loop also waits while its health check fails.")
+			"The target's limits may be pacing a large batch. If not, is a worker or a recovery loop running? "+
+			"A loop also waits while its health check or its retries keep failing.")
 	}
 
 	// A worker can't record a hold in a job that it can't read, so only the events reveal such a job.
@@ -226,7 +227,7 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 func (o *Overview) behindUnknownTargets(q Query) (n int) {
 	unknown := map[string]bool{}
 	for _, g := range o.counts {
-		unknown[g.Target] = unknown[g.Target] || g.Reason == string(receipt.ReasonUnknownTarget)
+		unknown[g.Target] = unknown[g.Target] || keyOf(g).Reason == receipt.ReasonUnknownTarget
 	}
 	for _, g := range o.counts {
 		if g.State == store.Active && unknown[g.Target] && q.matches(g) {
@@ -269,7 +270,10 @@ type groupKey struct {
 }
 
 func keyOf(g store.Group) groupKey {
-	reason := receipt.Reason(g.Reason)
+	var reason receipt.Reason
+	if g.State == store.Held { // A job that waits for a retry still has the reason of its last hold.
+		reason = receipt.Reason(g.Reason)
+	}
 	return groupKey{g.State, serviceOf(g.Target), reason, decide.AutoResolves(reason, g.Manual)}
 }
 

@@ -82,6 +82,9 @@ func (j *Job) Action(id string) *Action {
 	return nil
 }
 
+// ActionsFrom counts a recorded action and those after it.
+func (j *Job) ActionsFrom(id string) int { return len(j.Actions) - j.byID[id] }
+
 // MayHaveKey returns the actions that may have an idempotency key, and that were recorded before the one with
 // the given ID. That action doesn't have to exist yet.
 //
@@ -520,6 +523,10 @@ func (j *Job) IndexAt(nowMS int64) store.Index {
 	case a.Grant == 0:
 		x.Worker = ""
 		x.Wait = 0 // any worker may continue now
+		if a.Holds > 0 || a.Sent > 0 {
+			// The reason makes this a retry, which doesn't wait behind the enqueued jobs.
+			x.Reason = string(cmp.Or(a.Hold.Reason, receipt.ReasonInFlight))
+		}
 	default:
 		x.Wait = j.Claim.Lease() // in case the worker dies
 	}

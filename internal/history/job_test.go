@@ -272,6 +272,8 @@ func TestIndex(t *testing.T) {
 		"added after COMPLETED":    {program().add(store.Completed, "", "", "").added("mail"), store.Index{State: store.Active}},
 		"added in progress":        {new(eventBuilder).claim(callA, "w").request("pay").added("mail"), store.Index{State: store.Active, Worker: "w", Wait: history.DefaultLease}},
 		"held":                     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", history.Hold{WaitMS: 9000}).added("mail"), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: 8 * time.Second}},
+		"operator's retry":         {new(eventBuilder).claim(callA, "w").request("pay").held("pay", history.Hold{Manual: true}).claim(callB, "").resolve("pay", history.Retry, "ada"), store.Index{State: store.Active, Reason: "transport"}},
+		"released after a request": {new(eventBuilder).claim(callA, "w").request("pay").claim(callB, ""), store.Index{State: store.Active, Reason: "in_flight"}},
 		"pending":                  {new(eventBuilder).claim(callA, "w").request("pay").pend("pay", "1"), store.Index{State: store.Pending, Wait: 5 * time.Second}},
 		"held for an operator":     {new(eventBuilder).claim(callA, "w").request("pay").held("pay", history.Hold{Manual: true}), store.Index{State: store.Held, Worker: "w", Reason: "transport", Wait: store.Never}},
 		"over":                     {new(eventBuilder).claim(callA, "w").request("pay").confirm("pay", "1"), store.Index{State: store.Ended}},

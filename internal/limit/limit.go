@@ -2,7 +2,8 @@
 //
 // Three independent things can delay a request:
 //
-//   - The target's quota, which limits concurrent requests and requests per second (quota.go, line.go).
+//   - The target's quota, which limits concurrent requests and requests per second (quota.go,
+//     slots.go, line.go). Run takes only as many jobs as that can start soon (window.go).
 //   - A pause that the service asked for with Retry-After. It covers the whole target, and all
 //     workers observe it (limiter.go).
 //   - A circuit breaker, which opens when the requests to one endpoint keep failing (breaker.go).
@@ -12,8 +13,9 @@
 // Workers tell each other about all three in the notes of their heartbeats (note.go). A note also
 // says whether its worker alerts operators to holds.
 //
-// Nothing here decides whether a request is safe, so this package may act on any signal. A mistake
-// delays a request or exceeds a limit; it never causes a duplicate.
+// Nothing here decides whether a request is safe, so this package may act on any signal. But a delay isn't
+// harmless. If a retry waits until its idempotency key has expired, the action needs manual review, or
+// AtLeastOnce sends a duplicate.
 package limit
 
 import (
@@ -63,10 +65,11 @@ func (s *Set) Limiter(name string, config Config) *Limiter {
 // Changed returns a channel that receives a value when the other workers should get a new note.
 func (s *Set) Changed() <-chan struct{} { return s.changed }
 
-func (s *Set) announce() {
+// signal wakes the receiver of c, whose capacity is one, without waiting for it.
+func signal(c chan<- struct{}) {
 	select {
-	case s.changed <- struct{}{}:
-	default: // A heartbeat is already on its way.
+	case c <- struct{}{}:
+	default: // A signal is already pending.
 	}
 }
 
@@ -78,14 +81,19 @@ func (s *Set) target(l *Limiter) *target {
 		s.targets[l.name] = t
 	}
 
+	wasShared := t.isShared()
+
 	// FindTarget may return other settings at any time. A pause and the breakers outlast that.
 	if t.quota == nil || t.config != l.config {
 		t.config = l.config
 		t.quota = newQuota(l.config)
-		t.share(s.fleet.targets[l.name])
+		t.share(s.fleet.usageOf(l.name))
 	}
 
 	t.used = time.Now()
+	if !wasShared && t.isShared() { // Until the workers have heard of each other, each uses the whole limit.
+		signal(s.changed)
+	}
 	return t
 }
 
@@ -106,19 +114,4 @@ func (s *Set) forgetUnused() {
 		h.breakers.forgetUnused()
 		return !inUse[name] && len(h.breakers.failing) == 0
 	})
-}
-
-// Resting returns the targets whose backlog isn't worth reading at the moment, because the last
-// batch of it couldn't be sent.
-func (s *Set) Resting() (names []string) {
-	const most = 1000 // The names become part of a query.
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for name, t := range s.targets {
-		if time.Now().Before(t.restUntil) && len(names) < most {
-			names = append(names, name)
-		}
-	}
-	return names
 }

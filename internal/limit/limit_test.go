@@ -30,6 +30,7 @@ func send(t *testing.T, l *Limiter, n int, req Request, result Result) {
 	for range n {
 		permit, err := l.Acquire(t.Context(), req)
 		require.NoError(t, err)
+		permit.Use()
 		permit.Release(result)
 	}
 }

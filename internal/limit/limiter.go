@@ -8,13 +8,6 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// While a target refuses requests, Run reads up to BatchSize jobs of its backlog every RestInterval. That
-// is enough for actions to expire and for probes to vary, and it keeps the load on the log low.
-const (
-	BatchSize    = 32
-	RestInterval = 5 * time.Second
-)
-
 // Limiter admits the requests to one target. A nil Limiter admits everything.
 type Limiter struct {
 	set    *Set
@@ -30,11 +23,9 @@ type target struct {
 
 	pausedUntil time.Time // the end of the longest pause that any worker has begun
 
-	used    time.Time // when a request or a lookup last asked for admission
-	permits int       // requests that are waiting for admission or in flight
-
-	refused   int       // jobs of the backlog refused since the last rest or answer
-	restUntil time.Time // see [Set.Resting]
+	used      time.Time // when a request or a lookup last asked for admission
+	throttled time.Time // when a request last ran into the service's rate limit
+	permits   int       // requests that are waiting for admission or in flight
 }
 
 // Request describes a request that asks for admission.
@@ -50,6 +41,8 @@ type Request struct {
 	SDKRetry bool
 	// Backlog marks a request of Run, for which no caller is waiting.
 	Backlog bool
+	// Scheduled marks such a request if its job is within the target's [Window]. Those of RunOnce aren't.
+	Scheduled bool
 	// FirstOfCall marks the first request that a waiting caller makes. It ignores a breaker whose last
 	// failure was a rate limit, which may well apply to just one recipient, and costs no manual review.
 	FirstOfCall bool
@@ -83,7 +76,7 @@ func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 		return nil, err
 	}
 
-	p.hasSlot, err = p.quota.acquire(ctx)
+	p.allotment, err = p.quota.acquire(ctx, req.Scheduled)
 	if err == nil {
 		err = p.admit() // The service may have failed while this request waited.
 	}
@@ -106,7 +99,8 @@ func (l *Limiter) AwaitLookup(ctx context.Context) error {
 	return lookups.wait(ctx, receipt.Forever)
 }
 
-// Permit is the right to send one request. Its holder must call [Permit.Release] once.
+// Permit is the right to send one request. Its holder must call [Permit.Use] if it sends the request, and
+// [Permit.Release] once in any case.
 type Permit struct {
 	limiter  *Limiter
 	target   *target
@@ -115,9 +109,9 @@ type Permit struct {
 	request  Request
 	endpoint string
 
-	hasSlot  bool
-	sequence uint64
-	probes   []*probe // one for each open breaker that the request tests
+	allotment allotment
+	sequence  uint64
+	probes    []*probe // one for each open breaker that the request tests
 }
 
 // newPermit returns a permit that is not admitted yet. It refuses a request that would only wait
@@ -130,8 +124,8 @@ func (l *Limiter) newPermit(req Request) (*Permit, error) {
 	p.target = l.set.target(l)
 	p.host = l.set.host(l)
 	p.quota = p.target.quota
-	if err := p.check(); err != nil {
-		return nil, err
+	if delay := p.delay(); delay != nil {
+		return nil, delay
 	}
 	p.target.permits++
 	return p, nil
@@ -141,8 +135,8 @@ func (l *Limiter) newPermit(req Request) (*Permit, error) {
 func (p *Permit) admit() error {
 	p.limiter.set.mu.Lock()
 	defer p.limiter.set.mu.Unlock()
-	if err := p.check(); err != nil {
-		return err
+	if delay := p.delay(); delay != nil {
+		return delay
 	}
 
 	p.limiter.set.admitted++
@@ -164,23 +158,12 @@ func (p *Permit) Renew() error {
 	return p.admit()
 }
 
-// check returns a [DelayError] if the request may not be sent now.
-func (p *Permit) check() error {
-	t := p.target
-
-	delay := p.delay()
-	if delay == nil {
-		return nil
+// Use notes that the request is being sent. Otherwise its turn of PerSecond goes to the next request when the permit
+// is released. p may be nil.
+func (p *Permit) Use() {
+	if p != nil {
+		p.allotment.unusedTurn = false
 	}
-
-	if p.request.Backlog {
-		t.refused++
-	}
-	if t.refused >= BatchSize {
-		t.refused = 0
-		t.restUntil = time.Now().Add(min(delay.Wait, RestInterval))
-	}
-	return delay
 }
 
 // delay returns the first reason why the request may not be sent now, or nil.
@@ -260,7 +243,7 @@ func (p *Permit) Release(result Result) {
 
 	// The result must be noted before the slot is freed, or the next request would overtake it.
 	changed := p.note(result)
-	p.quota.release(p.hasSlot)
+	p.quota.release(p.allotment)
 
 	set := p.limiter.set
 	for _, b := range changed {
@@ -271,7 +254,7 @@ func (p *Permit) Release(result Result) {
 		}
 	}
 	if len(changed) > 0 || result.RetryAfter > time.Second {
-		set.announce()
+		signal(set.changed)
 	}
 }
 
@@ -284,6 +267,9 @@ func (p *Permit) note(result Result) (changed []Breaker) {
 	t := p.target
 	t.permits--
 	t.pauseUntil(time.Now().Add(result.RetryAfter))
+	if result.IsRateLimit {
+		t.throttled = time.Now()
+	}
 	for _, probe := range p.probes {
 		probe.end(result)
 	}
@@ -299,11 +285,6 @@ func (p *Permit) note(result Result) (changed []Breaker) {
 		add(p.limiter.name, t.breakers.noteAnswer(p.endpoint, p.sequence))
 		if p.host != nil {
 			add(p.host.name(), p.host.breakers.noteAnswer(p.endpoint, p.sequence))
-		}
-
-		t.refused = 0
-		if len(changed) > 0 {
-			t.restUntil = time.Time{}
 		}
 
 	case result.Failure != "" && p.obeysBreaker():

@@ -2,6 +2,7 @@ package limit
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -16,8 +17,10 @@ import (
 type note struct {
 	// Targets lists the targets whose quota the worker shares, and those that are paused. The value
 	// is the time left in the pause, in milliseconds.
-	Targets  map[string]int64 `json:"targets,omitempty"`
-	Breakers []breakerNote    `json:"breakers,omitempty"`
+	Targets map[string]int64 `json:"targets,omitempty"`
+	// More has the [hashOf] each shared target that doesn't fit in Targets.
+	More     []byte        `json:"more,omitempty"`
+	Breakers []breakerNote `json:"breakers,omitempty"`
 	// Alerts reports that the worker is running with an OnHold.
 	Alerts bool `json:"alerts,omitempty"`
 }
@@ -28,9 +31,10 @@ type breakerNote struct {
 	SinceMS  int64  `json:"since_ms"`
 }
 
-// A note is limited to a few kilobytes.
+// A note is limited to about 20 KB, and is usually much smaller.
 const (
 	maxNoteTargets  = 100
+	maxNoteHashes   = 2000
 	maxNoteBreakers = 16
 	maxNoteEndpoint = 100 // bytes
 )
@@ -39,6 +43,23 @@ const (
 type fleet struct {
 	targets  map[string]usage
 	breakers []Breaker
+	unnamed  map[targetHash]int // how many workers have a hash in their note's More
+}
+
+func (f fleet) usageOf(target string) usage {
+	u := f.targets[target]
+	if len(f.unnamed) > 0 {
+		u.workers += f.unnamed[hashOf(target)]
+	}
+	return u
+}
+
+// targetHash stands for a target's name. A collision only makes a worker use less of a limit than it could.
+type targetHash [4]byte
+
+func hashOf(target string) targetHash {
+	sum := sha256.Sum256([]byte(target))
+	return targetHash(sum[:])
 }
 
 // usage is how the other workers use a target.
@@ -50,16 +71,13 @@ type usage struct {
 // Note returns this worker's note. Since it is called at regular intervals, it also drops the state
 // of targets that are no longer used.
 func (s *Set) Note() string {
-	const sharedFor = 2 * time.Minute // after the last request
-
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetUnused()
 
 	n := note{Targets: map[string]int64{}, Alerts: s.alerters > 0}
 	for name, t := range s.targets {
-		hasLimits := t.config.Parallel > 0 || t.config.PerSecond > 0
-		if left := t.pauseLeft(); left > 0 || (hasLimits && time.Since(t.used) < sharedFor) {
+		if left := t.pauseLeft(); left > 0 || t.isShared() {
 			n.Targets[name] = left.Milliseconds()
 		}
 	}
@@ -68,6 +86,9 @@ func (s *Set) Note() string {
 	})
 	for _, name := range longestFirst[min(len(longestFirst), maxNoteTargets):] {
 		delete(n.Targets, name)
+		if hash := hashOf(name); len(n.More) < maxNoteHashes*len(hash) {
+			n.More = append(n.More, hash[:]...)
+		}
 	}
 
 	open := s.ownBreakers("")
@@ -94,7 +115,7 @@ func (s *Set) AnnounceAlerts() (stop func()) {
 	count(1)
 	return func() {
 		count(-1)
-		s.announce()
+		signal(s.changed)
 	}
 }
 
@@ -120,8 +141,15 @@ func (s *Set) ApplyNotes(others []store.Incarnation) {
 	defer s.mu.Unlock()
 	s.fleet = reported
 	for name, t := range s.targets {
-		t.share(reported.targets[name])
+		t.share(reported.usageOf(name))
 	}
+}
+
+// isShared reports whether this worker claims a share of the target's limits.
+func (t *target) isShared() bool {
+	const sharedFor = 2 * time.Minute // after the last request
+	hasLimits := t.config.Parallel > 0 || t.config.PerSecond > 0
+	return hasLimits && (t.permits > 0 || time.Since(t.used) < sharedFor)
 }
 
 func (t *target) share(others usage) {
@@ -130,11 +158,15 @@ func (t *target) share(others usage) {
 }
 
 func readNotes(workers []store.Incarnation) fleet {
-	f := fleet{targets: map[string]usage{}}
+	f := fleet{targets: map[string]usage{}, unnamed: map[targetHash]int{}}
 	for _, worker := range workers {
 		var n note
 		if json.Unmarshal([]byte(worker.Note), &n) != nil {
 			continue // The worker has nothing to report.
+		}
+
+		for more := n.More; len(more) >= len(targetHash{}); more = more[len(targetHash{}):] {
+			f.unnamed[targetHash(more)]++
 		}
 
 		for name, leftMS := range n.Targets {

@@ -4,41 +4,44 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 )
 
 const (
 	defaultParallel = 64
 
+	// maxScheduled is how many slots the jobs of Run's scheduler may fill. If those hang, callers still have
+	// an eighth of the default.
+	maxScheduled = defaultParallel - defaultParallel/8
+
 	// longestRateWait is the longest that a request waits for the rate limit. One that would wait
 	// longer is refused, so that another worker may send it.
 	longestRateWait = 10 * time.Second
+	// longestScheduledWait replaces that for a job within its [Window], which callers must not crowd out. Only a
+	// target that allows a few requests a minute has so long a line.
+	longestScheduledWait = time.Minute
 )
 
 // quota limits the concurrent requests to a target, and the requests per second. It is safe for
 // concurrent use.
 type quota struct {
-	config   Config
-	slots    *semaphore.Weighted
-	requests *line // nil if there is no rate limit
-	lookups  *line // likewise
+	config Config
+	slots  *slots
+	// A job of Run's scheduler needs one of these before it may wait for one of slots. So however many
+	// jobs are ready to send, a caller waits for at most one round of them.
+	scheduled *slots
+	requests  *line // nil if there is no rate limit
+	lookups   *line // likewise
 
-	mu         sync.Mutex
-	firstBegun bool
+	firstBegun atomic.Bool
 	firstEnded chan struct{} // see [quota.awaitFirst]
 	endFirst   func()
-	withheld   int // slots that are kept free for other workers
-	toWithhold int // slots that should be
 }
 
 func newQuota(config Config) *quota {
-	q := &quota{
-		config:     config,
-		slots:      semaphore.NewWeighted(int64(cmp.Or(max(config.Parallel, 0), defaultParallel))),
-		firstEnded: make(chan struct{}),
-	}
+	parallel := cmp.Or(max(config.Parallel, 0), defaultParallel)
+	q := &quota{config: config, slots: newSlots(parallel), scheduled: newSlots(min(parallel, maxScheduled)), firstEnded: make(chan struct{})}
 	q.endFirst = sync.OnceFunc(func() { close(q.firstEnded) })
 	if config.PerSecond > 0 {
 		q.requests = newLine(config.PerSecond)
@@ -47,26 +50,41 @@ func newQuota(config Config) *quota {
 	return q
 }
 
-// acquire waits until a request is within the limits. The caller passes hasSlot to release, even
+// allotment is what one request has acquired of a quota.
+type allotment struct {
+	slots      []*slots
+	unusedTurn bool
+}
+
+// acquire waits until a request is within the limits. The caller passes the result to release, even
 // after an error.
-func (q *quota) acquire(ctx context.Context) (hasSlot bool, err error) {
+func (q *quota) acquire(ctx context.Context, isScheduled bool) (got allotment, err error) {
+	needed := []*slots{q.slots}
+	longest := longestRateWait
+	if isScheduled {
+		needed = []*slots{q.scheduled, q.slots}
+		longest = longestScheduledWait
+	}
+
 	q.awaitFirst(ctx)
-	if err := q.slots.Acquire(ctx, 1); err != nil {
-		return false, err
+	for _, s := range needed {
+		if err := s.acquire(ctx); err != nil {
+			return got, err
+		}
+		got.slots = append(got.slots, s)
 	}
-	if q.requests == nil {
-		return true, nil
+
+	if q.requests != nil {
+		err = q.requests.wait(ctx, longest)
+		got.unusedTurn = err == nil
 	}
-	return true, q.requests.wait(ctx, longestRateWait)
+	return got, err
 }
 
 // awaitFirst lets the first request go alone, and makes the others wait for its result for up to a
 // second. If the service asks for a pause, they need not be sent.
 func (q *quota) awaitFirst(ctx context.Context) {
-	q.mu.Lock()
-	isFirst := !q.firstBegun
-	q.firstBegun = true
-	q.mu.Unlock()
+	isFirst := !q.firstBegun.Swap(true)
 	if isFirst {
 		return
 	}
@@ -84,19 +102,14 @@ func (q *quota) awaitFirst(ctx context.Context) {
 	}
 }
 
-func (q *quota) release(hasSlot bool) {
+func (q *quota) release(got allotment) {
 	q.endFirst()
-	if !hasSlot {
-		return
+	if got.unusedTurn {
+		q.requests.giveBack()
 	}
-
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.withheld < q.toWithhold {
-		q.withheld++
-		return
+	for _, s := range got.slots {
+		s.release()
 	}
-	q.slots.Release(1)
 }
 
 // divide reduces the limits to one worker's equal share.
@@ -106,20 +119,10 @@ func (q *quota) divide(workers int) {
 		q.requests.setRate(share)
 		q.lookups.setRate(share)
 	}
-	if q.config.Parallel <= 0 {
-		return // The default applies to each worker.
-	}
 
-	// A semaphore can't shrink, so the other workers' slots are acquired and kept. Slots that are in
-	// use now are withheld when they are released.
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.toWithhold = q.config.Parallel - max(1, q.config.Parallel/workers)
-	for q.withheld < q.toWithhold && q.slots.TryAcquire(1) {
-		q.withheld++
-	}
-	if q.withheld > q.toWithhold {
-		q.slots.Release(int64(q.withheld - q.toWithhold))
-		q.withheld = q.toWithhold
+	if q.config.Parallel > 0 { // The default applies to each worker.
+		share := max(1, q.config.Parallel/workers)
+		q.slots.limit(share)
+		q.scheduled.limit(share)
 	}
 }

@@ -39,7 +39,7 @@ func (f *failures) noteRecovery(ctx context.Context, job string, out engine.Outc
 	switch {
 	case err == nil:
 		f.recoveries.Succeeded(ctx, job)
-	case ctx.Err() != nil, errors.Is(err, intentlog.ErrClosed), errors.Is(err, intentlog.ErrJobBusy):
+	case ctx.Err() != nil, errors.Is(err, intentlog.ErrClosed), errors.Is(err, intentlog.ErrJobBusy), errors.Is(err, engine.ErrNoRoom):
 	case errors.Is(err, history.ErrUnsupported), isDamage(err): // See [Runner.unreadable].
 	default:
 		f.recoveries.Failed(ctx, job, "error", err)

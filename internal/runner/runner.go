@@ -1,8 +1,8 @@
 // Package runner implements Worker.Run. It finds the jobs that are due and hands them to the engine
-// (scheduler.go), alerts operators to holds (notices.go and sweep.go), and deletes old jobs.
+// (scheduler.go, lane.go and place.go), alerts operators to holds (notices.go and sweep.go), and deletes old jobs.
 //
-// Nothing here decides whether a request is safe to send. At worst, a bug in this package delays a
-// job or repeats an alert.
+// Nothing here decides whether a request is safe to send. But a retry that is delayed until its idempotency
+// key has expired needs manual review, or becomes a duplicate under AtLeastOnce.
 package runner
 
 import (
@@ -46,17 +46,22 @@ type Runner struct {
 	notices        notices
 	contradictions contradictions
 	failures       *failures
-	logNewer       sync.Once     // for the first job of a newer version
-	woken          chan struct{} // signals that a job may be due
+	avoided        avoided
+	logNewer       sync.Once                     // for the first job of a newer version
+	woken          map[store.Queue]chan struct{} // each signals that a job of its queue may be due
 }
 
 // New returns a Runner.
 func New(opts Options) *Runner {
-	return &Runner{Options: opts, failures: newFailures(opts.Logger), woken: make(chan struct{}, 1)}
+	r := &Runner{Options: opts, failures: newFailures(opts.Logger), woken: map[store.Queue]chan struct{}{}}
+	for _, queue := range []store.Queue{store.Enqueued, store.Retries, store.Polls} {
+		r.woken[queue] = make(chan struct{}, 1)
+	}
+	return r
 }
 
-// Wake makes Run look for due jobs now.
-func (r *Runner) Wake() { wake(r.woken) }
+// Wake makes Run look for the due jobs of a queue now.
+func (r *Runner) Wake(queue store.Queue) { wake(r.woken[queue]) }
 
 func wake(c chan<- struct{}) {
 	select {
@@ -86,7 +91,15 @@ func (r *Runner) Run(ctx context.Context) {
 	}
 
 	background.Go(func() { r.resume(ctx) })
-	newScheduler(r).run(ctx)
+
+	enqueued := newScheduler(r, store.Enqueued)
+	retries := newScheduler(r, store.Retries)
+	polls := newScheduler(r, store.Polls)
+	polls.givesWayTo = enqueued
+	for _, s := range []*scheduler{enqueued, retries, polls} {
+		background.Go(func() { s.run(ctx) })
+	}
+	<-ctx.Done()
 }
 
 // resume recovers the jobs that the worker's previous process left active, without waiting for their
@@ -98,7 +111,7 @@ func (r *Runner) resume(ctx context.Context) {
 	_ = engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Active}, Worker: r.Engine.Options.Worker}, func(e store.Entry) {
 		jobs.Go(func() error {
 			if ctx.Err() == nil {
-				r.recoverJob(ctx, e.Job, false, func(Result, string) bool { return true })
+				_ = r.recoverJob(ctx, e.Job, false, nil, func(Result) {})
 			}
 			return nil
 		})
@@ -148,12 +161,7 @@ type Result struct {
 // necessary. If jobs is empty, it makes one pass over all jobs that nobody is processing, and
 // doesn't wait. found may be called concurrently.
 func (r *Runner) RunOnce(ctx context.Context, jobs []string, found func(Result)) error {
-	return r.each(ctx, jobs, func(job string) {
-		r.recoverJob(ctx, job, len(jobs) > 0, func(result Result, _ string) bool {
-			found(result)
-			return true
-		})
-	})
+	return r.each(ctx, jobs, func(job string) { _ = r.recoverJob(ctx, job, len(jobs) > 0, nil, found) })
 }
 
 // each calls fn concurrently for the given jobs, or for all jobs with an open action.
@@ -181,22 +189,22 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 	return nil
 }
 
-// recoverJob resolves the job's open actions in order, until one stays open. After each action it
-// calls found with the result and the target of the next action, if any, and stops if found returns
-// false.
+// recoverJob resolves the job's open actions in order, until one stays open. It calls found with the result
+// of each. place is nil unless a scheduler has leased the job.
 //
-// If waits is false, recoverJob skips a job that is in use. isBusy then reports whether it is in use
-// by another call in this process.
-func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found func(_ Result, nextTarget string) bool) (isBusy bool) {
+// It returns an error only if it has skipped an action: [intentlog.ErrJobBusy] if waits is false and the job
+// is in use, or [engine.ErrNoRoom].
+func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, place engine.Place, found func(Result)) (skipped error) {
 	ctx, recovery, err := r.Engine.BeginRecovery(ctx, job, waits)
+	if errors.Is(err, intentlog.ErrJobBusy) {
+		return err
+	}
 	if err != nil {
-		isBusy = errors.Is(err, intentlog.ErrJobBusy)
-		if !isBusy {
-			found(r.unreadable(ctx, job, err), "")
-		}
-		return isBusy
+		found(r.unreadable(ctx, job, err))
+		return nil
 	}
 	defer recovery.End()
+	recovery.Place = place
 
 	for {
 		traced, end := r.Trace(ctx, job)
@@ -207,28 +215,23 @@ func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, found f
 		}
 		hasAction := out.Status != history.Unrequested
 		switch {
-		case errors.Is(err, intentlog.ErrJobBusy), err == nil && !hasAction: // There is nothing to do.
+		case errors.Is(err, intentlog.ErrJobBusy), errors.Is(err, engine.ErrNoRoom), err == nil && !hasAction: // There is nothing to do.
 			end(engine.Outcome{}, nil)
-			return false
+			return err
 		case !hasAction: // The error left no state to report.
 			end(out, err)
-			found(r.unreadable(ctx, job, err), "")
-			return false
+			found(r.unreadable(ctx, job, err))
+			return nil
 		}
 
 		end(out, err)
 		r.Note(ctx, out)
 		r.logRecovery(ctx, out, err)
+		found(Result{out, err})
 
-		var nextTarget string
-		var hasNext bool
-		if err == nil && !out.Status.Open() {
-			nextTarget, hasNext = recovery.NextTarget()
-		}
-
-		wantsNext := found(Result{out, err}, nextTarget)
-		if !hasNext || !wantsNext || ctx.Err() != nil || r.Engine.Options.Lifetime.Open.Err() != nil {
-			return false
+		hasNext := err == nil && !out.Status.Open() && recovery.HasNext()
+		if !hasNext || ctx.Err() != nil || r.Engine.Options.Lifetime.Open.Err() != nil {
+			return nil
 		}
 	}
 }
@@ -257,7 +260,7 @@ func (r *Runner) logRecovery(ctx context.Context, out engine.Outcome, err error)
 	}
 
 	level := slog.LevelInfo
-	if out.Status == history.Pending || out.Postponed { // Polling and waiting are routine.
+	if out.Status == history.Pending || out.Postponed != nil { // Polling and waiting are routine.
 		level = slog.LevelDebug
 	}
 

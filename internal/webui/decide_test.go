@@ -170,7 +170,7 @@ func TestCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := filled(t, 10)
 		due := func() int {
-			entries, err := d.log.Due(t.Context(), 100, time.Hour, nil)
+			entries, err := d.log.Due(t.Context(), store.Retries, 100, time.Hour, nil)
 			require.NoError(t, err)
 			return len(entries)
 		}

@@ -257,8 +257,12 @@ const sharedFor = time.Minute
 // rows.
 func (s *Store) mayBeBehindLocked(b *bucket) bool {
 	otherWrote := b.clock.now().Sub(time.UnixMilli(b.foreignMS)) < sharedFor
-	otherRuns := time.Since(b.namedAt) < sharedFor || time.Since(s.heartbeats.unassignedAt) < sharedFor
-	return otherWrote || otherRuns || !b.readBackIsFresh()
+	return otherWrote || s.hasOtherWorkerLocked(b) || !b.readBackIsFresh()
+}
+
+// hasOtherWorkerLocked reports whether a recent heartbeat shows another worker that may use a bucket.
+func (s *Store) hasOtherWorkerLocked(b *bucket) bool {
+	return time.Since(b.namedAt) < sharedFor || time.Since(s.heartbeats.unassignedAt) < sharedFor
 }
 
 // prepare marks the calls that should be sent as in flight, and returns them. If a call's job has
@@ -352,7 +356,6 @@ func (s *Store) applyUnread(ctx context.Context, b *bucket, calls []*appendCall,
 	}
 
 	b.reading = make(chan struct{})
-	b.polledAt = time.Now()
 	commitMS := b.readBack.commitMS
 	s.mu.Unlock()
 	var batch []logRecord

@@ -41,11 +41,11 @@ type bucket struct {
 	spilling           bool    // a task is writing a run
 	spillJitter        float64 // in [0, 1); keeps workers from writing the same run at once
 
-	usedAt      time.Time // the last Load or Append
-	polledAt    time.Time // the last read to the end
-	foreignMS   int64     // the commit time of the last row of another writer
-	namedAt     time.Time // the last heartbeat of another worker that names the bucket
-	unreachable failure   // the result of the last poll for Due
+	usedAt      time.Time                 // the last Load or Append
+	polledAt    map[store.Queue]time.Time // when Due last read it to the end
+	foreignMS   int64                     // the commit time of the last row of another writer
+	namedAt     time.Time                 // the last heartbeat of another worker that names the bucket
+	unreachable failure                   // the result of the last poll for Due
 }
 
 // failure records an error and when it happened. The zero value means success.
@@ -65,7 +65,7 @@ func (f failure) recent() error {
 func newBucket(id int, retention time.Duration) *bucket {
 	return &bucket{
 		id: id, jobs: newJobs(retention), clock: clock{at: time.Now()}, inFlight: map[string]*appendCall{},
-		indexing: make(mutex, 1), renewing: make(mutex, 1), spillJitter: rand.Float64(),
+		indexing: make(mutex, 1), renewing: make(mutex, 1), spillJitter: rand.Float64(), polledAt: map[store.Queue]time.Time{},
 	}
 }
 
@@ -200,7 +200,6 @@ func (s *Store) readUpTo(ctx context.Context, b *bucket, to int64) error {
 		return err
 	default:
 		b.next = max(b.next, to) // the last batch may have no rows
-		b.polledAt = time.Now()
 	}
 	return nil
 }

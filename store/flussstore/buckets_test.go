@@ -2,12 +2,15 @@ package flussstore_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
@@ -41,7 +44,7 @@ func TestDueUnusedBucket(t *testing.T) {
 		defer st.Close()
 		due := func() []string {
 			t.Helper()
-			entries, err := st.Due(t.Context(), 9999, time.Minute, nil)
+			entries, err := st.Due(t.Context(), store.Enqueued, 9999, time.Minute, nil)
 			require.NoError(t, err)
 			return jobsOf(entries)
 		}
@@ -113,7 +116,7 @@ func TestDueTakeover(t *testing.T) {
 			onFake(t, func(t *testing.T, fake *flusstest.Fake, dead *flussstore.Store) {
 				st := another(t, fake)
 				st.SetCheckpointEvery(tt.every)
-				due, err := st.Due(t.Context(), 9, tt.lease, nil)
+				due, err := st.Due(t.Context(), store.Enqueued, 9, tt.lease, nil)
 				require.NoError(t, err)
 				grow(t, dead, 2000)
 				begin(t, dead, jobIn(1, 0))
@@ -126,7 +129,7 @@ func TestDueTakeover(t *testing.T) {
 					return act
 				})
 				for began := time.Now(); len(due) == 0 && time.Since(began) < 2*tt.lease; time.Sleep(time.Second) {
-					due, err = st.Due(t.Context(), 9, tt.lease, nil)
+					due, err = st.Due(t.Context(), store.Enqueued, 9, tt.lease, nil)
 					require.NoError(t, err)
 				}
 				require.Equal(t, []string{jobIn(1, 0)}, jobsOf(due))
@@ -151,7 +154,7 @@ func TestDueNamedBucket(t *testing.T) {
 						jobs++
 						begin(t, owner, job)
 						if !gone {
-							_, err := owner.Due(t.Context(), 1, time.Minute, nil)
+							_, err := owner.Due(t.Context(), store.Enqueued, 1, time.Minute, nil)
 							require.NoError(t, err)
 						}
 						if !gone || end != "silent" {
@@ -160,7 +163,7 @@ func TestDueNamedBucket(t *testing.T) {
 						}
 						_, err := st.Heartbeat(t.Context(), store.Incarnation{ID: "other"})
 						require.NoError(t, err)
-						due, err := st.Due(t.Context(), 99, time.Minute, nil)
+						due, err := st.Due(t.Context(), store.Enqueued, 99, time.Minute, nil)
 						require.NoError(t, err)
 						if slices.Contains(jobsOf(due), job) {
 							n++
@@ -195,7 +198,7 @@ func TestDueLeaderlessBucketWithReopenedJob(t *testing.T) {
 		go st.List(t.Context(), store.Filter{})
 		time.Sleep(2 * time.Second)
 		began := time.Now()
-		due, err := st.Due(t.Context(), 9, time.Minute, nil)
+		due, err := st.Due(t.Context(), store.Enqueued, 9, time.Minute, nil)
 		require.NoError(t, err)
 		require.Contains(t, jobsOf(due), jobIn(0, 0))
 		require.LessOrEqual(t, time.Since(began), 2*time.Second)
@@ -215,11 +218,11 @@ func TestDueOutdatedEntry(t *testing.T) {
 		})
 		head := begin(t, owner, job)
 		for round := range 5 {
-			_, err := owner.Due(t.Context(), 1, time.Minute, nil)
+			_, err := owner.Due(t.Context(), store.Enqueued, 1, time.Minute, nil)
 			require.NoError(t, err)
 			_, err = owner.Heartbeat(t.Context(), store.Incarnation{ID: "owner"})
 			require.NoError(t, err)
-			due, err := st.Due(t.Context(), 9, time.Minute, nil)
+			due, err := st.Due(t.Context(), store.Enqueued, 9, time.Minute, nil)
 			require.NoError(t, err)
 			require.Empty(t, due)
 			_, err = st.Heartbeat(t.Context(), store.Incarnation{ID: "other"})
@@ -229,5 +232,97 @@ func TestDueOutdatedEntry(t *testing.T) {
 			}
 			time.Sleep(10 * time.Second)
 		}
+	})
+}
+
+var queues = []store.Queue{store.Enqueued, store.Retries, store.Polls}
+
+// The read of a bucket that is left to others must not serve only the queue that happens to ask first.
+func TestDueNamedBucketServesAllQueues(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, owner *flussstore.Store) {
+		st := another(t, fake)
+		st.SetIndexer(func(h *store.History) (store.Index, error) {
+			states := map[string]store.State{jobIn(1, 1): store.Held, jobIn(1, 2): store.Pending}
+			return store.Index{State: states[h.Job]}, nil
+		})
+
+		var found []string
+		for round := range 8 {
+			begin(t, owner, jobIn(1, 9+round)) // The owner keeps using the bucket.
+			_, err := owner.Due(t.Context(), store.Enqueued, 1, time.Minute, nil)
+			require.NoError(t, err)
+			_, err = owner.Heartbeat(t.Context(), store.Incarnation{ID: "owner"})
+			require.NoError(t, err)
+			_, err = st.Heartbeat(t.Context(), store.Incarnation{ID: "other"})
+			require.NoError(t, err)
+			if round == 1 {
+				for i := range queues {
+					begin(t, owner, jobIn(1, i))
+				}
+			}
+
+			for _, queue := range queues {
+				due, err := st.Due(t.Context(), queue, 99, time.Minute, nil)
+				require.NoError(t, err)
+				found = append(found, jobsOf(due)...)
+			}
+			if round == 5 {
+				require.NotContains(t, found, jobIn(1, 0), "the bucket is read only once per lease")
+			}
+			time.Sleep(10 * time.Second)
+		}
+		require.Subset(t, found, []string{jobIn(1, 0), jobIn(1, 1), jobIn(1, 2)})
+	})
+}
+
+func TestDueLeaderlessBucketDelaysQueuesOnlyOnce(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		_, err := st.Due(t.Context(), store.Enqueued, 9, time.Minute, nil)
+		require.NoError(t, err)
+		fake.Move(logPath, 1, -1)
+
+		began := time.Now()
+		var calls sync.WaitGroup
+		for _, queue := range queues {
+			calls.Go(func() {
+				for range 3 {
+					_, err := st.Due(t.Context(), queue, 9, time.Minute, nil)
+					assert.NoError(t, err)
+				}
+			})
+		}
+		calls.Wait()
+		require.Less(t, time.Since(began), 2*time.Second)
+	})
+}
+
+func TestDueShufflesOnlyBesideOtherWorkers(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		other := another(t, fake)
+		other.SetIndexer(func(*store.History) (store.Index, error) { return store.Index{}, nil })
+		var jobs []string
+		for i := range 200 {
+			jobs = append(jobs, jobIn(0, i))
+			begin(t, st, jobs[i])
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(5 * time.Second)
+		begin(t, st, jobIn(0, 200))
+
+		page := func(st *flussstore.Store, limit int) []string {
+			due, err := st.Due(t.Context(), store.Enqueued, limit, time.Minute, nil)
+			require.NoError(t, err)
+			return jobsOf(due)
+		}
+		require.ElementsMatch(t, jobs[:10], page(st, 10))
+
+		for _, s := range []*flussstore.Store{st, other, st} {
+			_, err := s.Heartbeat(t.Context(), store.Incarnation{ID: fmt.Sprintf("%p", s)})
+			require.NoError(t, err)
+		}
+		require.NotSubset(t, jobs[:20], page(other, 20))
+		mine := page(st, 10)
+		require.NotSubset(t, jobs[:20], mine)
+		require.ElementsMatch(t, jobs[10:], append(mine, page(st, 180)...), "a job that fell due much later still comes last")
 	})
 }

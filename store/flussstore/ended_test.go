@@ -165,7 +165,7 @@ func TestRunLostStopsBucket(t *testing.T) {
 		assert.ErrorIs(t, err, store.ErrCorrupt)
 		_, err = st.List(t.Context(), store.Filter{})
 		assert.ErrorIs(t, err, store.ErrCorrupt)
-		due, err := st.Due(t.Context(), 9, time.Minute, nil)
+		due, err := st.Due(t.Context(), store.Enqueued, 9, time.Minute, nil)
 		require.NoError(t, err)
 		require.Equal(t, []string{jobIn(1, 0)}, jobsOf(due))
 		synctest.Wait() // background tasks log too

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strings"
 	"time"
@@ -109,6 +110,10 @@ func (s *Store) indexedLocked(yield func(*bucket, *job) bool) {
 
 // insertSorted inserts an entry into a sorted page, and truncates the page to limit entries.
 func insertSorted(page []*store.Entry, e *store.Entry, limit int, order func(a, b *store.Entry) int) []*store.Entry {
+	if limit > 0 && len(page) == limit && order(e, page[limit-1]) > 0 {
+		return page // This is the usual case in a long backlog.
+	}
+
 	if i, _ := slices.BinarySearchFunc(page, e, order); i < limit {
 		page = slices.Insert(page, i, e)
 	}
@@ -173,19 +178,20 @@ func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group
 }
 
 // Due implements [store.WorkerStore]. Leases are local to the process, so several workers may get the
-// same job, and each of them polls every pending action. Another worker's job becomes due at most
-// lease after its last event.
+// same job, and each of them polls every pending action. To make that rarer, a store that has heard of other workers
+// returns jobs that fell due within five seconds of each other in an order of its own. Another worker's job
+// becomes due at most lease after its last event.
 //
 // An unreachable bucket doesn't block the others. A bucket that only other workers use is read once
-// per lease, and Due returns its jobs only right after that read, since most of them will have
+// per lease for each queue, and Due returns its jobs only right after that read, since most of them will have
 // ended before the next.
-func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) (entries []store.Entry, err error) {
+func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) (entries []store.Entry, err error) {
 	if err := s.usable(ctx); err != nil {
 		return nil, fmt.Errorf("due: %w", err)
 	}
 	leftToOthers := make([]bool, len(s.buckets))
 	pollErr := s.eachBucket(func(b *bucket) (err error) {
-		leftToOthers[b.id], err = s.pollForDue(ctx, b, lease)
+		leftToOthers[b.id], err = s.pollForDue(ctx, b, queue, lease)
 		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
 		indexErr := s.reindex(ctx, b)
@@ -202,10 +208,11 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	s.lease = lease
 	s.lastDue = time.Now()
 	now := s.clock.now()
-	var page []*store.Entry
+	order := s.dueOrderLocked()
+	firsts := map[string][]*store.Entry{} // by target
 	for b, j := range s.indexedLocked {
 		e := &j.entry
-		if e.Due.IsZero() || !b.hasReadClock() || leftToOthers[b.id] {
+		if e.Queue() != queue || e.Due.IsZero() || !b.hasReadClock() || leftToOthers[b.id] {
 			continue
 		}
 		if j.needsLease && e.Wait > lease {
@@ -213,8 +220,20 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 			e.Due = dueAfter(time.UnixMilli(j.lastMS), lease)
 		}
 		j.needsLease = false
-		if !e.Due.After(now) && !slices.Contains(skip, e.Target) {
-			page = insertSorted(page, e, limit, store.CompareDue)
+
+		most, isLimited := room[e.Target]
+		if !isLimited {
+			most = limit
+		}
+		if most > 0 && !e.Due.After(now) {
+			firsts[e.Target] = insertSorted(firsts[e.Target], e, most, order)
+		}
+	}
+
+	var page []*store.Entry
+	for _, ofTarget := range firsts {
+		for _, e := range ofTarget {
+			page = insertSorted(page, e, limit, order)
 		}
 	}
 
@@ -226,17 +245,33 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 	return entries, nil
 }
 
+// dueOrderLocked returns the order in which Due picks jobs.
+//
+// If all workers picked the oldest, they would prepare the same requests, including a health check for each, and all
+// but one would then lose the claim. So beside other workers, each store delays each job by its own random amount.
+func (s *Store) dueOrderLocked() func(a, b *store.Entry) int {
+	const maxShift = 5 * time.Second
+	if !slices.ContainsFunc(s.buckets, s.hasOtherWorkerLocked) {
+		return func(a, b *store.Entry) int { return a.Due.Compare(b.Due) }
+	}
+
+	shifted := func(e *store.Entry) time.Time {
+		return e.Due.Add(time.Duration(maphash.String(s.seed, e.Job) % uint64(maxShift)))
+	}
+	return func(a, b *store.Entry) int { return shifted(a).Compare(shifted(b)) }
+}
+
 // hasReadClock reports whether the store has read the bucket's current time, rather than just a
 // lower bound. It learns the time by appending a row and reading it back.
 func (b *bucket) hasReadClock() bool { return !b.readBack.sentAt.IsZero() }
 
 // pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
-func (s *Store) pollForDue(ctx context.Context, b *bucket, lease time.Duration) (leftToOthers bool, err error) {
+func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, lease time.Duration) (leftToOthers bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	s.mu.Lock()
 	before := b.next
-	polledAt := b.polledAt
+	polledAt := b.polledAt[queue]
 	hasReadClock := b.hasReadClock()
 	unreachable := b.unreachable.recent()
 	s.mu.Unlock()
@@ -257,7 +292,7 @@ func (s *Store) pollForDue(ctx context.Context, b *bucket, lease time.Duration) 
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		b.polledAt = time.Now()
+		b.polledAt[queue] = time.Now()
 		b.unreachable = failure{}
 	case b.next == before:
 		b.unreachable = failure{err, time.Now()}

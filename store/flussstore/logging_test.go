@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
@@ -22,12 +23,12 @@ func TestOutageGetsLouder(t *testing.T) {
 		})
 		begin(t, st, jobIn(0, 0))
 		begin(t, st, jobIn(1, 0))
-		_, err := st.Due(t.Context(), 10, time.Minute, nil)
+		_, err := st.Due(t.Context(), store.Enqueued, 10, time.Minute, nil)
 		require.NoError(t, err)
 
 		fake.Stop(1)
 		for end := time.Now().Add(50 * time.Minute); time.Now().Before(end); time.Sleep(10 * time.Second) {
-			_, err = st.Due(t.Context(), 10, time.Minute, nil)
+			_, err = st.Due(t.Context(), store.Enqueued, 10, time.Minute, nil)
 			require.NoError(t, err)
 		}
 		fake.Start(1)

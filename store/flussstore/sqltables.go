@@ -78,6 +78,9 @@ func (rows *sqlRows) add(records []store.Record, afterStep int32, lastOffset int
 	if x.Since.IsZero() {
 		x.Since = time.UnixMilli(last.CommitMS)
 	}
+	if x.State != store.Held {
+		x.Reason = "" // For readers of the table, a reason means that the job is held.
+	}
 	if rows.jobs == nil {
 		rows.jobs = map[string]record.Row{}
 	}

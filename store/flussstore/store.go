@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"strconv"
 	"sync"
@@ -39,6 +40,7 @@ type Store struct {
 	timeout     time.Duration
 	readsRemote bool          // Options.ReadRemote is set
 	retention   time.Duration // how long ended jobs are kept; zero keeps all
+	seed        maphash.Seed  // see dueOrderLocked
 
 	closed         atomic.Bool
 	background     context.Context // canceled by Close, which ends the background tasks
@@ -102,7 +104,7 @@ func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) 
 // open is like Open, but uses the given client. The store closes the client.
 func open(ctx context.Context, c client, o Options) (*Store, error) {
 	s := &Store{
-		client: c, logger: o.Logger, failures: newFailureLogs(o.Logger), timeout: o.Timeout, readsRemote: o.ReadRemote != nil,
+		client: c, logger: o.Logger, failures: newFailureLogs(o.Logger), timeout: o.Timeout, readsRemote: o.ReadRemote != nil, seed: maphash.MakeSeed(),
 		indexer: history.IndexOf, checkpointEvery: 10_000, watchEvery: recheckInterval, runSize: maxRunSize, clock: clock{at: time.Now()},
 	}
 	s.background, s.stopBackground = context.WithCancel(context.Background())

@@ -35,22 +35,33 @@ func bySince(a, b store.Entry) int {
 }
 
 func byDue(a, b store.Entry) int {
-	return cmp.Or(store.CompareDue(&a, &b), strings.Compare(a.Job, b.Job))
+	return cmp.Or(a.Due.Compare(b.Due), strings.Compare(a.Job, b.Job))
 }
 
 // Due implements [store.WorkerStore].
-func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	return do(ctx, s, "Due", "", nil, func(l *log, now time.Time) ([]store.Entry, error) {
-		ready := l.entries(func(e *store.Entry) bool {
-			return !e.Due.IsZero() && !e.Due.After(now) && !slices.Contains(skip, e.Target)
-		}, byDue)
-		ready = ready[:min(len(ready), max(limit, 0))]
-		for i := range ready {
-			ready[i].Wait = lease
-			ready[i].Due = due(now, lease)
-			l.open[ready[i].Job] = ready[i]
+func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+	return do(ctx, s, "Due", "", nil, func(l *log, now time.Time) (leased []store.Entry, err error) {
+		taken := map[string]int{} // by target
+		hasRoom := func(target string) bool {
+			most, isLimited := room[target]
+			return !isLimited || taken[target] < most
 		}
-		return ready, nil
+
+		ready := l.entries(func(e *store.Entry) bool {
+			return e.Queue() == queue && !e.Due.IsZero() && !e.Due.After(now) && hasRoom(e.Target)
+		}, byDue)
+		for _, e := range ready {
+			if len(leased) >= limit || !hasRoom(e.Target) {
+				continue
+			}
+
+			taken[e.Target]++
+			e.Wait = lease
+			e.Due = due(now, lease)
+			l.open[e.Job] = e
+			leased = append(leased, e)
+		}
+		return leased, nil
 	})
 }
 

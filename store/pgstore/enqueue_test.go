@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
@@ -54,7 +55,7 @@ func TestEnqueueTransactions(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, history.Diff(charge, r.Intent))
 	require.True(t, j.Actions[0].NeedsTerms)
-	due, err := st.Due(t.Context(), 10, 0, nil)
+	due, err := st.Due(t.Context(), store.Enqueued, 10, 0, nil)
 	require.NoError(t, err)
 	require.Len(t, due, 1)
 

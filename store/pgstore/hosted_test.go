@@ -93,7 +93,7 @@ func TestRestartBehindPgBouncer(t *testing.T) {
 	st := openPooled(t, url, schema)
 	after := put(t, st, "job", store.Head{}, 1, store.Active)
 	restart()
-	due, err := st.Due(t.Context(), 10, time.Hour, nil)
+	due, err := st.Due(t.Context(), store.Enqueued, 10, time.Hour, nil)
 	require.NoError(t, err)
 	require.Len(t, due, 1)
 	h, err := st.Load(t.Context(), "job")

@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"time"
@@ -20,33 +21,31 @@ const (
 	// The two statements that lease due jobs skip the rows that another caller has locked. They don't
 	// check {server}, because discarding their result after a restart would leave the jobs leased to
 	// nobody. Each job is loaded, and the server checked, before anything is sent.
-	leaseSQL  = `UPDATE {schema}.open_jobs SET due_ms = {now} + $2 WHERE job_id = ANY(`
-	leasedSQL = `) RETURNING NULL, ` + entrySQL
+	leaseSQL  = `UPDATE {schema}.open_jobs SET due_ms = {now} + $3 WHERE job_id = ANY(ARRAY(`
+	leasedSQL = `)) RETURNING NULL, ` + entrySQL
 
-	// dueSQL is used if no target is skipped. It reads only the jobs that it returns.
-	dueJobsSQL = `SELECT job_id FROM {schema}.open_jobs WHERE due_ms <= {now} AND `
-	firstSQL   = ` ORDER BY due_ms, job_id LIMIT $1::int FOR UPDATE SKIP LOCKED`
-	dueSQL     = leaseSQL + `(
-  ARRAY(` + dueJobsSQL + `state <> 'pending'` + firstSQL + `) ||
-  ARRAY(` + dueJobsSQL + `state = 'pending'` + firstSQL + `))[1:$1]` + leasedSQL
+	// fromQueueSQL must have the same expression as the indexes.
+	fromQueueSQL = ` FROM {schema}.open_jobs
+  WHERE CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END = $1::int AND due_ms IS NOT NULL`
 
-	// A skipped target may have a long backlog ahead of all other jobs. So dueByTargetSQL steps
+	// dueSQL is used if all targets have room. It reads only the jobs that it returns.
+	dueSQL = leaseSQL + `SELECT job_id` + fromQueueSQL + ` AND length(job_id) >= 0 AND due_ms <= {now}
+  ORDER BY due_ms, job_id LIMIT $2::int FOR UPDATE SKIP LOCKED` + leasedSQL
+
+	// A target without room may have a long backlog ahead of all other jobs. So dueByTargetSQL steps
 	// through the index from one target to the next, picks the targets that have waited longest,
 	// and reads only their first jobs.
-	fromQueueSQL   = ` FROM {schema}.open_jobs WHERE due_ms IS NOT NULL AND length(target) >= 0 AND (state = 'pending') = q.pending AND `
-	dueByTargetSQL = `WITH RECURSIVE queues (pending, name) AS (
-  VALUES (false, '' COLLATE "C"), (true, '')
-  UNION ALL SELECT pending, (SELECT target` + fromQueueSQL + `target > q.name ORDER BY target LIMIT 1) FROM queues q WHERE name IS NOT NULL),
+	byTargetSQL    = fromQueueSQL + ` AND length(target) >= 0 AND `
+	dueOfTargetSQL = byTargetSQL + `target = name AND due_ms <= {now} ORDER BY due_ms`
+	dueByTargetSQL = `WITH RECURSIVE targets (name) AS (
+  VALUES ('' COLLATE "C") UNION ALL SELECT (SELECT target` + byTargetSQL + `target > name ORDER BY target LIMIT 1) FROM targets WHERE name IS NOT NULL),
 oldest AS MATERIALIZED (
-  SELECT pending, name FROM queues q, LATERAL (SELECT due_ms` + fromQueueSQL + `target = q.name AND due_ms <= {now} ORDER BY due_ms LIMIT 1) first
-  WHERE name <> ALL($3::text[]) ORDER BY pending, due_ms LIMIT $1::int)
-` + leaseSQL + `ARRAY(
-  SELECT job_id FROM oldest q, LATERAL (
-    SELECT job_id, due_ms` + fromQueueSQL + `target = q.name AND due_ms <= {now} ORDER BY due_ms LIMIT $1 FOR UPDATE SKIP LOCKED) jobs
-  ORDER BY pending, due_ms LIMIT $1)` + leasedSQL
+  SELECT name, room FROM targets, least(((SELECT $4::text::jsonb) ->> name)::int, $2::int) room, LATERAL (SELECT due_ms` + dueOfTargetSQL + ` LIMIT 1) first
+  WHERE room > 0 ORDER BY due_ms LIMIT $2)
+` + leaseSQL + `SELECT job_id FROM oldest, LATERAL (SELECT job_id, due_ms` + dueOfTargetSQL + ` LIMIT room FOR UPDATE SKIP LOCKED) jobs
+  ORDER BY due_ms LIMIT $2` + leasedSQL
 
-	postponeSQL = `UPDATE {schema}.open_jobs SET due_ms = {now} + nullif($3::bigint, -1)
-WHERE job_id = $1 AND step = $2 RETURNING {server}`
+	postponeSQL = `UPDATE {schema}.open_jobs SET due_ms = {now} + $3::bigint WHERE job_id = $1 AND step = $2 RETURNING {server}`
 
 	listSQL = `SELECT {server}, ` + entrySQL + filterSQL + ` ORDER BY since_ms, job_id LIMIT $10`
 
@@ -60,10 +59,11 @@ GROUP BY state, target, reason, due_ms IS NULL`
 )
 
 // Due implements [store.WorkerStore].
-func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	query := step{dueSQL, []any{limit, lease.Milliseconds()}}
-	if len(skip) > 0 {
-		query = step{dueByTargetSQL, append(query.args, skip)}
+func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+	query := step{dueSQL, []any{int(queue), limit, lease.Milliseconds()}}
+	if len(room) > 0 {
+		text, _ := json.Marshal(room) // Strings and numbers always encode.
+		query = step{dueByTargetSQL, append(query.args, string(text))}
 	}
 
 	entries, err := s.entries(ctx, step{sql: async}, query)
@@ -75,7 +75,12 @@ func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []
 
 // Postpone implements [store.WorkerStore].
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
-	args := []any{job, events, waitMS(wait)}
+	var ms *int64 // NULL for never
+	if wait != store.Never {
+		ms = new(wait.Milliseconds())
+	}
+
+	args := []any{job, events, ms}
 	if err := s.run(ctx, s.readers, ignore, step{sql: async}, step{postponeSQL, args}); err != nil {
 		return fmt.Errorf("postpone job %q: %w", job, err)
 	}

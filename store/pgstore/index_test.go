@@ -7,11 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// The buffers that Due reads don't grow with the backlog, whether or not its target is
-// skipped. The store makes its plans while the log is empty, as it does after a first deployment.
+// The buffers that Due reads don't grow with the backlog, whether or not its target has
+// room. The store makes its plans while the log is empty, as it does after a first deployment.
 func TestDueCost(t *testing.T) {
 	t.Parallel()
 	s := run(t, "autovacuum = off", "shared_preload_libraries = 'pg_stat_statements'")
@@ -29,9 +30,10 @@ func TestDueCost(t *testing.T) {
 			SELECT '%[2]s' || n, 1, 1, 0, n, %[5]d + n, (ARRAY['active', 'held', 'pending'])[1 + n %% 3], '', '%[2]s', '' FROM generate_series(%[3]d, %[4]d) n`,
 			schema, target, from, to, dueMS))
 	}
-	poll := func(want int, skip ...string) (buffers int) {
+	var queue store.Queue
+	poll := func(want int, room map[string]int) (buffers int) {
 		exec(t, url, "SELECT pg_stat_statements_reset()")
-		due, err := st.Due(t.Context(), 10, time.Hour, skip)
+		due, err := st.Due(t.Context(), queue, 10, time.Hour, room)
 		require.NoError(t, err)
 		require.Len(t, due, want)
 
@@ -39,13 +41,17 @@ func TestDueCost(t *testing.T) {
 		require.NoError(t, c.QueryRow(t.Context(), sum).Scan(&buffers))
 		return buffers
 	}
-	polls := func() []int {
-		return []int{poll(0, "paused", "healthy"), poll(10, "paused"), poll(10)}
+	polls := func() (costs []int) {
+		for _, queue = range []store.Queue{store.Enqueued, store.Retries, store.Polls} {
+			costs = append(costs,
+				poll(0, map[string]int{"paused": 0, "healthy": 0}), poll(10, map[string]int{"paused": 0}), poll(10, map[string]int{"paused": 2}), poll(10, nil))
+		}
+		return costs
 	}
 
-	poll(0)
-	poll(0, "paused")
-	add("healthy", 1, 100, 1_000_000)
+	poll(0, nil)
+	poll(0, map[string]int{"paused": 0})
+	add("healthy", 1, 300, 1_000_000)
 	add("paused", 1, 1000, 0)
 	short := polls()
 	add("paused", 1001, 100_000, 0)

@@ -148,7 +148,7 @@ func underFaults(t *testing.T, s *pgtest.Server, url, schema string, opts pgstor
 		}
 		writers.Go(func() { // keep changing the index
 			for ctx.Err() == nil {
-				if _, err := st.Due(ctx, 5, 0, nil); err != nil {
+				if _, err := st.Due(ctx, store.Enqueued, 5, 0, nil); err != nil {
 					<-time.After(20 * time.Millisecond)
 				}
 			}

@@ -2,6 +2,8 @@ package pgstore_test
 
 import (
 	"fmt"
+	"log"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +34,39 @@ func TestMigrate(t *testing.T) {
 	exec(t, url, "CREATE SCHEMA theirs AUTHORIZATION app")
 	require.NoError(t, pgstore.Migrate(t.Context(), asRole(url), &pgstore.MigrateOptions{Schema: "theirs"}))
 	open(t, asRole(url), "theirs")
+}
+
+// The log has the indexes from before the three queues, and a job that waits for an operator's retry.
+func TestMigrateUpgradesIndexes(t *testing.T) {
+	t.Parallel()
+	url := run(t).URL("postgres")
+	for _, m := range pgstore.Migrations("")[:3] {
+		exec(t, url, m.SQL)
+	}
+	exec(t, url, `SELECT intentlog.enqueue('order', 'charge', 'bank', 'POST', '/charges'); UPDATE intentlog.open_jobs SET reason = 'auth'`)
+	_, err := pgstore.Open(t.Context(), url, nil)
+	require.ErrorIs(t, err, store.ErrVersion)
+
+	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
+	due, err := open(t, url, pgstore.DefaultSchema).Due(t.Context(), store.Retries, 9, time.Hour, nil)
+	require.NoError(t, err)
+	require.Len(t, due, 1)
+
+	var reason string
+	require.NoError(t, connect(t, url).QueryRow(t.Context(), "SELECT reason FROM intentlog.jobs").Scan(&reason))
+	require.Empty(t, reason, "the job isn't held")
+}
+
+func TestOpenOfHealthyLogPrintsNothing(t *testing.T) {
+	var printed strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&printed)
+
+	s := share(t)
+	st, err := pgstore.Open(t.Context(), s.URL("postgres"), &pgstore.Options{Schema: migrate(t, s)})
+	require.NoError(t, err)
+	require.NoError(t, st.Close())
+	require.Empty(t, printed.String())
 }
 
 func TestMigrateAcceptsURLOfOpen(t *testing.T) {

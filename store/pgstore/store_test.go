@@ -112,7 +112,7 @@ func TestGrantsAppendOnly(t *testing.T) {
 	put(t, st, "job", put(t, st, "job", store.Head{}, 2, store.Active), 1, store.Ended)
 	_, err := st.Heartbeat(t.Context(), store.Incarnation{Worker: "worker", ID: "1"})
 	require.NoError(t, err)
-	_, err = st.Due(t.Context(), 1, time.Hour, nil)
+	_, err = st.Due(t.Context(), store.Enqueued, 1, time.Hour, nil)
 	require.NoError(t, err)
 
 	denied := func(err error) {

@@ -76,7 +76,7 @@ func TestHeartbeatProcessKilled(t *testing.T) {
 	look := func() (others []store.Incarnation, due []store.Entry) {
 		others, err := st.Heartbeat(t.Context(), store.Incarnation{Worker: "me", ID: "2"})
 		require.NoError(t, err)
-		due, err = st.Due(t.Context(), 9, time.Hour, nil)
+		due, err = st.Due(t.Context(), store.Retries, 9, time.Hour, nil)
 		require.NoError(t, err)
 		return others, due
 	}
@@ -110,6 +110,7 @@ type Message struct {
 	After       store.Head
 	Events      []store.Event
 	Index       store.Index
+	Queue       store.Queue
 	Limit       int
 	Me          store.Incarnation
 
@@ -161,8 +162,8 @@ func (p *process) Append(_ context.Context, job string, after store.Head, events
 	return m.Now, err
 }
 
-func (p *process) Due(_ context.Context, limit int, _ time.Duration, _ []string) ([]store.Entry, error) {
-	m, err := p.call(Message{Method: "Due", Limit: limit})
+func (p *process) Due(_ context.Context, queue store.Queue, limit int, _ time.Duration, _ map[string]int) ([]store.Entry, error) {
+	m, err := p.call(Message{Method: "Due", Queue: queue, Limit: limit})
 	return m.Due, err
 }
 
@@ -185,7 +186,7 @@ func (s Server) Call(m Message, result *Message) (err error) {
 	case "Append":
 		result.Now, err = s.log.Append(ctx, m.Job, m.After, m.Events, m.Index)
 	case "Due":
-		result.Due, err = s.log.Due(ctx, m.Limit, time.Hour, nil)
+		result.Due, err = s.log.Due(ctx, m.Queue, m.Limit, time.Hour, nil)
 	case "Heartbeat":
 		_, err = s.log.Heartbeat(ctx, m.Me)
 	}

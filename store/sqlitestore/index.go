@@ -21,35 +21,28 @@ const (
 	// SQLite to a slow plan.
 	fromActiveSQL = ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_active WHERE state = 'active' AND `
 
-	// The two queries for due jobs take the time, the targets to skip and the limit. This one
-	// is for an empty list of targets, and reads only the jobs that it returns.
-	dueJobsSQL = `SELECT job_id, 0 AS pending, due_ms FROM (
-  SELECT job_id, due_ms` + fromActiveSQL + `due_ms <= ?1
-  UNION ALL SELECT job_id, due_ms FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_due WHERE state <> 'active' AND state <> 'pending' AND due_ms <= ?1
-  ORDER BY due_ms LIMIT ?3)
-UNION ALL SELECT job_id, 1, due_ms FROM (
-  SELECT job_id, due_ms FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_pending WHERE state = 'pending' AND due_ms <= ?1
-  ORDER BY due_ms LIMIT ?3)
-ORDER BY pending, due_ms LIMIT ?3`
+	// The queries for due jobs take the queue, the time and a limit. inQueueSQL must have the same expression as
+	// the indexes.
+	inQueueSQL = `CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END = ?1`
 
-	// A skipped target may have a long backlog ahead of all other jobs. So this query steps
-	// through the index from one target to the next, picks the targets that have waited longest,
-	// and reads only their first jobs.
-	fromQueueSQL   = ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_target WHERE due_ms IS NOT NULL AND (state = 'pending') = q.pending AND `
-	dueByTargetSQL = `WITH RECURSIVE queues (pending, name) AS (
-  VALUES (0, ''), (1, '')
-  UNION ALL SELECT pending, (SELECT target` + fromQueueSQL + `target > q.name ORDER BY target LIMIT 1) FROM queues q WHERE name IS NOT NULL),
-oldest AS (
-  SELECT pending, name, (SELECT due_ms` + fromQueueSQL + `target = q.name ORDER BY due_ms LIMIT 1) AS first_ms
-  FROM queues q WHERE name NOT IN (SELECT value FROM json_each(?2)) AND first_ms <= ?1 ORDER BY pending, first_ms LIMIT ?3)
-SELECT o.job_id FROM oldest q CROSS JOIN intentlog_open_jobs o
-WHERE o.job_id IN (SELECT job_id` + fromQueueSQL + `target = q.name AND due_ms <= ?1 ORDER BY due_ms LIMIT ?3)
-ORDER BY q.pending, o.due_ms LIMIT ?3`
+	// dueJobsSQL is used if all targets have room. It reads only the jobs that it returns.
+	dueJobsSQL = `SELECT job_id, due_ms` + fromActiveSQL + inQueueSQL + ` AND due_ms <= ?2
+UNION ALL SELECT job_id, due_ms FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_due WHERE state <> 'active' AND ` + inQueueSQL + ` AND due_ms <= ?2
+ORDER BY due_ms LIMIT ?3`
+	anyDueSQL = `SELECT count(*) > 0 FROM (` + dueJobsSQL + `)`
 
-	anyDueSQL         = `SELECT count(*) > 0 FROM (` + dueJobsSQL + `)`
-	anyDueByTargetSQL = `SELECT count(*) > 0 FROM (` + dueByTargetSQL + `)`
+	// A target without room may have a long backlog ahead of all other jobs. So dueTargetsSQL steps
+	// through the index from one target to the next, and returns those that have waited longest.
+	fromQueueSQL  = ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_target WHERE due_ms IS NOT NULL AND ` + inQueueSQL
+	dueTargetsSQL = `WITH RECURSIVE targets (name) AS (
+  VALUES ('') UNION ALL SELECT (SELECT target` + fromQueueSQL + ` AND target > name ORDER BY target LIMIT 1) FROM targets WHERE name IS NOT NULL)
+SELECT name, (SELECT due_ms` + fromQueueSQL + ` AND target = name ORDER BY due_ms LIMIT 1) AS first_ms
+FROM targets WHERE first_ms <= ?2 ORDER BY first_ms LIMIT ?3`
 
-	leaseSQL = `UPDATE intentlog_open_jobs SET due_ms = ?4 WHERE job_id IN (SELECT job_id FROM (%s)) RETURNING ` + entryColumns
+	// These two also take the end of the lease, and the second a target.
+	leaseSQL       = `UPDATE intentlog_open_jobs SET due_ms = ?4 WHERE job_id IN (SELECT job_id FROM (` + dueJobsSQL + `)) RETURNING ` + entryColumns
+	leaseTargetSQL = `UPDATE intentlog_open_jobs SET due_ms = ?4 WHERE job_id IN (
+  SELECT job_id` + fromQueueSQL + ` AND target = ?5 AND due_ms <= ?2 ORDER BY due_ms LIMIT ?3) RETURNING ` + entryColumns
 
 	listSQL = `SELECT * FROM (SELECT ` + entryColumns + fromActiveSQL + `%[1]s ORDER BY since_ms, job_id LIMIT %[2]d)
 UNION ALL SELECT ` + entryColumns + ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_since WHERE state <> 'active' AND %[1]s
@@ -62,42 +55,81 @@ WHERE state <> 'active' AND %[1]s GROUP BY ` + groupColumns
 )
 
 // Due implements [store.WorkerStore]. It takes the write lock only if a job is due.
-func (s *Store) Due(ctx context.Context, limit int, lease time.Duration, skip []string) (_ []store.Entry, err error) {
+func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) (_ []store.Entry, err error) {
 	defer wrap(&err, "lease due jobs")
-	if limit <= 0 {
+	switch {
+	case limit <= 0:
 		return nil, nil
+	case len(room) > 0:
+		return s.dueByTarget(ctx, queue, limit, lease, room)
 	}
-
-	probe := anyDueSQL
-	query := dueJobsSQL
-	if len(skip) > 0 {
-		probe = anyDueByTargetSQL
-		query = dueByTargetSQL
-	}
-	skipped := jsonList(skip)
 
 	var anyDue bool
-	if err := s.read(ctx, into(&anyDue), probe, time.Now().UnixMilli(), skipped, 1); err != nil || !anyDue {
+	if err := s.read(ctx, into(&anyDue), anyDueSQL, int64(queue), time.Now().UnixMilli(), 1); err != nil || !anyDue {
 		return nil, err
 	}
 
 	var due []store.Entry
 	err = s.write(ctx, func(ctx context.Context, t *transaction) error {
 		due = nil
-		return eachRow(ctx, t, func(r row) error {
-			e, err := scanEntry(r)
-			if err != nil { // a damaged job must not block the others
-				s.damagedJobs.FailedBadly(ctx, e.Job, "file", s.path, "error", err)
-				return nil
-			}
-			due = append(due, e)
-			return nil
-		}, fmt.Sprintf(leaseSQL, query), time.Now().UnixMilli(), skipped, limit, dueMS(lease))
+		return eachRow(ctx, t, s.addLeased(ctx, &due), leaseSQL, int64(queue), time.Now().UnixMilli(), limit, dueMS(lease))
 	})
 	if err != nil {
 		return nil, err
 	}
 	return due, nil
+}
+
+// dueByTarget is Due for a room that isn't empty. It leases the jobs of one target after another, because
+// SQLite can't give a subquery a different limit for each row.
+func (s *Store) dueByTarget(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+	roomOf := func(target string) int {
+		if most, isLimited := room[target]; isLimited {
+			return most
+		}
+		return limit
+	}
+
+	var targets []string
+	err := s.read(ctx, func(r row) error {
+		var target string
+		err := r.scan(&target, new(any))
+		if roomOf(target) > 0 {
+			targets = append(targets, target)
+		}
+		return err
+	}, dueTargetsSQL, int64(queue), time.Now().UnixMilli(), limit+len(room))
+	if err != nil || len(targets) == 0 {
+		return nil, err
+	}
+
+	var due []store.Entry
+	err = s.write(ctx, func(ctx context.Context, t *transaction) (err error) {
+		due = nil
+		for i := 0; i < len(targets) && len(due) < limit && err == nil; i++ {
+			most := min(roomOf(targets[i]), limit-len(due))
+			err = eachRow(ctx, t, s.addLeased(ctx, &due), leaseTargetSQL, int64(queue), time.Now().UnixMilli(), most, dueMS(lease), targets[i])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return due, nil
+}
+
+// addLeased returns a function for [eachRow] that adds an entry to due. It skips a damaged job, which must
+// not block the others.
+func (s *Store) addLeased(ctx context.Context, due *[]store.Entry) func(row) error {
+	return func(r row) error {
+		e, err := scanEntry(r)
+		if err != nil {
+			s.damagedJobs.FailedBadly(ctx, e.Job, "file", s.path, "error", err)
+			return nil
+		}
+		*due = append(*due, e)
+		return nil
+	}
 }
 
 // Postpone implements [store.WorkerStore].

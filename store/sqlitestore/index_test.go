@@ -53,7 +53,7 @@ func pagesRead(t *testing.T, db *sql.DB) (pages int) {
 	return pages
 }
 
-// The pages that Due reads don't grow with the backlog, whether or not its target is skipped.
+// The pages that Due reads don't grow with the backlog, whether or not its target has room.
 func TestDueCost(t *testing.T) {
 	t.Parallel()
 	st, db := openShared(t, filepath.Join(t.TempDir(), "log.db"))
@@ -63,18 +63,23 @@ func TestDueCost(t *testing.T) {
 			target, from, to, dueMS)
 		require.NoError(t, err)
 	}
-	poll := func(want int, skip ...string) int {
+	var queue store.Queue
+	poll := func(want int, room map[string]int) int {
 		pagesRead(t, db)
-		due, err := st.Due(t.Context(), 10, time.Hour, skip)
+		due, err := st.Due(t.Context(), queue, 10, time.Hour, room)
 		require.NoError(t, err)
 		require.Len(t, due, want)
 		return pagesRead(t, db)
 	}
-	polls := func() []int {
-		return []int{poll(0, "paused", "healthy"), poll(10, "paused"), poll(10)}
+	polls := func() (costs []int) {
+		for _, queue = range []store.Queue{store.Enqueued, store.Retries, store.Polls} {
+			costs = append(costs,
+				poll(0, map[string]int{"paused": 0, "healthy": 0}), poll(10, map[string]int{"paused": 0}), poll(10, map[string]int{"paused": 2}), poll(10, nil))
+		}
+		return costs
 	}
 
-	add("healthy", 1, 100, 1_000_000)
+	add("healthy", 1, 300, 1_000_000)
 	add("paused", 1, 1000, 0)
 	short := polls()
 	add("paused", 1001, 30_000, 0)

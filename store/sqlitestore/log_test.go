@@ -60,7 +60,7 @@ func TestOpenReadOnly(t *testing.T) {
 
 		require.ErrorIs(t, next(ro, "job", 3, active), store.ErrReadOnly)
 		require.ErrorIs(t, ro.Delete(t.Context(), "ended"), store.ErrReadOnly)
-		_, err = ro.Due(t.Context(), 1, time.Hour, nil)
+		_, err = ro.Due(t.Context(), store.Retries, 1, time.Hour, nil)
 		require.ErrorIs(t, err, store.ErrReadOnly)
 		_, err = ro.Heartbeat(t.Context(), store.Incarnation{ID: "1"})
 		require.ErrorIs(t, err, store.ErrReadOnly)
@@ -221,7 +221,7 @@ func TestDueDamagedRow(t *testing.T) {
 	add(t, st, "damaged", 1)
 	add(t, st, "job", 1)
 	require.NoError(t, shell(path, "UPDATE intentlog_open_jobs SET state = 'x' WHERE job_id = 'damaged'"))
-	due, err := st.Due(t.Context(), 9, time.Hour, nil)
+	due, err := st.Due(t.Context(), store.Retries, 9, time.Hour, nil)
 	require.NoError(t, err)
 	require.Len(t, due, 1)
 }

@@ -11,11 +11,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -162,8 +164,8 @@ func TestOpenForeignFormat(t *testing.T) {
 		damage string
 		want   error
 	}{
-		{"UPDATE intentlog_log SET version = 2", store.ErrVersion},
-		{"UPDATE intentlog_log SET version = 1; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrWrongLog},
+		{"UPDATE intentlog_log SET version = 3", store.ErrVersion},
+		{"UPDATE intentlog_log SET version = 2; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrWrongLog},
 		{"DROP TRIGGER t; DROP TABLE intentlog_workers", store.ErrCorrupt},
 		{"DELETE FROM intentlog_log", store.ErrCorrupt},
 		{"DROP TABLE intentlog_log", store.ErrWrongLog},
@@ -179,6 +181,33 @@ func TestOpenForeignFormat(t *testing.T) {
 	require.NoError(t, os.Rename(other, path))
 	_, err := sqlitestore.Open(t.Context(), path, nil)
 	require.ErrorIs(t, err, store.ErrWrongLog, "x.db-acked belongs to another log")
+}
+
+func TestOpenUpgradesFormat1(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "log.db")
+	st := open(t, path, nil)
+	enqueue, args, err := sqlitestore.Enqueue("order", "charge", intent.POST("bank", "/charges", 1))
+	require.NoError(t, err)
+	require.NoError(t, st.Close())
+
+	const schemaSQL = `SELECT group_concat(sql) FROM (SELECT sql FROM sqlite_schema ORDER BY name)`
+	current := query(t, path, schemaSQL)
+	require.NoError(t, shell(path, `UPDATE intentlog_log SET version = 1;
+		DROP INDEX intentlog_open_jobs_active; DROP INDEX intentlog_open_jobs_due; DROP INDEX intentlog_open_jobs_target;
+		CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (due_ms, target) WHERE state = 'active';
+		CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (due_ms, target) WHERE state <> 'active' AND state <> 'pending';
+		CREATE INDEX intentlog_open_jobs_pending ON intentlog_open_jobs (due_ms, target) WHERE state = 'pending';
+		CREATE INDEX intentlog_open_jobs_target ON intentlog_open_jobs (state = 'pending', target, due_ms) WHERE due_ms IS NOT NULL`))
+	require.NoError(t, shell(path, enqueue, args...))
+
+	_, err = sqlitestore.Open(t.Context(), path, &sqlitestore.Options{ReadOnly: true})
+	require.ErrorIs(t, err, store.ErrVersion)
+
+	due, err := open(t, path, nil).Due(t.Context(), store.Enqueued, 9, time.Hour, nil)
+	require.NoError(t, err)
+	require.Len(t, due, 1)
+	require.Equal(t, current, query(t, path, schemaSQL))
 }
 
 func TestOpenOlderCopy(t *testing.T) {
@@ -202,13 +231,13 @@ func TestOpenOlderCopy(t *testing.T) {
 }
 
 // shell runs SQL on a file as any SQLite shell would.
-func shell(path, text string) error {
+func shell(path, text string, args ...any) error {
 	db, err := sql.Open("sqlite", path)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	_, err = db.Exec(text)
+	_, err = db.Exec(text, args...)
 	return err
 }
 

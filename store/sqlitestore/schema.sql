@@ -8,7 +8,7 @@ CREATE TABLE intentlog_log (
   deleted_ms INTEGER NOT NULL DEFAULT 0,  -- commit time of the latest event that was deleted
   on_outcome INTEGER NOT NULL DEFAULT 0   -- 1 once a program has opened the log with OnOutcome
 );
-INSERT INTO intentlog_log (id, version) VALUES (1, 1);
+INSERT INTO intentlog_log (id, version) VALUES (1, 2);
 
 CREATE TABLE intentlog_job_events (
   job_id TEXT NOT NULL,
@@ -44,11 +44,11 @@ CREATE TABLE intentlog_open_jobs (
 ) WITHOUT ROWID;
 -- Every call adds and removes an active job, and each index costs its commits a page. So active
 -- jobs are left out of the indexes for listing, and queries sort them.
-CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (due_ms, target) WHERE state = 'active';
-CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (due_ms, target) WHERE state <> 'active' AND state <> 'pending';
-CREATE INDEX intentlog_open_jobs_pending ON intentlog_open_jobs (due_ms, target) WHERE state = 'pending';
--- Finds the due jobs of each target, without reading the backlog of a target that is paused.
-CREATE INDEX intentlog_open_jobs_target ON intentlog_open_jobs (state = 'pending', target, due_ms) WHERE due_ms IS NOT NULL;
+-- The first column of the next three is the job's queue: 0 for enqueued jobs, 1 for retries and 2 for polls.
+CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END, due_ms, target) WHERE state = 'active';
+CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END, due_ms, target) WHERE state <> 'active';
+-- Finds the due jobs of each target, without reading the backlog of a target that has no room.
+CREATE INDEX intentlog_open_jobs_target ON intentlog_open_jobs (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END, target, due_ms) WHERE due_ms IS NOT NULL;
 -- Covering indexes for listing and counting.
 CREATE INDEX intentlog_open_jobs_since ON intentlog_open_jobs (since_ms, job_id, step, state, worker, target, reason, due_ms) WHERE state <> 'active';
 CREATE INDEX intentlog_open_jobs_groups ON intentlog_open_jobs (state, target, reason, due_ms IS NULL, since_ms, due_ms) WHERE state <> 'active';

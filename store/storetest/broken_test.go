@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -25,7 +26,7 @@ type brokenStore struct {
 	store.WorkerStore
 	append    func(a *call) (time.Time, error)
 	load      func(ctx context.Context, job string) (store.History, error)
-	due       func(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error)
+	due       func(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error)
 	postpone  func(ctx context.Context, job string, events int32, wait time.Duration) error
 	list      func(ctx context.Context, f store.Filter) ([]store.Entry, error)
 	count     func(ctx context.Context, f store.Filter) ([]store.Group, error)
@@ -42,8 +43,8 @@ func (s *brokenStore) Load(ctx context.Context, job string) (store.History, erro
 	return s.load(ctx, job)
 }
 
-func (s *brokenStore) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-	return s.due(ctx, limit, lease, skip)
+func (s *brokenStore) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+	return s.due(ctx, queue, limit, lease, room)
 }
 
 func (s *brokenStore) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
@@ -281,24 +282,45 @@ func TestCheckBrokenStores(t *testing.T) {
 			}
 		}},
 		{"due jobs are lost", "due/due_jobs", func(s *brokenStore) {
-			s.due = func(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
-				jobs, err := s.WorkerStore.Due(ctx, limit+1, lease, skip)
+			s.due = func(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+				jobs, err := s.WorkerStore.Due(ctx, queue, limit+1, lease, room)
 				return jobs[:min(len(jobs), limit)], err
 			}
 		}},
 		{"a lease that does not end", "due/wait_and_lease", func(s *brokenStore) {
-			s.due = func(ctx context.Context, limit int, _ time.Duration, skip []string) ([]store.Entry, error) {
-				return s.WorkerStore.Due(ctx, limit, time.Hour, skip)
+			s.due = func(ctx context.Context, queue store.Queue, limit int, _ time.Duration, room map[string]int) ([]store.Entry, error) {
+				return s.WorkerStore.Due(ctx, queue, limit, time.Hour, room)
 			}
 		}},
 		{"jobs for all workers", "due/concurrent_workers", func(s *brokenStore) {
-			s.due = func(ctx context.Context, limit int, _ time.Duration, skip []string) ([]store.Entry, error) {
-				return s.WorkerStore.Due(ctx, limit, 0, skip)
+			s.due = func(ctx context.Context, queue store.Queue, limit int, _ time.Duration, room map[string]int) ([]store.Entry, error) {
+				return s.WorkerStore.Due(ctx, queue, limit, 0, room)
 			}
 		}},
-		{"skip is ignored", "due/skipped_targets", func(s *brokenStore) {
-			s.due = func(ctx context.Context, limit int, lease time.Duration, _ []string) ([]store.Entry, error) {
-				return s.WorkerStore.Due(ctx, limit, lease, nil)
+		{"room is ignored", "due/no_room", func(s *brokenStore) {
+			s.due = func(ctx context.Context, queue store.Queue, limit int, lease time.Duration, _ map[string]int) ([]store.Entry, error) {
+				return s.WorkerStore.Due(ctx, queue, limit, lease, nil)
+			}
+		}},
+		{"any room is enough", "due/some_room", func(s *brokenStore) {
+			s.due = func(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+				room = maps.Clone(room)
+				maps.DeleteFunc(room, func(_ string, most int) bool { return most > 0 })
+				return s.WorkerStore.Due(ctx, queue, limit, lease, room)
+			}
+		}},
+		{"polls among the retries", "due/queues", func(s *brokenStore) {
+			s.due = func(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
+				jobs, err := s.WorkerStore.Due(ctx, queue, limit, lease, room)
+				if queue == store.Retries && len(jobs) == 0 {
+					return s.WorkerStore.Due(ctx, store.Polls, limit, lease, room)
+				}
+				return jobs, err
+			}
+		}},
+		{"a negative wait counts as zero", "postpone/negative_wait", func(s *brokenStore) {
+			s.postpone = func(ctx context.Context, job string, events int32, wait time.Duration) error {
+				return s.WorkerStore.Postpone(ctx, job, events, max(wait, 0))
 			}
 		}},
 		{"a changed job that is postponed", "postpone/event_count", func(s *brokenStore) {

@@ -2,7 +2,7 @@ package storetest
 
 import (
 	"fmt"
-	"slices"
+	"maps"
 	"sync"
 	"time"
 
@@ -25,7 +25,7 @@ var dueCases = []testCase{
 			var asked time.Time
 			l.await("the job is due", func() bool {
 				asked = time.Now()
-				return len(get(l.workerStore().Due(l.ctx, 9, wait, nil))) > 0
+				return len(get(l.workerStore().Due(l.ctx, store.Enqueued, 9, wait, nil))) > 0
 			})
 			if elapsed := time.Since(begun); elapsed < wait-5*time.Millisecond {
 				l.fail("a job was due after %v, want %v", elapsed, wait)
@@ -41,7 +41,7 @@ var dueCases = []testCase{
 		times := 0
 		each(8, func(int) {
 			l.await("Due has returned all jobs", func() bool {
-				page := get(l.workerStore().Due(l.ctx, 5, time.Hour, nil))
+				page := get(l.workerStore().Due(l.ctx, store.Enqueued, 5, time.Hour, nil))
 				mu.Lock()
 				defer mu.Unlock()
 				for _, e := range page {
@@ -59,7 +59,7 @@ var dueCases = []testCase{
 		for i := range 5 {
 			end := l.put("job", 1+i%2, soon).end()
 			l.await("Due returns the job in another process", func() bool {
-				jobs := get(l.handle(1).(store.WorkerStore).Due(l.ctx, 9, time.Hour, nil))
+				jobs := get(l.handle(1).(store.WorkerStore).Due(l.ctx, store.Enqueued, 9, time.Hour, nil))
 				return len(jobs) == 1 && jobs[0].Events == end.Events && jobs[0].Target == soon.Target
 			})
 		}
@@ -71,44 +71,44 @@ var dueCases = []testCase{
 				time.Sleep(2 * time.Millisecond)
 				continue
 			}
-			if got := get(l.workerStore().Due(l.ctx, 1, time.Hour, nil)); len(got) == 1 && got[0].Job == "job-99" {
+			if got := get(l.workerStore().Due(l.ctx, store.Enqueued, 1, time.Hour, nil)); len(got) == 1 && got[0].Job == "job-99" {
 				return
 			}
 		}
 		l.fail("50 calls of Due did not return the job that had been due longest")
 	}},
-	{"due/pending_last", "Due returns pending jobs only if no other job is due.", func(l *log) {
-		for i := range 6 {
-			l.put(fmt.Sprint("pending-", i), 1, store.Index{State: store.Pending})
+	{"due/queues", "Due returns only the jobs of the queue that it is asked for.", func(l *log) {
+		for i, index := range []store.Index{
+			{}, {Worker: "w"}, {Reason: "r"}, {State: store.Held}, {State: store.Held, Worker: "w", Reason: "r"}, {State: store.Waiting}, {State: store.Pending},
+		} {
+			l.put(fmt.Sprint("job-", i), 1, index)
+			index.Target = "bank"
+			l.put(fmt.Sprint("bank-", i), 1, index)
 		}
-		l.put("held", 1, store.Index{State: store.Held})
-		l.put("new", 1, soon)
-		l.await("Due returns the other jobs first", func() bool {
-			page := get(l.workerStore().Due(l.ctx, 3, 0, nil))
-			return len(page) == 3 && len(slices.DeleteFunc(page, func(e store.Entry) bool { return e.State == store.Pending })) == 2
-		})
-		l.put("held", 1, ended)
-		l.put("new", 1, ended)
-		l.due(4, dueNow)
+		l.due(3, func(e store.Entry) bool { return e.Target == "" }, "bank")
+		l.due(3, func(e store.Entry) bool { return e.Target == "bank" })
 	}},
-	{"due/skipped_targets", "Due leaves out jobs whose target is in skip.", func(l *log) {
+	{"due/no_room", "Due leaves out jobs whose target has no room.", func(l *log) {
 		for i := range 12 {
 			l.put(fmt.Sprint("job-", i), 1, store.Index{Target: fmt.Sprint("t", i%4)})
 		}
-		l.due(2, func(e store.Entry) bool { return e.Target == "t0" || e.Target == "t2" }, "t1", "t3", "t9")
+		l.put("later", 1, store.Index{Target: "t0", Wait: time.Hour})
+		l.due(2, func(e store.Entry) bool { return dueNow(e) && (e.Target == "t0" || e.Target == "t2") }, "t1", "t3", "t9")
 		l.due(100, func(e store.Entry) bool { return e.Target == "t1" || e.Target == "t3" })
 	}},
-	{"due/order_with_skip", "Due keeps its order across the targets that are not in skip.", func(l *log) {
-		l.put("pending", 1, store.Index{State: store.Pending, Target: "a"})
-		l.put("skipped", 1, store.Index{Target: "b"})
-		l.put("held", 1, store.Index{State: store.Held, Target: "c"})
-		l.put("no-target", 1, store.Index{})
-		l.put("later", 1, store.Index{Target: "c", Wait: time.Hour})
-		l.await("Due returns the other jobs first", func() bool {
-			page := get(l.workerStore().Due(l.ctx, 2, 0, []string{"b"}))
-			return len(page) == 2 && !slices.ContainsFunc(page, func(e store.Entry) bool { return e.State == store.Pending })
+	{"due/some_room", "Due returns no more jobs of a target than it has room for, and fills the page with others.", func(l *log) {
+		for i := range 20 {
+			l.put(fmt.Sprint("job-", i), 1, store.Index{Target: fmt.Sprint("t", i/5)})
+		}
+
+		room := map[string]int{"t0": 1, "t1": 0, "t2": 2}
+		l.await("Due returns all that there is room for", func() bool {
+			got := map[string]int{"t1": 0}
+			for _, e := range get(l.workerStore().Due(l.ctx, store.Enqueued, 9, 0, room)) {
+				got[e.Target]++
+			}
+			return maps.Equal(got, map[string]int{"t0": 1, "t1": 0, "t2": 2, "t3": 5})
 		})
-		l.due(9, func(e store.Entry) bool { return dueNow(e) && e.Target != "b" }, "b")
 	}},
 	{"due/after_append", "Append sets when the job is due.", func(l *log) {
 		for _, index := range []store.Index{soon, soon, never, soon, active, ended, soon, ended} {
@@ -138,32 +138,52 @@ var dueCases = []testCase{
 		}
 		l.due(9, func(e store.Entry) bool { return e.Job == "job-1" || e.Job == "job-2" })
 	}},
+	{"postpone/negative_wait", "A negative wait puts a job ahead of those that have fallen due since.", func(l *log) {
+		for i := range 5 {
+			l.put(fmt.Sprint("job-", i), 1, soon)
+		}
+		must(l.workerStore().Postpone(l.ctx, "job-3", 1, -time.Minute))
+		must(l.workerStore().Postpone(l.ctx, "job-4", 1, -time.Millisecond))
+
+		if got := get(l.workerStore().Due(l.ctx, store.Enqueued, 1, time.Hour, nil)); len(got) != 1 || got[0].Job != "job-3" {
+			l.fail("Due returned %+v, want job-3", got)
+		}
+		l.due(9, func(e store.Entry) bool { return e.Job != "job-3" })
+	}},
 }
 
 // dueNow matches jobs that are due immediately.
 func dueNow(e store.Entry) bool { return e.Wait == 0 }
 
-// due calls Due until it has returned exactly the matching jobs, each of them once.
+// due calls Due until it has returned exactly the matching jobs, each of them once and from its own queue.
+// The targets in skip have no room.
 func (l *log) due(limit int, choose func(store.Entry) bool, skip ...string) {
-	want := map[string]store.Entry{}
-	for _, e := range l.expected(choose) {
-		want[e.Job] = e
+	room := map[string]int{}
+	for _, target := range skip {
+		room[target] = 0
 	}
 
-	l.await("Due has returned all jobs that are due", func() bool {
-		got := get(l.workerStore().Due(l.ctx, limit, time.Hour, skip))
-		if len(got) > limit {
-			l.fail("Due returned %d jobs, limit %d", len(got), limit)
+	for _, queue := range []store.Queue{store.Enqueued, store.Retries, store.Polls} {
+		want := map[string]store.Entry{}
+		for _, e := range l.expected(func(e store.Entry) bool { return e.Queue() == queue && choose(e) }) {
+			want[e.Job] = e
 		}
 
-		for _, e := range got {
-			w, due := want[e.Job]
-			if !due {
-				l.fail("Due returned %+v, which is not due or was returned before", e)
+		l.await("Due has returned all jobs that are due", func() bool {
+			got := get(l.workerStore().Due(l.ctx, queue, limit, time.Hour, room))
+			if len(got) > limit {
+				l.fail("Due returned %d jobs, limit %d", len(got), limit)
 			}
-			l.checkEntries([]store.Entry{e}, []store.Entry{w})
-			delete(want, e.Job)
-		}
-		return len(got)+len(want) == 0
-	})
+
+			for _, e := range got {
+				w, due := want[e.Job]
+				if !due {
+					l.fail("Due returned %+v from queue %d, but it is not due there, or was returned before", e, queue)
+				}
+				l.checkEntries([]store.Entry{e}, []store.Entry{w})
+				delete(want, e.Job)
+			}
+			return len(got)+len(want) == 0
+		})
+	}
 }

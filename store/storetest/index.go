@@ -50,7 +50,7 @@ var indexCases = []testCase{
 			return slices.ContainsFunc(listed("long"), func(e store.Entry) bool { return aboutAnHour(e) && e.Wait < time.Hour })
 		})
 		l.await("Due returns the job with its lease as the Wait", func() bool {
-			return slices.ContainsFunc(get(l.workerStore().Due(l.ctx, 9, time.Hour, nil)), aboutAnHour)
+			return slices.ContainsFunc(get(l.workerStore().Due(l.ctx, store.Polls, 9, time.Hour, nil)), aboutAnHour)
 		})
 		l.await("List returns the rest of the lease as the Wait", func() bool {
 			return slices.ContainsFunc(listed("short"), aboutAnHour)

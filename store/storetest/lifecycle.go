@@ -59,7 +59,7 @@ var lifecycleCases = []testCase{
 		if st := l.workerStore(); st != nil {
 			maps.Copy(results, map[string]error{
 				"View":      second(st.View(l.ctx, "job")),
-				"Due":       second(st.Due(l.ctx, 1, time.Hour, nil)),
+				"Due":       second(st.Due(l.ctx, store.Enqueued, 1, time.Hour, nil)),
 				"Postpone":  st.Postpone(l.ctx, "job", 3, time.Hour),
 				"List":      second(st.List(l.ctx, store.Filter{})),
 				"Count":     second(st.Count(l.ctx, store.Filter{})),

@@ -21,7 +21,7 @@ import (
 // long enough ago that every lease and every finite key has expired.
 var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-const note = `{"targets":{"bank":1500},"breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}],"alerts":true}`
+const note = `{"targets":{"bank":1500},"more":"QUJDRA==","breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}],"alerts":true}`
 
 var billingClaim = history.Claim{Worker: "billing-0", Incarnation: "00000000-0000-4000-8000-00000000000a"}
 

@@ -52,7 +52,7 @@ func Stop(t *testing.T, log store.WorkerStore) {
 	_ = first.Run(ctx)
 	defer first.Close() // Not sooner, because on SQLite that releases the jobs too.
 
-	due, err := log.Due(t.Context(), backlog, 0, nil)
+	due, err := log.Due(t.Context(), store.Enqueued, backlog, 0, nil)
 	require.NoError(t, err)
 	require.Equal(t, backlog, len(due)+int(sent.Load()), "every job is either sent or due")
 

@@ -35,7 +35,7 @@ func TestPayloadsRedacted(t *testing.T) {
 		reflect.TypeFor[receipt.Endpoint](), reflect.TypeFor[receipt.ResponseError](),
 		reflect.TypeFor[store.Event](), reflect.TypeFor[store.Record](), reflect.TypeFor[store.History](), reflect.TypeFor[store.Head](),
 		reflect.TypeFor[store.Index](), reflect.TypeFor[store.Entry](), reflect.TypeFor[store.State](), reflect.TypeFor[store.Filter](),
-		reflect.TypeFor[store.Group](), reflect.TypeFor[store.Incarnation](),
+		reflect.TypeFor[store.Group](), reflect.TypeFor[store.Incarnation](), reflect.TypeFor[store.Queue](),
 		reflect.TypeFor[store.Outcome](), reflect.TypeFor[store.OutcomeState](), reflect.TypeFor[store.UndeliveredOutcome](),
 	} {
 		v := reflect.New(typ).Elem()

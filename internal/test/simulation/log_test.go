@@ -197,11 +197,11 @@ func (h *handle) Scan(ctx context.Context, all bool, fn func(store.History) erro
 	return errors.Join(h.WorkerStore.Scan(ctx, all, fn), h.step())
 }
 
-func (h *handle) Due(ctx context.Context, limit int, lease time.Duration, skip []string) ([]store.Entry, error) {
+func (h *handle) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
 	if err := h.step(); err != nil {
 		return nil, err
 	}
-	return h.WorkerStore.Due(ctx, limit, lease, skip)
+	return h.WorkerStore.Due(ctx, queue, limit, lease, room)
 }
 
 // Heartbeat takes no time, since workers hold a lock meanwhile.

@@ -35,10 +35,9 @@ CREATE TABLE intentlog_open_jobs (
   since_ms INTEGER NOT NULL,              -- commit time of the open action's request
   due_ms INTEGER                          -- when a worker should next process the job; NULL for never
 ) WITHOUT ROWID;
-CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (due_ms, target) WHERE state = 'active';
-CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (due_ms, target) WHERE state <> 'active' AND state <> 'pending';
-CREATE INDEX intentlog_open_jobs_pending ON intentlog_open_jobs (due_ms, target) WHERE state = 'pending';
-CREATE INDEX intentlog_open_jobs_target ON intentlog_open_jobs (state = 'pending', target, due_ms) WHERE due_ms IS NOT NULL;
+CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END, due_ms, target) WHERE state = 'active';
+CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END, due_ms, target) WHERE state <> 'active';
+CREATE INDEX intentlog_open_jobs_target ON intentlog_open_jobs (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END, target, due_ms) WHERE due_ms IS NOT NULL;
 CREATE INDEX intentlog_open_jobs_since ON intentlog_open_jobs (since_ms, job_id, step, state, worker, target, reason, due_ms) WHERE state <> 'active';
 CREATE INDEX intentlog_open_jobs_groups ON intentlog_open_jobs (state, target, reason, due_ms IS NULL, since_ms, due_ms) WHERE state <> 'active';
 CREATE TABLE intentlog_workers (
@@ -104,7 +103,7 @@ BEGIN
   SELECT job_id, step, 'active', '', NEW.target, '', commit_ms, NEW.now_ms FROM intentlog_job_events WHERE job_id = NEW.job_id ORDER BY step DESC LIMIT 1
   ON CONFLICT (job_id) DO UPDATE SET step = excluded.step, due_ms = CASE reason WHEN 'duplicate_effect' THEN excluded.due_ms ELSE due_ms END;
 END;
-INSERT INTO intentlog_log (id, log_id, version, commits, events, deleted_ms, on_outcome) VALUES (1, 'fb6cdfc7ca6491166f030717bc85b10a', 1, 122, 119, 946684800000, 1);
+INSERT INTO intentlog_log (id, log_id, version, commits, events, deleted_ms, on_outcome) VALUES (1, '0e87ff0c83063cb4bbb9b4eef0197217', 2, 122, 119, 946684800000, 1);
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('confirmed', 'confirmed/1.00000000-0000-4000-8000-000000000001/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, -585465439394327988, '{"worker":"billing-0","incarnation":"00000000-0000-4000-8000-00000000000a"}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('confirmed', 'confirmed/1.00000000-0000-4000-8000-000000000001/2', 1, 2, 'ACTION_REQUESTED', 'confirmed/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, 1433946139189505965, 'intentlog/1 POST bank /charges
 intentlog-key-ttl: 2562047h47m16.854775807s
@@ -300,8 +299,8 @@ INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, a
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('keep-duplicate', 'keep-duplicate/1.00000000-0000-4000-8000-000000000001/3', 1, 3, 'ACTION_CONFIRMED', 'keep-duplicate/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 1, 1968030249681837979, '{"action_id":"keep-duplicate/charge","payload_digest":"8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd","reference":"ch_1","code":201,"header":{"Content-Type":"application/json"},"body":"{\"id\":\"ch_1\"}"}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('keep-duplicate', 'keep-duplicate/2.00000000-0000-4000-8000-000000000002/4', 2, 4, 'STARTED', '', '', 946684800000, 946684800000, 1, 582811780503741528, '{}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('keep-duplicate', 'keep-duplicate/2.00000000-0000-4000-8000-000000000002/5', 2, 5, 'HOLD_UNKNOWN', 'keep-duplicate/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, -912927016011878081, '{"reason":"duplicate_effect","manual":true,"reference":"ch_2","pending":true}');
-INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.080b5c6d-3d3a-4991-b4e0-f328e98f9311/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, 827300452372776994, '{}');
-INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.080b5c6d-3d3a-4991-b4e0-f328e98f9311/2', 1, 2, 'ACTION_REQUESTED', 'sql-enqueued/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, -1827519803223774148, 'intentlog/1 POST bank /charges
+INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.611142af-b401-42a3-9757-de9e709fc788/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, 262019917107367866, '{}');
+INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-enqueued', 'sql-enqueued/1.611142af-b401-42a3-9757-de9e709fc788/2', 1, 2, 'ACTION_REQUESTED', 'sql-enqueued/charge', '8f6372446f132a1d0aada34837637f987e690b7af1b522a59f403512aee2f3dd', 946684800000, 946684800000, 0, 1155436618820121674, 'intentlog/1 POST bank /charges
 
 {"amount":1799}');
 INSERT INTO intentlog_job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, ends, checksum, detail) VALUES ('sql-undelivered', 'sql-undelivered/1.00000000-0000-4000-8000-000000000001/1', 1, 1, 'STARTED', '', '', 946684800000, 946684800000, 0, -1429764413678752922, '{"worker":"billing-0","incarnation":"00000000-0000-4000-8000-00000000000a"}');
@@ -321,9 +320,9 @@ INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, si
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-crashed-with-key', 2, 'active', 'billing-0', 'bank', '', 946684800000, 946684860000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-enqueued', 2, 'active', '', 'bank', '', 946684800000, 946684800000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-released-unsent', 3, 'active', '', 'bank', '', 946684800000, 946684800000);
-INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-retry-allowed', 5, 'active', '', 'bank', '', 946684800000, 946684800000);
+INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-retry-allowed', 5, 'active', '', 'bank', 'no_lookup', 946684800000, 946684800000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-terms-in-claim', 3, 'active', 'billing-0', 'bank', '', 946684800000, 946684860000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-throttled', 3, 'held', 'billing-0', 'bank', 'throttled', 946684800000, 946684802000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('sql-enqueued', 2, 'active', '', 'bank', '', 946684800000, 946684800000);
-INSERT INTO intentlog_workers (incarnation, worker, seen_ms, note) VALUES ('00000000-0000-4000-8000-00000000000a', 'billing-0', 946684800000, '{"targets":{"bank":1500},"breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}],"alerts":true}');
+INSERT INTO intentlog_workers (incarnation, worker, seen_ms, note) VALUES ('00000000-0000-4000-8000-00000000000a', 'billing-0', 946684800000, '{"targets":{"bank":1500},"more":"QUJDRA==","breakers":[{"target":"bank","endpoint":"POST /charges","since_ms":946684800000}],"alerts":true}');
 INSERT INTO intentlog_undelivered_outcomes (job_id, step, action, since_ms, due_ms, failures, last_error) VALUES ('sql-undelivered', 3, 'charge', 946684800000, 0, 0, '');
