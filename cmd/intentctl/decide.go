@@ -205,83 +205,23 @@ func printAction(ctx context.Context, t *tool, log store.WorkerStore, id string)
 	return err
 }
 
-func cancelCommand(t *tool) *cobra.Command {
-	var who signature
-	cmd := &cobra.Command{
-		Use:   "cancel JOB [ACTION]",
-		Args:  cobra.RangeArgs(1, 2),
-		Short: "Cancel requests that haven't reached their service",
-		Long: `Cancel one action, or all open actions of a job, so that they are never sent.
-The command fails if a request may already have reached the service.`,
-		Example: `  intentctl cancel invoice-20817 payout --by ada --why "the customer changed their mind"`,
-		RunE: t.run(func(ctx context.Context, args []string) error {
-			if err := who.check(); err != nil {
-				return err
-			}
-			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error {
-				err := cancel(ctx, t, log, args, who.by, who.why)
-				if err != nil {
-					return explainRefusal(ctx, log, args[0], err)
-				}
-				return nil
-			})
-		}),
-	}
-	who.register(cmd)
-	return cmd
-}
-
 // signature holds the --by and --why flags of cancel and give-up.
 type signature struct{ by, why string }
 
 func (s *signature) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.by, "by", "", byUsage)
 	cmd.Flags().StringVar(&s.why, "why", "", "your reason, to record in the log")
-	cobra.CheckErr(errors.Join(cmd.MarkFlagRequired("by"), cmd.MarkFlagRequired("why")))
 }
 
 func (s *signature) check() error {
+	if s.by == "" || s.why == "" {
+		return usageErrorf(`the log needs a name and a reason: add --by ada --why "it was a mistake"`)
+	}
 	if err := history.CheckOperator(s.by); err != nil {
 		return usageError{err}
 	}
 	if strings.TrimSpace(s.why) == "" || decide.Clip(s.why) != s.why { // The log would alter such a reason.
 		return usageErrorf("invalid reason: --why must be one line of printable text, at most 256 bytes long")
-	}
-	return nil
-}
-
-func cancel(ctx context.Context, t *tool, log store.WorkerStore, args []string, by, why string) error {
-	all, err := namedActions(ctx, log, args)
-	if err != nil {
-		return err
-	}
-
-	// If nothing is open, try the last action, so that the error says how it ended.
-	var actions []*history.Action
-	for i := range all {
-		if all[i].Status.Open() {
-			actions = append(actions, &all[i])
-		}
-	}
-	if actions == nil {
-		actions = append(actions, &all[len(all)-1])
-	}
-
-	// Check all actions first, so that the command doesn't cancel only some of them.
-	if i := slices.IndexFunc(actions, (*history.Action).MayHaveArrived); i >= 0 && len(actions) > 1 {
-		return fmt.Errorf("action %q: %w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", actions[i].ID, intentlog.ErrTooLate)
-	}
-
-	// Start with the last action. Canceling the first would let a worker send the second.
-	e := engine.New(log, engine.Options{})
-	for _, a := range slices.Backward(actions) {
-		job, name := ids.Split(a.ID)
-		if _, err := e.Cancel(ctx, job, name, by, why); err != nil {
-			return err
-		}
-		if err := printAction(ctx, t, log, a.ID); err != nil {
-			return err
-		}
 	}
 	return nil
 }

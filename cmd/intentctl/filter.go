@@ -58,11 +58,18 @@ func (f *filter) query(ctx context.Context, log store.WorkerStore) (explain.Quer
 	return q, o, err
 }
 
-// holds returns the holds named in args, or those that match the filter. Exactly one of the two
-// must be given.
-func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string) (*explain.Selection, error) {
+// checkExclusive returns an error unless the command has either arguments or a filter.
+func (f *filter) checkExclusive(args []string) error {
 	if hasFilter := *f != (filter{}); hasFilter == (len(args) > 0) {
-		return nil, usageErrorf("either name jobs, or use --target, --reason, --failure, --job or --older")
+		return usageErrorf("either name jobs, or use --target, --reason, --failure, --job or --older")
+	}
+	return nil
+}
+
+// holds returns the holds named in args, or those that match the filter.
+func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string) (*explain.Selection, error) {
+	if err := f.checkExclusive(args); err != nil {
+		return nil, err
 	}
 	if len(args) > 0 {
 		return namedHolds(ctx, log, decision, args)

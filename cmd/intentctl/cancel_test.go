@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/worker"
+)
+
+func TestCancelWithFilter(t *testing.T) {
+	f := filled(t, 0)
+	ctx := t.Context()
+	w, err := worker.Open(ctx, f, &worker.Options{Targets: intentlog.Targets{"mail": {
+		MaxSends: 1,
+		Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			return nil, map[string]error{"news-throttled": receipt.ErrUnprocessed, "news-lost": receipt.ReasonTransport}[r.Job]
+		},
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+
+	enqueue := func(job string, targets ...string) {
+		for i, target := range targets {
+			require.NoError(t, w.Enqueue(ctx, job, fmt.Sprint(target, i), intent.POST(target, "/", nil)))
+		}
+	}
+	enqueue("news-throttled", "mail")
+	enqueue("news-lost", "mail")
+	_, err = w.RunOnce(ctx, "news-throttled", "news-lost")
+	require.NoError(t, err)
+	enqueue("news-1", "mail", "mail")
+	enqueue("news-2", "crm", "mail")
+	enqueue("news-3", "crm")
+	enqueue("welcome-1", "mail")
+
+	const by = " --by ada --why mistake"
+	require.Equal(t, "4 requests, such as news-throttled/mail0.\nIt is too late for 1 more, which may have reached the service.\n"+
+		"Nothing was done. To go ahead, add: --count 4\n", f.run(ctx, exitOK, "cancel --target mail --job news-"+by))
+	require.Contains(t, f.run(ctx, exitOK, "cancel --reason throttled"), "1 request, such as news-throttled/mail0.")
+	require.Contains(t, f.run(ctx, exitFailure, "cancel --older 1h"), "no matching request")
+	require.Contains(t, f.run(ctx, exitFailure, "cancel --target mail --count 4"+by), "5 requests match now, not 4")
+	for _, misuse := range []string{"cancel" + by, "cancel news-1 --target mail" + by, "cancel news-1 --count 2" + by, "cancel --target mail --count 5", "cancel --target mial"} {
+		f.run(ctx, exitUsage, misuse)
+	}
+
+	require.Equal(t, "4 requests canceled.\n", f.run(ctx, exitOK, "cancel --target mail --job news- --count 4"+by))
+	require.Equal(t, "3 requests, such as news-2/crm0.\n", regexp.MustCompile(".*\n").FindString(f.run(ctx, exitOK, "cancel --job -")))
+}
+
+func TestCancelBatchThatIsBeingSent(t *testing.T) {
+	const batch = 300
+	f := filled(t, 0)
+	ctx := t.Context()
+
+	var sent atomic.Int32
+	isSending := make(chan struct{}, batch)
+	w, err := worker.Open(ctx, f, &worker.Options{Targets: intentlog.Targets{"mail": {
+		PerSecond: 10,
+		Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			sent.Add(1)
+			isSending <- struct{}{}
+			time.Sleep(20 * time.Millisecond)
+			return nil, nil
+		},
+	}}})
+	require.NoError(t, err)
+	defer w.Close()
+	for i := range batch {
+		require.NoError(t, w.Enqueue(ctx, fmt.Sprint("news-", i), "send", intent.POST("mail", "/", nil)))
+	}
+	require.Contains(t, f.run(ctx, exitOK, "cancel --target mail"), fmt.Sprint("--count ", batch))
+
+	go w.Run(ctx)
+	<-isSending
+	out := f.run(ctx, exitFailure, fmt.Sprint("cancel --target mail --by ada --why mistake --count ", batch))
+	require.NoError(t, w.Close())
+
+	numbers := regexp.MustCompile(`^(\d+) requests canceled.\nIt was too late for (\d+):`).FindStringSubmatch(out)
+	require.NotNil(t, numbers, out)
+	require.Equal(t, []string{strconv.Itoa(batch - int(sent.Load())), strconv.Itoa(int(sent.Load()))}, numbers[1:])
+}
