@@ -24,9 +24,8 @@ import (
 // user:password@ becomes basic authentication. The check follows no redirect, reads at most 64 KiB of the body, and
 // fails if it hasn't finished after 10 seconds. Its errors don't quote the URL, which may contain a secret.
 //
-// Unless the target has a Transport, a request usually reuses the connection that has just passed the check. But some
-// servers close each connection without saying so, as uWSGI does without a proxy in front. Many requests then end up in doubt,
-// which intentctl lists as "disconnected (EOF)". For such a server, set Target.Transport to an [http.Transport] with DisableKeepAlives.
+// It can't detect a revoked token, or a maintenance page with status 200. For those, and for servers that close each
+// connection without saying so, see https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
 func HealthCheck(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := getHealth(ctx, url); err != nil {

@@ -53,26 +53,16 @@ type Target struct {
 	// a retry. Use [HealthCheck], or your own function, which can also pause the target by returning an error while a
 	// flag is set. It must be safe for concurrent use. Defaults to no check.
 	//
-	// After any error or panic, the action is held as [receipt.ReasonUnreachable] until recovery sends it. That uses
-	// up neither an operator's retry nor a resend of [AtLeastOnce]. The error proves nothing, even if it is
-	// [receipt.ErrRejected], so an earlier request stays in doubt. Its text is recorded in the hold's Message, but
-	// isn't logged. A Worker's circuit breaker counts the failure, so a Worker can take half a minute to notice that
-	// the service is back, and a few minutes to resume a backlog. As always, retries that the contract makes safe
-	// bypass the breaker, and each of them calls Ready.
+	// After any error or panic, the action is held as [receipt.ReasonUnreachable] until recovery sends it, and the hold's
+	// Message records the error. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
+	// The error proves nothing, even if it is [receipt.ErrRejected], and neither does a
+	// success. A Worker's circuit breaker counts the failure, so a backlog can take a few minutes to resume.
 	//
-	// A success proves nothing about the request that follows. A service whose database is read-only, for example,
-	// may pass every check and answer 500 to every request. Those still need review. HealthCheck also can't detect a
-	// revoked token or a maintenance page with status 200, and doesn't use Transport, so write your own function
-	// for those cases.
+	// Ready gets 10 seconds, runs before Auth, and isn't called for lookups. It should answer at once, and use a URL that the
+	// service's rate limit doesn't count. If the process crashes or the log goes down during Ready, the request may count
+	// as sent. With Claim.Finish, call it yourself before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
 	//
-	// Ready should answer at once instead of waiting for the service, and use a URL that the service's rate limit
-	// doesn't count. It gets 10 seconds. With package recovery, Options.Lease must cover that as well as the request,
-	// and Claim.Send, Claim.Do and Recover give it at most half of the time that their context has left. If the
-	// process crashes or the log goes down during Ready, the request may count as sent.
-	//
-	// Ready runs before Auth, and its result isn't cached. It isn't called for a lookup, or to return a recorded
-	// outcome. Recover also calls it, once for each target that has retries. With Claim.Finish, call it yourself
-	// before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
+	// See https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
 	Ready func(context.Context) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
 	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
@@ -82,12 +72,12 @@ type Target struct {
 	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
 	// Claim.Do uses the timeouts of your client and request instead.
 	//
-	// With package recovery, keep Options.Lease longer than any request, for both Send and Recover. Otherwise your
-	// recovery loop takes a request that is still running for a lost one, and may ask for a review.
+	// With package recovery, the default Options.Lease covers Timeout. If a request can take longer, as a stream or one of
+	// Claim.Do can, raise Lease, or your recovery loop may ask for a review of a request that is still running.
 	//
 	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
 	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs,
-	// and dozens of those keep Worker.Run from sending the target's other requests.
+	// and dozens of those delay the target's other retries.
 	Timeout time.Duration
 	// MaxDuration limits a whole request, including a streamed response. Defaults to 1 hour. It doesn't
 	// apply to Claim.Do.
@@ -128,8 +118,8 @@ type Target struct {
 	// have a separate limit of the same size, so that polling can't crowd out requests. Defaults to
 	// no limit.
 	//
-	// Requests wait in order of arrival, and one that expires or whose caller gives up leaves the line. One whose turn
-	// is more than 10 seconds away is tried again later instead. Before you enqueue thousands, see
+	// Requests are evenly spaced, and wait in order of arrival. One that isn't sent after all uses none of the rate.
+	// A call whose turn is more than 10 seconds away leaves its request to Worker.Run. To send thousands, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit breaker of an
@@ -175,32 +165,22 @@ type Target struct {
 type InDoubt uint8
 
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
-// retry. It waits 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. To spread
-// out a burst, Worker.Run lengthens each wait at random, by up to half and by at most a minute. So a request
-// that expires after five minutes is last sent after about two minutes. If a wait would outlast an intent
-// that has more than 20 minutes left, it ends ten minutes before the expiry.
+// retry. That includes a request whose idempotency key has expired. The price is that the request may take effect up to 11 times.
 //
-// If the contract has a Lookup, the worker calls it after each wait, and puts off the resend until the
-// last request is 45 seconds old, in case it arrives late. While the lookup is down or throttled, the worker
-// keeps asking until that request is 30 minutes old, or for SettlesWithin if that is longer. It doesn't wait for
-// a lookup that lacks a permission. So a lost request is resent after about 50 seconds instead of 15, or after
-// half an hour if the lookup is broken. Neither delay applies to a retry that the contract makes safe, or in the
-// last ten minutes before Intent.Expires. If you set that and rely on Worker.RunOnce, call RunOnce more often than
-// every ten minutes. Even so, fewer resends fit before the expiry while the lookup is broken, and the job's next
-// action may expire while it waits. If Target.Ready has turned a resend away, a lookup that failed is tried once more
-// just before the request is sent, and PerSecond doesn't count that lookup.
+// It waits about 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. So an intent that
+// expires after five minutes is last sent after about two. Meanwhile, calls return a
+// [HeldError] whose AutoResolves is true, and the job's next action waits, so give each independent effect its own job.
+// Worker.Run does the resending, so set Target.Auth even if your SDK has its own credentials.
 //
-// A 404 is a refusal, and abandons the action, even if it comes from an ingress during a deploy. To have
-// such a request resent, set the contract's HTTP.FromService so that it recognizes the service's own responses.
+// If the contract has a Lookup, the worker calls it first, and doesn't resend until the last request is 45 seconds old. While
+// the lookup is down or throttled, it waits until that request is 30 minutes old, or for SettlesWithin if that is longer. It doesn't
+// wait for a lookup that lacks a permission, or in the last ten minutes before Intent.Expires. If you set that and rely on
+// Worker.RunOnce, call RunOnce more often than every ten minutes.
 //
-// Meanwhile, calls return a [HeldError] whose AutoResolves is true. Worker.Run does the resending, so
-// set Target.Auth even if your SDK has its own credentials.
+// The action is held for an operator if the last resend fails too, or after a 2xx or 3xx that the contract doesn't describe.
+// A 404 abandons it, even if it comes from an ingress during a deploy, unless HTTP.FromService shows that it isn't the service's.
 //
-// If the last resend fails too, the action is held for an operator. It is held at once after a 2xx or 3xx
-// that the contract doesn't describe, such as a 302, because more copies would get the same answer.
-//
-// The price is that the request may take effect up to 11 times, and that the job's next action waits until
-// this one has an outcome. Give each independent effect its own job.
+// See https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#when-a-review-isnt-worth-it.
 const AtLeastOnce InDoubt = 1
 
 // AtMostOnce abandons the action without another request. If the contract's Lookup is failing, it first

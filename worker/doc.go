@@ -7,7 +7,7 @@
 //	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("payments", "/charges", charge))
 //
 // A Worker follows the same rules as package [github.com/intentlog/intentlog/recovery], and either can
-// finish what the other started. It adds backoff, rate limits, circuit breakers, alerts and the deletion of
+// finish what the other started. It adds rate limits, circuit breakers, alerts and the deletion of
 // old jobs. Package [intentlog] explains the terms, and defines the targets and errors that both use.
 //
 // # Entry points
