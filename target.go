@@ -54,13 +54,14 @@ type Target struct {
 	// flag is set. It must be safe for concurrent use. Defaults to no check.
 	//
 	// After any error or panic, the action is held as [receipt.ReasonUnreachable] until recovery sends it, and the hold's
-	// Message records the error. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
-	// The error proves nothing, even if it is [receipt.ErrRejected], and neither does a
-	// success. A Worker's circuit breaker counts the failure, so a backlog can take a few minutes to resume.
+	// Message records the error's text, which isn't logged. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
+	// The error proves nothing, even if it is [receipt.ErrRejected], and a request can still fail after a successful
+	// check. A Worker's circuit breaker counts failed checks, so a backlog can take a few minutes to resume.
 	//
-	// Ready gets 10 seconds, runs before Auth, and isn't called for lookups. It should answer at once, and use a URL that the
-	// service's rate limit doesn't count. If the process crashes or the log goes down during Ready, the request may count
-	// as sent. With Claim.Finish, call it yourself before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
+	// Ready gets 10 seconds, or with package recovery at most half the time that the context has left. It runs before
+	// Auth, and isn't called for lookups. It should answer at once, and use a URL that the service's rate limit
+	// doesn't count. If the process crashes or the log goes down during Ready, the request may count as sent.
+	// With Claim.Finish, call it yourself before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
 	//
 	// See https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
 	Ready func(context.Context) error
@@ -72,8 +73,8 @@ type Target struct {
 	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
 	// Claim.Do uses the timeouts of your client and request instead.
 	//
-	// With package recovery, the default Options.Lease covers Timeout. If a request can take longer, as a stream or one of
-	// Claim.Do can, raise Lease, or your recovery loop may ask for a review of a request that is still running.
+	// With package recovery, the default Options.Lease covers Timeout. If a request can take longer, because it is streamed
+	// or uses Claim.Do, raise Lease. Otherwise your recovery loop may ask for a review of a request that is still running.
 	//
 	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
 	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs,
@@ -169,16 +170,17 @@ type InDoubt uint8
 //
 // It waits about 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. So an intent that
 // expires after five minutes is last sent after about two. Meanwhile, calls return a
-// [HeldError] whose AutoResolves is true, and the job's next action waits, so give each independent effect its own job.
-// Worker.Run does the resending, so set Target.Auth even if your SDK has its own credentials.
+// [HeldError] whose AutoResolves is true, and the job's next action waits and may expire, so give each independent effect
+// its own job. Worker.Run does the resending, so set Target.Auth even if your SDK has its own credentials.
 //
 // If the contract has a Lookup, the worker calls it first, and doesn't resend until the last request is 45 seconds old. While
 // the lookup is down or throttled, it waits until that request is 30 minutes old, or for SettlesWithin if that is longer. It doesn't
-// wait for a lookup that lacks a permission, or in the last ten minutes before Intent.Expires. If you set that and rely on
-// Worker.RunOnce, call RunOnce more often than every ten minutes.
+// wait for a lookup that lacks a permission. Neither delay applies in the last ten minutes before Intent.Expires. If you
+// set that and rely on Worker.RunOnce, call RunOnce more often than every ten minutes.
 //
 // The action is held for an operator if the last resend fails too, or after a 2xx or 3xx that the contract doesn't describe.
-// A 404 abandons it, even if it comes from an ingress during a deploy, unless HTTP.FromService shows that it isn't the service's.
+// A 404 abandons the action, even if it comes from an ingress during a deploy. To have such a request resent, set
+// HTTP.FromService to recognize the service's own responses.
 //
 // See https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#when-a-review-isnt-worth-it.
 const AtLeastOnce InDoubt = 1

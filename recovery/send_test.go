@@ -137,10 +137,10 @@ func TestSendTimeLimits(t *testing.T) {
 		text   string // of the error; empty for a success
 	}{
 		"context":           {intentlog.Target{}, "deadline exceeded"},
-		"Timeout":           {intentlog.Target{Timeout: time.Second}, "raise Target.Timeout, and with package recovery, Options.Lease too"},
+		"Timeout":           {intentlog.Target{Timeout: time.Second}, "raise Target.Timeout, and with package recovery, check that Options.Lease covers it"},
 		"MaxDuration":       {intentlog.Target{MaxDuration: time.Second}, "raise Target.MaxDuration"},
 		"Send, and context": {intentlog.Target{Send: slowSend}, ""},
-		"Send, and Timeout": {intentlog.Target{Send: slowSend, Timeout: time.Second}, "raise Target.Timeout, and with package recovery, Options.Lease too"},
+		"Send, and Timeout": {intentlog.Target{Send: slowSend, Timeout: time.Second}, "raise Target.Timeout, and with package recovery, check that Options.Lease covers it"},
 	} {
 		runShop(t, name, func(t *testing.T, s *shop) {
 			defer time.Sleep(time.Minute) // for a Send that is still running

@@ -268,7 +268,7 @@ func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Resul
 	})
 
 	if result.Is(decide.Unknown) && result.Err != nil && time.Since(begun) >= timeout {
-		result.Err = fmt.Errorf("%w; if Send needs longer than %v, raise Target.Timeout, and with package recovery, Options.Lease too", result.Err, timeout)
+		result.Err = fmt.Errorf("%w; if Send needs longer than %v, raise Target.Timeout, and with package recovery, check that Options.Lease covers it", result.Err, timeout)
 	}
 	return result
 }

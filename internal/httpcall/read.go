@@ -235,7 +235,7 @@ func (s *Service) startTimer(forSDK bool, cancel func()) *idleTimer {
 		return time.AfterFunc(d, func() {
 			err := fmt.Errorf("%s %v", what, d)
 			if !s.isOwnClient {
-				err = fmt.Errorf("%w; if it needs longer, raise %s, and with package recovery, Options.Lease too", err, option)
+				err = fmt.Errorf("%w; if it needs longer, raise %s, and with package recovery, check that Options.Lease covers it", err, option)
 			}
 			t.expired.CompareAndSwap(nil, &err)
 			cancel()
