@@ -73,8 +73,9 @@ type Target struct {
 	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
 	// Claim.Do uses the timeouts of your client and request instead.
 	//
-	// With package recovery, the default Options.Lease covers Timeout. If a request can take longer, because it is streamed
-	// or uses Claim.Do, raise Lease. Otherwise your recovery loop may ask for a review of a request that is still running.
+	// With package recovery, the default Options.Lease covers Timeout, unless the key or the intent expires soon. If a
+	// request can take longer, because it is streamed or uses Claim.Do, raise Lease. Otherwise your recovery loop
+	// may ask for a review of a request that is still running.
 	//
 	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
 	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs,

@@ -193,17 +193,15 @@ func TestBackoffLeavesTimeForRetry(t *testing.T) {
 }
 
 func TestDefaultLeaseCoversTimeout(t *testing.T) {
-	for name, c := range map[string]struct{ timeout, lease, keyTTL, want time.Duration }{
+	for name, c := range map[string]struct{ timeout, lease, want time.Duration }{
 		"default":       {want: time.Minute},
 		"short Timeout": {timeout: time.Second, want: time.Minute},
 		"long Timeout":  {timeout: 5 * time.Minute, want: 5*time.Minute + 30*time.Second},
-		"short key":     {timeout: 5 * time.Minute, keyTTL: 2 * time.Minute, want: time.Minute},
 		"huge Timeout":  {timeout: 1000 * time.Hour, want: time.Hour + 30*time.Second}, // as limited by MaxDuration
 		"own Lease":     {timeout: 5 * time.Minute, lease: time.Minute, want: time.Minute},
 	} {
 		runShop(t, name, func(t *testing.T, s *shop) {
 			s.target.Contract.Repeatable = true
-			s.target.Contract.KeyTTL = c.keyTTL
 			s.target.Timeout = c.timeout
 			opts := s.options()
 			opts.Lease = c.lease
@@ -221,6 +219,41 @@ func TestDefaultLeaseCoversTimeout(t *testing.T) {
 				claim, err := s.decision(opts).Apply(t.Context())
 				require.NotNil(t, claim, err)
 			}
+		})
+	}
+}
+
+// The process crashes after Record, and the target's Timeout is five minutes.
+func TestDefaultLeaseLeavesTimeForRetry(t *testing.T) {
+	for name, c := range map[string]struct {
+		contract receipt.Contract
+		expires  time.Duration
+		retries  bool
+	}{
+		"key expires":         {receipt.Contract{KeyTTL: 4 * time.Minute}, time.Hour, true},
+		"intent expires":      {receipt.Contract{KeyTTL: time.Hour}, 4 * time.Minute, true},
+		"Repeatable":          {receipt.Contract{Repeatable: true}, 4 * time.Minute, true},
+		"SettlesWithin":       {receipt.Contract{SettlesWithin: time.Minute, Lookup: receipt.LookupByKey("/orders?key={key}", http.StatusNotFound)}, 4 * time.Minute, false},
+		"no retry is safe":    {receipt.Contract{}, 4 * time.Minute, false},
+		"no retry is in time": {receipt.Contract{KeyTTL: time.Hour}, 30 * time.Second, false},
+	} {
+		runShop(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract = c.contract
+			s.target.Timeout = 5 * time.Minute
+			in := order
+			in.Expires = time.Now().Add(c.expires)
+			_, err := recovery.Record(t.Context(), s.log, in, s.target, nil)
+			require.NoError(t, err)
+
+			time.Sleep(2 * time.Minute)
+			if c.retries {
+				require.Equal(t, recovery.Retry, s.decision(nil).Kind)
+				return
+			}
+
+			decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
+			require.NoError(t, err)
+			require.Empty(t, decisions, "the request may still be running")
 		})
 	}
 }

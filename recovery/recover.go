@@ -32,9 +32,9 @@ type ReceiptLookup = receipt.Lookup
 // Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the defaults.
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
-	// may still be in flight. It defaults to the target's Timeout plus 30 seconds, or to half the time that
-	// the idempotency key has left if that is less. The default is never under a minute. Lease doesn't affect
-	// whether a retry is considered safe.
+	// may still be in flight. It defaults to the target's Timeout plus 30 seconds, and is shortened if that leaves
+	// time for a safe retry before the idempotency key or the intent expires. The default is never under a minute.
+	// Lease doesn't affect whether a retry is considered safe.
 	//
 	// Timeout doesn't bound a streamed response, or a request that you send with [Claim.Do] or by yourself, so
 	// set Lease for those, wherever you pass Options. It must be at least a second. Unless it exceeds your longest request

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -154,7 +155,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 
 	// Assume that the job is new. If it isn't, the append fails, and update reads the job.
 	j := e.newJournal(job)
-	j.lease = svc.leaseFor(want.Terms.Kept())
+	j.lease = svc.leaseFor(decide.Facts{Action: &history.Action{}, Terms: want.Terms, Expires: in.Expires, Now: time.Now()})
 	if !needsRead(want, invalid) {
 		j.assume(&history.Job{ID: job}, clock{})
 	}

@@ -64,7 +64,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	a := s.journal.state.Action(s.action)
 	_ = s.findService(ctx, a) // history.Read has validated the request.
 	if s.svc != nil {
-		s.journal.lease = s.svc.leaseFor(s.facts(a).KeyLeft())
+		s.journal.lease = s.svc.leaseFor(s.facts(a))
 	}
 
 	// Two cases can't be decided from the log alone. If the contract has a ParseObject, a failed

@@ -65,14 +65,15 @@ func NewService(t intentlog.Target) (*Service, error) {
 	return svc, svc.HTTP.Check()
 }
 
-// leaseFor returns the lease for a claim, or zero for Options.Lease. It must end in time for a retry with the
-// same idempotency key, which does no harm even if the request is still in flight.
-func (s *Service) leaseFor(keyLeft time.Duration) time.Duration {
-	switch {
+// leaseFor returns the lease for a claim, or zero for Options.Lease. If it can, it ends in time for a retry that
+// the contract makes safe. Otherwise the key or the intent would expire after a crash, and the action would need a review.
+func (s *Service) leaseFor(f decide.Facts) time.Duration {
+	f.Terms.Settles = 0 // Unlike the other guarantees, that one relies on the request having ended.
+	switch left := f.RetryableFor(); {
 	case s.Lease == 0:
 		return 0
-	case keyLeft > 0:
-		return max(min(s.Lease, keyLeft/2), history.DefaultLease)
+	case left > history.DefaultLease:
+		return max(min(s.Lease, left/2), history.DefaultLease)
 	}
 	return max(s.Lease, history.DefaultLease)
 }
