@@ -120,7 +120,7 @@ type Target struct {
 	// have a separate limit of the same size, so that polling can't crowd out requests. Defaults to
 	// no limit.
 	//
-	// Requests are evenly spaced, and wait in order of arrival. One that isn't sent after all uses none of the rate.
+	// Requests are evenly spaced, and wait in order of arrival. One that leaves the line uses none of the rate.
 	// A call whose turn is more than 10 seconds away leaves its request to Worker.Run. To send thousands, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
 	PerSecond float64

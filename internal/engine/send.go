@@ -24,9 +24,9 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	var permit *limit.Permit
 	var prepared *httpcall.Prepared
 	defer func() {
-		// Auth may wait for a rate limiter of its own, which takes no turn back. If ours did, each caller who leaves
-		// during that wait would make it longer for the next.
-		if prepared != nil && ctx.Err() != nil {
+		// A request that gets no further than Ready or Auth uses its turn too. Otherwise nothing would pace their calls
+		// to a service that is failing, or the callers who give up while Auth waits for a rate limiter of its own.
+		if feedback.Failure != "" || (prepared != nil && ctx.Err() != nil) {
 			permit.Use()
 		}
 		permit.Release(feedback)

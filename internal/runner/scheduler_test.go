@@ -20,6 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -472,6 +473,33 @@ func TestIdleLineSavesLittle(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.LessOrEqual(t, busiestSecond(f.sent("mail")), 13)
 	})
+}
+
+func TestFailingChecksArePaced(t *testing.T) {
+	for _, failing := range []string{"Ready", "Auth"} {
+		t.Run(failing, func(t *testing.T) {
+			simulate(t, func(t *testing.T, f *fleet) {
+				var calls atomic.Int32
+				fail := func(context.Context) error {
+					calls.Add(1)
+					return errReset
+				}
+				target := intentlog.Target{Base: "https://mail.example.com", PerSecond: 2, BreakerThreshold: -1}
+				target.Auth = func(r *http.Request) error { return fail(r.Context()) }
+				if failing == "Ready" {
+					target.Ready = fail
+				}
+				f.targets["mail"] = target
+
+				for i := range 100 {
+					require.NoError(t, f.enqueuer.Enqueue(t.Context(), fmt.Sprint("mail-", i), "send", intent.POST("mail", "/", []byte("{}"))))
+				}
+				f.start(1)
+				time.Sleep(20 * time.Second)
+				require.InDelta(t, 2*20, int(calls.Load()), 2)
+			})
+		})
+	}
 }
 
 func TestWorkersDivideLimitAtOnce(t *testing.T) {
