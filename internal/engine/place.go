@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
@@ -12,8 +13,9 @@ import (
 // which of its jobs are only waiting for them.
 type Place interface {
 	// Admit is called once for each action that needs its service, before anything is sent or recorded for it. If
-	// it returns false, the recovery ends with [ErrNoRoom]. actionsLeft counts this action and the job's later ones.
-	Admit(target string, window limit.Window, actionsLeft int) bool
+	// it returns false, the recovery ends with [ErrNoRoom]. actionsLeft counts this action and the job's later ones,
+	// and waited is the time since the job's last event.
+	Admit(target string, window limit.Window, actionsLeft int, waited time.Duration) bool
 	// SetWaiting is called before and after each wait for the target's limits.
 	SetWaiting(isWaiting bool)
 }
@@ -30,7 +32,8 @@ func (s *resolver) admit(next decide.Step) bool {
 	}
 
 	window := s.svc.Limiter.Window(next.Verb == decide.LookUp)
-	s.isAdmitted = s.place.Admit(s.req.Target, window, s.journal.state.ActionsFrom(s.action))
+	waited := s.journal.clock.earliest().Sub(time.UnixMilli(s.journal.state.LastMS))
+	s.isAdmitted = s.place.Admit(s.req.Target, window, s.journal.state.ActionsFrom(s.action), waited)
 	return s.isAdmitted
 }
 

@@ -34,7 +34,7 @@ type lane struct {
 	// hasBacklog reports that a job hasn't fit in the window. Only then does Due hear of the window, because
 	// that makes it look at every target, and thousands of them may have just a job or two.
 	hasBacklog bool
-	lastAge    time.Duration // of the last job's request when it was leased
+	lastWait   time.Duration // how long the last job was in the queue
 
 	batch     int // jobs that count toward the next rest
 	throttled int // polls of that batch that the service has turned away

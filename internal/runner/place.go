@@ -33,7 +33,6 @@ func (s *scheduler) newPlaceLocked(entry store.Entry) *place {
 	p := &place{s: s, begun: time.Now()}
 	p.enterLocked(entry.Target)
 	p.lane.hadTurn = true
-	p.lane.lastAge = s.ageOf(entry)
 	return p
 }
 
@@ -67,7 +66,7 @@ func (p *place) setPhaseLocked(to phase) {
 
 // Admit implements [engine.Place]. The scheduler learns a target's window only from its jobs, so the first
 // page may contain more than fit.
-func (p *place) Admit(target string, window limit.Window, actionsLeft int) bool {
+func (p *place) Admit(target string, window limit.Window, actionsLeft int, waited time.Duration) bool {
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
 
@@ -80,6 +79,9 @@ func (p *place) Admit(target string, window limit.Window, actionsLeft int) bool 
 
 	l := p.lane
 	l.window = window
+	if p.actions == 0 {
+		l.lastWait = waited
+	}
 	if window.OpensIn > 0 {
 		l.rest(window.OpensIn, nil)
 	}

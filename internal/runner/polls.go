@@ -17,7 +17,9 @@ import (
 // admitPollLocked reports whether a job may begin, if s serves the polls. While a backlog is being sent, there is
 // one poll a second, and they add at most a fifth to PerSecond.
 func (s *scheduler) admitPollLocked(l *lane, target string) bool {
-	if s.givesWayTo == nil || !s.givesWayTo.isSendingBacklog(target) {
+	// A fifth of a slow rate would delay results for very long, so there the polls wait for a sign that it is necessary.
+	isExempt := l.window.Interval >= time.Second/3 && !l.window.Throttled && l.throttled == 0
+	if isExempt || s.givesWayTo == nil || !s.givesWayTo.isSendingBacklog(target) {
 		return true
 	}
 
@@ -37,7 +39,7 @@ func (s *scheduler) isSendingBacklog(target string) bool {
 	defer s.mu.Unlock()
 
 	l := s.lanes[target]
-	return l != nil && !l.isResting() && l.lastAge > max(perTarget*l.window.Interval, 3*pollInterval)
+	return l != nil && !l.isResting() && l.lastWait > max(perTarget*l.window.Interval, 3*pollInterval)
 }
 
 // notePoll counts a poll. If a quarter of a batch is throttled, and requests are too, the lane rests.

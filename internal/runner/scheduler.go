@@ -198,16 +198,12 @@ func (s *scheduler) process(ctx context.Context, entry store.Entry, p *place) {
 		s.release(ctx, entry, lease/8)
 	case errors.Is(skipped, engine.ErrNoRoom) && s.queue == store.Enqueued && p.target == entry.Target:
 		// The job was at the head of its target's backlog, and returns there.
-		s.release(ctx, entry, -(s.ageOf(entry) + time.Since(p.begun)))
+		age := entry.Due.Sub(entry.Since) - lease // when it was leased, by the store's clock
+		s.release(ctx, entry, -(age + time.Since(p.begun)))
 	case skipped != nil:
 		// A local call that holds no claim may finish without an append, which would make the job due.
 		s.release(ctx, entry, pollInterval)
 	}
-}
-
-// ageOf returns how old a job's request was when the scheduler leased it, by the store's clock.
-func (s *scheduler) ageOf(entry store.Entry) time.Duration {
-	return entry.Due.Sub(entry.Since) - s.Engine.Options.Lease
 }
 
 // noteUnknown has the scheduler leave the jobs of a target to other workers, if this worker doesn't know the target.

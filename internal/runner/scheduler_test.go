@@ -652,7 +652,7 @@ func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
 // Each payout is final at its first poll. The load is random, but below the limit on average.
 func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
 	for name, c := range map[string]struct{ limit, load, throttled float64 }{
-		"near the limit":  {limit: 2, load: 1.8},
+		"near the limit":  {limit: 4, load: 3.6},
 		"occasional 429s": {load: 10, throttled: 0.02},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -678,6 +678,50 @@ func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPollsGiveWayToSlowBacklogOnlyAfter429(t *testing.T) {
+	for _, serviceLimit := range []rate.Limit{rate.Inf, 2.5} {
+		simulate(t, func(t *testing.T, f *fleet) {
+			target, lookups, refused := sharedLimit(rate.NewLimiter(serviceLimit, 3).Allow)
+			target.PerSecond = 2
+			f.set("bank", target)
+			f.enqueue("bank", 500)
+			f.start(1)
+			time.Sleep(200 * time.Second)
+
+			require.Greater(t, f.pending(), 350)
+			require.Less(t, int(refused.Load()), 50)
+			if serviceLimit == rate.Inf {
+				require.Greater(t, int(lookups.Load()), 350)
+			}
+		})
+	}
+}
+
+// Each payout is old when it falls due, but only because it has waited for its job's charge.
+func TestWaitForEarlierActionIsNoBacklog(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fleet) {
+		f.set("cards", intentlog.Target{Send: accepts, Contract: receipt.Contract{
+			ParseObject: func(r receipt.Request, _ []byte) (string, error) { return r.Job, nil },
+		}})
+		f.set("bank", intentlog.Target{Contract: receipt.Contract{Lookup: finds}, Send: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			time.Sleep(time.Second)
+			return accepts(ctx, r)
+		}})
+		w := f.start(1)
+
+		const webhookLag = 20 // orders
+		for i := range 300 {
+			require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint("order-", i), "charge", message("cards")))
+			f.enqueueJob(fmt.Sprint("order-", i), "bank")
+			if i >= webhookLag {
+				require.NoError(t, w.Report(t.Context(), fmt.Sprint("order-", i-webhookLag), "charge", []byte("{}")))
+			}
+			time.Sleep(250 * time.Millisecond)
+		}
+		require.Less(t, f.pending(), webhookLag+40)
+	})
 }
 
 func TestThrottledRecipientDoesNotStopPolls(t *testing.T) {
