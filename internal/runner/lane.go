@@ -10,6 +10,8 @@ const (
 	maxPlaces = 128 // jobs of one queue that are in progress at once
 	perTarget = 32  // once a target has this many, it gets no more, so that a slow service doesn't block the others
 
+	quickJob = 2 * time.Second // see pressure.sparesQuick
+
 	// While its limits refuse requests, a lane rests for outageRest after every perTarget jobs. That is often enough
 	// for actions to expire and for probes to vary, and it keeps the load on the log low.
 	outageRest = 5 * time.Second
@@ -31,6 +33,7 @@ type lane struct {
 	jobs    [serving + 1]int // by phase
 	window  limit.Window     // as the last job has found it
 	hadTurn bool             // it has got a job since a page last came back short
+	isQuick bool             // its last job took less than quickJob
 	// hasBacklog reports that a job hasn't fit in the window. Only then does Due hear of the window, because
 	// that makes it look at every target, and thousands of them may have just a job or two.
 	hasBacklog bool
@@ -46,7 +49,8 @@ func (l *lane) size() int { return l.jobs[reading] + l.jobs[waiting] + l.jobs[se
 
 // room returns how many more jobs the lane can take.
 func (l *lane) room(p pressure) int {
-	isServed := l.size() > 0 || l.hadTurn
+	mayRefill := l.isQuick && p.sparesQuick
+	isServed := l.hadTurn || (l.size() > 0 && !mayRefill)
 	switch {
 	case l.isResting(), l.size() >= p.share, p.inReserve && isServed:
 		return 0
@@ -86,8 +90,11 @@ type pressure struct {
 	page  int // how many jobs to ask for
 
 	// inReserve reports that only the last quarter of the places is left. That goes in turn to the lanes that
-	// have no job, so neither services that hang nor a great many busy ones can keep a healthy one waiting.
+	// have no job, so that a dozen services that hang, or a great many busy ones, don't shut out a healthy one.
 	inReserve bool
+	// sparesQuick reports that over half of the reserve is free. A lane whose jobs end quickly then needn't be empty
+	// to get more, which would have it wait for the slowest job of each page.
+	sparesQuick bool
 }
 
 func pressureOf(lanes map[string]*lane) pressure {
@@ -95,9 +102,12 @@ func pressureOf(lanes map[string]*lane) pressure {
 	const idlePerPlace = 32
 	var taken, idle int
 	for _, l := range lanes {
-		n := min(l.jobs[waiting], 2)
-		idle += n
-		taken += l.size() - n
+		taken += l.size()
+		if l.window.Jobs < perTarget { // Otherwise they are about to be sent.
+			n := min(l.jobs[waiting], 2)
+			idle += n
+			taken -= n
+		}
 	}
 	taken += idle / idlePerPlace
 
@@ -109,5 +119,5 @@ func pressureOf(lanes map[string]*lane) pressure {
 	case taken < unreserved:
 		return pressure{share: perTarget / 4, page: min(perTarget/4, unreserved-taken)}
 	}
-	return pressure{share: perTarget / 8, page: min(perTarget/8, maxPlaces-taken), inReserve: true}
+	return pressure{share: perTarget / 4, page: min(perTarget/8, maxPlaces-taken), inReserve: true, sparesQuick: taken < maxPlaces-maxPlaces/8}
 }

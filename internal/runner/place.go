@@ -118,6 +118,7 @@ func (p *place) noteResult(out engine.Outcome) {
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
 	p.actions++
+	p.lane.isQuick = time.Since(p.begun) < quickJob
 
 	switch {
 	case p.s.queue == store.Polls:

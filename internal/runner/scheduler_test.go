@@ -430,7 +430,9 @@ func TestBusyTenantsTakeTurns(t *testing.T) {
 				f.tenants(150, testenv.Sample(t, 150), intentlog.Target{PerSecond: perSecond, Send: takes(2 * time.Second)})
 				f.start(1)
 				time.Sleep(5 * time.Second)
-				f.requireOtherServiceWithin(15 * time.Second)
+
+				// Each tenant has one turn of four jobs first. Sending all their jobs would take over a minute.
+				f.requireOtherServiceWithin(25 * time.Second)
 				require.Greater(t, f.sentDuring(10*time.Second, "tenant"), 10*96/2)
 			})
 		})
@@ -457,6 +459,21 @@ func TestHangingTargetsLeaveReserve(t *testing.T) {
 			f.start(1)
 			f.requireOtherServiceWithin(2 * time.Second)
 		})
+	})
+}
+
+func TestHealthyTargetKeepsItsPaceInReserve(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fleet) {
+		f.tenants(7, 40, intentlog.Target{Send: hangs, Timeout: time.Hour})
+		f.start(1)
+
+		var requests atomic.Int32
+		f.set("mail", intentlog.Target{Send: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			return takes(time.Duration(requests.Add(1)%4)*200*time.Millisecond)(ctx, r)
+		}})
+		f.enqueue("mail", 500)
+		require.Greater(t, f.sentDuring(15*time.Second, "mail"), 15*20)
+		f.requireOtherServiceWithin(2 * time.Second)
 	})
 }
 
