@@ -38,6 +38,7 @@ type lane struct {
 	// that makes it look at every target, and thousands of them may have just a job or two.
 	hasBacklog bool
 	lastWait   time.Duration // how long the last job was in the queue
+	sawFailure bool          // a request or a poll has failed since the lane was last idle
 
 	batch     int // jobs that count toward the next rest
 	throttled int // polls of that batch that the service has turned away

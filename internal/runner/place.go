@@ -119,10 +119,14 @@ func (p *place) noteResult(out engine.Outcome) {
 	defer p.s.mu.Unlock()
 	p.actions++
 	p.lane.isQuick = time.Since(p.begun) < quickJob
+	p.lane.sawFailure = p.lane.sawFailure || out.Status == history.Held || p.lane.window.Throttled
 
 	switch {
 	case p.s.queue == store.Polls:
 		p.lane.notePoll(out)
+		if out.Lookup.Failed() {
+			p.s.givesWayTo.noteFailedPoll(p.target)
+		}
 	case out.Postponed != nil:
 		p.lane.countRefusal(out.Postponed)
 	case out.Status == history.Confirmed || out.Status == history.Pending:

@@ -17,9 +17,7 @@ import (
 // admitPollLocked reports whether a job may begin, if s serves the polls. While a backlog is being sent, there is
 // one poll a second, and they add at most a fifth to PerSecond.
 func (s *scheduler) admitPollLocked(l *lane, target string) bool {
-	// A fifth of a slow rate would delay results for very long, so there the polls wait for a sign that it is necessary.
-	isExempt := l.window.Interval >= time.Second/3 && !l.window.Throttled && l.throttled == 0
-	if isExempt || s.givesWayTo == nil || !s.givesWayTo.isSendingBacklog(target) {
+	if s.givesWayTo == nil || !s.givesWayTo.backlogComesFirst(target) {
 		return true
 	}
 
@@ -32,14 +30,30 @@ func (s *scheduler) admitPollLocked(l *lane, target string) bool {
 	return true
 }
 
-// isSendingBacklog reports whether a target's jobs wait for longer than the ups and downs of a steady load would
-// explain, which is the time that a whole lane takes.
-func (s *scheduler) isSendingBacklog(target string) bool {
+// backlogComesFirst reports whether a target has a backlog to which its polls must give way.
+func (s *scheduler) backlogComesFirst(target string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	l := s.lanes[target]
-	return l != nil && !l.isResting() && l.lastWait > max(perTarget*l.window.Interval, 3*pollInterval)
+	if l == nil || l.isResting() {
+		return false
+	}
+
+	// The ups and downs of a steady load explain a wait of up to the time that a whole lane takes.
+	isBacklog := l.lastWait > max(perTarget*l.window.Interval, 3*pollInterval)
+	// A fifth of a slow rate delays results for very long, which isn't worth it while the service copes.
+	isSlow := l.window.Interval >= time.Second/3
+	return isBacklog && (l.sawFailure || !isSlow)
+}
+
+// noteFailedPoll tells the scheduler of the enqueued jobs that a target's service may be overloaded.
+func (s *scheduler) noteFailedPoll(target string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.lanes[target]; l != nil {
+		l.sawFailure = true
+	}
 }
 
 // notePoll counts a poll. If a quarter of a batch is throttled, and requests are too, the lane rests.

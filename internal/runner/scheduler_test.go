@@ -697,7 +697,7 @@ func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
 	}
 }
 
-func TestPollsGiveWayToSlowBacklogOnlyAfter429(t *testing.T) {
+func TestPollsGiveWayToSlowBacklogOnlyAfterFailure(t *testing.T) {
 	for _, serviceLimit := range []rate.Limit{rate.Inf, 2.5} {
 		simulate(t, func(t *testing.T, f *fleet) {
 			target, lookups, refused := sharedLimit(rate.NewLimiter(serviceLimit, 3).Allow)
