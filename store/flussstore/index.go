@@ -267,7 +267,8 @@ func (b *bucket) hasReadClock() bool { return !b.readBack.sentAt.IsZero() }
 
 // pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
 func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, lease time.Duration) (leftToOthers bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	deadline := time.Now().Add(pollTimeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	s.mu.Lock()
 	before := b.next
@@ -286,6 +287,9 @@ func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, le
 		return true, nil
 	default:
 		err = s.poll(ctx, b)
+		if !time.Now().Before(deadline) { // poll hides its own timeout, which may fire just before that of ctx.
+			err = cmp.Or(err, context.DeadlineExceeded)
+		}
 	}
 
 	s.mu.Lock()
