@@ -40,10 +40,11 @@ type lane struct {
 	lastWait   time.Duration // how long the last job was in the queue
 	sawFailure bool          // a request or a poll has failed since the lane was last idle
 
-	batch     int // jobs that count toward the next rest
-	throttled int // polls of that batch that the service has turned away
-	restUntil time.Time
-	restEnds  <-chan struct{} // ends the rest early when it is closed; may be nil
+	batch       int       // jobs that count toward the next rest
+	throttled   int       // polls of that batch that the service has turned away
+	throttledAt time.Time // when those last made up a quarter of a batch
+	restUntil   time.Time
+	restEnds    <-chan struct{} // ends the rest early when it is closed; may be nil
 }
 
 func (l *lane) size() int { return l.jobs[reading] + l.jobs[waiting] + l.jobs[serving] }

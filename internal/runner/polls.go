@@ -56,7 +56,7 @@ func (s *scheduler) noteFailedPoll(target string) {
 	}
 }
 
-// notePoll counts a poll. If a quarter of a batch is throttled, and requests are too, the lane rests.
+// notePoll counts a poll. The lane rests after each batch if both polls and requests have recently been throttled.
 func (l *lane) notePoll(out engine.Outcome) {
 	if out.Lookup.Failed() && out.Lookup.Reason == receipt.ReasonThrottled {
 		l.throttled++
@@ -64,11 +64,17 @@ func (l *lane) notePoll(out engine.Outcome) {
 
 	l.batch++
 	switch {
-	case l.throttled >= perTarget/4 && l.window.Throttled:
-		l.throttled = 0
+	case l.throttled >= perTarget/4:
+		l.throttledAt = time.Now()
+	case l.batch < perTarget:
+		return
+	}
+
+	// A batch that gets through doesn't end the rests. If the service's limit is renewed every minute, the polls would
+	// use it up each time before a request is retried.
+	l.throttled = 0
+	l.batch = 0
+	if l.window.Throttled && time.Since(l.throttledAt) < 2*time.Minute {
 		l.rest(longestRest, nil)
-	case l.batch >= perTarget:
-		l.throttled = 0
-		l.batch = 0
 	}
 }
