@@ -292,3 +292,27 @@ func TestZeroRetryAfterIsNoRateLimit(t *testing.T) {
 		require.Equal(t, "held: forbidden", outcomeOf(s.outcome("order")))
 	})
 }
+
+// With SettlesWithin, an absence allows a retry, so only the service itself may report one.
+func TestGatewaysNotFoundIsNoAbsence(t *testing.T) {
+	for name, c := range map[string]struct {
+		body string
+		want recovery.Kind
+	}{
+		"service": {"{}", recovery.Retry},
+		"gateway": {webPage, recovery.HoldUnknown},
+	} {
+		runShop(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract = receipt.Contract{
+				SettlesWithin: time.Minute,
+				Lookup:        receipt.LookupByKey("/charges?key={key}", http.StatusNotFound),
+				HTTP:          receipt.HTTP{FromService: func(r receipt.Response) bool { return string(r.Body) != webPage }},
+			}
+			s.gateway = func(*http.Request) *http.Response { return respond(http.StatusNotFound, c.body) }
+			s.place("order", 1, receipt.ReasonTransport)
+
+			time.Sleep(time.Hour)
+			require.Equal(t, c.want, s.decision(nil).Kind)
+		})
+	}
+}
