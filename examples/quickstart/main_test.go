@@ -125,6 +125,7 @@ func TestFileToCopy(t *testing.T) {
 	for name, row := range map[string]struct {
 		desk      script
 		posts     int
+		maySkip   int // After an hour, the backoff's jitter may skip every other pass.
 		id, alert string
 		noEffect  bool
 	}{
@@ -134,7 +135,7 @@ func TestFileToCopy(t *testing.T) {
 		"request lost":    {desk: script{statuses: []int{504, 404}}, posts: 1, alert: review},
 		"declined in 200": {desk: script{statuses: []int{200}, body: `{"id":7,"status":"declined"}`}, posts: 1, alert: review},
 		"lookup down":     {desk: script{statuses: []int{504}}, posts: 1, alert: "stalled"},
-		"wrong token":     {desk: script{statuses: []int{401}}, posts: 66, alert: "stalled"},
+		"wrong token":     {desk: script{statuses: []int{401}}, posts: 66, maySkip: 3, alert: "stalled"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			restoreGlobals(t)
@@ -159,7 +160,8 @@ func TestFileToCopy(t *testing.T) {
 				require.Equal(t, row.noEffect, intentlog.IsPermanent(err))
 			})
 
-			require.Equal(t, row.posts, row.desk.posts)
+			require.LessOrEqual(t, row.desk.posts, row.posts)
+			require.GreaterOrEqual(t, row.desk.posts, row.posts-row.maySkip)
 			for _, alert := range []string{review, "stalled"} {
 				require.Equal(t, alert == row.alert, strings.Contains(alerts.String(), `"msg":"`+alert), alert)
 			}
