@@ -25,6 +25,7 @@ type target struct {
 
 	used      time.Time // when a request or a lookup last asked for admission
 	throttled time.Time // when a request last ran into the service's rate limit
+	answered  bool      // a request has been answered since
 	permits   int       // requests that are waiting for admission or in flight
 }
 
@@ -267,8 +268,12 @@ func (p *Permit) note(result Result) (changed []Breaker) {
 	t := p.target
 	t.permits--
 	t.pauseUntil(time.Now().Add(result.RetryAfter))
-	if result.IsRateLimit {
+	switch {
+	case result.IsRateLimit:
 		t.throttled = time.Now()
+		t.answered = false
+	case result.Answered:
+		t.answered = true
 	}
 	for _, probe := range p.probes {
 		probe.end(result)

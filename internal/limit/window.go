@@ -14,8 +14,9 @@ type Window struct {
 	Interval time.Duration
 	// OpensIn is positive if no job should wait yet, because the next turn is still far away.
 	OpensIn time.Duration
-	// Throttled reports that a request has run into the service's own rate limit within the last minute.
-	Throttled bool
+	// Throttled reports that a request has run into the service's own rate limit within the last minute, and
+	// Answered that another has got through since.
+	Throttled, Answered bool
 }
 
 // nearTurn is how close the next turn must be before a job may wait for it.
@@ -33,6 +34,7 @@ func (l *Limiter) Window(forLookup bool) Window {
 	defer l.set.mu.Unlock()
 	t := l.set.target(l)
 	w.Throttled = time.Since(t.throttled) < time.Minute
+	w.Answered = t.answered
 
 	// A single job would leave the target idle while the next one is being read.
 	const fewest = 2

@@ -40,9 +40,9 @@ type lane struct {
 	lastWait   time.Duration // how long the last job was in the queue
 	sawFailure bool          // a request or a poll has failed since the lane was last idle
 
-	batch       int       // jobs that count toward the next rest
-	throttled   int       // polls of that batch that the service has turned away
-	throttledAt time.Time // when those last made up a quarter of a batch
+	batch       int       // refusals that count toward the next rest, or polls
+	throttled   int       // polls that the service has turned away since the last full batch
+	throttledAt time.Time // when there were last too many of those; see notePoll
 	restUntil   time.Time
 	restEnds    <-chan struct{} // ends the rest early when it is closed; may be nil
 }

@@ -9,15 +9,16 @@ import (
 
 // Many services count lookups and requests against one limit. A batch of payouts creates a poll for each, and at
 // full speed those would take half of that limit, or get the batch's requests turned away. So polls give way to
-// their target's requests in two cases: while a backlog is being sent, and while both get many 429s.
+// their target's requests in two cases: while a backlog is being sent, and while both get 429s.
 //
 // The second case alone isn't enough. It may be only the requests that get a 429, and nginx answers 503, after which a
-// request can need manual review. But neither case may arise under a steady load, or polls would fall ever further behind.
+// request can need manual review. But neither case may last under a steady load, or polls would fall ever further behind.
 
-// admitPollLocked reports whether a job may begin, if s serves the polls. While a backlog is being sent, there is
+// admitPollLocked reports whether a job may begin, if s serves the polls. While they give way, there is
 // one poll a second, and they add at most a fifth to PerSecond.
 func (s *scheduler) admitPollLocked(l *lane, target string) bool {
-	if s.givesWayTo == nil || !s.givesWayTo.backlogComesFirst(target) {
+	givesWay := s.givesWayTo != nil && (s.givesWayTo.backlogComesFirst(target) || l.bothAreThrottled())
+	if !givesWay {
 		return true
 	}
 
@@ -56,10 +57,21 @@ func (s *scheduler) noteFailedPoll(target string) {
 	}
 }
 
-// notePoll counts a poll. The lane rests after each batch if both polls and requests have recently been throttled.
+// bothAreThrottled reports whether polls and requests have recently got 429s. That outlasts a limit that is renewed every
+// minute, which the polls would otherwise use up each time before a request is retried.
+func (l *lane) bothAreThrottled() bool {
+	return l.window.Throttled && time.Since(l.throttledAt) < 2*time.Minute
+}
+
+// notePoll keeps track of whether the service is throttling the polls.
 func (l *lane) notePoll(out engine.Outcome) {
-	if out.Lookup.Failed() && out.Lookup.Reason == receipt.ReasonThrottled {
+	switch {
+	case out.Lookup.Failed() && out.Lookup.Reason == receipt.ReasonThrottled:
 		l.throttled++
+	case !out.Status.Open() && l.window.Answered:
+		// Requests get through again, and results are waiting. If the polls stayed slow, they would fall behind, and
+		// each attempt to catch up would cause the 429s that slow them again.
+		l.throttledAt = time.Time{}
 	}
 
 	l.batch++
@@ -69,12 +81,6 @@ func (l *lane) notePoll(out engine.Outcome) {
 	case l.batch < perTarget:
 		return
 	}
-
-	// A batch that gets through doesn't end the rests. If the service's limit is renewed every minute, the polls would
-	// use it up each time before a request is retried.
 	l.throttled = 0
 	l.batch = 0
-	if l.window.Throttled && time.Since(l.throttledAt) < 2*time.Minute {
-		l.rest(longestRest, nil)
-	}
 }

@@ -666,6 +666,32 @@ func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
 	})
 }
 
+// The polls that a batch leaves behind run into the service's limit, and so get some new requests turned away.
+func TestPollsCatchUpAfterBatch(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fleet) {
+		limiter := rate.NewLimiter(10, 10)
+		target, _, refused := sharedLimit(limiter.Allow)
+		target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if !limiter.Allow() {
+				return nil, errTooMany
+			}
+			return finds(ctx, r)
+		}
+		target.PerSecond = 9
+		f.set("bank", target)
+		f.enqueue("bank", 500)
+		f.start(1)
+
+		random := rand.New(rand.NewPCG(1, 1))
+		for i := range 1200 {
+			f.enqueueJob(fmt.Sprint("payout-", i), "bank")
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(time.Second/3)))
+		}
+		require.Positive(t, refused.Load())
+		require.Less(t, f.pending(), 100)
+	})
+}
+
 // Each payout is final at its first poll. The load is random, but below the limit on average.
 func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
 	for name, c := range map[string]struct{ limit, load, throttled float64 }{
@@ -754,6 +780,9 @@ func TestThrottledRecipientDoesNotStopPolls(t *testing.T) {
 			},
 			Contract: receipt.Contract{Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 				lookups.Add(1)
+				if r.Job == "bank-1" {
+					return nil, errTooMany
+				}
 				return accepts(ctx, r)
 			}},
 		})
