@@ -152,6 +152,7 @@ func TestFileToCopy(t *testing.T) {
 					id, err = fileTicket(t.Context(), log, "order-1")
 					if minute < 60 {
 						require.NotContains(t, alerts.String(), "stalled")
+						require.Equal(t, min(minute+2, row.posts), row.desk.posts, "the first request, and a retry in each pass")
 					}
 					time.Sleep(time.Minute)
 				}
