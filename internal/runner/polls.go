@@ -57,8 +57,8 @@ func (s *scheduler) noteFailedPoll(target string) {
 	}
 }
 
-// bothAreThrottled reports whether polls and requests have recently got 429s. That outlasts a limit that is renewed every
-// minute, which the polls would otherwise use up each time before a request is retried.
+// bothAreThrottled reports whether polls and requests have recently got 429s. It looks back far enough to cover a
+// limit that is renewed every minute, which the polls would otherwise use up each time before a request is retried.
 func (l *lane) bothAreThrottled() bool {
 	return l.window.Throttled && time.Since(l.throttledAt) < 2*time.Minute
 }
