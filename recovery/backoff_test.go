@@ -300,3 +300,28 @@ func TestRepeatedLookupDoesNotStarveResend(t *testing.T) {
 		})
 	}
 }
+
+// Requests work again, but two lookups in three fail, each in its own way. Every such change of
+// reason records a new hold.
+func TestFailingLookupDoesNotRestartBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		job := s.failFor(errReset)
+		lookups := 0
+		s.gateway = func(r *http.Request) *http.Response {
+			if r.Method == http.MethodPost {
+				return nil
+			}
+
+			lookups++
+			return []*http.Response{
+				nil,
+				respond(http.StatusServiceUnavailable, "{}"),
+				respond(http.StatusUnauthorized, "{}"),
+			}[lookups%3]
+		}
+
+		s.loop(time.Minute, 15*time.Minute)
+		require.NoError(t, s.outcome(job))
+	})
+}

@@ -104,7 +104,7 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 
 // Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix
 // [0, H), where H is the end of the log when the call begins, and returns a decision for the first open
-// action of each job, sorted by action ID. It skips jobs that were claimed too recently; see
+// action of each job, oldest first, and then by action ID. It skips jobs that were claimed too recently; see
 // [Options.Lease] and [Options.Alone]. So an empty result doesn't mean that nothing is in doubt. To learn
 // an action's outcome, call [Receipt].
 //
@@ -176,9 +176,14 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
+	// Under a rate limit, only the first retries get through, so this order is their priority.
 	decisions = append(decisions, found.damaged...)
 	slices.SortFunc(decisions, func(a, b Decision) int {
-		return cmp.Or(cmp.Compare(a.Intent.Action, b.Intent.Action), cmp.Compare(a.Job, b.Job))
+		return cmp.Or(
+			a.Recorded.Compare(b.Recorded),
+			cmp.Compare(a.Intent.Action, b.Intent.Action),
+			cmp.Compare(a.Job, b.Job),
+		)
 	})
 	return decisions, nil
 }

@@ -215,3 +215,24 @@ func TestFindOutWithoutSendingLate(t *testing.T) {
 		})
 	}
 }
+
+// Under a rate limit, only the first retries of a pass get through.
+func TestRecoverReturnsOldestFirst(t *testing.T) {
+	runShop(t, "", func(t *testing.T, s *shop) {
+		s.place("welcome", 1, receipt.ErrUnprocessed)
+		time.Sleep(time.Second)
+		s.place("refund", 1, errReset)
+		s.place("invoice", 2, receipt.ErrUnprocessed)
+		time.Sleep(time.Second)
+		s.place("account", 1, receipt.ErrPending)
+
+		decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
+		require.NoError(t, err)
+
+		var jobs []string
+		for _, d := range decisions {
+			jobs = append(jobs, d.Job)
+		}
+		require.Equal(t, []string{"welcome-0", "invoice-0", "invoice-1", "refund-0", "account-0"}, jobs)
+	})
+}

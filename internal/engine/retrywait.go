@@ -43,26 +43,27 @@ func (p *Plan) backOff(a *history.Action) bool {
 }
 
 // retryDue returns when a held action may be retried, by the store's clock. It depends only on the log, so all
-// passes and all processes agree.
+// passes and all processes agree. It doesn't depend on the last hold, because a lookup that fails in a new way
+// records another one, which would restart the wait.
 func retryDue(f decide.Facts) time.Time {
 	a := f.Action
-	heldAt := time.UnixMilli(a.HeldMS)
+	retriedAt := time.UnixMilli(a.RetriedMS)
 	step := a.LoopRetries / retriesPerStep
 	if step == 0 {
-		return heldAt
+		return retriedAt
 	}
 
 	wait := min(firstRetryWait<<min(step-1, 20), lastRetryWait)
 	jitter := fnv.New64a()
-	jitter.Write([]byte(a.HoldID))
+	fmt.Fprint(jitter, a.LoopRetries, a.ID)
 	wait -= time.Duration(jitter.Sum64() % uint64(wait/2))
 
 	// If a pass skips the retry, the next pass must still be in time for it.
 	if !f.Expires.IsZero() {
-		wait = min(wait, f.Expires.Sub(heldAt)/2)
+		wait = min(wait, f.Expires.Sub(retriedAt)/2)
 	}
 	if left := f.KeyLeft(); left > 0 && left != receipt.Forever && f.MayHaveArrived() {
-		wait = min(wait, f.Now.Add(left).Sub(heldAt)/2)
+		wait = min(wait, f.Now.Add(left).Sub(retriedAt)/2)
 	}
-	return heldAt.Add(wait)
+	return retriedAt.Add(wait)
 }

@@ -68,6 +68,7 @@ type Action struct {
 	SettingRetries  int
 	// LoopRetries counts the holds that package recovery has resolved with a retry, since an operator last did.
 	LoopRetries int
+	RetriedMS   int64 // when a hold was last resolved with a retry
 
 	// NeedsTerms reports that the action was enqueued, and its [Terms] aren't recorded yet. A claim
 	// must record them before the first request is sent.

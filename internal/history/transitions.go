@@ -295,6 +295,7 @@ func (a *Action) retry(r *store.Record, by string) error {
 	}
 
 	a.Status = Requested
+	a.RetriedMS = r.CommitMS
 	switch by {
 	case ByLookup:
 		return nil // No permission is stored: each such retry needs fresh evidence.

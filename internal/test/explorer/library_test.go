@@ -464,6 +464,7 @@ func reduce(a history.Action) history.Action {
 	a.SettledMS = 0
 	a.HeldMS = 0
 	a.ReasonMS = 0
+	a.RetriedMS = 0
 	a.AcceptedMS = 0
 	a.FirstSendMS = 0
 	a.LastSendMS = 0
