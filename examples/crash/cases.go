@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/test/fakeservice"
@@ -11,6 +12,15 @@ import (
 type testCase struct {
 	name    string
 	summary string
+
+	// usesRecover makes the workers run followup.go instead of package ticket. See [withRecover].
+	usesRecover bool
+	// needsCompute marks a case about the classification, which only a Worker can record.
+	needsCompute bool
+	// sendFails marks a case in which the worker lives to see its first request fail.
+	sendFails bool
+	// lease is how long the first worker's rivals have to wait if usesRecover is set.
+	lease time.Duration
 
 	// proxyLog makes the workers reach the log through a [logProxy], which is needed to catch them
 	// in the middle of an append. Otherwise each worker opens the log itself.
@@ -39,18 +49,54 @@ type outcome struct {
 const (
 	claimed    = "STARTED "
 	computing  = "COMPUTE_STARTED "
-	requested  = claimed + computing + "COMPUTE_FINISHED ACTION_REQUESTED "
+	computed   = "COMPUTE_FINISHED "
+	requested  = claimed + computing + computed + "ACTION_REQUESTED "
 	reconciled = "RECONCILED "
 	held       = "HOLD_UNKNOWN "
-	completed  = "ACTION_CONFIRMED COMPLETED "
+	resolved   = "HOLD_RESOLVED "
+	confirmed  = "ACTION_CONFIRMED "
+	completed  = confirmed + "COMPLETED "
 )
 
-var cases = []testCase{
+// allCases returns the cases in the order in which they run: first with Recover, and then with a Worker.
+func allCases() []testCase {
+	var all []testCase
+	for _, c := range workerCases {
+		if !c.needsCompute {
+			all = append(all, withRecover(c))
+		}
+	}
+	return append(all, workerCases...)
+}
+
+const recoverPrefix = "recover-"
+
+// withRecover returns the same case for a program that uses package recovery. Its decisions, effects
+// and requests must be those of the Worker, and only its events differ.
+func withRecover(c testCase) testCase {
+	c.name = recoverPrefix + c.name
+	c.usesRecover = true
+	c.want.computations = 0
+
+	if c.sendFails {
+		// A Worker continues by itself. Send records a hold, which a later decision then resolves.
+		c.want.events = strings.NewReplacer(
+			requested+reconciled, requested+held+claimed+reconciled,
+			requested+claimed, requested+held+claimed+resolved,
+		).Replace(c.want.events)
+	}
+	withoutJobFunction := strings.NewReplacer(computing+computed, "", completed, confirmed)
+	c.want.events = withoutJobFunction.Replace(c.want.events)
+	return c
+}
+
+var workerCases = []testCase{
 	// The three places where a crash can leave work half done.
 	{
-		name:    "A",
-		summary: "the worker dies before it records the result of a computation",
-		steps:   []step{killWorker(awaitingComputation, store.ComputeStarted), runWorkerToEnd},
+		name:         "A",
+		summary:      "the worker dies before it records the result of a computation",
+		needsCompute: true,
+		steps:        []step{killWorker(awaitingComputation, store.ComputeStarted), runWorkerToEnd},
 		want: outcome{
 			decision: "Resume", effects: 1, computations: 2, sends: 1,
 			events: claimed + computing + requested + completed,
@@ -107,29 +153,32 @@ var cases = []testCase{
 
 	// The worker survives, but the network fails.
 	{
-		name:    "lost-response",
-		summary: "the service creates the follow-up, but its response is lost",
-		steps:   []step{loseResponse},
+		name:      "lost-response",
+		summary:   "the service creates the follow-up, but its response is lost",
+		sendFails: true,
+		steps:     []step{loseResponse},
 		want: outcome{
 			decision: "Reconcile", effectsBefore: 1, effects: 1, computations: 1, sends: 1,
 			events: requested + reconciled + completed,
 		},
 	},
 	{
-		name:    "timeout-late-effect",
-		summary: "a request times out, and arrives just before its retry",
-		timeout: 2 * time.Second,
-		steps:   []step{deliverBeforeRetry},
+		name:      "timeout-late-effect",
+		summary:   "a request times out, and arrives just before its retry",
+		sendFails: true,
+		timeout:   2 * time.Second,
+		steps:     []step{deliverBeforeRetry},
 		want: outcome{
 			decision: "Retry", effects: 1, computations: 1, sends: 2,
 			events: requested + claimed + completed,
 		},
 	},
 	{
-		name:    "timeout-latest-effect",
-		summary: "a request times out, and arrives after its retry",
-		timeout: 2 * time.Second,
-		steps:   []step{deliverAfterRetry},
+		name:      "timeout-latest-effect",
+		summary:   "a request times out, and arrives after its retry",
+		sendFails: true,
+		timeout:   2 * time.Second,
+		steps:     []step{deliverAfterRetry},
 		want: outcome{
 			decision: "Retry", effects: 1, computations: 1, sends: 2,
 			events: requested + claimed + completed,
@@ -170,6 +219,7 @@ var cases = []testCase{
 	{
 		name:     "two-recoverers",
 		summary:  "two workers try to recover the same job at the same moment",
+		lease:    time.Second,
 		proxyLog: true,
 		steps:    []step{killWorker(beforeSending, store.ActionRequested), raceTwoWorkers},
 		want: outcome{
@@ -180,6 +230,7 @@ var cases = []testCase{
 	{
 		name:     "zombie",
 		summary:  "a worker freezes just before sending, and wakes up after a takeover",
+		lease:    time.Second,
 		proxyLog: true,
 		steps:    []step{freezeWorker(beforeSending, false)},
 		want: outcome{
@@ -188,10 +239,11 @@ var cases = []testCase{
 		},
 	},
 	{
-		name:     "zombie-fenced",
-		summary:  "like zombie, but the worker freezes before recording the request",
-		proxyLog: true,
-		steps:    []step{freezeWorker(awaitingComputation, false)},
+		name:         "zombie-fenced",
+		summary:      "like zombie, but the worker freezes before recording the request",
+		needsCompute: true,
+		proxyLog:     true,
+		steps:        []step{freezeWorker(awaitingComputation, false)},
 		want: outcome{
 			decision: "Resume", effects: 1, computations: 2, sends: 1,
 			events: claimed + computing + requested + completed,

@@ -83,14 +83,30 @@ func TestRunInvalidArguments(t *testing.T) {
 }
 
 func TestRunFailedCase(t *testing.T) {
-	all := cases
-	defer func() { cases = all }()
+	all := workerCases
+	defer func() { workerCases = all }()
 	c := all[1]
 	c.want.effects = 2
-	cases = []testCase{c}
+	workerCases = []testCase{c}
+
 	var out bytes.Buffer
-	require.ErrorContains(t, run(t.Context(), nil, &out), "1 of 1 cases failed")
-	require.Contains(t, out.String(), "FAILED")
+	require.ErrorContains(t, run(t.Context(), nil, &out), "2 of 2 cases failed")
+	require.Equal(t, 2, strings.Count(out.String(), "FAILED: "))
+	require.Equal(t, 2, strings.Count(out.String(), "worker-1 is killed"), "a story that fails is told again")
+}
+
+func TestRunOneCase(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{
+		"B1":                  "Retry",
+		"recover-B1":          "Retry",
+		"recover-B2":          "Reconcile",
+		"recover-no-contract": "HoldUnknown",
+	} {
+		var out bytes.Buffer
+		require.NoError(t, run(t.Context(), []string{"-case", name}, &out), &out)
+		require.Contains(t, out.String(), "worker-2 decides "+want)
+	}
 }
 
 // newSupervisor opens a supervisor for a case.

@@ -44,6 +44,7 @@ func afterAppend(eventType string) appendPoint {
 type (
 	Args struct {
 		Job        string
+		All        bool
 		After      store.Head
 		Events     []store.Event
 		Index      store.Index
@@ -52,9 +53,10 @@ type (
 		Worker     store.Incarnation
 	}
 	Reply struct {
-		History store.History
-		Now     time.Time
-		Others  []store.Incarnation
+		History   store.History
+		Histories []store.History
+		Now       time.Time
+		Others    []store.Incarnation
 	}
 )
 
@@ -118,6 +120,9 @@ func (p *logProxy) expireHeartbeat(ctx context.Context) error {
 	worker := p.worker
 	p.mu.Unlock()
 
+	if worker.ID == "" { // Package recovery sends no heartbeats.
+		return nil
+	}
 	worker.Closed = true
 	_, err := p.log.Heartbeat(ctx, worker)
 	return err
@@ -147,6 +152,14 @@ func (p *logProxy) Load(args Args, reply *Reply) (err error) {
 	return err
 }
 
+// Scan calls the log's Scan, and collects the histories.
+func (p *logProxy) Scan(args Args, reply *Reply) error {
+	return p.log.Scan(context.Background(), args.All, func(h store.History) error {
+		reply.Histories = append(reply.Histories, h)
+		return nil
+	})
+}
+
 // Postpone calls the log's Postpone.
 func (p *logProxy) Postpone(args Args, _ *Reply) error {
 	return p.log.Postpone(context.Background(), args.Job, args.EventsSeen, args.Wait)
@@ -163,7 +176,7 @@ func (p *logProxy) Heartbeat(args Args, reply *Reply) (err error) {
 }
 
 // A proxyClient is the worker's end of a logProxy. It implements only those methods of store.WorkerStore
-// that package ticket needs.
+// that the two programs need.
 type proxyClient struct {
 	store.WorkerStore
 	rpc *rpc.Client
@@ -202,6 +215,19 @@ func (c *proxyClient) View(ctx context.Context, job string) (store.History, erro
 func (c *proxyClient) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {
 	reply, err := c.call(ctx, "Append", Args{Job: job, After: after, Events: events, Index: index})
 	return reply.Now, err
+}
+
+func (c *proxyClient) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
+	reply, err := c.call(ctx, "Scan", Args{All: all})
+	if err != nil {
+		return err
+	}
+	for _, h := range reply.Histories {
+		if err := fn(h); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *proxyClient) Postpone(ctx context.Context, job string, eventsSeen int32, wait time.Duration) error {

@@ -3,8 +3,8 @@
 //
 //	go run github.com/intentlog/intentlog/examples/crash@latest
 //
-// Each case starts a real worker process that runs package [ticket], interrupts it, and lets the
-// job recover. The command then compares the log with the service's own record of what it did, and
+// Each case starts a real worker process and interrupts it. The worker either calls
+// recovery.Recover itself (followup.go), or uses a Worker (package [ticket]). The command then compares the log with the service's own record of what it did, and
 // exits with status 0 if all cases pass.
 //
 // To read the code, start with the list of cases in cases.go. The README describes the other files.
@@ -13,6 +13,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -21,6 +22,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -111,13 +113,27 @@ func runCases(ctx context.Context, selected []testCase, logs *logFactory, dir st
 	}
 
 	var results []Result
+	var gap string // a blank line after each story
 	for i, c := range selected {
-		fmt.Fprintf(out, "\n[%d/%d] %s: %s\n", i+1, len(selected), c.name, c.summary)
+		// Each story is told only once, unless the second run of it fails.
+		var untold bytes.Buffer
+		s := &supervisor{testCase: c, executable: executable, dir: filepath.Join(dir, c.name), logs: logs, out: &untold}
+		if slices.ContainsFunc(results, func(r Result) bool { return r.Case == recoverPrefix+c.name }) {
+			fmt.Fprintf(out, "%s[%d/%d] %s, this time with a Worker\n", gap, i+1, len(selected), c.name)
+			gap = ""
+		} else {
+			fmt.Fprintf(out, "\n[%d/%d] %s: %s\n", i+1, len(selected), c.name, c.summary)
+			s.out = out
+			gap = "\n"
+		}
 
-		s := &supervisor{testCase: c, executable: executable, dir: filepath.Join(dir, c.name), logs: logs, out: out}
 		caseCtx, cancel := context.WithTimeout(ctx, caseTimeout)
-		results = append(results, s.run(caseCtx))
+		result := s.run(caseCtx)
 		cancel()
+		if !result.OK {
+			fmt.Fprint(out, &untold)
+		}
+		results = append(results, result)
 
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -129,9 +145,9 @@ func runCases(ctx context.Context, selected []testCase, logs *logFactory, dir st
 // selectCases returns the case with the given name, or all cases if name is empty.
 func selectCases(name string) ([]testCase, error) {
 	if name == "" {
-		return cases, nil
+		return allCases(), nil
 	}
-	for _, c := range cases {
+	for _, c := range allCases() {
 		if c.name == name {
 			return []testCase{c}, nil
 		}
@@ -141,7 +157,7 @@ func selectCases(name string) ([]testCase, error) {
 
 func caseNames() string {
 	var names []string
-	for _, c := range cases {
+	for _, c := range allCases() {
 		names = append(names, c.name)
 	}
 	return strings.Join(names, ", ")

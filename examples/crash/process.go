@@ -18,10 +18,13 @@ type process struct {
 	eventsAtStart int // how many events the job had when the worker started
 }
 
+// firstWorkerID is the ID of a case's first worker, and of each restart of it.
+const firstWorkerID = "tickets-0"
+
 // start starts a worker and waits until it reaches the given moment. The worker has the same ID
 // each time, like a pod that is restarted, so it can take over its predecessor's job at once.
 func (s *supervisor) start(ctx context.Context, at moment) (*process, error) {
-	return s.startWithID(ctx, "tickets-0", at)
+	return s.startWithID(ctx, firstWorkerID, at)
 }
 
 // startRival is like start, but gives the worker a new ID, like another pod of the same service.
@@ -59,6 +62,15 @@ func (s *supervisor) startWithID(ctx context.Context, workerID string, at moment
 	}
 	if s.noContract {
 		args = append(args, "-no-contract")
+	}
+	switch {
+	case !s.usesRecover:
+	case len(s.processes) == 0:
+		args = append(args, "-recover", "-lease", s.lease.String())
+	case workerID == firstWorkerID:
+		args = append(args, "-recover", "-restarted")
+	default: // A rival can't know that the first worker is gone, so it waits for the lease to end.
+		args = append(args, "-recover")
 	}
 	child, err := proctest.Start([]string{"POD_NAME=" + workerID}, s.executable, args...)
 	if err != nil {

@@ -7,16 +7,20 @@ import (
 	"text/tabwriter"
 )
 
-const introduction = `A worker classifies a support ticket, and then asks a help desk service to create
-a follow-up. It records the request in a log (%s) before sending it.
+const introduction = `A worker asks a help desk service to create a follow-up for a support ticket.
+It records the request in a log (%s) before sending it.
 
 Each case below interrupts a real worker process at a bad moment. Whoever
 recovers the job reads the log, asks the service for a receipt, and decides:
 
-  Resume       No request was recorded yet, so the job simply continues.
   Retry        The request is safe to send, with the same body and idempotency key.
   Reconcile    The service has a receipt. Record it, and don't send again.
   HoldUnknown  Sending might create a duplicate. Wait for evidence or an operator.
+
+In the "recover-" cases, the program calls recovery.Send and recovery.Recover.
+In the others it uses a Worker, and first classifies the ticket. That adds:
+
+  Resume       No request was recorded yet, so the job simply continues.
 `
 
 func printIntroduction(out io.Writer, storeKind string) {

@@ -23,6 +23,9 @@ func killWorker(at moment, wantLastEvent string) step {
 			return err
 		}
 		s.say("%s is killed %s", worker.name, at.description)
+		if _, _, err := s.observe(ctx, worker); err != nil {
+			return err
+		}
 
 		events, err := s.noteInterruption(ctx)
 		if err != nil {

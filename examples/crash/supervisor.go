@@ -187,23 +187,10 @@ func (s *supervisor) awaitDecision(ctx context.Context, workers ...*process) err
 		}
 	}
 
-	events, err := s.events(ctx)
+	d, sends, err := s.observe(ctx, workers...)
 	if err != nil {
 		return err
 	}
-	ledger, err := s.ledger.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
-	sends := 0
-	for _, request := range ledger.Sends() {
-		if slices.ContainsFunc(workers, func(p *process) bool { return p.name == request.Caller }) {
-			sends++
-		}
-	}
-
-	d := inferDecision(events, workers[0].eventsAtStart, s.eventsSeen, sends)
-	s.eventsSeen = len(events)
 
 	who := workers[0].name
 	if len(workers) > 1 {
@@ -218,6 +205,36 @@ func (s *supervisor) awaitDecision(ctx context.Context, workers ...*process) err
 	return nil
 }
 
+// observe works out from the log and the ledger what the workers decided before they ended, and how
+// many requests they sent. It is an error if Recover told one of them anything else.
+func (s *supervisor) observe(ctx context.Context, workers ...*process) (d decision, sends int, err error) {
+	events, err := s.events(ctx)
+	if err != nil {
+		return noDecision, 0, err
+	}
+	ledger, err := s.ledger.Snapshot(ctx)
+	if err != nil {
+		return noDecision, 0, err
+	}
+	for _, request := range ledger.Sends() {
+		if slices.ContainsFunc(workers, func(p *process) bool { return p.name == request.Caller }) {
+			sends++
+		}
+	}
+
+	d = inferDecision(events, workers[0].eventsAtStart, s.eventsSeen, sends)
+	s.eventsSeen = len(events)
+
+	if s.usesRecover {
+		for _, worker := range workers {
+			if err := checkReported(worker.child.Stderr(), d); err != nil {
+				return d, sends, fmt.Errorf("%s: %w", worker.name, err)
+			}
+		}
+	}
+	return d, sends, nil
+}
+
 // awaitExit waits for a worker to exit. It must report success if and only if the log says that the
 // job is complete.
 func (s *supervisor) awaitExit(ctx context.Context, worker *process) error {
@@ -230,10 +247,18 @@ func (s *supervisor) awaitExit(ctx context.Context, worker *process) error {
 	if err != nil {
 		return err
 	}
-	if hasEvent(events, store.Completed) != (status == 0) {
+	if s.isComplete(events) != (status == 0) {
 		return fmt.Errorf("%s exited with status %d, which contradicts the log: %s", worker.name, status, stderr)
 	}
 	return nil
+}
+
+// isComplete reports whether the job has nothing left to do.
+func (s *supervisor) isComplete(events []store.Record) bool {
+	if s.usesRecover {
+		return hasEvent(events, store.ActionConfirmed)
+	}
+	return hasEvent(events, store.Completed)
 }
 
 func countRequests(n int) string {

@@ -60,7 +60,7 @@ func checkInvariants(events []store.Record, ledger fakeservice.Snapshot) (proble
 		problems = append(problems, fmt.Sprintf(format, args...))
 	}
 
-	// Each key has at most one effect, and a completed job has its effect.
+	// Each key has at most one effect, and a confirmed action has its effect.
 	effects := map[string]int{}
 	for _, effect := range ledger.Effects {
 		effects[effect.Key]++
@@ -70,8 +70,8 @@ func checkInvariants(events []store.Record, ledger fakeservice.Snapshot) (proble
 			report("the ledger has %d effects of %s", n, key)
 		}
 	}
-	if hasEvent(events, store.Completed) && effects[followUpKey] != 1 {
-		report("the job is completed and there are %d effects", effects[followUpKey])
+	if hasEvent(events, store.ActionConfirmed) && effects[followUpKey] != 1 {
+		report("the action is confirmed and there are %d effects", effects[followUpKey])
 	}
 	if len(ledger.Effects) != len(ledger.Receipts) {
 		report("the ledger has %d effects and %d receipts", len(ledger.Effects), len(ledger.Receipts))
@@ -188,6 +188,26 @@ func inferDecision(events []store.Record, atStart, seen, sends int) decision {
 		return decision{kind: "Resume"}
 	}
 	return noDecision
+}
+
+// checkReported returns an error unless want is the only decision in a worker's output.
+func checkReported(output string, want decision) error {
+	var reported []decision
+	for line := range strings.Lines(output) {
+		var entry struct{ Msg, Kind, Reason string }
+		if json.Unmarshal([]byte(line), &entry) == nil && entry.Msg == "decided" {
+			reported = append(reported, decision{kind: entry.Kind, holdReason: entry.Reason})
+		}
+	}
+
+	var observed []decision
+	if want != noDecision {
+		observed = append(observed, want)
+	}
+	if !slices.Equal(reported, observed) {
+		return fmt.Errorf("Recover returned %v, but the log and the ledger show %v", reported, observed)
+	}
+	return nil
 }
 
 // summarize joins the decisions of a case and their hold reasons, leaving out repetitions.

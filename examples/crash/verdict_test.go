@@ -57,7 +57,7 @@ func TestCheckInvariants(t *testing.T) {
 		"a good run":      {func(*run) {}, ""},
 		"two effects":     {func(r *run) { r.snap.Effects = append(r.snap.Effects, r.snap.Effects[0]) }, "2 effects of"},
 		"no receipt":      {func(r *run) { r.snap.Receipts = nil }, "1 effects and 0 receipts"},
-		"no effect":       {func(r *run) { r.snap = fakeservice.Snapshot{Audit: r.snap.Audit} }, "completed and there are 0 effects"},
+		"no effect":       {func(r *run) { r.snap = fakeservice.Snapshot{Audit: r.snap.Audit} }, "confirmed and there are 0 effects"},
 		"no intent":       {func(r *run) { r.events = r.events[1:] }, "its intent is not recorded"},
 		"other bytes":     {func(r *run) { r.snap.Audit[0].Payload = "{}" }, "different body"},
 		"too early":       {func(r *run) { r.snap.Audit[0].AtMS = 9 }, "before its intent"},

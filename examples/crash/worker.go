@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"log/slog"
+	"os"
 	"time"
 
 	"github.com/intentlog/intentlog/examples/ticket"
@@ -14,8 +16,8 @@ const (
 	followUpKey = job + "/followup" // the idempotency key of the job's only request
 )
 
-// runWorker is the main function of a worker process. It opens the log and hands over to package
-// ticket, an ordinary program that knows nothing about the supervisor.
+// runWorker is the main function of a worker process. It opens the log and hands over to
+// followup.go or to package ticket. Both are ordinary programs that know nothing about the supervisor.
 func runWorker(ctx context.Context, args []string) (err error) {
 	flags := flag.NewFlagSet("worker", flag.ContinueOnError)
 	logAddress := flags.String("log", "", "`address` of the log")
@@ -23,6 +25,9 @@ func runWorker(ctx context.Context, args []string) (err error) {
 	token := flags.String("token", "", "bearer `token` that identifies this process")
 	timeout := flags.Duration("timeout", time.Minute, "request timeout")
 	noContract := flags.Bool("no-contract", false, "don't rely on the service to deduplicate requests")
+	usesRecover := flags.Bool("recover", false, "use package recovery instead of a Worker")
+	restarted := flags.Bool("restarted", false, "with -recover, assume that all earlier processes have died")
+	lease := flags.Duration("lease", 0, "with -recover, how long other processes must leave a request alone")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -37,6 +42,12 @@ func runWorker(ctx context.Context, args []string) (err error) {
 	desk.Timeout = *timeout
 	if *noContract {
 		desk.Contract.KeyTTL = 0
+	}
+
+	if *usesRecover {
+		logger := slog.New(slog.NewJSONHandler(os.Stderr, nil))
+		client := deskClient{log: log, desk: desk, lease: *lease, logger: logger}
+		return client.createFollowUp(ctx, job, *restarted)
 	}
 
 	w, err := ticket.Open(ctx, log, desk)

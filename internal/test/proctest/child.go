@@ -25,7 +25,7 @@ var ErrEnded = errors.New("the process has ended")
 func Start(env []string, program string, args ...string) (*Child, error) {
 	c := &Child{cmd: exec.Command(program, args...), exited: make(chan struct{})}
 	c.cmd.Env = append([]string{"GORACE=atexit_sleep_ms=0"}, env...)
-	for _, name := range []string{"PATH", "HOME", "TMPDIR", "SYSTEMROOT", "GOCOVERDIR"} {
+	for _, name := range []string{"PATH", "HOME", "TMPDIR", "SYSTEMROOT", "GOCOVERDIR", "INTENTLOG_MUTATION"} {
 		if value, set := os.LookupEnv(name); set {
 			c.cmd.Env = append(c.cmd.Env, name+"="+value)
 		}
@@ -79,6 +79,9 @@ func (c *Child) Exited(ctx context.Context) (status int, stderr string, err erro
 	}
 	return c.cmd.ProcessState.ExitCode(), c.stderr.String(), nil
 }
+
+// Stderr returns the end of what the process has written to its standard error so far.
+func (c *Child) Stderr() string { return c.stderr.String() }
 
 // Close kills the process if it is running, and waits for it to exit.
 func (c *Child) Close() {
