@@ -1,11 +1,14 @@
 package intentlog_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -21,7 +24,7 @@ func Example() {
 		if r.Method == http.MethodPost {
 			panic(http.ErrAbortHandler) // The connection breaks after the charge.
 		}
-		fmt.Fprint(w, `{"id":"ch_1","status":"paid"}`)
+		fmt.Fprint(w, `{"id":"ch_1","status":"paid","key":"order-1729/charge","amount":1799}`)
 	}))
 	defer server.Close()
 
@@ -41,7 +44,6 @@ func Example() {
 	}
 
 	// Recover decides what to do. Call it at startup, and then about once a minute.
-	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	targets := intentlog.Targets{"payments": payments}
 	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{Targets: targets})
 	if err != nil {
@@ -57,4 +59,28 @@ func Example() {
 	// Output:
 	// held: transport
 	// order-1729/charge: Reconcile <nil>
+}
+
+// lookup asks the service for a request's charge. Only the service's own error code counts as "not
+// found", and the charge must belong to this request.
+func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/charges/lookup?key="+url.QueryEscape(r.Key))
+	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_charge"`)) {
+		return nil, receipt.ErrAbsent // Any other 404 may be a gateway's, or mean a wrong path.
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var sent, found struct {
+		Key    string
+		Amount int
+	}
+	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
+		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
+	}
+	if found.Key != r.Key || found.Amount != sent.Amount {
+		return nil, fmt.Errorf("%w: not this request's charge", receipt.ReasonUnexpectedResponse)
+	}
+	return &receipt.Receipt{Response: resp}, nil
 }

@@ -18,7 +18,16 @@ import (
 
 // A Lookup asks a service whether an action took effect, without causing an effect itself. The
 // library calls it when a request may have arrived but its response was lost, and to poll a pending
-// action. [LookupByKey] returns the most common kind.
+// action. The [README] shows one, and package receipttest checks yours against the real service.
+//
+// Every Lookup must follow two rules:
+//
+//   - Only the service's own "not found" is an absence. A gateway or a mistyped path gives a 404 too, so look
+//     for the service's error code.
+//   - The object must belong to this request. Compare its key and a field that nobody edits, such as the
+//     amount, or set the receipt's Key and Digest from the object, and the library compares those. If they
+//     differ, wrap [ReasonUnexpectedResponse], which asks for a review at once. Don't return ErrRejected,
+//     which would say that this action had no effect.
 //
 // A Lookup returns one of the following:
 //
@@ -61,6 +70,8 @@ import (
 //     HTTP.Key to [UUIDKey] and take any key in the body from [Contract.Key].
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
+//
+// [README]: https://github.com/intentlog/intentlog/blob/main/README.md#1-describe-the-service
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)
 
 // Forever is the KeyTTL of a service that never forgets an idempotency key.
@@ -158,8 +169,8 @@ type Contract struct {
 	Endpoints []Endpoint
 
 	// Lookup asks the service whether an action took effect. The library calls it before it retries
-	// a request that may have arrived, and keeps calling it while an action is held or pending. See
-	// [LookupByKey] for the common case. A retry that got a 429, 503 or 403 is usually repeated without
+	// a request that may have arrived, and keeps calling it while an action is held or pending.
+	// A retry that got a 429, 503 or 403 is usually repeated without
 	// another lookup, as long as KeyTTL or Repeatable makes it safe.
 	//
 	// If Lookup is nil, the library retries where the contract allows that, and otherwise holds the

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -131,4 +133,17 @@ func TestByFieldBoolean(t *testing.T) {
 		_, err := c.ParseObject(receipt.Request{}, []byte(object))
 		require.ErrorIs(t, err, receipt.ReasonUnexpectedResponse, object)
 	}
+}
+
+func TestExampleLookup(t *testing.T) {
+	const listed = `[{"id":"po_1","reference":"wage-1/pay","amount":500}]`
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     receipt.Contract{},
+		Lookup:       findPayout,
+		Intent:       intent.POST("bank", "/payouts", map[string]int{"amount": 500}).WithAction("wage-1", "pay"),
+		Absent:       lookuptest.Answer{Status: 200, Body: "[]"},
+		Own:          listed,
+		OtherAction:  strings.Replace(listed, "wage-1", "wage-2", 1),
+		OtherContent: strings.Replace(listed, "500", "900", 1),
+	})
 }

@@ -50,6 +50,11 @@ func ExampleByField() {
 			if err != nil {
 				return nil, err
 			}
+
+			var found struct{ ID string }
+			if err := json.Unmarshal(resp.Body, &found); err != nil || found.ID != r.Pending.Reference {
+				return nil, fmt.Errorf("%w: not this request's payout", receipt.ReasonUnexpectedResponse)
+			}
 			return &receipt.Receipt{Response: resp}, nil
 		},
 	}
@@ -86,24 +91,38 @@ func ExampleContract_Judge() {
 func ExampleContract_settlesWithin() {
 	contract := receipt.Contract{
 		SettlesWithin: 10 * time.Minute,
-		Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			resp, err := r.Get(ctx, "/payouts?reference="+url.QueryEscape(r.Key))
-			if err != nil {
-				return nil, err
-			}
-			var payouts []struct{ ID string }
-			if err := json.Unmarshal(resp.Body, &payouts); err != nil {
-				return nil, err
-			}
-			if len(payouts) == 0 {
-				return nil, receipt.ErrAbsent
-			}
-			return &receipt.Receipt{Reference: payouts[0].ID}, nil
-		},
-		HTTP: receipt.HTTP{KeyHeader: "Payout-Reference"},
+		Lookup:        findPayout,
+		HTTP:          receipt.HTTP{KeyHeader: "Payout-Reference"},
 	}
 	fmt.Println(contract.Check())
 	// Output: <nil>
+}
+
+// findPayout lists the payouts that have a request's key as their reference. This bank says "not found"
+// with an empty list, so a 404 proves nothing.
+func findPayout(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/payouts?reference="+url.QueryEscape(r.Key))
+	if err != nil {
+		return nil, err
+	}
+
+	type payout struct {
+		ID, Reference string
+		Amount        int
+	}
+	var sent payout
+	var found []payout
+	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
+		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
+	}
+
+	switch {
+	case len(found) == 0:
+		return nil, receipt.ErrAbsent
+	case found[0].Reference != r.Key || found[0].Amount != sent.Amount: // The bank may have ignored the filter.
+		return nil, fmt.Errorf("%w: not this request's payout", receipt.ReasonUnexpectedResponse)
+	}
+	return &receipt.Receipt{Reference: found[0].ID}, nil
 }
 
 // Check finds inconsistent contracts. Open calls it for all targets.

@@ -291,7 +291,7 @@ func (h HTTP) checkKey() error {
 // it for services that require UUIDs or limit the length of keys.
 //
 // The library doesn't change a request's body or path, so a key in either must come from [Contract.Key].
-// Otherwise [LookupByKey] asks for a key that the service has never seen, and with SettlesWithin the request is
+// Otherwise the lookup asks for a key that the service has never seen, and with SettlesWithin the request is
 // repeated. Switching to UUIDKey changes such a body, so a redelivery of an earlier action gets intentlog.ErrMismatch.
 // Before you switch, let enqueued actions finish, because they would get the new key and keep the old body.
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -233,7 +234,7 @@ func TestDefaultLeaseLeavesTimeForRetry(t *testing.T) {
 		"key expires":         {receipt.Contract{KeyTTL: 4 * time.Minute}, time.Hour, true},
 		"intent expires":      {receipt.Contract{KeyTTL: time.Hour}, 4 * time.Minute, true},
 		"Repeatable":          {receipt.Contract{Repeatable: true}, 4 * time.Minute, true},
-		"SettlesWithin":       {receipt.Contract{SettlesWithin: time.Minute, Lookup: receipt.LookupByKey("/orders?key={key}", http.StatusNotFound)}, 4 * time.Minute, false},
+		"SettlesWithin":       {receipt.Contract{SettlesWithin: time.Minute, Lookup: lookuptest.Trusting("/orders?key=")}, 4 * time.Minute, false},
 		"no retry is safe":    {receipt.Contract{}, 4 * time.Minute, false},
 		"no retry is in time": {receipt.Contract{KeyTTL: time.Hour}, 30 * time.Second, false},
 	} {
@@ -278,7 +279,7 @@ func TestRepeatedLookupDoesNotStarveResend(t *testing.T) {
 				return respond(http.StatusForbidden, "{}")
 			}
 			s.target.InDoubt = intentlog.AtLeastOnce
-			s.target.Contract.Lookup = receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
+			s.target.Contract.Lookup = lookuptest.Trusting("/charges/lookup?key=")
 			s.usesWorker = true
 			c := s.pause()
 

@@ -1,7 +1,6 @@
 package recovery_test
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -346,47 +345,6 @@ func TestApplyKeepsAReceipt(t *testing.T) {
 	decisions, err := recovery.Recover(t.Context(), log, nil, alone)
 	require.NoError(t, err)
 	require.Empty(t, decisions)
-}
-
-func TestLookupByKey(t *testing.T) {
-	contract := receipt.Contract{KeyTTL: time.Hour, Reference: "id"}
-	contract.HTTP.FromService = func(r receipt.Response) bool { return !strings.HasPrefix(string(r.Body), "<html>") }
-
-	for name, row := range map[string]struct {
-		path, uri string
-		status    int
-		body      string
-		want      recovery.Kind
-	}{
-		"found":          {status: 200, body: `{"id":"ch_1"}`, want: recovery.Reconcile},
-		"another's":      {status: 200, body: `{"id":"ch_2","key":"other/charge"}`, want: recovery.Reconcile}, // as documented
-		"absent":         {status: 404, body: `{}`, want: recovery.Retry},
-		"in the query":   {path: "/charges?key={key}", uri: "/charges?key=order%2Fcharge", status: 404, body: `{}`, want: recovery.Retry},
-		"gateway's 404":  {status: 404, body: "<html>"},
-		"another status": {status: 410, body: `{}`},
-		"empty list":     {status: 200, body: `[]`},
-		"accepted":       {status: 202, body: `{"id":"ch_1"}`},
-	} {
-		t.Run(name, func(t *testing.T) {
-			log := memstore.New(nil)
-			record(t, log, order, contract)
-
-			var uri string
-			service := roundTrip(func(r *http.Request) (*http.Response, error) {
-				uri = r.URL.RequestURI()
-				return respond(row.status, row.body), nil
-			})
-			opts := &recovery.Options{Alone: true, Targets: intentlog.Targets{
-				"payments": {Base: "https://pay.example", Contract: contract, Transport: service},
-			}}
-			lookup := receipt.LookupByKey(cmp.Or(row.path, "/charges/{key}"), http.StatusNotFound)
-			require.Equal(t, row.want, decisionOf(t, log, lookup, opts).Kind)
-			require.Equal(t, cmp.Or(row.uri, "/charges/order%2Fcharge"), uri)
-		})
-	}
-
-	require.Panics(t, func() { receipt.LookupByKey("/charges", http.StatusNotFound) })
-	require.Panics(t, func() { receipt.LookupByKey("/charges/{key}", http.StatusServiceUnavailable) })
 }
 
 func TestClaimDoWithoutPath(t *testing.T) {

@@ -41,7 +41,6 @@
 // kinds are [Retry], [Reconcile] (record the receipt that the lookup found) and [HoldUnknown] (send nothing).
 // Apply every decision, whatever its kind: a decline whose response was lost, for example, gives [Rejected].
 //
-//	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
 //		Targets: intentlog.Targets{"payments": payments},
 //	})
@@ -73,9 +72,8 @@
 // If a lookup fails, the decision is HoldUnknown, unless the contract declares the request Repeatable or an
 // operator has asked to resend it.
 //
-// [receipt.LookupByKey] trusts the service to return the right object. If the service's objects include their
-// idempotency key or a hash of their request, write your own lookup that copies them into the receipt, and
-// Recover will verify them. See the example of [ReceiptLookup].
+// You write the lookup. Only the service's own "not found" is an absence, so look for its error code in a 404.
+// And the object must belong to this request, so compare its key and its content. See the example of [ReceiptLookup].
 //
 // # Outcomes
 //

@@ -1,12 +1,15 @@
 package recovery_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -20,7 +23,10 @@ import (
 var payments = intentlog.Target{Auth: intentlog.Bearer("secret"), Contract: contract}
 
 func startPayments() (stop func()) {
-	mux := http.NewServeMux() // It answers all lookups with 404.
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /charges/lookup", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"error":"no_such_charge"}`, http.StatusNotFound)
+	})
 	mux.HandleFunc("POST /charges", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Println("received", r.Header.Get("Idempotency-Key"), string(body))
@@ -108,8 +114,7 @@ func ExampleRecover() {
 		panic(err)
 	}
 
-	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
-	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
+	decisions, err := recovery.Recover(ctx, log, findCharge, &recovery.Options{
 		Targets: intentlog.Targets{"payments": payments},
 		Alone:   true, // This process has sent nothing yet, and there is no other. Omit this in a loop.
 	})
@@ -127,4 +132,64 @@ func ExampleRecover() {
 	// Output:
 	// received order-1729/charge 1799
 	// Retry <nil>
+}
+
+// findCharge is the ReceiptLookup. The service stores each charge's key and the SHA-256 of its request.
+func findCharge(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/charges/lookup?key="+url.QueryEscape(r.Key))
+	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_charge"`)) {
+		return nil, receipt.ErrAbsent // Any other 404 may be a gateway's, or mean a wrong path.
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var found struct{ Key, SHA256 string }
+	err = json.Unmarshal(resp.Body, &found)
+	if err != nil || found.Key == "" || found.SHA256 == "" { // An empty field wouldn't be compared.
+		return nil, fmt.Errorf("%w: the response is not a charge", receipt.ReasonUnexpectedResponse)
+	}
+
+	// Recovery accepts the receipt only if its Key and Digest are those of the recorded request.
+	return &receipt.Receipt{Key: found.Key, Digest: found.SHA256, Response: resp}, nil
+}
+
+// A lookup reports an absence only if the service itself says so. It passes on the key and the digest
+// that the service has stored, and Recover compares them with the action's.
+func ExampleReceiptLookup() {
+	// A process has recorded a charge, and crashed.
+	ctx := context.Background()
+	log := memstore.New(nil)
+	in := intent.POST("payments", "/charges", 1799).WithAction("order-1729", "charge")
+	if _, err := recovery.Record(ctx, log, in, intentlog.Target{Contract: contract}, nil); err != nil {
+		panic(err)
+	}
+
+	ask := func(name string, status int, body string) {
+		service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			fmt.Fprint(w, body)
+		}))
+		defer service.Close()
+
+		targets := intentlog.Targets{"payments": {Base: service.URL, Contract: contract}}
+		decisions, err := recovery.Recover(ctx, log, findCharge, &recovery.Options{Targets: targets, Alone: true})
+		if err != nil {
+			panic(err)
+		}
+		fmt.Println(name, decisions[0].Kind)
+	}
+
+	const object = `{"id":"ch_1","status":%q,"key":"order-1729/charge","sha256":%q}`
+	ask("absent:", 404, `{"error":"no_such_charge"}`)
+	ask("a gateway's 404:", 404, "<h1>Not Found</h1>")
+	ask("another payload:", 200, fmt.Sprintf(object, "paid", intent.Digest([]byte("2500"))))
+	ask("the right charge:", 200, fmt.Sprintf(object, "paid", intent.Digest(in.Payload)))
+	ask("a declined charge:", 200, fmt.Sprintf(object, "declined", intent.Digest(in.Payload)))
+	// Output:
+	// absent: Retry
+	// a gateway's 404: HoldUnknown
+	// another payload: HoldUnknown
+	// the right charge: Reconcile
+	// a declined charge: Rejected
 }

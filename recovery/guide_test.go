@@ -18,6 +18,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/worker"
@@ -184,7 +185,7 @@ func TestGuideRefusedRepeat(t *testing.T) {
 		}
 		return nil, nil
 	}
-	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
+	lookup := lookuptest.Trusting("/charges/lookup?key=")
 
 	for name, c := range map[string]struct {
 		contract    receipt.Contract
@@ -360,14 +361,14 @@ func TestGuideLostDecline(t *testing.T) {
 
 // A response is lost, and the next release looks for its requests in another way.
 func TestGuideNewLookupJudgesOldRequests(t *testing.T) {
-	for path, charges := range map[string]int{"/charges/lookup?key=v2-{key}": 2, "/charges/lookup?version=2&key={key}": 1} {
+	for path, charges := range map[string]int{"/charges/lookup?key=v2-": 2, "/charges/lookup?version=2&key=": 1} {
 		withBothAPIs(t, fmt.Sprint(charges), func(t *testing.T, s *shop) {
 			s.target.Contract.KeyTTL = 0
 			s.target.Contract.SettlesWithin = time.Minute
 			job := s.place("order", 1, io.ErrUnexpectedEOF)[0]
 			s.charges[job+"/charge"] = 1
 
-			s.target.Contract.Lookup = receipt.LookupByKey(path, http.StatusNotFound)
+			s.target.Contract.Lookup = lookuptest.Trusting(path)
 			time.Sleep(2 * time.Minute)
 			require.NoError(t, s.recoverOnce(t.Context()))
 			require.NoError(t, s.outcome(job))

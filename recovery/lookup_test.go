@@ -1,7 +1,11 @@
 package recovery_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,15 +13,37 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 )
 
-// keyInPath is the contract of a service without keys. Its lookup never finds the default key at a shop.
+func TestExampleLookup(t *testing.T) {
+	const object = `{"id":"ch_1","status":"paid","key":%q,"sha256":%q}`
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     contract,
+		Lookup:       findCharge,
+		Intent:       order,
+		Absent:       lookuptest.Answer{Status: 404, Body: `{"error":"no_such_charge"}`},
+		Own:          fmt.Sprintf(object, order.Action, intent.Digest(order.Payload)),
+		OtherAction:  fmt.Sprintf(object, "other/charge", intent.Digest(order.Payload)),
+		OtherContent: fmt.Sprintf(object, order.Action, intent.Digest(nil)),
+	})
+}
+
+// keyInPath is the contract of a service without keys. Its lookup never finds the default key at a shop,
+// and says that it may be blind.
 var keyInPath = receipt.Contract{
 	SettlesWithin: 10 * time.Minute,
 	Reference:     "id",
-	Lookup:        receipt.LookupByKey("/charges/{key}", http.StatusNotFound),
+	Lookup: func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+		found, err := lookuptest.Trusting("/charges/")(ctx, r)
+		if errors.Is(err, receipt.ErrAbsent) && strings.Contains(r.Key, "/") {
+			return nil, fmt.Errorf("%w, but the key has a slash: %w", err, receipt.ReasonNoLookup)
+		}
+		return found, err
+	},
 }
 
 // The response to a charge is lost, and the router answers each lookup with 404.
@@ -41,7 +67,7 @@ func TestSlashInLookupPath(t *testing.T) {
 			hold := s.hold(jobs[0])
 			require.Equal(t, reason, hold.Reason)
 			require.False(t, hold.AutoResolves)
-			require.Regexp(t, "query.*UUIDKey", hold.Message)
+			require.Contains(t, hold.Message, "the key has a slash")
 
 			s.target.Contract.Lookup = inQuery
 			s.start()
@@ -54,7 +80,7 @@ func TestSlashInLookupPath(t *testing.T) {
 func TestSlashRemedies(t *testing.T) {
 	for name, change := range map[string]func(*receipt.Contract){
 		"UUIDKey": func(c *receipt.Contract) { c.HTTP.Key = receipt.UUIDKey(nil) },
-		"query":   func(c *receipt.Contract) { c.Lookup = receipt.LookupByKey("/charges/lookup?key={key}", 404) },
+		"query":   func(c *receipt.Contract) { c.Lookup = lookuptest.Trusting("/charges/lookup?key=") },
 		"KeyTTL":  func(c *receipt.Contract) { c.KeyTTL = 24 * time.Hour },
 	} {
 		withBothAPIs(t, name, func(_ *testing.T, s *shop) {
@@ -95,7 +121,7 @@ func TestSlashInAudit(t *testing.T) {
 	opts.Audit = true
 	d := decisionOf(t, s.log, nil, opts)
 	require.Equal(t, receipt.ReasonNoLookup, d.Reason)
-	require.Contains(t, d.Message, "UUIDKey")
+	require.Contains(t, d.Message, "the key has a slash")
 }
 
 // answer gives all requests with one method the same response of status 200.
@@ -179,7 +205,7 @@ func TestPendingWithoutIDIsNotResent(t *testing.T) {
 
 // The service assigns an ID only on success, and a pending payout fails.
 func TestFailureWithoutID(t *testing.T) {
-	withBothAPIs(t, "LookupByKey", func(t *testing.T, s *shop) {
+	withBothAPIs(t, "ParseObject decides", func(t *testing.T, s *shop) {
 		s.target.Contract.ParseObject = byState
 		s.gateway = answer("GET", `{"state":"failed"}`)
 		job := s.place("payout", 1, receipt.ErrPending)[0]
@@ -190,7 +216,7 @@ func TestFailureWithoutID(t *testing.T) {
 		require.Contains(t, s.hold(job).Message, "state is failed")
 	})
 
-	withBothAPIs(t, "handwritten lookup", func(t *testing.T, s *shop) {
+	withBothAPIs(t, "the lookup decides", func(t *testing.T, s *shop) {
 		s.target.Contract.ParseObject = byState
 		s.target.Contract.Lookup = finds(receipt.ErrPending, 0)
 		job := s.place("payout", 1, errReset)[0]
@@ -248,7 +274,7 @@ func TestErrorFlagInParseResponse(t *testing.T) {
 
 func TestPollFindsNoRecord(t *testing.T) {
 	for want, lookup := range map[string]receipt.Lookup{
-		"lookup: no record": receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound),
+		"lookup: no record": lookuptest.Trusting("/charges/lookup?key="),
 		"":                  keyInPath.Lookup, // It may be blind.
 	} {
 		synctest.Test(t, func(t *testing.T) {

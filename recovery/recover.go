@@ -23,8 +23,8 @@ import (
 )
 
 // A ReceiptLookup asks a service whether an action took effect. It returns a receipt if so, and
-// [receipt.ErrAbsent] if the service has no record of the action. [receipt.LookupByKey] returns the
-// most common kind, and [receipt.Lookup] explains how to write your own:
+// [receipt.ErrAbsent] if the service has no record of the action. Only the service's own "not found" is an
+// absence, and the object must belong to this request. [receipt.Lookup] explains how to write one:
 //
 //	func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error)
 type ReceiptLookup = receipt.Lookup
@@ -47,7 +47,7 @@ type Options struct {
 	Alone bool
 
 	// Targets describes each service, under the name that its intents use ("" for intent.New). Only Recover uses
-	// it. Most programs must set it, because [receipt.LookupByKey] needs it, and so does a retry with
+	// it. Most programs must set it, because a lookup's [receipt.Request.Get] needs it, and so does a retry with
 	// [Claim.Send] or [Claim.Do]. If a contract has changed since an action was recorded, only the guarantees
 	// that both versions declare apply.
 	//

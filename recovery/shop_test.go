@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -47,7 +48,7 @@ func newShop(t *testing.T) *shop {
 	s.target = intentlog.Target{Base: "https://pay.example", Transport: s, Contract: receipt.Contract{
 		KeyTTL:    24 * time.Hour,
 		Reference: "id",
-		Lookup:    receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound),
+		Lookup:    lookuptest.Trusting("/charges/lookup?key="),
 	}}
 	return s
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 )
@@ -305,7 +306,7 @@ func TestGatewaysNotFoundIsNoAbsence(t *testing.T) {
 		runShop(t, name, func(t *testing.T, s *shop) {
 			s.target.Contract = receipt.Contract{
 				SettlesWithin: time.Minute,
-				Lookup:        receipt.LookupByKey("/charges?key={key}", http.StatusNotFound),
+				Lookup:        lookuptest.Trusting("/charges?key="),
 				HTTP:          receipt.HTTP{FromService: func(r receipt.Response) bool { return string(r.Body) != webPage }},
 			}
 			s.gateway = func(*http.Request) *http.Response { return respond(http.StatusNotFound, c.body) }

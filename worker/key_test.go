@@ -25,6 +25,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store"
@@ -87,7 +88,7 @@ func TestOwnKey(t *testing.T) {
 			runBubble(t, name+"/"+by, func(t *testing.T) {
 				c := keysForDay
 				c.HTTP.Key = row.key
-				c.Lookup = receipt.LookupByKey("/payments/{key}", http.StatusNotFound)
+				c.Lookup = lookuptest.Trusting("/payments/")
 				svc := answering(nil, reply(404, "{}"), reply(200, "{}"))
 				log := memstore.New(nil)
 				w := open(t, log, "w", svc.target(c))
@@ -359,7 +360,7 @@ func TestTransportChangesTheKey(t *testing.T) {
 		}
 	}
 	fresh := func(h http.Header) { h.Set(keyHeader, uuid.NewString()) }
-	settles := receipt.Contract{SettlesWithin: time.Second, Lookup: receipt.LookupByKey("/payments?key={key}", http.StatusNotFound)}
+	settles := receipt.Contract{SettlesWithin: time.Second, Lookup: lookuptest.Trusting("/payments?key=")}
 	settles.HTTP.KeyHeader = keyHeader
 
 	for name, row := range map[string]struct {

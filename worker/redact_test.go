@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -264,7 +265,7 @@ func TestServicesLinkIsKept(t *testing.T) {
 
 	runBubble(t, "lookup", func(t *testing.T) {
 		svc := answering(nil, reply(403, `{"message":"Enable it at `+link+`"}`))
-		_, err := everythingRecorded(t, svc.target(receipt.Contract{Lookup: receipt.LookupByKey("/payments/{key}", 404)}), pay(1))
+		_, err := everythingRecorded(t, svc.target(receipt.Contract{Lookup: lookuptest.Trusting("/payments/")}), pay(1))
 		require.ErrorContains(t, err, link)
 	})
 
@@ -316,7 +317,7 @@ func TestQuotedURLIsNotKeptAsLink(t *testing.T) {
 		})
 
 		runBubble(t, name+"/lookup", func(t *testing.T) { // Its response isn't recorded.
-			target := answering(nil, refusal).target(receipt.Contract{Lookup: receipt.LookupByKey("/payments/{key}", 404)})
+			target := answering(nil, refusal).target(receipt.Contract{Lookup: lookuptest.Trusting("/payments/")})
 			target.Base += "/bot1:" + keyPart
 			text, _ := everythingRecorded(t, target, pay(1))
 			require.Contains(t, text, link)

@@ -8,10 +8,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"os"
 	"os/signal"
 	"syscall"
@@ -35,6 +39,34 @@ var payments = intentlog.Target{
 		// A charge can exist and still have failed.
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 	},
+}
+
+// lookup asks the service for a request's charge. Only the service's own error code counts as "not
+// found", and the charge must belong to this request.
+//
+// With idempotency keys, a nil lookup is enough for retries. This one avoids a review if a decline is
+// lost, or if a response is lost and the key then expires. But a copy that doesn't recognize your
+// service's "not found" never retries a lost request, so check yours with package receipttest.
+func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/charges/lookup?key="+url.QueryEscape(r.Key))
+	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_charge"`)) {
+		return nil, receipt.ErrAbsent // Any other 404 may be a gateway's, or mean a wrong path.
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var sent, found struct {
+		Key    string
+		Amount int
+	}
+	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
+		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
+	}
+	if found.Key != r.Key || found.Amount != sent.Amount {
+		return nil, fmt.Errorf("%w: not this request's charge", receipt.ReasonUnexpectedResponse)
+	}
+	return &receipt.Receipt{Response: resp}, nil
 }
 
 func main() {
@@ -69,7 +101,6 @@ func keepRecovering(ctx context.Context, log store.Store) {
 }
 
 func recoverOnce(ctx context.Context, log store.Store) error {
-	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound) // 404 means "no such charge"
 	opts := &recovery.Options{Targets: intentlog.Targets{"payments": payments}}
 	decisions, err := recovery.Recover(ctx, log, lookup, opts)
 	if err != nil {

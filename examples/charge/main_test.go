@@ -15,8 +15,28 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/store/memstore"
 )
+
+const (
+	paid     = `{"id":"ch_1","status":"paid","key":"order-1729/charge","amount":1799}`
+	declined = `{"id":"ch_1","status":"declined","key":"order-1729/charge","amount":1799}`
+	absent   = `{"error":"no_such_charge"}`
+)
+
+func TestLookup(t *testing.T) {
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     payments.Contract,
+		Lookup:       lookup,
+		Intent:       intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge"),
+		Absent:       lookuptest.Answer{Status: 404, Body: absent},
+		Own:          paid,
+		OtherAction:  strings.Replace(paid, "1729", "1730", 1),
+		OtherContent: strings.Replace(paid, "1799", "2500", 1),
+	})
+}
 
 // service answers each request with a status and a body. With status 0, it never answers, and with
 // a negative one, it can't be reached.
@@ -79,12 +99,12 @@ func TestChargeLoop(t *testing.T) {
 		case requests <= 5:
 			return http.StatusServiceUnavailable, `{"message":"can't charge DE89370400440532013000"}`
 		case r.Method == http.MethodGet:
-			return http.StatusNotFound, "{}"
+			return http.StatusNotFound, absent
 		case requests == 7: // The first retry hangs.
 			return 0, ""
 		}
 		charges = append(charges, r.Header.Get("Idempotency-Key"))
-		return http.StatusOK, `{"id":"ch_1","status":"paid"}`
+		return http.StatusOK, paid
 	})
 	require.NoError(t, outcome)
 	require.Equal(t, []string{"order-1729/charge"}, charges)
@@ -97,7 +117,7 @@ func TestChargeLoop(t *testing.T) {
 func TestChargeLostDecline(t *testing.T) {
 	_, outcome := simulate(t, 10*time.Minute, func(r *http.Request) (int, string) {
 		if r.Method == http.MethodGet {
-			return http.StatusOK, `{"id":"x","status":"declined"}`
+			return http.StatusOK, declined
 		}
 		return 0, ""
 	})
@@ -107,7 +127,7 @@ func TestChargeLostDecline(t *testing.T) {
 func TestChargeAlertsOperator(t *testing.T) {
 	logged, outcome := simulate(t, 10*time.Minute, func(r *http.Request) (int, string) {
 		if r.Method == http.MethodGet {
-			return http.StatusNotFound, "{}"
+			return http.StatusNotFound, absent
 		}
 		return http.StatusBadRequest, `{"message":"can't charge DE89370400440532013000"}`
 	})
@@ -125,7 +145,10 @@ func TestChargeDeclinedRetry(t *testing.T) {
 	requests := 0
 	logged, outcome := simulate(t, 10*time.Minute, func(*http.Request) (int, string) {
 		requests++
-		return statuses[requests-1], `{"id":"x","status":"declined"}`
+		if statuses[requests-1] == http.StatusNotFound {
+			return http.StatusNotFound, absent
+		}
+		return statuses[requests-1], declined
 	})
 	require.ErrorIs(t, outcome, intentlog.ErrNoEffect)
 	require.NotContains(t, logged, "needs manual review")
@@ -151,7 +174,7 @@ func TestChargeReportsStall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			stalled := func(r *http.Request) (int, string) {
 				if r.Method == http.MethodGet {
-					return status.lookup, "{}"
+					return status.lookup, absent
 				}
 				return status.request, "{}"
 			}
@@ -181,7 +204,7 @@ func TestChargeInterrupt(t *testing.T) {
 				if r.Context().Err() != nil {
 					return 0, ""
 				}
-				return http.StatusOK, `{"id":"ch_1","status":"paid"}`
+				return http.StatusOK, paid
 			})
 
 			log := memstore.New(nil)

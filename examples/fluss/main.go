@@ -26,12 +26,10 @@ import (
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// contract declares what the payment service documents.
-var contract = receipt.Contract{
-	KeyTTL:      24 * time.Hour,
-	Reference:   "id",
-	ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
-}
+// contract declares that the payment service keeps idempotency keys for a day, and speaks the receipt
+// protocol. Its lookup believes only the service's own "not found", and a receipt must have the
+// request's key and digest. For any other service, write a lookup as in examples/recover.
+var contract = receipt.Protocol("/receipts/", 24*time.Hour)
 
 func main() {
 	if err := run(context.Background(), os.Args[1:], os.Stdout); err != nil {
@@ -69,9 +67,8 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}
 
 	// A real program does this in a loop, and alerts an operator to holds: see examples/recover.
-	lookup := receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
 	targets := intentlog.Targets{"payments": payments}
-	decisions, err := recovery.Recover(ctx, st, lookup, &recovery.Options{Targets: targets})
+	decisions, err := recovery.Recover(ctx, st, nil, &recovery.Options{Targets: targets}) // The contract has the lookup.
 	if err != nil {
 		return err
 	}
@@ -96,20 +93,28 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 
 // paymentService stands in for a real service, behind a gateway that loses the responses to charges.
 func paymentService(stdout io.Writer) http.Handler {
-	var charged sync.Map // by idempotency key
+	var receipts sync.Map // by idempotency key
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /charges", func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			w.WriteHeader(http.StatusBadRequest)
+			return
+		}
+
 		key := r.Header.Get("Idempotency-Key")
-		charged.Store(key, true)
+		receipts.LoadOrStore(key, &receipt.Receipt{Reference: "ch_1", Digest: intent.Digest(body)})
 		fmt.Fprintln(stdout, "the payment service received a request with key", key)
 		w.WriteHeader(http.StatusGatewayTimeout)
 	})
-	mux.HandleFunc("GET /charges/lookup", func(w http.ResponseWriter, r *http.Request) {
-		if _, found := charged.Load(r.FormValue("key")); !found {
-			http.NotFound(w, r)
+	mux.HandleFunc("GET /receipts/{key...}", func(w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		found, ok := receipts.Load(key)
+		if !ok {
+			receipt.Respond(w, key, nil, receipt.ErrAbsent)
 			return
 		}
-		fmt.Fprint(w, `{"id":"ch_1","status":"paid"}`)
+		receipt.Respond(w, key, found.(*receipt.Receipt), nil)
 	})
 	return mux
 }

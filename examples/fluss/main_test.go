@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"testing"
 
@@ -12,6 +13,8 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
+	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -21,7 +24,7 @@ func TestRunTwice(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), args, &out))
 	require.Equal(t, `the payment service received a request with key order-1729/charge
-no outcome yet: action order-1729/charge is held (transport): status 504
+no outcome yet: action order-1729/charge is held (transport): status 504, but not from the service: the contract's HTTP.FromService doesn't accept it
 decided: order-1729/charge: Reconcile
 the order is charged: ch_1
 `, out.String())
@@ -48,4 +51,24 @@ func TestOtherProgramsLog(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), []string{"-bootstrap", cluster.Bootstrap()}, &out))
 	require.NotContains(t, out.String(), "invoice-7")
+}
+
+func TestLookup(t *testing.T) {
+	in := intent.POST("payments", "/charges", map[string]int{"amount": 1799}).WithAction("order-1729", "charge")
+	document := func(key string, payload []byte, err error) string {
+		w := httptest.NewRecorder()
+		receipt.Respond(w, key, &receipt.Receipt{Reference: "ch_1", Digest: intent.Digest(payload)}, err)
+		return w.Body.String()
+	}
+
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     contract,
+		Lookup:       contract.Lookup,
+		Intent:       in,
+		Header:       http.Header{"Content-Type": {"application/json"}},
+		Absent:       lookuptest.Answer{Status: 404, Body: document(in.Action, nil, receipt.ErrAbsent)},
+		Own:          document(in.Action, in.Payload, nil),
+		OtherAction:  document("order-1730/charge", in.Payload, nil),
+		OtherContent: document(in.Action, nil, nil),
+	})
 }

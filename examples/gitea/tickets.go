@@ -86,7 +86,7 @@ func (t *tracker) findTicket(ctx context.Context, r receipt.Request) (*receipt.R
 			Body   string
 		}
 		if err := json.Unmarshal(resp.Body, &issues); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
 		}
 
 		// Only an empty page ends the list. A short one may mean that the server has a lower limit.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
@@ -173,7 +174,7 @@ func runChild(t *testing.T, url, dsn string) {
 		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "declined": receipt.ErrRejected}),
 	}
 	lookup := bare
-	lookup.Lookup = receipt.LookupByKey("/charges/lookup?key={key}", http.StatusNotFound)
+	lookup.Lookup = lookuptest.Trusting("/charges/lookup?key=")
 	dedup := lookup
 	dedup.KeyTTL = time.Hour
 	opts := &recovery.Options{Lease: time.Second, Targets: intentlog.Targets{

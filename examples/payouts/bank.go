@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -32,18 +33,30 @@ var contract = receipt.Contract{
 	PendingLimit: 3 * 24 * time.Hour, // A payout that is still pending after this needs manual review.
 	HTTP: receipt.HTTP{
 		FinalStatuses: []int{http.StatusUnprocessableEntity},
-		// Without this, a gateway's 404 would be mistaken for the bank saying that a payout doesn't exist.
+		// Without this, a gateway's response could be mistaken for the bank's.
 		FromService: func(resp receipt.Response) bool { return resp.Header.Get("Bank-Request-Id") != "" },
 	},
 }
 
-// lookup finds a payout by the idempotency key of its request.
+// lookup finds a payout by the idempotency key of its request. Only the bank's own error code counts as
+// "not found", and the payout must have the request's reference, which is part of that key, and its amount.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/payouts?key="+url.QueryEscape(r.Key))
-	if resp.StatusCode == http.StatusNotFound {
-		return nil, receipt.ErrAbsent
+	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_payout"`)) {
+		return nil, receipt.ErrAbsent // Any other 404 may mean a wrong path.
 	}
-	return &receipt.Receipt{Response: resp}, err
+	if err != nil {
+		return nil, err
+	}
+
+	var sent, found payout
+	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
+		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
+	}
+	if found.ID != sent.ID || found.Cents != sent.Cents {
+		return nil, fmt.Errorf("%w: not this request's payout", receipt.ReasonUnexpectedResponse)
+	}
+	return &receipt.Receipt{Response: resp}, nil
 }
 
 // bank provides a separate target for each tenant, with that tenant's credentials.

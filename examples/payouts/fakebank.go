@@ -76,8 +76,11 @@ func (b *fakeBank) asTenant(handle func(r *http.Request, tenant string) (int, *t
 		}
 		status, t := handle(r, g.tenant)
 		w.WriteHeader(status)
-		if t != nil {
+		switch {
+		case t != nil:
 			_ = json.NewEncoder(w).Encode(t)
+		case status == http.StatusNotFound:
+			fmt.Fprint(w, `{"error":"no_such_payout"}`)
 		}
 	}
 }

@@ -23,7 +23,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/javatest"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
@@ -312,4 +314,18 @@ func TestPathPrefix(t *testing.T) {
 		require.Contains(t, string(body), "<td>acme/p1")
 		require.NotContains(t, string(body), `="/`, "links and forms must be relative")
 	}
+}
+
+func TestLookup(t *testing.T) {
+	const paid = `{"id":"tr_1","status":"paid","reference":"p1","cents":500}`
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     contract,
+		Lookup:       lookup,
+		Intent:       intent.POST("bank/acme", "/payouts", payout{ID: "p1", Cents: 500}).WithAction("acme/p1", action),
+		Header:       http.Header{"Bank-Request-Id": {"1"}},
+		Absent:       lookuptest.Answer{Status: 404, Body: `{"error":"no_such_payout"}`},
+		Own:          paid,
+		OtherAction:  strings.Replace(paid, "p1", "p2", 1),
+		OtherContent: strings.Replace(paid, "500", "900", 1),
+	})
 }

@@ -16,9 +16,11 @@ type helpDesk struct {
 
 	mu       sync.Mutex
 	attempts int
-	tickets  []string // the ref of each
-	stuck    string   // the ref of the request that is stuck in the gateway
+	tickets  []ticket
+	stuck    ticket // the request that is stuck in the gateway
 }
+
+type ticket struct{ Ref, Customer string }
 
 func (h *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
@@ -35,8 +37,8 @@ func (h *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *helpDesk) create(w http.ResponseWriter, r *http.Request) {
-	var ticket struct{ Ref string }
-	if err := json.NewDecoder(r.Body).Decode(&ticket); err != nil {
+	var t ticket
+	if err := json.NewDecoder(r.Body).Decode(&t); err != nil {
 		w.WriteHeader(http.StatusUnprocessableEntity)
 		return
 	}
@@ -44,32 +46,35 @@ func (h *helpDesk) create(w http.ResponseWriter, r *http.Request) {
 	h.attempts++
 	switch h.attempts {
 	case 1:
-		fmt.Fprintf(h.out, "  %s: created, but the response is lost\n", ticket.Ref)
-		h.tickets = append(h.tickets, ticket.Ref)
+		fmt.Fprintf(h.out, "  %s: created, but the response is lost\n", t.Ref)
+		h.tickets = append(h.tickets, t)
 		w.WriteHeader(http.StatusGatewayTimeout)
 	case 2:
-		fmt.Fprintf(h.out, "  %s: turned away by a rate limit\n", ticket.Ref)
+		fmt.Fprintf(h.out, "  %s: turned away by a rate limit\n", t.Ref)
 		w.WriteHeader(http.StatusTooManyRequests)
 	case 3:
-		fmt.Fprintf(h.out, "  %s: stuck in a gateway\n", ticket.Ref)
-		h.stuck = ticket.Ref
+		fmt.Fprintf(h.out, "  %s: stuck in a gateway\n", t.Ref)
+		h.stuck = t
 		w.WriteHeader(http.StatusGatewayTimeout)
 	default:
-		h.tickets = append(h.tickets, ticket.Ref)
-		writeTicket(w, len(h.tickets))
+		h.tickets = append(h.tickets, t)
+		writeTicket(w, len(h.tickets), t)
 	}
 }
 
 func (h *helpDesk) find(w http.ResponseWriter, r *http.Request) {
-	i := slices.Index(h.tickets, r.FormValue("ref"))
+	i := slices.IndexFunc(h.tickets, func(t ticket) bool { return t.Ref == r.FormValue("ref") })
 	if i < 0 {
-		http.NotFound(w, r)
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, `{"error": "no_such_ticket"}`)
 		return
 	}
-	writeTicket(w, i+1)
+	writeTicket(w, i+1, h.tickets[i])
 }
 
-func writeTicket(w io.Writer, id int) { fmt.Fprintf(w, `{"id": %d, "status": "open"}`, id) }
+func writeTicket(w io.Writer, id int, t ticket) {
+	fmt.Fprintf(w, `{"id": %d, "status": "open", "ref": %q, "customer": %q}`, id, t.Ref, t.Customer)
+}
 
 func (h *helpDesk) deliverStuckRequest() {
 	h.mu.Lock()

@@ -55,7 +55,7 @@ func demo(ctx context.Context, log store.Store, out io.Writer) error {
 
 	fmt.Fprintln(out, "Filing three tickets:")
 	for _, order := range orders {
-		_, err := fileTicket(ctx, log, order)
+		_, err := fileTicket(ctx, log, order, "ada")
 		if _, isHeld := errors.AsType[*intentlog.HeldError](err); err != nil && !isHeld {
 			return err
 		}
@@ -74,7 +74,7 @@ func demo(ctx context.Context, log store.Store, out io.Writer) error {
 
 	// A queue would deliver the orders again. That sends nothing, and now succeeds.
 	for _, order := range orders {
-		if _, err := fileTicket(ctx, log, order); err != nil {
+		if _, err := fileTicket(ctx, log, order, "ada"); err != nil {
 			return err
 		}
 	}

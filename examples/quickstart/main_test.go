@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -93,13 +94,31 @@ func TestWithoutLibrary(t *testing.T) {
 
 		for open := slices.Clone(orders); len(open) > 0; {
 			open = slices.DeleteFunc(open, func(order string) bool {
-				in := newTicket(order)
+				in := newTicket(order, "ada")
 				return (searches && succeeds("GET", "/tickets/find?ref="+in.Action, nil)) || succeeds("POST", in.Path, in.Payload)
 			})
 		}
 		fake.deliverStuckRequest()
 		require.Equal(t, want, fake.count())
 	}
+}
+
+// These are the help desk's answers about Ada's order-1. Someone has edited the subject.
+const (
+	open   = `{"id":7,"status":"open","ref":"order-1/ticket","customer":"ada","subject":"Re: parcel"}`
+	absent = `{"error":"no_such_ticket"}`
+)
+
+func TestLookup(t *testing.T) {
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     desk.Contract,
+		Lookup:       lookup,
+		Intent:       newTicket("order-1", "ada"),
+		Absent:       lookuptest.Answer{Status: 404, Body: absent},
+		Own:          open,
+		OtherAction:  strings.Replace(open, "order-1", "order-2", 1),
+		OtherContent: strings.Replace(open, "ada", "bob", 1),
+	})
 }
 
 // script answers requests with its statuses in order, and then repeats the last one.
@@ -121,7 +140,7 @@ func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // A queue redelivers an order once a minute, and recovery runs as often.
 func TestFileToCopy(t *testing.T) {
-	const open, review = `{"id":7,"status":"open"}`, "needs manual review"
+	const review = "needs manual review"
 	for name, row := range map[string]struct {
 		desk      script
 		posts     int
@@ -132,8 +151,9 @@ func TestFileToCopy(t *testing.T) {
 		"response lost":   {desk: script{statuses: []int{504, 200}, body: open}, posts: 1, id: "7"},
 		"retry unclear":   {desk: script{statuses: []int{429, 400, 200}, body: open}, posts: 2, id: "7"},
 		"refused":         {desk: script{statuses: []int{422}}, posts: 1, noEffect: true},
-		"request lost":    {desk: script{statuses: []int{504, 404}}, posts: 1, alert: review},
-		"declined in 200": {desk: script{statuses: []int{200}, body: `{"id":7,"status":"declined"}`}, posts: 1, alert: review},
+		"request lost":    {desk: script{statuses: []int{504, 404}, body: absent}, posts: 1, alert: review},
+		"declined in 200": {desk: script{statuses: []int{200}, body: strings.Replace(open, "open", "declined", 1)}, posts: 1, alert: review},
+		"wrong path":      {desk: script{statuses: []int{504, 404}}, posts: 1, alert: review},
 		"lookup down":     {desk: script{statuses: []int{504}}, posts: 1, alert: "stalled"},
 		"wrong token":     {desk: script{statuses: []int{401}}, posts: 66, maySkip: 3, alert: "stalled"},
 	} {
@@ -146,10 +166,10 @@ func TestFileToCopy(t *testing.T) {
 
 			synctest.Test(t, func(t *testing.T) {
 				log := memstore.New(nil)
-				id, err := fileTicket(t.Context(), log, "order-1")
+				id, err := fileTicket(t.Context(), log, "order-1", "ada")
 				for minute := range 65 {
 					require.NoError(t, recoverOnce(t.Context(), log))
-					id, err = fileTicket(t.Context(), log, "order-1")
+					id, err = fileTicket(t.Context(), log, "order-1", "ada")
 					if minute < 60 {
 						require.NotContains(t, alerts.String(), "stalled")
 						require.Equal(t, min(minute+2, row.posts), row.desk.posts, "the first request, and a retry in each pass")

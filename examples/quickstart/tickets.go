@@ -1,10 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"os"
 	"time"
 
@@ -19,7 +23,7 @@ var desk = intentlog.Target{
 	Base: os.Getenv("DESK_URL"),
 	Auth: intentlog.Bearer(os.Getenv("DESK_TOKEN")),
 	Contract: receipt.Contract{
-		// A ticket looks like {"id": 7, "status": "open"}. Both statuses mean that it was filed.
+		// A ticket looks like {"id": 7, "status": "open", ...}. Both statuses mean that it was filed.
 		Reference:   "id",
 		ParseObject: receipt.ByField("status", map[string]error{"open": nil, "closed": nil}),
 		HTTP: receipt.HTTP{
@@ -29,19 +33,40 @@ var desk = intentlog.Target{
 	},
 }
 
-var lookup = receipt.LookupByKey("/tickets/find?ref={key}", http.StatusNotFound)
+// lookup asks the help desk for a request's ticket. Only the desk's own error code counts as "not
+// found", and the ticket must belong to this request. Compare a field that nobody edits: a changed
+// subject would cause a needless review. Package receipttest checks your copy against the real service.
+func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/tickets/find?ref="+url.QueryEscape(r.Key))
+	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_ticket"`)) {
+		return nil, receipt.ErrAbsent // Any other 404 may be a gateway's, or mean a wrong path.
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var sent, found struct{ Ref, Customer string }
+	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
+		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
+	}
+	if found.Ref != r.Key || found.Customer != sent.Customer {
+		return nil, fmt.Errorf("%w: not this request's ticket", receipt.ReasonUnexpectedResponse)
+	}
+	return &receipt.Receipt{Response: resp}, nil
+}
 
 // newTicket returns the request for an order's ticket. Its ref must equal the action's key, which the lookup asks for.
-func newTicket(order string) intent.Intent {
-	body := map[string]string{"subject": "Parcel is late", "ref": desk.Contract.Key(order + "/ticket")}
+func newTicket(order, customer string) intent.Intent {
+	ref := desk.Contract.Key(order + "/ticket")
+	body := map[string]string{"subject": "Parcel is late", "customer": customer, "ref": ref}
 	return intent.POST("desk", "/tickets", body).WithAction(order, "ticket")
 }
 
 // fileTicket returns the ID of an order's ticket, if this call or an earlier one has filed it. After an error,
 // call it again later, unless intentlog.IsPermanent is true. The ID can be empty, as when an operator has run
 // "intentctl confirm" without --reference, so only the error shows whether the ticket was filed.
-func fileTicket(ctx context.Context, log store.Store, order string) (string, error) {
-	ticket, err := recovery.Send(ctx, log, newTicket(order), desk, nil)
+func fileTicket(ctx context.Context, log store.Store, order, customer string) (string, error) {
+	ticket, err := recovery.Send(ctx, log, newTicket(order, customer), desk, nil)
 	if err != nil {
 		return "", err
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -176,20 +177,24 @@ func TestLookup(t *testing.T) {
 	ticket := func(key string, payload []byte) string {
 		return fmt.Sprintf(`{"id":"T-1","result":"created","key":%q,"sha256":%q}`, key, intent.Digest(payload))
 	}
+	lookuptest.Check(t, lookuptest.Example{
+		Contract:     contract,
+		Lookup:       lookup,
+		Intent:       in,
+		Absent:       lookuptest.Answer{Status: 404, Body: `{"error":"no_such_ticket"}`},
+		Own:          ticket("case-1/ticket", in.Payload),
+		OtherAction:  ticket("case-2/ticket", in.Payload),
+		OtherContent: ticket("case-1/ticket", nil),
+	})
 
 	for name, row := range map[string]struct {
 		status int
 		body   string
 		want   recovery.Kind
 	}{
-		"found":           {200, ticket("case-1/ticket", in.Payload), recovery.Reconcile},
-		"refused":         {200, strings.Replace(ticket("case-1/ticket", in.Payload), "created", "refused", 1), recovery.Rejected},
-		"absent":          {404, `{"error":"no_such_ticket"}`, recovery.Retry},
-		"gateway_404":     {404, `{"error":"no route"}`, recovery.HoldUnknown},
-		"bad_request":     {400, `{}`, recovery.HoldUnknown},
-		"another_ticket":  {200, ticket("case-2/ticket", in.Payload), recovery.HoldUnknown},
-		"another_payload": {200, ticket("case-1/ticket", nil), recovery.HoldUnknown},
-		"only_an_id":      {200, `{"id":"T-1"}`, recovery.HoldUnknown},
+		"refused":     {200, strings.Replace(ticket("case-1/ticket", in.Payload), "created", "refused", 1), recovery.Rejected},
+		"bad_request": {400, `{}`, recovery.HoldUnknown},
+		"only_an_id":  {200, `{"id":"T-1"}`, recovery.HoldUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

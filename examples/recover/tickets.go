@@ -1,9 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -29,20 +31,21 @@ var contract = receipt.Contract{
 // lookup is the recovery.ReceiptLookup. It asks the help desk for the ticket that was created with a key.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/tickets/lookup?key="+url.QueryEscape(r.Key))
-	var ticket struct{ ID, Key, SHA256, Error string }
-	_ = json.Unmarshal(resp.Body, &ticket) // Any other body leaves the fields empty.
-
-	switch {
-	case resp.StatusCode == http.StatusNotFound && ticket.Error == "no_such_ticket":
-		return nil, receipt.ErrAbsent // Any other 404 may come from a gateway, and proves nothing.
-	case err != nil:
+	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_ticket"`)) {
+		return nil, receipt.ErrAbsent // Any other 404 may be a gateway's, or mean a wrong path.
+	}
+	if err != nil {
 		return nil, err
-	case ticket.Key == "" || ticket.SHA256 == "": // An empty field wouldn't be compared.
-		return nil, errors.New("the response is not a ticket")
+	}
+
+	var found struct{ Key, SHA256 string }
+	err = json.Unmarshal(resp.Body, &found)
+	if err != nil || found.Key == "" || found.SHA256 == "" { // An empty field wouldn't be compared.
+		return nil, fmt.Errorf("%w: the response is not a ticket", receipt.ReasonUnexpectedResponse)
 	}
 
 	// Recovery accepts the receipt only if its Key and Digest are those of the recorded request.
-	return &receipt.Receipt{Reference: ticket.ID, Key: ticket.Key, Digest: ticket.SHA256, Response: resp}, nil
+	return &receipt.Receipt{Key: found.Key, Digest: found.SHA256, Response: resp}, nil
 }
 
 // deskClient is a client for the help desk's API.

@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -177,7 +178,7 @@ func TestLookupStatusIsLabeled(t *testing.T) {
 		w.WriteHeader(http.StatusGatewayTimeout)
 	}))
 	defer bank.Close()
-	contract := receipt.Contract{Lookup: receipt.LookupByKey("/payouts/lookup?key={key}", http.StatusNotFound)}
+	contract := receipt.Contract{Lookup: lookuptest.Trusting("/payouts/lookup?key=")}
 	target := intentlog.Target{Base: bank.URL, Contract: contract}
 	w := open(t, memstore.New(nil), target)
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/worker"
@@ -33,10 +34,12 @@ var payments = receipt.Contract{
 	},
 }
 
+var findPayout = lookuptest.Trusting("/payouts/lookup?key=")
+
 var payouts = receipt.Contract{
 	KeyTTL:    24 * time.Hour,
 	Reference: "id",
-	Lookup:    receipt.LookupByKey("/payouts/lookup?key={key}", http.StatusNotFound),
+	Lookup:    findPayout,
 	ParseObject: receipt.ByField("status", map[string]error{
 		"paid":       nil,
 		"processing": receipt.ErrPending,

@@ -133,19 +133,15 @@ func TestProbeLookupDeclines(t *testing.T) {
 	require.False(t, report.Lookup)
 }
 
-// The router answers 404 to any path with an escaped slash.
-func TestProbeSlashInLookupPath(t *testing.T) {
+func TestProbeBlindLookup(t *testing.T) {
 	report, err := probe(t, honest, func(target *intentlog.Target, _ *receipttest.Options) {
-		target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-			r.Get = func(context.Context, string) (receipt.Response, error) {
-				return receipt.Response{StatusCode: http.StatusNotFound}, receipt.ReasonUnexpectedResponse
-			}
-			return receipt.LookupByKey("/{key}", http.StatusNotFound)(ctx, r)
+		target.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			return nil, fmt.Errorf("%w, but the index lags: %w", receipt.ErrAbsent, receipt.ReasonNoLookup)
 		}
 	})
 	require.NoError(t, err)
 	require.Contains(t, names(report.Failed), "lookup after a request")
-	require.Contains(t, report.String(), "UUIDKey")
+	require.Contains(t, report.String(), "the index lags")
 }
 
 func TestProbeBrokenServices(t *testing.T) {
