@@ -131,6 +131,7 @@ linters:
             - github.com/gofrs/flock # which workers of a SQLite log are alive
             - github.com/google/uuid
             - github.com/jackc/pgx/v5
+            - github.com/tidwall/btree # the due jobs of a Fluss log
             - golang.org/x/sys/unix # whether a SQLite file is a mount point
             - modernc.org/sqlite
         # What performs the steps.

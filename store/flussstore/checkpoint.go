@@ -346,9 +346,8 @@ func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
 	for k, old := range b.open {
 		if j := state.open[k]; j != nil && j.lastOffset() == old.lastOffset() && !old.stale {
 			// The job hasn't changed, so keep its lease, which only this process knows.
-			j.entry = old.entry
+			state.setEntry(j, old.entry, old.needsLease)
 			j.lingers = old.lingers
-			j.needsLease = old.needsLease
 			j.stale = false
 		}
 	}

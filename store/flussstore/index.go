@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +76,9 @@ func (s *Store) reindex(ctx context.Context, b *bucket) (readErr error) {
 			b.stale = append(b.stale, j)
 		default:
 			b.setIndex(k, j, x, time.UnixMilli(j.lastMS))
-			j.needsLease = x.Worker != "" && (x.State == store.Active || x.State == store.Held)
+			if x.Worker != "" && (x.State == store.Active || x.State == store.Held) {
+				b.setEntry(j, j.entry, true)
+			}
 		}
 	}
 
@@ -98,10 +99,10 @@ func (s *Store) refreshAll(ctx context.Context) error {
 }
 
 // indexedLocked is an iterator over the jobs in the index.
-func (s *Store) indexedLocked(yield func(*bucket, *job) bool) {
+func (s *Store) indexedLocked(yield func(*job) bool) {
 	for _, b := range s.buckets {
 		for _, j := range b.open {
-			if j.entry.Job != "" && !yield(b, j) {
+			if j.entry.Job != "" && !yield(j) {
 				return
 			}
 		}
@@ -109,7 +110,7 @@ func (s *Store) indexedLocked(yield func(*bucket, *job) bool) {
 }
 
 // insertSorted inserts an entry into a sorted page, and truncates the page to limit entries.
-func insertSorted(page []*store.Entry, e *store.Entry, limit int, order func(a, b *store.Entry) int) []*store.Entry {
+func insertSorted[E any](page []E, e E, limit int, order func(a, b E) int) []E {
 	if limit > 0 && len(page) == limit && order(e, page[limit-1]) > 0 {
 		return page // This is the usual case in a long backlog.
 	}
@@ -129,7 +130,7 @@ func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry
 	defer s.mu.Unlock()
 
 	var page []*store.Entry
-	for _, j := range s.indexedLocked {
+	for j := range s.indexedLocked {
 		if f.Match(&j.entry) {
 			page = insertSorted(page, &j.entry, cmp.Or(f.Limit, 100), func(a, b *store.Entry) int {
 				return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Job, b.Job))
@@ -157,7 +158,7 @@ func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group
 	defer s.mu.Unlock()
 
 	positions := map[store.Group]int{} // the position of each kind in groups
-	for _, j := range s.indexedLocked {
+	for j := range s.indexedLocked {
 		e := &j.entry
 		if !f.Match(e) {
 			continue
@@ -175,170 +176,4 @@ func (s *Store) Count(ctx context.Context, f store.Filter) (groups []store.Group
 	}
 	slices.SortFunc(groups, func(a, b store.Group) int { return a.Oldest.Compare(b.Oldest) })
 	return groups, nil
-}
-
-// Due implements [store.WorkerStore]. Leases are local to the process, so several workers may get the
-// same job, and each of them polls every pending action. To make that rarer, a store that has heard of other workers
-// returns jobs that fell due within five seconds of each other in an order of its own. Another worker's job
-// becomes due at most lease after its last event.
-//
-// An unreachable bucket doesn't block the others. A bucket that only other workers use is read once
-// per lease for each queue, and Due returns its jobs only right after that read, since most of them will have
-// ended before the next.
-func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) (entries []store.Entry, err error) {
-	if err := s.usable(ctx); err != nil {
-		return nil, fmt.Errorf("due: %w", err)
-	}
-	leftToOthers := make([]bool, len(s.buckets))
-	pollErr := s.eachBucket(func(b *bucket) (err error) {
-		leftToOthers[b.id], err = s.pollForDue(ctx, b, queue, lease)
-		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
-		defer cancel()
-		indexErr := s.reindex(ctx, b)
-		s.note(ctx, &s.failures.indexing, b, indexErr)
-		return errors.Join(err, indexErr)
-	})
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.ContainsFunc(s.buckets, (*bucket).hasReadClock) {
-		return nil, fmt.Errorf("due: %w", cmp.Or(s.usable(ctx), pollErr))
-	}
-
-	s.lease = lease
-	s.lastDue = time.Now()
-	now := s.clock.now()
-	order := s.dueOrderLocked()
-	firsts := map[string][]*store.Entry{} // by target
-	for b, j := range s.indexedLocked {
-		e := &j.entry
-		if e.Queue() != queue || e.Due.IsZero() || !b.hasReadClock() || leftToOthers[b.id] {
-			continue
-		}
-		if j.needsLease && e.Wait > lease {
-			e.Wait = lease
-			e.Due = dueAfter(time.UnixMilli(j.lastMS), lease)
-		}
-		j.needsLease = false
-
-		most, isLimited := room[e.Target]
-		if !isLimited {
-			most = limit
-		}
-		if most > 0 && !e.Due.After(now) {
-			firsts[e.Target] = insertSorted(firsts[e.Target], e, most, order)
-		}
-	}
-
-	var page []*store.Entry
-	for _, ofTarget := range firsts {
-		for _, e := range ofTarget {
-			page = insertSorted(page, e, limit, order)
-		}
-	}
-
-	for _, e := range page {
-		e.Wait = lease
-		e.Due = dueAfter(now, lease)
-		entries = append(entries, *e)
-	}
-	return entries, nil
-}
-
-// dueOrderLocked returns the order in which Due picks jobs.
-//
-// If all workers picked the oldest, they would prepare the same requests, including a health check for each, and all
-// but one would then lose the claim. So beside other workers, each store delays each job by its own random amount.
-func (s *Store) dueOrderLocked() func(a, b *store.Entry) int {
-	const maxShift = 5 * time.Second
-	if !slices.ContainsFunc(s.buckets, s.hasOtherWorkerLocked) {
-		return func(a, b *store.Entry) int { return a.Due.Compare(b.Due) }
-	}
-
-	shifted := func(e *store.Entry) time.Time {
-		return e.Due.Add(time.Duration(maphash.String(s.seed, e.Job) % uint64(maxShift)))
-	}
-	return func(a, b *store.Entry) int { return shifted(a).Compare(shifted(b)) }
-}
-
-// hasReadClock reports whether the store has read the bucket's current time, rather than just a
-// lower bound. It learns the time by appending a row and reading it back.
-func (b *bucket) hasReadClock() bool { return !b.readBack.sentAt.IsZero() }
-
-// pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
-func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, lease time.Duration) (leftToOthers bool, err error) {
-	deadline := time.Now().Add(pollTimeout)
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	s.mu.Lock()
-	before := b.next
-	polledAt := b.polledAt[queue]
-	hasReadClock := b.hasReadClock()
-	unreachable := b.unreachable.recent()
-	s.mu.Unlock()
-
-	switch {
-	case unreachable != nil:
-		return false, unreachable
-	case !hasReadClock:
-		_, err = s.barrier(ctx, b)
-		s.note(ctx, &s.failures.barriers, b, err)
-	case time.Since(polledAt) < lease && s.isLeftToOthers(ctx, b):
-		return true, nil
-	default:
-		err = s.poll(ctx, b)
-		if !time.Now().Before(deadline) { // poll hides its own timeout, which may fire just before that of ctx.
-			err = cmp.Or(err, context.DeadlineExceeded)
-		}
-	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case err == nil:
-		b.polledAt[queue] = time.Now()
-		b.unreachable = failure{}
-	case b.next == before:
-		b.unreachable = failure{err, time.Now()}
-	}
-	return false, err
-}
-
-const (
-	unusedAfter = time.Minute // a bucket is unused after this long without a Load or Append
-	busyRecords = 1000        // this many new records show that another worker is using a bucket
-)
-
-// isLeftToOthers reports whether another worker uses a bucket and this one doesn't.
-func (s *Store) isLeftToOthers(ctx context.Context, b *bucket) bool {
-	s.mu.Lock()
-	unused := b.caughtUp && time.Since(b.usedAt) > unusedAfter
-	next := b.next
-	namedAt := b.namedAt
-	lease := s.lease
-	s.mu.Unlock()
-	switch {
-	case !unused:
-		return false
-	case !namedAt.IsZero():
-		return time.Since(namedAt) < lease
-	}
-	// A worker may have begun to use the bucket since its last heartbeat.
-	end, err := s.endOf(ctx, b, pollTimeout)
-	return err == nil && end > next+busyRecords
-}
-
-// Postpone implements [store.WorkerStore]. The new time is local to the process.
-func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
-	if err := s.usable(ctx); err != nil {
-		return fmt.Errorf("postpone job %q: %w", job, err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if j := s.bucketOf(job).open[keyOf(job)]; j != nil && j.entry.Events == events && j.Events == events {
-		j.entry.Wait = wait
-		j.entry.Due = dueAfter(s.clock.now(), wait)
-		j.needsLease = false
-	}
-	return nil
 }

@@ -24,6 +24,8 @@ type jobs struct {
 	ended map[key]summary
 	runs  []*run // the summaries that are not in memory
 
+	schedules map[store.Queue]*schedule // only those that Due has needed
+
 	openEvents int // the number of events of the jobs in open
 
 	deletedMS int64 // no event of a deleted job was committed later
@@ -45,7 +47,12 @@ func sizeOf(records ...store.Record) (size int) {
 }
 
 func newJobs(retention time.Duration) jobs {
-	return jobs{open: map[key]*job{}, ended: map[key]summary{}, maxSpanMS: retention.Milliseconds()}
+	return jobs{
+		open:      map[key]*job{},
+		ended:     map[key]summary{},
+		schedules: map[store.Queue]*schedule{},
+		maxSpanMS: retention.Milliseconds(),
+	}
 }
 
 // job is the state of a job.
@@ -56,11 +63,13 @@ type job struct {
 	offsets         []int64        // the offsets of all of its events
 	records         []store.Record // the latest events; earlier ones are only in the log
 
+	// Only [jobs.setEntry] may write these two.
 	entry      store.Entry // its Job is empty until it is derived, and for an ended job
-	stale      bool        // entry doesn't reflect the last event
-	lingers    bool        // the job has ended, but stays in memory: see jobs.maxSpanMS
 	needsLease bool        // entry is due after a default time, not after this worker's lease
-	inSQL      int32       // the last step that this store has queued for the SQL tables
+
+	stale   bool  // entry doesn't reflect the last event
+	lingers bool  // the job has ended, but stays in memory: see jobs.maxSpanMS
+	inSQL   int32 // the last step that this store has queued for the SQL tables
 }
 
 func (j *job) name() string { return j.records[0].JobID }
@@ -147,6 +156,7 @@ func (m *jobs) addOpen(k key, j *job) {
 // removeOpen removes a job from the open jobs, if it is one of them.
 func (m *jobs) removeOpen(k key) {
 	if j := m.open[k]; j != nil {
+		m.setEntry(j, store.Entry{}, false)
 		m.openEvents -= len(j.offsets)
 		delete(m.open, k)
 	}
@@ -174,16 +184,15 @@ func detach(e *store.Event) {
 // setIndex replaces it with its summary.
 func (m *jobs) setIndex(k key, j *job, x store.Index, waitStart time.Time) {
 	j.stale = false
-	j.needsLease = false
 	switch {
 	case x.State != store.Ended:
 		if x.Since.IsZero() {
 			x.Since = time.UnixMilli(j.lastMS)
 		}
-		j.entry = store.Entry{Job: j.name(), Events: j.Events, Index: x, Due: dueAfter(waitStart, x.Wait)}
+		m.setEntry(j, store.Entry{Job: j.name(), Events: j.Events, Index: x, Due: dueAfter(waitStart, x.Wait)}, false)
 	case m.maxSpanMS > 0 && j.lastMS-j.firstMS > m.maxSpanMS:
 		j.lingers = true
-		j.entry = store.Entry{}
+		m.setEntry(j, store.Entry{}, false)
 	default:
 		m.ended[k] = j.summary()
 		m.removeOpen(k)

@@ -40,7 +40,7 @@ type Store struct {
 	timeout     time.Duration
 	readsRemote bool          // Options.ReadRemote is set
 	retention   time.Duration // how long ended jobs are kept; zero keeps all
-	seed        maphash.Seed  // see dueOrderLocked
+	seed        maphash.Seed  // see dueOrder
 
 	closed         atomic.Bool
 	background     context.Context // canceled by Close, which ends the background tasks
