@@ -45,7 +45,10 @@ type bucket struct {
 	polledAt    map[store.Queue]time.Time // when Due last read it to the end
 	foreignMS   int64                     // the commit time of the last row of another writer
 	namedAt     time.Time                 // the last heartbeat of another worker that names the bucket
-	unreachable failure                   // the result of the last poll for Due
+	unreachable failure                   // the result of the last read for Due
+
+	readyForDue bool            // see [Store.startForDue]
+	starting    <-chan struct{} // set during [Store.readForDue], and closed when Due should stop waiting for it
 }
 
 // failure records an error and when it happened. The zero value means success.

@@ -3,7 +3,6 @@ package flussstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -16,6 +15,7 @@ import (
 // returns jobs that fell due within five seconds of each other in an order of its own. Another worker's job
 // becomes due at most lease after its last event.
 //
+// At startup, Due returns none of a bucket's jobs until it has read that bucket in the background.
 // An unreachable bucket doesn't block the others. A bucket that only other workers use is read once
 // per lease for each queue, and Due returns its jobs only right after that read, since most of them will have
 // ended before the next.
@@ -23,20 +23,26 @@ func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease tim
 	if err := s.usable(ctx); err != nil {
 		return nil, fmt.Errorf("due: %w", err)
 	}
-	leftToOthers := make([]bool, len(s.buckets))
-	pollErr := s.eachBucket(func(b *bucket) (err error) {
-		leftToOthers[b.id], err = s.pollForDue(ctx, b, queue, lease)
+
+	isIncluded := make([]bool, len(s.buckets))
+	startErr := s.eachBucket(func(b *bucket) error {
+		isReady, err := s.startForDue(ctx, b)
+		if !isReady {
+			return err
+		}
+		leftToOthers := s.pollForDue(ctx, b, queue, lease)
+		isIncluded[b.id] = !leftToOthers
+
 		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		indexErr := s.reindex(ctx, b)
-		s.note(ctx, &s.failures.indexing, b, indexErr)
-		return errors.Join(err, indexErr)
+		s.note(ctx, &s.failures.indexing, b, s.reindex(ctx, b))
+		return nil
 	})
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.ContainsFunc(s.buckets, (*bucket).hasReadClock) {
-		return nil, fmt.Errorf("due: %w", cmp.Or(s.usable(ctx), pollErr))
+	if startErr != nil && !slices.ContainsFunc(s.buckets, func(b *bucket) bool { return b.readyForDue }) {
+		return nil, fmt.Errorf("due: %w", cmp.Or(s.usable(ctx), startErr))
 	}
 
 	s.lease = lease
@@ -48,7 +54,7 @@ func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease tim
 
 	var candidates []slot
 	for _, b := range s.buckets {
-		if b.hasReadClock() && !leftToOthers[b.id] {
+		if isIncluded[b.id] {
 			candidates = append(candidates, b.firstDue(q)...)
 		}
 	}
@@ -71,35 +77,73 @@ func (s *Store) leaseLocked(q dueQuery, candidates []slot) (entries []store.Entr
 	return entries
 }
 
-// hasReadClock reports whether the store has read the bucket's current time, rather than just a
-// lower bound. It learns the time by appending a row and reading it back.
-func (b *bucket) hasReadClock() bool { return !b.readBack.sentAt.IsZero() }
+// startForDue reports whether Due can use a bucket. If it can't yet, the error is that of the last
+// attempt to read the bucket, or nil while the first attempt is still running.
+//
+// That read takes seconds if there is a large backlog, and lasts until the store's timeout if the
+// bucket is unreachable. So it runs in the background, and calls wait only for its first moments.
+func (s *Store) startForDue(ctx context.Context, b *bucket) (isReady bool, err error) {
+	s.mu.Lock()
+	if !b.readyForDue && b.starting == nil && b.unreachable.recent() == nil {
+		wait, endWait := context.WithTimeout(s.background, pollTimeout)
+		b.starting = wait.Done()
+		s.startLocked(func() {
+			defer endWait()
+			s.readForDue(s.background, b)
+		})
+	}
+	starting := b.starting
+	s.mu.Unlock()
+
+	if starting != nil {
+		select {
+		case <-starting:
+		case <-ctx.Done():
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return b.readyForDue, cmp.Or(s.usable(ctx), b.unreachable.err)
+}
+
+// readForDue reads and indexes a bucket. It appends a barrier, because Due needs the bucket's current
+// time, and older records give only a lower bound.
+func (s *Store) readForDue(ctx context.Context, b *bucket) {
+	_, err := s.barrier(ctx, b)
+	s.note(ctx, &s.failures.barriers, b, err)
+	if err == nil {
+		s.note(ctx, &s.failures.indexing, b, s.reindex(ctx, b))
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.starting = nil
+	b.readyForDue = err == nil
+	b.unreachable = failure{err, time.Now()}
+}
 
 // pollForDue reads the new records of a bucket, unless it is unreachable or left to others.
-func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, lease time.Duration) (leftToOthers bool, err error) {
+func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, lease time.Duration) (leftToOthers bool) {
 	deadline := time.Now().Add(pollTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	s.mu.Lock()
 	before := b.next
 	polledAt := b.polledAt[queue]
-	hasReadClock := b.hasReadClock()
 	unreachable := b.unreachable.recent()
 	s.mu.Unlock()
 
-	switch {
-	case unreachable != nil:
-		return false, unreachable
-	case !hasReadClock:
-		_, err = s.barrier(ctx, b)
-		s.note(ctx, &s.failures.barriers, b, err)
-	case time.Since(polledAt) < lease && s.isLeftToOthers(ctx, b):
-		return true, nil
-	default:
-		err = s.poll(ctx, b)
-		if !time.Now().Before(deadline) { // poll hides its own timeout, which may fire just before that of ctx.
-			err = cmp.Or(err, context.DeadlineExceeded)
-		}
+	if unreachable != nil {
+		return false
+	}
+	if time.Since(polledAt) < lease && s.isLeftToOthers(ctx, b) {
+		return true
+	}
+
+	err := s.poll(ctx, b)
+	if !time.Now().Before(deadline) { // poll hides its own timeout, which may fire just before that of ctx.
+		err = cmp.Or(err, context.DeadlineExceeded)
 	}
 
 	s.mu.Lock()
@@ -111,7 +155,7 @@ func (s *Store) pollForDue(ctx context.Context, b *bucket, queue store.Queue, le
 	case b.next == before:
 		b.unreachable = failure{err, time.Now()}
 	}
-	return false, err
+	return false
 }
 
 const (
