@@ -97,6 +97,7 @@ type Lister interface {
 // List calls fn for every index entry that matches the filter. A job that changes during the listing
 // may appear twice.
 func List(ctx context.Context, log Lister, f store.Filter, fn func(store.Entry)) error {
+	f.Limit = 10_000 // A store may go through its whole index for each page.
 	for {
 		page, err := log.List(ctx, f)
 		if err != nil || len(page) == 0 {

@@ -147,7 +147,10 @@ func (q Query) eachBatch(ctx context.Context, log store.WorkerStore, fn func([]s
 // eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough to
 // stop early.
 func eachPage(ctx context.Context, log store.WorkerStore, f store.Filter, fn func([]store.Entry) error) error {
-	f.Limit = batchSize // Most callers want only the first few entries.
+	// Most callers want only the first few entries. But a store may sort its whole index for each
+	// page, so the pages grow.
+	const maxPage = 32_000
+	f.Limit = batchSize
 	for {
 		page, err := log.List(ctx, f)
 		if err != nil || len(page) == 0 {
@@ -162,7 +165,7 @@ func eachPage(ctx context.Context, log store.WorkerStore, f store.Filter, fn fun
 		if err != nil || len(page) < f.Limit {
 			return err
 		}
-		f.Limit = 1000
+		f.Limit = min(4*f.Limit, maxPage)
 	}
 }
 

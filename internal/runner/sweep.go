@@ -84,7 +84,8 @@ func (r *Runner) adoptHolds(ctx context.Context, isStartup bool) {
 		held.Worker = me.Worker
 	}
 
-	r.listHolds(ctx, held, func(e store.Entry) {
+	// If the listing fails, the next sweep tries again.
+	_ = engine.List(ctx, r.Log, held, func(e store.Entry) {
 		if e.Worker != me.Worker && all.first(e.Worker) != "" {
 			return
 		}
@@ -110,11 +111,11 @@ func (r *Runner) pruneNotices(ctx context.Context) {
 		return
 	}
 
-	complete := r.listHolds(ctx, store.Filter{States: []store.State{store.Active, store.Held}}, func(e store.Entry) {
+	err := engine.List(ctx, r.Log, store.Filter{States: []store.State{store.Active, store.Held}}, func(e store.Entry) {
 		delete(ended, e.Job)
 		delete(resolved, e.Job)
 	})
-	if !complete {
+	if err != nil {
 		return
 	}
 
@@ -123,10 +124,4 @@ func (r *Runner) pruneNotices(ctx context.Context) {
 	defer r.notices.mu.Unlock()
 
 	maps.DeleteFunc(r.notices.byJob, func(job string, n *notice) bool { return ended[job] == n })
-}
-
-// listHolds is like [engine.Engine.List], but only reports whether the list was complete.
-func (r *Runner) listHolds(ctx context.Context, f store.Filter, fn func(store.Entry)) bool {
-	f.Limit = 10_000 // The Fluss store goes through its whole index for each page.
-	return engine.List(ctx, r.Log, f, fn) == nil
 }

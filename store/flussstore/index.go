@@ -109,16 +109,30 @@ func (s *Store) indexedLocked(yield func(*job) bool) {
 	}
 }
 
-// insertSorted inserts an entry into a sorted page, and truncates the page to limit entries.
-func insertSorted[E any](page []E, e E, limit int, order func(a, b E) int) []E {
-	if limit > 0 && len(page) == limit && order(e, page[limit-1]) > 0 {
-		return page // This is the usual case in a long backlog.
+// pageLocked returns the first entries that match a filter, in the order of List.
+func (s *Store) pageLocked(f store.Filter) (page []*store.Entry) {
+	limit := cmp.Or(max(f.Limit, 0), 100)
+	order := func(a, b *store.Entry) int {
+		return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Job, b.Job))
 	}
 
-	if i, _ := slices.BinarySearchFunc(page, e, order); i < limit {
-		page = slices.Insert(page, i, e)
+	// Sorting all matches would hold the lock for too long, so keep at most two pages of them.
+	var last *store.Entry // of the best page so far
+	for j := range s.indexedLocked {
+		if !f.Match(&j.entry) || (last != nil && order(&j.entry, last) > 0) {
+			continue
+		}
+
+		page = append(page, &j.entry)
+		if len(page)/2 == limit {
+			slices.SortFunc(page, order)
+			page = page[:limit]
+			last = page[limit-1]
+		}
 	}
-	return page[:min(len(page), max(limit, 0))]
+
+	slices.SortFunc(page, order)
+	return page[:min(len(page), limit)]
 }
 
 // List implements [store.WorkerStore].
@@ -129,17 +143,8 @@ func (s *Store) List(ctx context.Context, f store.Filter) (entries []store.Entry
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var page []*store.Entry
-	for j := range s.indexedLocked {
-		if f.Match(&j.entry) {
-			page = insertSorted(page, &j.entry, cmp.Or(f.Limit, 100), func(a, b *store.Entry) int {
-				return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Job, b.Job))
-			})
-		}
-	}
-
 	now := s.clock.now() // the clock that Due uses, so that both agree on which jobs are due
-	for _, e := range page {
+	for _, e := range s.pageLocked(f) {
 		entry := *e
 		if !entry.Due.IsZero() {
 			entry.Wait = max(entry.Due.Sub(now), 0)

@@ -2,6 +2,7 @@ package flussstore
 
 import (
 	"hash/maphash"
+	"slices"
 	"strings"
 	"time"
 
@@ -204,7 +205,9 @@ func (s *schedule) first(q dueQuery) (page []slot) {
 			if room <= 0 || !fits(next) {
 				break
 			}
-			page = insertSorted(page, next, q.limit, slot.compare)
+			i, _ := slices.BinarySearchFunc(page, next, slot.compare)
+			page = slices.Insert(page, i, next)
+			page = page[:min(len(page), q.limit)]
 			room--
 		}
 	}
