@@ -117,8 +117,8 @@ type Target struct {
 	// response.
 	Parallel int
 	// PerSecond (Worker only) limits the rate of requests to the target, across all workers of the log. Lookups
-	// have a separate limit of the same size, so that polling can't crowd out requests. Defaults to
-	// no limit.
+	// have a separate limit of the same size, so that polling can't crowd out requests. If the service counts
+	// lookups too, use half of its limit. Defaults to no limit.
 	//
 	// Requests are evenly spaced, and wait in order of arrival. One that leaves the line uses none of the rate.
 	// A call whose turn is more than 10 seconds away leaves its request to Worker.Run. To send thousands, see

@@ -523,8 +523,9 @@ func (j *Job) IndexAt(nowMS int64) store.Index {
 	case a.Grant == 0:
 		x.Worker = ""
 		x.Wait = 0 // any worker may continue now
-		if a.Holds > 0 || a.Sent > 0 {
-			// The reason makes this a retry, which doesn't wait behind the enqueued jobs.
+		if a.Holds > 0 || a.Sent > 0 || !a.NeedsTerms {
+			// A worker has tried the action, if only in a call that gave up while it waited in line. The
+			// reason makes this a retry, which doesn't wait behind the enqueued jobs.
 			x.Reason = string(cmp.Or(a.Hold.Reason, receipt.ReasonInFlight))
 		}
 	default:

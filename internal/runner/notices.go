@@ -125,6 +125,7 @@ type notices struct {
 	byJob      map[string]*notice        // a job has at most one open action
 	damaged    map[string]engine.Outcome // jobs whose events can't be read
 	unreported []engine.Outcome          // damaged jobs that OnHold hasn't received yet
+	warnedAt   time.Time                 // when a hold that may resolve by itself was last logged as a warning
 }
 
 // of returns the notice of a job, which it creates if necessary. The caller holds mu.
@@ -230,17 +231,34 @@ func (r *Runner) Note(ctx context.Context, out engine.Outcome) {
 			if ready.IsFailure(out.Reason, out.Message) {
 				attrs = append(attrs, "cause", ready.Failed)
 			}
-
-			// A graceful shutdown leaves the requests that it hasn't sent to the next process, which is routine.
-			level := slog.LevelWarn
-			if r.Engine.Options.Lifetime.Open.Err() != nil && out.AutoResolves && !out.Request.MayHaveArrived {
-				level = slog.LevelInfo
-			}
-			r.Logger.Log(ctx, level, "action held", attrs...)
+			r.Logger.Log(ctx, r.levelOf(ctx, out), "action held", attrs...)
 		}
 	case out.Status != history.Unrequested && out.Status != history.Requested:
 		r.notices.remove(req.Job, req.Intent.Action)
 	}
+}
+
+// levelOf returns the level at which to log a new hold.
+func (r *Runner) levelOf(ctx context.Context, out engine.Outcome) slog.Level {
+	if !out.AutoResolves {
+		return slog.LevelWarn
+	}
+
+	// A graceful shutdown leaves the requests that it hasn't sent to the next process, which is routine. A
+	// signal usually cancels the context before the program closes its worker.
+	isStopping := r.Engine.Options.Lifetime.Open.Err() != nil || errors.Is(ctx.Err(), context.Canceled)
+	if isStopping && !out.Request.MayHaveArrived {
+		return slog.LevelInfo
+	}
+
+	// A batch that meets a rate limit causes thousands of holds, and one warning says as much as all of them.
+	r.notices.mu.Lock()
+	defer r.notices.mu.Unlock()
+	if time.Since(r.notices.warnedAt) < time.Minute {
+		return slog.LevelInfo
+	}
+	r.notices.warnedAt = time.Now()
+	return slog.LevelWarn
 }
 
 // Holds returns the held actions of all workers, oldest first, followed by the damaged jobs that

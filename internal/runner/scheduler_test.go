@@ -64,6 +64,32 @@ func TestOperatorsRetryDoesNotWaitForBacklog(t *testing.T) {
 	})
 }
 
+// A call gives its claim back while it waits in line, and then leaves.
+func TestInterruptedCallDoesNotWaitForBacklog(t *testing.T) {
+	for _, cause := range []string{"deadline", "deploy"} {
+		simulate(t, func(t *testing.T, f *fleet) {
+			f.set("mail", intentlog.Target{PerSecond: 1})
+			f.enqueue("mail", 900)
+			w := f.start(1)
+			time.Sleep(10500 * time.Millisecond)
+
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			if cause == "deploy" {
+				ctx = t.Context()
+				time.AfterFunc(2*time.Second, func() { _ = w.Close() })
+			}
+			_, err := w.Do(ctx, "urgent", "send", message("mail"))
+			require.Error(t, err)
+
+			if cause == "deploy" {
+				f.start(1)
+			}
+			f.requireConfirmedWithin(10*time.Second, "urgent")
+		})
+	}
+}
+
 func TestPollDoesNotWaitForBacklog(t *testing.T) {
 	simulate(t, func(_ *testing.T, f *fleet) {
 		f.set("bank", intentlog.Target{PerSecond: 5, Send: accepts, Contract: receipt.Contract{Lookup: finds}})
@@ -328,6 +354,61 @@ func TestGracefulShutdownWarnsOfNothing(t *testing.T) {
 			require.Empty(t, logged.String())
 		})
 	}
+}
+
+// A signal cancels Run's context just as the log stores a claim.
+func TestCanceledRunWarnsOfNothing(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fleet) {
+		var logged bytes.Buffer
+		f.logger = slog.New(slog.NewTextHandler(&logged, nil))
+		f.set("mail", intentlog.Target{})
+		f.enqueue("mail", 200)
+
+		ctx, signal := context.WithCancel(t.Context())
+		defer signal()
+		w := f.open(signalingLog{f.log.Reopen(), signal}, f.find)
+		_ = w.Run(ctx)
+		require.NoError(t, w.Close())
+
+		require.Contains(t, logged.String(), `level=INFO msg="action held"`)
+		require.NotRegexp(t, "level=(WARN|ERROR)", logged.String())
+	})
+}
+
+// signalingLog calls signal when it appends to the job mail-100.
+type signalingLog struct {
+	store.WorkerStore
+	signal func()
+}
+
+func (l signalingLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
+	if job == "mail-100" {
+		l.signal()
+	}
+	return l.WorkerStore.Append(ctx, job, after, events, x)
+}
+
+func TestHoldsThatResolveWarnOnceAMinute(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fleet) {
+		var logged bytes.Buffer
+		f.logger = slog.New(slog.NewTextHandler(&logged, nil))
+		throttles := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrUnprocessed }
+		f.set("mail", intentlog.Target{PerSecond: 2, BreakerThreshold: -1, Send: throttles})
+		f.set("bank", intentlog.Target{BreakerThreshold: -1, Send: losesFirst("bank")})
+		f.enqueue("mail", 300)
+		f.enqueue("bank", 10)
+		w := f.start(1)
+		time.Sleep(150 * time.Second)
+		require.NoError(t, w.Close())
+		synctest.Wait()
+
+		lines := func(level, job string) int {
+			return strings.Count(logged.String(), "level="+level+` msg="action held" action=`+job)
+		}
+		require.Equal(t, 3, lines("WARN", "mail"))
+		require.Greater(t, lines("INFO", "mail"), 100)
+		require.Equal(t, 10, lines("WARN", "bank"), "each of these needs a review")
+	})
 }
 
 func TestExpiredRequestLeavesTheLine(t *testing.T) {

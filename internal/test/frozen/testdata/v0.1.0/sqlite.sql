@@ -319,7 +319,7 @@ INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, si
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('keep-unclaimed', 3, 'held', 'billing-0', 'bank', 'no_lookup', 946684800000, NULL);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-crashed-with-key', 2, 'active', 'billing-0', 'bank', '', 946684800000, 946684860000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-enqueued', 2, 'active', '', 'bank', '', 946684800000, 946684800000);
-INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-released-unsent', 3, 'active', '', 'bank', '', 946684800000, 946684800000);
+INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-released-unsent', 3, 'active', '', 'bank', 'in_flight', 946684800000, 946684800000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-retry-allowed', 5, 'active', '', 'bank', 'no_lookup', 946684800000, 946684800000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-terms-in-claim', 3, 'active', 'billing-0', 'bank', '', 946684800000, 946684860000);
 INSERT INTO intentlog_open_jobs (job_id, step, state, worker, target, reason, since_ms, due_ms) VALUES ('send-throttled', 3, 'held', 'billing-0', 'bank', 'throttled', 946684800000, 946684802000);
