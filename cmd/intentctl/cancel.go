@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ type canceler struct {
 	*tool
 	filter
 	signature
-	count int
+	approval
 }
 
 func cancelCommand(t *tool) *cobra.Command {
@@ -36,24 +37,26 @@ func cancelCommand(t *tool) *cobra.Command {
 The command fails if a request may already have reached the service.
 
 To withdraw a batch, select its requests with a filter such as --target. The command first does a dry
-run and shows how many match. To cancel them, run it again with that number as --count. Workers keep
-sending meanwhile, so fewer may match by then, and the command says how many it was too late to cancel. If
-more match, it cancels nothing. A job continues with its actions that don't match.`,
+run and shows how many match. To cancel them, run it again with the --count and --until that it
+prints. Newer requests are left alone. Workers keep sending meanwhile, so the command says how many
+it was too late to cancel. If more than --count match, it cancels nothing.
+
+A job continues with its actions that don't match, and the dry run says how many of those follow.`,
 		Example: `  intentctl cancel invoice-20817 payout --by ada --why "the customer changed their mind"` + "\n  intentctl cancel --target mail --job newsletter-12/",
 		RunE:    t.run(c.cancel),
 	}
 
 	c.filter.register(cmd)
 	c.signature.register(cmd)
-	cmd.Flags().IntVar(&c.count, "count", 0, "cancel only if the filter matches at most this many requests")
+	c.approval.register(cmd, "cancel only if the filter matches at most this many requests")
 	return cmd
 }
 
 func (c *canceler) cancel(ctx context.Context, args []string) error {
-	if err := c.filter.checkExclusive(args); err != nil {
+	if err := cmp.Or(c.filter.checkExclusive(args), c.approval.check(args)); err != nil {
 		return err
 	}
-	if c.count < 0 || (c.count > 0 && len(args) > 0) {
+	if c.count > 0 && len(args) > 0 {
 		return usageErrorf("--count takes the number from a dry run, and needs a filter such as --target")
 	}
 
@@ -116,7 +119,7 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 	if err != nil {
 		return err
 	}
-	unsent, err := q.Unsent(ctx, log)
+	unsent, err := q.Unsent(ctx, log, c.untilMS())
 	if err != nil {
 		return err
 	}
@@ -130,10 +133,11 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 		if unsent.TooLate > 0 {
 			c.printf("It is too late for %s more, which may have reached the service.\n", explain.Number(unsent.TooLate))
 		}
-		c.printf("Nothing was done. To go ahead, add: --count %s\n", n)
+		printLater(c.tool, unsent.Later)
+		printApproval(c.tool, n, unsent.NewestMS)
 		return nil
 	case n > c.count:
-		return fmt.Errorf("%s now, not %s: stop whatever is enqueueing them, or correct --count", explain.Count(n, "request matches", "requests match"), explain.Number(c.count))
+		return fmt.Errorf("%s now, not %s: repeat the dry run, and copy its --count and --until", explain.Count(n, "request matches", "requests match"), explain.Number(c.count))
 	}
 
 	return c.printCanceled(ctx, unsent.Requests, c.cancelAll(ctx, log, unsent))

@@ -44,16 +44,26 @@ func TestCancelWithFilter(t *testing.T) {
 	enqueue("welcome-1", "mail")
 
 	const by = " --by ada --why mistake"
-	require.Equal(t, "4 requests, such as news-throttled/mail0.\nIt is too late for 1 more, which may have reached the service.\n"+
-		"Nothing was done. To go ahead, add: --count 4\n", f.run(ctx, exitOK, "cancel --target mail --job news-"+by))
+	dryRun := f.run(ctx, exitOK, "cancel --target mail --job news-"+by)
+	require.Regexp(t, `^4 requests, such as news-throttled/mail0.\nIt is too late for 1 more, which may have reached the service.\n`+
+		`Nothing was done. To go ahead, add: --count 4 --until 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z\n$`, dryRun)
 	require.Contains(t, f.run(ctx, exitOK, "cancel --reason throttled"), "1 request, such as news-throttled/mail0.")
 	require.Contains(t, f.run(ctx, exitFailure, "cancel --older 1h"), "no matching request")
-	require.Contains(t, f.run(ctx, exitFailure, "cancel --target mail --count 4"+by), "5 requests match now, not 4")
-	for _, misuse := range []string{"cancel" + by, "cancel news-1 --target mail" + by, "cancel news-1 --count 2" + by, "cancel --target mail --count 5", "cancel --target mial"} {
+	require.Contains(t, f.run(ctx, exitFailure, "cancel --target mail --count 4"+anyTime+by), "5 requests match now, not 4")
+	for _, misuse := range []string{
+		"cancel" + by,
+		"cancel news-1 --target mail" + by,
+		"cancel news-1 --count 2" + by,
+		"cancel news-1" + anyTime + by,
+		"cancel --target mail --count 5" + anyTime,
+		"cancel --target mail --count 5" + by,
+		"cancel --target mail --until yesterday",
+		"cancel --target mial",
+	} {
 		f.run(ctx, exitUsage, misuse)
 	}
 
-	require.Equal(t, "4 requests canceled.\n", f.run(ctx, exitOK, "cancel --target mail --job news- --count 4"+by))
+	require.Equal(t, "4 requests canceled.\n", f.run(ctx, exitOK, "cancel --target mail --job news-"+goAhead(dryRun)))
 	require.Equal(t, "3 requests, such as news-2/crm0.\n", regexp.MustCompile(".*\n").FindString(f.run(ctx, exitOK, "cancel --job -")))
 }
 
@@ -78,11 +88,12 @@ func TestCancelBatchThatIsBeingSent(t *testing.T) {
 	for i := range batch {
 		require.NoError(t, w.Enqueue(ctx, fmt.Sprint("news-", i), "send", intent.POST("mail", "/", nil)))
 	}
-	require.Contains(t, f.run(ctx, exitOK, "cancel --target mail"), fmt.Sprint("--count ", batch))
+	dryRun := f.run(ctx, exitOK, "cancel --target mail")
+	require.Contains(t, dryRun, fmt.Sprint("--count ", batch))
 
 	go w.Run(ctx)
 	<-isSending
-	out := f.run(ctx, exitFailure, fmt.Sprint("cancel --target mail --by ada --why mistake --count ", batch))
+	out := f.run(ctx, exitFailure, "cancel --target mail"+goAhead(dryRun))
 	require.NoError(t, w.Close())
 
 	numbers := regexp.MustCompile(`^(\d+) requests canceled.\nIt was too late for (\d+):`).FindStringSubmatch(out)

@@ -83,7 +83,7 @@ func TestConfirmInterrupted(t *testing.T) {
 	log := interrupting{filled(t, 1001).Store, interrupt}
 	var out bytes.Buffer
 	r := &resolver{
-		tool: &tool{stdout: &out}, filter: filter{older: age(time.Second)}, count: 1001,
+		tool: &tool{stdout: &out}, filter: filter{older: age(time.Second)}, approval: approval{count: 1001, until: instant{time.Now()}},
 		resolution: history.Resolution{Decision: history.Confirm, By: "ada", Reason: "seen"},
 	}
 	require.Equal(t, exitFailure, r.resolve(ctx, log, nil))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -30,8 +31,8 @@ const byUsage = "your name, to record in the log"
 type resolver struct {
 	*tool
 	filter
+	approval
 	resolution history.Resolution
-	count      int
 }
 
 func resolveCommands(t *tool) (commands []*cobra.Command) {
@@ -49,9 +50,10 @@ func resolveCommands(t *tool) (commands []*cobra.Command) {
 Decisions are final. Each is recorded with your name and reason.
 
 Name the jobs, or select them with a filter such as --target. With a filter, the command first does
-a dry run and shows how many requests match. To apply the decision, run it again with that number
-as --count. The dry run also shows whether the requests failed in different ways, such as with a 503
-or a broken connection. Use --failure to decide only those that failed in one way.
+a dry run and shows how many requests match. To apply the decision, run it again with the --count and
+--until that it prints. Newer holds are left alone. The dry run also shows whether the requests
+failed in different ways, such as with a 503 or a broken connection. Use --failure to decide only
+those that failed in one way.
 
 You can also name an action, or a hold ID from "intentctl trace". If you use a hold ID, nothing is
 recorded if the hold has changed since you looked at it.`,
@@ -62,7 +64,7 @@ recorded if the hold has changed since you looked at it.`,
 		}
 
 		r.filter.register(cmd)
-		cmd.Flags().IntVar(&r.count, "count", 0, "apply the decision only if the filter matches exactly this many requests")
+		r.approval.register(cmd, "apply the decision only if the filter matches exactly this many requests")
 		cmd.Flags().StringVar(&r.resolution.By, "by", "", byUsage)
 		cmd.Flags().StringVar(&r.resolution.Reason, "why", "", "the evidence for your decision, to record in the log")
 		if d.decision == history.Confirm {
@@ -77,7 +79,10 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	if r.resolution.Reference != "" && len(args) != 1 {
 		return usageErrorf("--reference applies to a single request: name exactly one job, or omit --reference")
 	}
-	s, err := r.holds(ctx, log, r.resolution.Decision, args)
+	if err := r.approval.check(args); err != nil {
+		return err
+	}
+	s, err := r.holds(ctx, log, r.resolution.Decision, args, r.untilMS())
 	if err != nil {
 		return err
 	}
@@ -102,10 +107,13 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		if s.Skipped > 0 {
 			r.printf("This decision is not possible for %s more.\n", explain.Number(s.Skipped))
 		}
-		r.printf("Nothing was done. To go ahead, add: --count %s\n", n)
+		if r.resolution.Decision == history.Reject {
+			printLater(r.tool, s.Later)
+		}
+		printApproval(r.tool, n, s.NewestMS)
 		return nil
 	case r.count != 0 && r.count != n:
-		return fmt.Errorf("%s on hold now, not %s: review them with intentctl list, then correct --count", explain.Count(n, "request is", "requests are"), explain.Number(r.count))
+		return fmt.Errorf("%s now, not %s: review the holds with intentctl list, and repeat the dry run", explain.Count(n, "request matches", "requests match"), explain.Number(r.count))
 	case r.resolution.By == "" || r.resolution.Reason == "":
 		return usageErrorf(`a decision needs a name and a reason: add --by ada --why "on the statement"`)
 	}
@@ -150,7 +158,7 @@ With a filter, the command does a dry run and shows how many requests match, unl
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			yes = yes || len(args) > 0
 			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error {
-				s, err := f.holds(ctx, log, explain.CheckNow, args)
+				s, err := f.holds(ctx, log, explain.CheckNow, args, math.MaxInt64) // A check is harmless, even for a new hold.
 				if err != nil {
 					return err
 				}

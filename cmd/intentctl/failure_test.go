@@ -73,7 +73,7 @@ func TestDecideByFailure(t *testing.T) {
 	require.Contains(t, out, "--count 55")
 	require.NotContains(t, out, "different ways")
 
-	require.Contains(t, f.run(ctx, exitOK, "retry --failure 503 --count 55 --by ada --why absent"), "55 decisions saved")
+	require.Contains(t, f.run(ctx, exitOK, "retry --failure 503"+goAhead(out)), "55 decisions saved")
 	out = f.run(ctx, exitAttention, "list")
 	require.Equal(t, 5, strings.Count(out, "On hold"))
 	require.Equal(t, 5, strings.Count(out, "disconnected"))

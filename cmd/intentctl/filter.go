@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -66,8 +65,8 @@ func (f *filter) checkExclusive(args []string) error {
 	return nil
 }
 
-// holds returns the holds named in args, or those that match the filter.
-func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string) (*explain.Selection, error) {
+// holds returns the holds named in args, or those that match the filter and aren't newer than untilMS.
+func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string, untilMS int64) (*explain.Selection, error) {
 	if err := f.checkExclusive(args); err != nil {
 		return nil, err
 	}
@@ -79,7 +78,7 @@ func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision stri
 	if err != nil {
 		return nil, err
 	}
-	s, err := q.Select(ctx, log, decision, math.MaxInt64)
+	s, err := q.Select(ctx, log, decision, untilMS)
 	if err == nil && len(s.Holds)+s.Skipped == 0 {
 		err = errors.New("no held request matches: intentctl list shows what is on hold")
 	}

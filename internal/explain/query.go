@@ -231,11 +231,11 @@ func (q Query) eachIndexed(ctx context.Context, log store.WorkerStore, fn func(*
 }
 
 // Select returns the matching holds, to apply a decision or [CheckNow] to them. It omits holds that
-// began after until (Unix milliseconds, by the log's clock), since the operator hasn't seen those.
+// began or changed after until (Unix milliseconds, by the log's clock), since the operator hasn't seen those.
 func (q Query) Select(ctx context.Context, log store.WorkerStore, decision string, until int64) (*Selection, error) {
 	s := &Selection{Decision: decision}
 	err := q.Each(ctx, log, func(t *Timeline) error {
-		if c := CaseOf(t); c != nil && c.Since.UnixMilli() <= until {
+		if c := CaseOf(t); c != nil && changedMS(t.Subject()) <= until {
 			s.Add(t, c)
 		}
 		return nil

@@ -15,12 +15,17 @@ type Unsent struct {
 	Jobs     [][]string // for each job, the IDs of its actions in order; the job with the oldest request comes first
 	Requests int        // the number of those actions
 	TooLate  int        // open requests that match too, but may have reached their service
+	Later    Later      // what the jobs will still send
+	NewestMS int64      // the earliest until with which [Query.Unsent] returns all of Jobs
 }
 
 // Unsent returns the requests that match the query, and that may still be canceled. That includes one
 // that a worker has claimed, because it may yet be turned away. Unlike the other methods of a Query, it selects
 // actions in any state, even if they wait behind an action for another target.
-func (q Query) Unsent(ctx context.Context, log store.WorkerStore) (*Unsent, error) {
+//
+// It omits requests that began to match after until (Unix milliseconds, by the log's clock), since the
+// operator hasn't seen those.
+func (q Query) Unsent(ctx context.Context, log store.WorkerStore, until int64) (*Unsent, error) {
 	found := &Unsent{}
 	seen := map[string]bool{} // A job that moves on to its next action is listed again.
 
@@ -41,7 +46,7 @@ func (q Query) Unsent(ctx context.Context, log store.WorkerStore) (*Unsent, erro
 					return t.Err
 				}
 				if t.Err == nil { // Nothing is sent for a job that is damaged.
-					found.add(q, t)
+					found.add(q, t, until)
 				}
 			}
 		}
@@ -50,15 +55,19 @@ func (q Query) Unsent(ctx context.Context, log store.WorkerStore) (*Unsent, erro
 	return found, err
 }
 
-func (u *Unsent) add(q Query, t *Timeline) {
+func (u *Unsent) add(q Query, t *Timeline, until int64) {
 	var actions []string
 	for i := range t.Job.Actions {
 		switch a := &t.Job.Actions[i]; {
-		case !a.Status.Open() || !q.matchesAction(t, a):
+		case !a.Status.Open() || !q.matchesAction(t, a) || q.matchedMS(a) > until:
+			if len(actions) > 0 {
+				u.Later.add(a)
+			}
 		case a.Sent > 0 || a.Accepted != "" || a.Disputed():
 			u.TooLate++
 		default:
 			actions = append(actions, strings.Clone(a.ID)) // The ID must not keep the job's events in memory.
+			u.NewestMS = max(u.NewestMS, q.matchedMS(a))
 		}
 	}
 
@@ -79,4 +88,12 @@ func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 
 	isHeld := a.Status == history.Held && a == t.Subject()
 	return isHeld && (q.Reason == "" || q.Reason == string(a.Hold.Reason)) && q.matchesFailure(t.Failure())
+}
+
+// matchedMS returns when an action that the query selects began to match it.
+func (q Query) matchedMS(a *history.Action) int64 {
+	if q.Reason == "" && q.Failure == "" {
+		return a.RequestedMS
+	}
+	return changedMS(a)
 }

@@ -2,6 +2,7 @@ package explain_test
 
 import (
 	"context"
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,7 @@ import (
 // SQLite sorts all active jobs for each page.
 func TestUnsentTakesFewPages(t *testing.T) {
 	log := &otherBacklog{jobs: 200_000}
-	_, err := explain.Query{Target: "mail"}.Unsent(t.Context(), log)
+	_, err := explain.Query{Target: "mail"}.Unsent(t.Context(), log, math.MaxInt64)
 	require.NoError(t, err)
 	require.Zero(t, log.jobs)
 	require.Less(t, len(log.pages), 15)

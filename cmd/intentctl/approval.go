@@ -1,0 +1,80 @@
+package main
+
+import (
+	"errors"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/explain"
+)
+
+// approval holds the flags with which an operator repeats what a dry run has shown.
+//
+// The count alone doesn't identify the requests. If ten of them end after the dry run, and ten new
+// ones match the same filter, the count is still right. So the dry run also prints the time of its
+// newest request, and anything newer is left alone.
+type approval struct {
+	count int
+	until instant
+}
+
+func (a *approval) register(cmd *cobra.Command, countUsage string) {
+	cmd.Flags().IntVar(&a.count, "count", 0, countUsage)
+	cmd.Flags().Var(&a.until, "until", "leave out whatever is newer than this time, which the dry run prints")
+}
+
+// check returns an error unless the flags fit the command's arguments, which are empty if it has a filter.
+func (a *approval) check(args []string) error {
+	switch {
+	case a.count < 0:
+		return usageErrorf("--count takes the number from a dry run")
+	case len(args) > 0 && !a.until.IsZero():
+		return usageErrorf("--until needs a filter such as --target")
+	case len(args) == 0 && a.count > 0 && a.until.IsZero():
+		return usageErrorf("--count needs --until, so that newer requests are left alone: run the command without --count, and copy both from its dry run")
+	}
+	return nil
+}
+
+// untilMS returns the time of --until in Unix milliseconds. Without that flag, nothing is too new.
+func (a *approval) untilMS() int64 {
+	if a.until.IsZero() {
+		return math.MaxInt64
+	}
+	return a.until.UnixMilli()
+}
+
+// printApproval ends a dry run.
+func printApproval(t *tool, count int, newestMS int64) {
+	until := instant{time.UnixMilli(newestMS)}
+	t.printf("Nothing was done. To go ahead, add: --count %s --until %s\n", count, until.String())
+}
+
+// printLater warns that jobs continue after their selected requests have been withdrawn.
+func printLater(t *tool, later explain.Later) {
+	if later.Requests > 0 {
+		t.printf("Their jobs continue, so %s will still be sent, such as %s.\n",
+			explain.Count(later.Requests, "later request", "later requests"), later.Example)
+	}
+}
+
+// instant is a flag for a time on the log's clock, which counts milliseconds.
+type instant struct{ time.Time }
+
+func (i *instant) Type() string { return "time" }
+
+func (i *instant) String() string {
+	if i.IsZero() {
+		return ""
+	}
+	return i.UTC().Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+func (i *instant) Set(s string) error {
+	if err := i.UnmarshalText([]byte(s)); err != nil {
+		return errors.New("want the time from a dry run, such as 2026-12-17T09:30:00.250Z")
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
+)
+
+const anyTime = " --until 2100-01-01T00:00:00Z"
+
+// goAhead returns the flags that a dry run has printed, and a signature.
+func goAhead(dryRun string) string {
+	_, flags, _ := strings.Cut(dryRun, "To go ahead, add:")
+	return flags + " --by ada --why mistake"
+}
+
+// A mailer is a log, and a Worker that sends only when the test says so.
+type mailer struct {
+	file
+	worker *worker.Worker
+	result error // of each request
+}
+
+func withMailer(t *testing.T, test func(*testing.T, *mailer)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &mailer{file: filled(t, 0)}
+		send := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, m.result }
+		targets := intentlog.Targets{"mail": {Send: send, MaxSends: 1, BreakerThreshold: -1}}
+
+		var err error
+		m.worker, err = worker.Open(t.Context(), m.file, &worker.Options{Targets: targets})
+		require.NoError(t, err)
+		defer m.worker.Close()
+		test(t, m)
+	})
+}
+
+// enqueue adds an action for a target to n jobs, and returns those.
+func (m *mailer) enqueue(prefix string, n int, target string) (jobs []string) {
+	for i := range n {
+		time.Sleep(time.Millisecond)
+		jobs = append(jobs, fmt.Sprint(prefix, "-", i))
+		require.NoError(m.t, m.worker.Enqueue(m.t.Context(), jobs[i], target, intent.POST(target, "/", nil)))
+	}
+	return jobs
+}
+
+func (m *mailer) send(result error, jobs ...string) {
+	time.Sleep(time.Second)
+	m.result = result
+	_, err := m.worker.RunOnce(m.t.Context(), jobs...)
+	require.NoError(m.t, err)
+}
+
+func TestCancelLeavesNewerRequests(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		news := m.enqueue("news", 100, "mail")
+		dryRun := m.run(t.Context(), exitOK, "cancel --target mail")
+		m.send(nil, news[:10]...)
+		m.enqueue("invoice", 10, "mail")
+
+		out := m.run(t.Context(), exitFailure, "cancel --target mail"+goAhead(dryRun))
+		require.Contains(t, out, "90 requests canceled.\nIt was too late for 10:")
+		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), "10 requests, such as invoice-0/mail.")
+	})
+}
+
+// The invoice is the oldest request, but it is held only after the dry run.
+func TestCancelLeavesNewerHolds(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		invoice := m.enqueue("invoice", 1, "mail")
+		news := m.enqueue("news", 2, "mail")
+		m.send(receipt.ErrUnprocessed, news...)
+		dryRun := m.run(t.Context(), exitOK, "cancel --reason throttled")
+		m.send(nil, news[0])
+		m.send(receipt.ErrUnprocessed, news[1], invoice[0])
+
+		out := m.run(t.Context(), exitFailure, "cancel --reason throttled"+goAhead(dryRun))
+		require.Contains(t, out, "1 request canceled.")
+		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), "1 request, such as invoice-0/mail.")
+	})
+}
+
+func TestDecisionLeavesNewerHolds(t *testing.T) {
+	for _, decision := range []string{"confirm", "reject", "retry"} {
+		withMailer(t, func(t *testing.T, m *mailer) {
+			command := decision + " --target mail"
+			invoices := m.enqueue("invoice", 2, "mail")
+			m.send(receipt.ReasonTransport, m.enqueue("news", 2, "mail")...)
+			dryRun := m.run(t.Context(), exitOK, command)
+
+			// A colleague resolves one hold, and another takes its place.
+			m.run(t.Context(), exitOK, "confirm news-0 --by bob --why delivered")
+			m.send(receipt.ReasonTransport, invoices[0])
+			require.Contains(t, m.run(t.Context(), exitFailure, command+goAhead(dryRun)), "1 request matches now, not 2")
+			require.Contains(t, m.run(t.Context(), exitUsage, command+" --count 2 --by ada --why mistake"), "--until")
+
+			// New holds alone don't keep the operator from deciding the others.
+			dryRun = m.run(t.Context(), exitOK, command)
+			m.send(receipt.ReasonTransport, invoices[1])
+			require.Contains(t, m.run(t.Context(), exitOK, command+goAhead(dryRun)), "2 decisions saved")
+			require.Contains(t, m.run(t.Context(), exitOK, command), "1 request, such as invoice-1.")
+		})
+	}
+}
+
+// An operator repeats a command after its retry has failed. That needs a new decision only if the
+// retry may have arrived.
+func TestRepeatedRetryCommand(t *testing.T) {
+	for result, want := range map[error]exitStatus{receipt.ReasonTransport: exitFailure, receipt.ErrUnprocessed: exitOK} {
+		withMailer(t, func(t *testing.T, m *mailer) {
+			news := m.enqueue("news", 1, "mail")
+			m.send(result, news...)
+			command := "retry --target mail" + goAhead(m.run(t.Context(), exitOK, "retry --target mail"))
+			m.run(t.Context(), exitOK, command)
+			m.send(result, news...)
+			m.run(t.Context(), want, command)
+		})
+	}
+}
+
+func TestDryRunCountsLaterRequests(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		const warning = "so 2 later requests will still be sent, such as order-0/ship.\n"
+		orders := m.enqueue("order", 3, "mail")
+		m.enqueue("order", 2, "ship")
+		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), warning)
+		require.NotContains(t, m.run(t.Context(), exitOK, "cancel --job order-"), "still be sent")
+
+		m.send(receipt.ReasonTransport, orders...)
+		require.Contains(t, m.run(t.Context(), exitOK, "reject --target mail"), warning)
+	})
+}
+
+func TestDryRunSkipsDamagedJob(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		m.send(receipt.ReasonTransport, m.enqueue("news", 1, "mail")...)
+		damaged := store.Event{JobID: "news-1", EventID: "news-1/1", Attempt: 1, Step: 1, Type: store.Started}
+		_, err := m.Append(t.Context(), "news-1", store.Head{}, []store.Event{damaged}, store.Index{State: store.Held})
+		require.NoError(t, err)
+
+		require.Contains(t, m.run(t.Context(), exitOK, "confirm --job news"), "not possible for 1 more")
+		m.run(t.Context(), exitOK, "recover --job news --yes")
+	})
+}
