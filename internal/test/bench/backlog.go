@@ -26,6 +26,7 @@ import (
 
 const (
 	backlogSize   = 10_000
+	smallBacklog  = 4000 // just enough to last for a measurement with Parallel 4
 	backlogWarmUp = 10 * time.Second
 	backlogPeriod = 30 * time.Second
 	mailTakes     = 50 * time.Millisecond
@@ -33,18 +34,20 @@ const (
 	longestWait   = time.Minute     // after which a measurement gives up
 
 	usedFloor    = 80 // percent of the allowed rate
+	keptFloor    = 80 // percent of the rate with a small backlog
 	longestRetry = 30 * time.Second
 )
 
 // backlogCase is a target with more work than it can take at once.
 type backlogCase struct {
-	name      string
-	perSecond float64
-	parallel  int
-	workers   int
-	enqueued  int
-	tenants   int     // if set, the jobs are spread over this many targets, each with the limit
-	maxCPU    float64 // percent of a core; zero if there is no such floor
+	name       string
+	perSecond  float64
+	parallel   int
+	workers    int
+	enqueued   int
+	comparedTo int     // if set, the case also runs with only this many enqueued
+	tenants    int     // if set, the jobs are spread over this many targets, each with the limit
+	maxCPU     float64 // percent of a core; zero if there is no such floor
 	// If caller is set, Do is called ten times a second with the context that it returns.
 	caller func(context.Context, time.Duration) (context.Context, context.CancelFunc)
 }
@@ -53,6 +56,7 @@ var backlogCases = []backlogCase{
 	{name: "PerSecond 1", perSecond: 1, workers: 1, enqueued: backlogSize, maxCPU: 10},
 	{name: "PerSecond 100", perSecond: 100, workers: 1, enqueued: backlogSize},
 	{name: "Parallel 4", parallel: 4, workers: 1, enqueued: backlogSize},
+	{name: "Parallel 4, 50,000 enqueued", parallel: 4, workers: 1, enqueued: 50_000, comparedTo: smallBacklog},
 	{name: "PerSecond 5, callers time out", perSecond: 5, workers: 1, enqueued: backlogSize, caller: context.WithTimeout},
 	{name: "PerSecond 5, callers cancel, none enqueued", perSecond: 5, workers: 1, caller: cancelAfter},
 	{name: "PerSecond 1, three workers", perSecond: 1, workers: 3, enqueued: backlogSize},
@@ -86,8 +90,9 @@ type backlogResult struct {
 	Store string  `json:"store"`
 	Case  string  `json:"case"`
 	Rate  float64 `json:"requests_per_second"`
-	Used  float64 `json:"used_percent"` // of the allowed rate; zero if there is no limit
-	CPU   float64 `json:"cpu_percent"`  // of one core, without the database server; zero unless on Linux
+	Used  float64 `json:"used_percent"`          // of the allowed rate; zero if there is no limit
+	Kept  float64 `json:"kept_percent,omitzero"` // of the rate with a small backlog
+	CPU   float64 `json:"cpu_percent"`           // of one core, without the database server; zero unless on Linux
 
 	Other waits `json:"other,omitzero"` // from Enqueue until the request is sent, for a second target that has no limit
 	Do    waits `json:"do,omitzero"`    // a call on the busy target
@@ -118,6 +123,9 @@ func (c backlogCase) describe(got backlogResult) string {
 		text = fmt.Sprintf("%.0f requests/s", got.Rate)
 	}
 	text += fmt.Sprintf(", %3.0f%% of a core", got.CPU)
+	if c.comparedTo > 0 {
+		text += fmt.Sprintf(", %.0f%% of the rate with %d enqueued", got.Kept, c.comparedTo)
+	}
 
 	for i, w := range []waits{got.Other, got.Do, got.Retry} {
 		if w != (waits{}) {
@@ -127,6 +135,9 @@ func (c backlogCase) describe(got backlogResult) string {
 
 	if c.allowed() > 0 && got.Used < usedFloor {
 		text += fmt.Sprintf("; missed the floor of %d%% of the limit", usedFloor)
+	}
+	if c.comparedTo > 0 && got.Kept < keptFloor {
+		text += fmt.Sprintf("; missed the floor of %d%% of the rate with a small backlog", keptFloor)
 	}
 	if c.maxCPU > 0 && got.CPU > c.maxCPU {
 		text += fmt.Sprintf("; missed the floor of %.0f%% of a core", c.maxCPU)
@@ -156,8 +167,8 @@ func backlog(ctx context.Context, fs *flag.FlagSet, args []string, r *report) er
 				continue
 			}
 
-			got := backlogResult{Store: kind, Case: c.name}
-			if err := withNewLog(ctx, kind, func(open logOpener) error { return c.run(ctx, open, &got) }); err != nil {
+			got, err := c.measure(ctx, kind)
+			if err != nil {
 				return fmt.Errorf("%s, %s: %w", kind, c.name, err)
 			}
 
@@ -165,6 +176,22 @@ func backlog(ctx context.Context, fs *flag.FlagSet, args []string, r *report) er
 		}
 	}
 	return nil
+}
+
+// measure runs the case on a new log of the given kind.
+func (c backlogCase) measure(ctx context.Context, kind string) (backlogResult, error) {
+	got := backlogResult{Store: kind, Case: c.name}
+	err := withNewLog(ctx, kind, func(open logOpener) error { return c.run(ctx, open, &got) })
+	if err != nil || c.comparedTo == 0 {
+		return got, err
+	}
+
+	small := c
+	small.enqueued = c.comparedTo
+	small.comparedTo = 0
+	baseline, err := small.measure(ctx, kind)
+	got.Kept = 100 * got.Rate / baseline.Rate
+	return got, err
 }
 
 // mailService is the busy service. It loses the response to a request for the path /lose, unless that is a retry.
