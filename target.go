@@ -20,66 +20,39 @@ type Targets map[string]Target
 // Target describes one service. Pass the same value to recovery.Send and recovery.Recover, or give it to a
 // Worker. Only a Worker uses the last six fields.
 type Target struct {
-	// Contract declares what the service guarantees, such as how long it remembers idempotency keys.
-	// The zero Contract declares nothing, so a request that may have arrived is never retried. To choose
-	// one, see https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
+	// Contract declares what the service guarantees. With the zero Contract, a request that may have arrived is never retried. See https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
-	// Defaults to the contract's HTTP.Base. Unless Send is set, one of the two is required by recovery.Send, Claim.Send, a
-	// Worker, and a lookup that calls Request.Get. Several targets may have the same Base.
+	// Defaults to the contract's HTTP.Base. One of them is required, unless you send requests and lookups with your own client.
 	//
-	// If an intent's Path is empty, Base is used as given, which suits the URL of a webhook. Base isn't
-	// recorded, but a response that quotes it may be. As in net/http, user:password@ becomes basic
-	// authentication unless the request has an Authorization header, and a fragment isn't sent. A trailing
-	// slash is kept even if an SDK's URL has none.
+	// If an intent's Path is empty, Base is used as given, as for a webhook. Base isn't recorded, but a response that quotes it may be. As in net/http, user:password@ becomes basic authentication unless the request has an Authorization header.
 	Base string
-	// Auth adds credentials to each request just before it is sent, so that they are never recorded.
-	// If it fetches a token, it must return when the request's context ends. Defaults to no credentials.
-	// Lookups use it too. Only Claim.Do doesn't call it, so add the credentials to that request yourself.
+	// Auth adds credentials to each request and lookup just before it is sent, so that they are never recorded. It must return when the request's context ends. Claim.Do doesn't call it, so add the credentials to that request yourself. Defaults to no credentials.
 	//
 	// If Auth changes the idempotency key, or the value of a header in the intent other than Content-Type,
-	// the action is held without being sent. After a 401, a Worker immediately calls Auth again and retries once.
+	// the action is held without being sent. After a 401, a Worker calls Auth again and retries once.
 	//
-	// With Worker.Call, Auth always signs the action and replaces any credential that the SDK
-	// put in the same place, because retries and lookups must use the same account and may run
-	// without the SDK. The SDK's unrecorded requests, such as reads, keep their own Authorization
-	// header, and are passed to Auth only if they have none. So give the SDK and Auth the same
-	// credential. If that differs between tenants, give each tenant its own target with
-	// worker.Options.FindTarget. The worker logs a warning, once per target, if [Bearer], [HeaderAuth],
-	// [BasicAuth] or [BodyField] replaces a different credential.
+	// With Worker.Call, Auth always signs the action, but the SDK's unrecorded requests, such as reads, keep their own Authorization header. So give the SDK and Auth the same credential. If that differs between tenants, give each tenant its own target. See https://github.com/intentlog/intentlog/blob/main/docs/clients.md#credentials.
 	Auth func(*http.Request) error
-	// Ready is called before each request, and an error keeps that request from being sent. Without it, every request
-	// that gets a gateway's 502 during an outage may have arrived, and needs manual review unless the contract allows
-	// a retry. Use [HealthCheck], or your own function, which can also pause the target by returning an error while a
-	// flag is set. It must be safe for concurrent use. Defaults to no check.
+	// Ready is called before each request other than a lookup, and an error keeps that request from being sent. Without it, every request that gets a gateway's 502 during an outage may have arrived, and can need manual review. Use [HealthCheck] or your own function. Defaults to no check.
 	//
-	// After any error or panic, the action is held as [receipt.ReasonUnreachable] until recovery sends it, and the hold's
-	// Message records the error's text, which isn't logged. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
-	// The error proves nothing, even if it is [receipt.ErrRejected], and a request can still fail after a successful
-	// check. A Worker's circuit breaker counts failed checks, so a backlog can take a few minutes to resume.
+	// After a panic or any error, even [receipt.ErrRejected], the action is held as [receipt.ReasonUnreachable] until recovery sends it, and the hold's Message records the error's text. That uses up neither an operator's retry nor a resend of [AtLeastOnce].
 	//
-	// Ready gets 10 seconds, or with package recovery at most half the time that the context has left. It runs before
-	// Auth, and isn't called for lookups. It should answer at once, and use a URL that the service's rate limit
-	// doesn't count. If the process crashes or the log goes down during Ready, the request may count as sent.
-	// With Claim.Finish, call it yourself before you send, and if it fails, pass [receipt.ErrUnprocessed] to Finish.
+	// Ready must be safe for concurrent use, and gets at most 10 seconds. If the process crashes or the log goes down meanwhile, the request may count as sent. With Claim.Finish, call it yourself before you send.
 	//
 	// See https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
 	Ready func(context.Context) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys; see
 	// https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
-	// Defaults to http.DefaultTransport. Claim.Do uses the client that you pass to it instead.
+	// Defaults to http.DefaultTransport. Claim.Do uses your client instead.
 	Transport http.RoundTripper
 	// Timeout is how long a request waits without receiving any data from the service. For the Send function,
 	// it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's requests in Worker.Call.
 	// Claim.Do uses the timeouts of your client and request instead.
 	//
-	// With package recovery, the default Options.Lease covers Timeout, unless the key or the intent expires soon. If a
-	// request can take longer, because it is streamed or uses Claim.Do, raise Lease. Otherwise your recovery loop
-	// may ask for a review of a request that is still running.
+	// With package recovery, raise Options.Lease if a request can take longer than Timeout, as a streamed one can. Otherwise your recovery loop may ask for a review of a request that is still running.
 	//
-	// A Worker gives a whole lookup 10 seconds. If you set a longer Timeout, it allows that long instead, up to half
-	// the time until the intent or its idempotency key expires. Worker.Do then waits as long for a lookup that hangs,
-	// and dozens of those delay the target's other retries.
+	// A Worker gives a whole lookup 10 seconds, or up to Timeout if you set a longer one.
 	Timeout time.Duration
 	// MaxDuration limits a whole request, including a streamed response. Defaults to 1 hour. It doesn't
 	// apply to Claim.Do.
@@ -93,8 +66,7 @@ type Target struct {
 	// interceptor. Otherwise the request can take effect twice, or the refusal of a second attempt can be reported
 	// as [ErrNoEffect] although the first one succeeded.
 	//
-	// If Send is set, the fields for HTTP are ignored: Base, Auth, Transport, MaxDuration and
-	// MaxResponse. A Lookup then needs its own client, because Request.Get returns an error. Create the
+	// If Send is set, Base, Auth, Transport, MaxDuration and MaxResponse are ignored, and a Lookup can't use Request.Get. Create the
 	// target's intents with a literal, such as intent.Intent{Target: "mail", Payload: message}.
 	Send func(context.Context, receipt.Request) (*receipt.Receipt, error)
 	// Equivalent reports whether a request means the same as the one recorded under its name,
@@ -110,31 +82,20 @@ type Target struct {
 	// Worker.Run. A request that couldn't connect doesn't count. Defaults to 3.
 	MaxSends int
 	// Parallel (Worker only) limits the number of concurrent requests to the target, across all workers of the log,
-	// although each worker may always send one. Defaults to 64 for each worker. It is only an upper limit: however high
-	// it is, each Worker.Run sends about 32 requests at once to a target.
-	//
-	// After startup, the first request is sent alone, and the others wait up to a second for its
-	// response.
+	// although each worker may always send one. Defaults to 64 for each worker. Worker.Run may send fewer at once, however high the limit is.
 	Parallel int
 	// PerSecond (Worker only) limits the rate of requests to the target, across all workers of the log. Lookups
-	// have a separate limit of the same size, so that polling can't crowd out requests. If the service counts
+	// have a separate limit of the same size, so if the service counts
 	// lookups too, use half of its limit. Defaults to no limit.
 	//
-	// Requests are evenly spaced, and wait in order of arrival. One that leaves the line uses none of the rate.
-	// A call whose turn is more than 10 seconds away leaves its request to Worker.Run. To send thousands, see
+	// Requests are evenly spaced. A call that would have to wait long leaves its request to Worker.Run. To send thousands, see
 	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit breaker of an
 	// endpoint. While it is open, the worker sends only an occasional probe, and all other actions
-	// wait unsent, so that an outage doesn't turn a whole backlog into manual work. A request that ends
-	// with [receipt.ErrInFlight] isn't a failure. Defaults to 5. A negative value turns the breaker off.
+	// wait unsent. A request that ends with [receipt.ErrInFlight] isn't a failure. Defaults to 5. A negative value turns the breaker off.
 	//
-	// Targets whose Base has the same host share a second breaker, which delays only Worker.Run. It
-	// opens when BreakerThreshold of those targets in a row have had a 5xx or no response.
-	//
-	// The breaker has a cost. A test that fails a dozen actions in a row has to wait for probes,
-	// hundreds of bad requests at the head of a backlog delay the good ones, and if most requests to
-	// an endpoint always fail, its healthy ones are held too. For details, see
+	// The breaker can delay healthy requests, even those of other targets on the same host, and slow down tests that fail many actions. See
 	// https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#outages.
 	BreakerThreshold int
 	// MaxResponse (Worker only) is the size of the largest response body to record in a receipt, in bytes. A larger response
@@ -169,14 +130,11 @@ type InDoubt uint8
 // AtLeastOnce resends a request that got a 5xx or no response, up to ten times, if the contract allows no
 // retry. That includes a request whose idempotency key has expired. The price is that the request may take effect up to 11 times.
 //
-// It waits about 10 and 30 seconds, then 1, 5, 15 and 30 minutes, and then 1, 3, 7 and 12 hours. So an intent that
-// expires after five minutes is last sent after about two. Meanwhile, calls return a
+// The waits between resends grow from seconds to hours, and add up to about a day, so an intent that expires sooner gets fewer resends. Meanwhile, calls return a
 // [HeldError] whose AutoResolves is true, and the job's next action waits and may expire, so give each independent effect
 // its own job. Worker.Run does the resending, so set Target.Auth even if your SDK has its own credentials.
 //
-// If the contract has a Lookup, the worker calls it first, and doesn't resend until the last request is 45 seconds old. While
-// the lookup is down or throttled, it waits until that request is 30 minutes old, or for SettlesWithin if that is longer. It doesn't
-// wait for a lookup that lacks a permission. Neither delay applies in the last ten minutes before Intent.Expires. If you
+// If the contract has a Lookup, the worker calls it first. It waits a short while for a late request to turn up, and longer for a lookup that is down or throttled, but then resends anyway, which can cause a duplicate. It doesn't wait for a lookup that lacks a permission. Neither delay applies in the last ten minutes before Intent.Expires. If you
 // set that and rely on Worker.RunOnce, call RunOnce more often than every ten minutes.
 //
 // The action is held for an operator if the last resend fails too, or after a 2xx or 3xx that the contract doesn't describe.

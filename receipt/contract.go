@@ -218,8 +218,7 @@ type Contract struct {
 	PendingLimit time.Duration
 
 	// PollInterval is the time between calls of Lookup for a pending action. By default it grows
-	// with the action's age, to at most a quarter of the time spent pending, and stays between 5
-	// seconds and an hour. Only a Worker uses it: recovery.Recover polls every pending action on each call.
+	// with the action's age, from 5 seconds to an hour. Only a Worker uses it: recovery.Recover polls every pending action on each call.
 	PollInterval time.Duration
 
 	// Where returns a hint for the operator who reviews a hold: a link to the request in the

@@ -27,7 +27,7 @@ import (
 //  3. HTTP.ParseResponse decides, unless it returns nil and nil.
 //  4. A stream or a gRPC call that ends in an error proves nothing.
 //  5. A 2xx status is a receipt. But if the contract has a Reference and no ParseObject, a web page
-//     proves nothing. A page has the type text/html, and starts with "<" after any space or byte order mark.
+//     proves nothing.
 //  6. A status in HTTP.FinalStatuses is [ErrRejected].
 //  7. A 307 or 308 is [ErrRedirect].
 //  8. A 409 is [ErrInFlight] if the request has a KeyTTL.

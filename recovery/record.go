@@ -51,25 +51,18 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 // Record writes an intent to the log, and returns the claim for its first request. in.Action must be set;
 // see [intent.Intent.WithAction]. opts may be nil, and only its Lease and Alone are used.
 //
-// target describes the service that in.Target names. Pass the same one to [Recover], because the log keeps
-// only its name and the guarantees of its contract. If you send with [Claim.Do] or [Claim.Finish], a target
-// with only a Contract is enough.
+// target describes the service that in.Target names. Pass the same one to [Recover]. [Claim.Do] and [Claim.Finish] need only its Contract.
 //
-// Unless you need the claim, use [Send]. Unlike Send, Record and the claim's request are interrupted when their
-// context ends, as at a shutdown or when a customer closes the page. That can leave the outcome unknown, so check
-// that the context hasn't ended, and then detach it with [context.WithoutCancel].
+// Unless you need the claim, use [Send]. Canceling Record or the claim's request can leave the outcome unknown, so check that ctx hasn't ended, and then detach it with [context.WithoutCancel].
 //
-// A nil error means that this call has recorded the intent durably, and that you should send the
-// request now. If Record returns an error, don't send it:
+// A nil error means that the intent is durably recorded, and that you should send the request now. After an error, don't send it:
 //
-//   - If the action is already recorded, as after a redelivery, the error is a [*RecordedError] that
-//     holds its outcome. This is the case even if the action took effect.
-//   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch]. To accept
-//     differences that don't matter, set target.Equivalent.
+//   - If the action is already recorded, a [*RecordedError] holds its outcome, even if it succeeded.
+//   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch]. See Target.Equivalent.
 //   - If an earlier action of the job is still open, the error is that action's
-//     [intentlog.HeldError] or [intentlog.PendingError], and its Waiting field names the new action.
+//     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].
-//   - If an operator has ended the job with "intentctl give-up", the error matches [intentlog.ErrGivenUp].
+//   - If an operator has given up the job, the error matches [intentlog.ErrGivenUp].
 //   - If the store failed, the intent may have been recorded anyway. Call Record again. If that
 //     returns a RecordedError, leave the action to [Recover].
 func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
@@ -167,9 +160,7 @@ func claimOf(c *engine.Claim) *Claim {
 	return &Claim{c.Request, c}
 }
 
-// Send sends the recorded request once, applies the contract to the response, and records the result. It
-// uses the Base, Auth, Transport, Timeout and MaxDuration of the target that you passed to [Record], or to
-// [Recover] in Options.Targets. If that target has a Send function, it calls that instead.
+// Send sends the recorded request once, applies the contract to the response, and records the result. It uses the target that you passed to [Record] or [Recover], including its Send function if it has one.
 //
 // If the request took effect, Send returns a receipt that holds the response. Otherwise it returns one of
 // the errors listed at [Claim.Finish]. The receipt includes a body of up to 16 MiB, but the log keeps only
@@ -227,20 +218,13 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 // Finish records the result of a request that you sent yourself, for example by SMTP or gRPC. For
 // HTTP prefer [Claim.Send] or [Claim.Do], because an http.Client may silently resend a request.
 //
-// Finish doesn't call the target's Ready. Call that before you send, and if it fails, send nothing and pass
-// [receipt.ErrUnprocessed].
-//
-// Send only one request per claim, even if it has an idempotency key, and turn off your client's
-// retries. Otherwise Finish could take the rejection of a second request as proof that the action
-// had no effect.
+// Call the target's Ready before you send, and send nothing if it fails. Send only one request per claim, even with an idempotency key, and turn off your client's retries. Otherwise a second request's rejection could be taken as proof that the action had no effect.
 //
 // sendErr says what happened:
 //
 //   - nil: the request took effect. r is its receipt, and may be nil.
-//   - An error of package receipt, such as [receipt.ErrRejected], or [receipt.ErrUnprocessed] for a
-//     request that was never sent.
+//   - An error of package receipt, such as [receipt.ErrRejected], or [receipt.ErrUnprocessed] if Ready failed or the request was never sent.
 //   - For a rate limit, a [*receipt.ResponseError] with the status code 429 and ErrUnprocessed as its Err.
-//     Recover can then retry without spending the limit on another lookup.
 //   - Any other error: the result is unknown.
 //
 // Finish returns the outcome of the action:
@@ -248,7 +232,7 @@ func receiptOf(out engine.Outcome, err error) (*receipt.Receipt, error) {
 //   - nil: the request took effect.
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will. A rejected retry usually
 //     doesn't prove that, since the first request may have arrived.
-//   - [intentlog.PendingError]: the service has accepted the request, and the result comes later.
+//   - [intentlog.PendingError]: the service will report the result later.
 //   - [intentlog.HeldError]: the action stays open until [Recover] decides on it.
 //   - Any other error: the result couldn't be recorded. Finish may be called again.
 //

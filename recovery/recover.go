@@ -104,55 +104,24 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 
 // Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix
 // [0, H), where H is the end of the log when the call begins, and returns a decision for the first open
-// action of each job, oldest first, and then by action ID. It skips jobs that were claimed too recently; see
-// [Options.Lease] and [Options.Alone]. So an empty result doesn't mean that nothing is in doubt. To learn
-// an action's outcome, call [Receipt].
+// action of each job, oldest first. It skips recently claimed jobs (see [Options.Lease]), so an empty result doesn't mean that nothing is in doubt. To learn an action's outcome, call [Receipt].
 //
-// Recover only decides. It records no events and sends nothing but lookups and health checks, so it is safe to
-// call at any time. Use [Decision.Apply] to carry out each decision. On Fluss it still needs write permission,
-// because it appends a marker row to each bucket to be sure that it reads the log to its end.
+// Recover records no events and sends nothing but lookups and health checks, so it is safe to
+// call at any time. On Fluss it still needs write permission. Use [Decision.Apply] to carry out each decision.
 //
-// lookup is called for the actions whose requests may have arrived, in random order, for up to 8 at a time.
-// If it is nil, each contract's own Lookup is used, and without one Recover decides from the log alone.
-//
-// A lookup can ask only one service. If opts.Targets has several, set the Contract.Lookup of each
-// and pass nil. Recover returns an error if it is given a lookup together with several targets, or with
-// a contract that has its own.
+// lookup is called concurrently for the actions whose requests may have arrived. If it is nil, each contract's own Lookup is used, and without one Recover decides from the log alone. It is an error to pass a lookup together with several targets, or with a contract that has its own.
 //
 // Without opts.Targets, lookup is called for the actions of every target in the log. It must then check
 // the request's Intent.Target, and return [receipt.ReasonNoLookup] for a service that it can't ask.
 // Returning [receipt.ErrAbsent] instead could cause a second effect.
 //
-// Recover also returns HoldUnknown for each action that may have taken effect twice, and for each
-// open job whose events are damaged, for example by a wrong checksum. A damaged job has the reason
-// [receipt.ReasonCorruptHistory], and doesn't keep the other jobs from being decided.
-//
-// If the log can't be read completely, or if ctx is canceled, Recover returns an error and no
-// decisions. If the store's Scan stops with [store.ErrCorrupt], Recover finds the other jobs through the
-// store's List method. It returns the error instead if the store has no such method, or if Options.Audit is set.
+// Recover also returns HoldUnknown for each action that may have taken effect twice, and, with [receipt.ReasonCorruptHistory], for each open job whose events are damaged. If the log can't be read completely, or ctx is canceled, it returns an error and no decisions. A damaged job doesn't keep the others from being decided, but Recover can fail with [store.ErrCorrupt] if Options.Audit is set or the store has no List method.
 //
 // # Outages and rate limits
 //
-// Recover backs off if an action's retries keep failing. The first ten aren't delayed. After that, the wait starts
-// at up to two seconds, and doubles every ten retries, up to 15 minutes. It never exceeds half the time until the
-// intent expires or, if a request may have arrived, until its idempotency key does. Meanwhile the decision is
-// HoldUnknown, and its Apply records nothing and returns an [intentlog.HeldError] that says when the retry is due.
-// Lookups aren't delayed, and [Options.Alone] and an operator's [intentlog.Resend] skip the wait.
+// Recover never sleeps. It decides HoldUnknown instead of Retry while the target's Ready fails, and while it backs off from an action whose retries keep failing. A backoff lasts at most 15 minutes, and less if the intent is about to expire. Apply's [intentlog.HeldError] says when it ends. [Options.Alone] and an operator's [intentlog.Resend] skip it.
 //
-// Recover calls Ready once for each target that has retries. If it fails, those retries become HoldUnknown with
-// [receipt.ReasonUnreachable]. Applying them records nothing, and a later Recover offers them again.
-//
-// Recover never sleeps. If 24 consecutive lookups for one target time out, or are told to wait for more than a
-// second, it skips that target's remaining lookups and treats them as throttled, so that other services
-// aren't kept waiting. It never skips the lookup for an audit, or for an action that an operator wants resent.
-// The skipped actions wait for the next call, so don't rely on a single call at startup.
-//
-// A throttled lookup leaves an existing hold as it is, and the next call of Recover asks again, whatever the
-// lookup's Retry-After said. If a retry gets a 429, 503 or 403, Recover usually decides Retry again without
-// another lookup, as long as the idempotency key is valid or the request is Repeatable.
-//
-// Even so, lookups can use up a rate limit that they share with writes. If that stalls recovery,
-// [pace the target].
+// If a target's lookups keep timing out or being throttled, Recover may leave the rest for the next call, so don't rely on a single call at startup. The next call asks again regardless of a lookup's Retry-After. If lookups use up a rate limit that they share with writes, [pace the target].
 //
 // [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#rate-limits-that-count-lookups
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
@@ -403,30 +372,13 @@ func decisionOf(p *engine.Plan) Decision {
 	return Decision{Request: p.Request, Kind: Kind(p.Decision), Receipt: p.Receipt, Reason: p.Reason, Message: p.Message, plan: p}
 }
 
-// Apply records the decision in the log. For [Retry] it returns a claim, and you must then send the
-// request. For any other decision the claim is nil, and the error is the action's outcome: nil for
-// [Reconcile], an [intentlog.HeldError] for [HoldUnknown], and so on.
+// Apply records the decision in the log, if there is anything to record. For [Retry] it returns a claim, and you must then send the request. Otherwise the error is the action's outcome: nil for [Reconcile], an [intentlog.HeldError] for [HoldUnknown], and so on. A confirmed action stays confirmed despite a hold.
 //
-// Test the claim, not the Kind, to know whether to send. Apply checks the decision again, and if the
-// idempotency key or the intent has expired in the meantime, it returns an error in place of a claim.
+// Test the claim, not the Kind, to know whether to send. Apply returns an error for a Retry if the idempotency key or the intent has since expired, or if Worker.Call left the request's credentials out of the log, in which case a Worker must send it.
 //
-// If the decision is out of date, the error matches [store.ErrConflict]; call Recover again. That happens if
-// the job has changed, if the decision was already applied, or if a hold was waiting for a Retry-After that has now
-// passed. So if two processes recover at the same time, only one of them gets a claim.
+// If the decision is out of date or already applied, the error matches [store.ErrConflict]; call Recover again. So if two processes recover at once, only one gets a claim. A receipt that the lookup found is recorded even if the job has changed.
 //
-// If ctx ends while a Retry is being recorded, as during a shutdown, Apply lets that write finish, records that
-// the request wasn't sent, and returns the context's error without a claim. A later Recover offers the request
-// again. Each of the two writes gets five more seconds. If the log needs longer, the request may count as sent.
-//
-// A receipt that the lookup found is recorded even if the job has changed. The same goes for a failure
-// that it found, unless another request is in flight.
-//
-// Some decisions have nothing to record: those that are already in the log, and holds for damaged
-// events, a duplicate effect, an audit, an unknown target, a failed Ready or a backoff. A confirmed action stays
-// confirmed despite such a hold, so [Receipt] still returns its first receipt.
-//
-// If the action was recorded by Worker.Call, and its request had credentials that were left out of
-// the log, Apply returns an error instead of a claim. Leave that action to a Worker.
+// If ctx ends while a Retry is being recorded, Apply records that the request wasn't sent and returns the context's error. A later Recover offers the request again. But if the log takes more than a few seconds, the request may count as sent.
 func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 	if d.plan == nil {
 		return nil, errors.New("this Decision didn't come from recovery.Recover, so it can't be applied; call Recover again")

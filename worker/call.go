@@ -30,12 +30,10 @@ const OutcomeHeader = "Intentlog-Outcome"
 //		return err
 //	})
 //
-// A nil error means that the request took effect and that fn succeeded. After a crash, or when a
-// queue redelivers the job, make the same call again. If the action has already completed, nothing
+// A nil error means that the request took effect and that fn succeeded. After a crash or a redelivery, make the same call again. If the action has already completed, nothing
 // is sent and the SDK receives the recorded response.
 //
-// Call replaces the SDK's idempotency key, even one that you chose, because it can't tell that from the
-// random keys that SDKs generate. If your program already sends its own keys, make the contract's
+// Call replaces the SDK's idempotency key, even one that you chose. If your program already sends its own keys, make the contract's
 // HTTP.Key return them. Otherwise work that an earlier release has started can take effect twice.
 //
 // # Requests
@@ -56,26 +54,20 @@ const OutcomeHeader = "Intentlog-Outcome"
 // refused with [intentlog.ErrMismatch], and one whose body exceeds 1 MiB with [intent.ErrInvalid]. After any
 // refusal, the call doesn't send the action again.
 //
-// Use one Call for each effect, and a [Job] if they belong together. If a single SDK method makes
-// several requests with effects, such as a multipart upload, run it in Target.Send instead.
+// Use one Call for each effect. For SDK methods that make several requests, and for setting up a client, see https://github.com/intentlog/intentlog/blob/main/docs/clients.md.
 //
 // # Errors
 //
 // Call returns the error that [Worker.Do] would return for the request, joined with the error from
-// fn and with any refusal, even one that fn ignored. The result matches [intentlog.ErrNoEffect] only because
-// of the action's outcome, never because of the other two. If fn doesn't make the request, Call
+// fn and with any refusal, even one that fn ignored. Only the action's outcome can make it match [intentlog.ErrNoEffect]. If fn doesn't make the request, Call
 // reports the recorded outcome, or [intentlog.ErrNoRequest] if there is none and fn returned nil.
 //
-// An SDK's error doesn't mean that the request is over. After a 429, for example, the SDK returns its
-// usual error, but [Worker.Run] will still send the request. Before you fall back to another
+// An SDK's error doesn't mean that the request is over. After a 429, for example, [Worker.Run] will still send it. Before you fall back to another
 // provider, withdraw it with [Worker.Cancel], unless the error matches ErrNoEffect.
 //
-// An error that matches [receipt.ErrNoBody] means that the action took effect, but that there is no
-// response to give to the SDK, so whatever fn produced must not be used. This happens if the response
-// was too long to record, or if the action was confirmed by an operator, a webhook or a lookup; see
-// HTTP.ObjectIsResponse in the contract. [Worker.Receipt] returns what is known about the effect.
+// [receipt.ErrNoBody] means that the action took effect, but that there is no response to replay, for example because an operator confirmed it. Don't use what fn produced; call [Worker.Receipt] instead.
 //
-// Call waits until the outcome is recorded, whether or not fn reads the response, unless ctx ends
+// Call waits until the outcome is recorded, unless ctx ends
 // first. A request that starts after fn has returned is refused.
 func (w *Worker) Call(ctx context.Context, job, name string, request intent.Pattern, fn func(context.Context) error) error {
 	if err := ids.CheckAction(job, name); err != nil {

@@ -16,29 +16,23 @@ import (
 )
 
 // Do performs one action of a job: it records the request, sends it, and records the outcome. If the
-// action already has an outcome, Do returns it and sends nothing, so it is always safe to call Do
-// again with the same arguments.
+// action already has an outcome, Do returns it and sends nothing, so it is always safe to repeat the call.
 //
 // A nil error means that the request took effect. [intentlog.ErrNoEffect] means that it didn't and never will.
-// A [intentlog.PendingError] means that the service has accepted the request and will report the result later.
+// A [intentlog.PendingError] means that the service will report the result later.
 // After any other error the outcome may be unknown, so call Do again, unless [intentlog.IsPermanent] is true.
 // [Worker.Run] also continues the action, but only if it was recorded before the error.
 //
-// The service receives JOB/NAME as the idempotency key, unless the intent has its own in a header or
-// the contract sets HTTP.Key. Two actions of a job can't have the same key and target. in.Action may be
-// empty; if it is set, it must be JOB/NAME.
+// The idempotency key is JOB/NAME, unless the intent's header or the contract's HTTP.Key sets another. Two actions of a job can't have the same key and target. in.Action must be empty or JOB/NAME.
 //
-// While the service is unreachable or busy, Do keeps trying for up to 20 seconds, or until it has sent
-// Target.MaxSends requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also
+// While the service is unreachable or busy, Do keeps trying for up to 20 seconds or Target.MaxSends requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also
 // waits out a longer Retry-After that ends before it. If another worker is processing the job, Do waits
 // for up to a minute.
 //
-// Calls for the same job run one at a time. If an earlier action of the job has no outcome, Do first
-// tries to resolve that one. If it can't, it records and sends nothing, and returns the earlier
+// Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it, Do records and sends nothing, and returns the earlier
 // action's [intentlog.HeldError] or [intentlog.PendingError] with Waiting set.
 //
-// When ctx ends, Do returns its error. A request in flight still completes and its outcome is
-// recorded, but any retry is left to Run or to the next call.
+// When ctx ends, Do returns its error. A request in flight still completes and its outcome is recorded, but any retry is left to Run or to the next call.
 func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*receipt.Receipt, error) {
 	if err := checkAction(job, name, in); err != nil {
 		return nil, err

@@ -8,31 +8,15 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// Report records what a service has said about an action without being asked, typically in a webhook.
-// object is the service's object for the action, such as the payout, and the contract's ParseObject
-// judges it. Verify the webhook's signature before you call Report.
+// Report records an object, such as a payout, that a service has sent about an action, typically in a webhook. Verify the webhook's signature first.
 //
-// Reports may be late, repeated or out of order, and may arrive before the response. What they do
-// depends on the object's state:
+// Reports may be late, repeated or out of order, and may arrive before the response. The contract's ParseObject judges the object, which confirms or rejects an open action, or makes it pending. An inconclusive or conflicting report, such as a success after a rejection, can open a hold instead; see https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#late-evidence.
 //
-//   - A success confirms an open action. If the action was rejected, or was confirmed with another
-//     object, it opens a hold for an operator instead.
-//   - A failure rejects an open action, provided that its requests can have created only one object.
-//     Otherwise it holds the action.
-//   - "Pending" makes an open action pending.
-//   - A state for which ParseObject returns [receipt.ReasonUnclearRefusal] holds a pending action.
+// A nil error means that the report is recorded or adds nothing new, not that the action succeeded. Use [Worker.Receipt] to get the outcome.
 //
-// A nil error means that the report is recorded or adds nothing new. It doesn't mean that the action
-// succeeded: use [Worker.Receipt], or the store's OnOutcome, to get the outcome.
+// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent, if the object isn't the one that the action is waiting for, or if a confirmed action is reported as failed. Your program must handle that last case, such as a returned payout. If the action isn't recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge the object, Report returns its error.
 //
-// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent, if the object
-// isn't the one that the action is waiting for, or if a confirmed action is reported as failed. A
-// returned payout is an example of the last case, and is for your program to handle. If the action
-// isn't recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge the object, Report
-// returns its error.
-//
-// Report never calls the service, but it may block while another action of the same job is being
-// sent.
+// Report never calls the service, but it may block while another action of the same job is being sent.
 func (w *Worker) Report(ctx context.Context, job, name string, object []byte) error {
 	return w.intervene(ctx, Span{Kind: SpanReport, Action: ids.Action(job, name)}, func(ctx context.Context) (engine.Outcome, error) {
 		return w.engine.Report(ctx, job, name, object)
@@ -49,11 +33,10 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // can still perform it.
 //
 // Cancel blocks while another call has claimed the job, for up to a minute if that call is in
-// another worker. It doesn't wait for a job that only stands in line for the target's limits.
+// another worker.
 //
 // In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded, for
-// example because an SDK's login failed. It records the name as canceled and returns nil, so that no later
-// run can perform the action. Later runs get a [intentlog.RejectedError] with ReasonCanceled for it, and
+// example because an SDK's login failed. It returns nil, and no later run can perform the action. Those runs get a [intentlog.RejectedError] with ReasonCanceled, and
 // must take the same fallback as this one, so don't treat that error as a decline. An error from Cancel
 // that isn't permanent keeps the job unfinished, so pass a context that hasn't ended.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c intentlog.Cancellation) error {

@@ -44,9 +44,7 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 	return j
 }
 
-// Job runs fn, which performs several actions as one job. After a crash, or when a queue redelivers
-// the job, call Job again with the same function. fn then runs from the start, and the actions that
-// are already done return their recorded outcomes, even if fn gives them a deadline that has passed.
+// Job runs fn, which performs several actions as one job. After a crash or a redelivery, call Job again with the same function. fn then runs from the start, and the actions that are already done return their recorded outcomes.
 //
 // For that to work, fn must request the same actions under the same names in every run. Get anything
 // that could differ, such as the time or a model's answer, from [Compute].
@@ -55,23 +53,11 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // [intentlog.ErrAbandoned] or an error from [GiveUp]. Later calls return the same result without running
 // fn. After any other error the job is unfinished, and you must call Job again.
 //
-// An action may still be open when fn returns, for example because fn only enqueued it. If fn's result
-// would finish the job, Job first tries to complete that action. But if fn has given up, or the action is
-// held and no worker is retrying it at that moment, Job leaves it to [Worker.Run]. If the action stays open,
-// Job returns its [intentlog.HeldError] or [intentlog.PendingError]. An open action may still take
-// effect, so fn must withdraw it with [Worker.Cancel] before it reports it as failed.
+// If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action may still take effect, so fn must withdraw it with [Worker.Cancel] before reporting it as failed.
 //
-// The job also stays unfinished, whatever fn returns, if one of its steps has no final answer: the last
-// Do, Call or Enqueue for that name returned an error that isn't permanent, such as [intentlog.ErrClosed] or a
-// HeldError; the function of a Call failed before it made the request; or a Compute couldn't use the log.
-// Job then returns that step's error in place of fn's result. So a shutdown can't lose an email, even if fn
-// ignores the email's error. To finish without such an action, call Worker.Cancel for it in fn. The step
-// is withdrawn, for later runs too, if Cancel returns nil. After an error that isn't permanent, the
-// Cancel itself has no final answer. Only calls for this job count, and only if they use fn's context or
-// its [Job].
+// The job also stays unfinished, whatever fn returns, if one of its steps has [no final answer], as when Do returns [intentlog.ErrClosed] or the function of a Call fails before making its request. Job then returns that step's error. To finish without such an action, call Worker.Cancel for it in fn. Only this job's steps count, and only if they use fn's context or its [Job].
 //
-// The first run is recorded before fn starts. From then on, [Worker.Unfinished] lists the job even if fn fails at
-// once or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
+// Once fn has started, [Worker.Unfinished] lists the job even if fn fails or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
 // don't acknowledge its message before Job has returned. Return [GiveUp] for input that can never
 // succeed.
 //
@@ -79,10 +65,9 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
 // return [intentlog.ErrJobDone].
 //
-// Starting and finishing a job each cost one commit, in addition to those of its actions
-// and computations. Replaying an action or a computation costs one round trip to the log.
-//
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
+//
+// [no final answer]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#unfinished-work
 func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *Job) error) error {
 	_, err := w.runJob(ctx, job, func(ctx context.Context, j *Job) ([]byte, error) { return nil, fn(ctx, j) })
 	return err

@@ -20,8 +20,7 @@ import (
 // pending actions, and takes over the jobs of workers that have died. It also deletes old jobs and
 // calls Options.OnHold. Each target's enqueued actions are sent roughly in order, and its retries don't wait for them.
 //
-// A held action is checked again after a second at first, and then at growing intervals: up to 5
-// minutes while the service is unreachable, and up to several hours for other reasons. If an action
+// A held action is checked again at growing intervals: up to a few minutes while the service is unreachable, and up to several hours for other reasons. If an action
 // needs an operator's decision, Run keeps calling the contract's Lookup, but doesn't send the
 // request again. During an outage, a circuit breaker holds back the rest of the backlog; see
 // Target.BreakerThreshold.

@@ -81,7 +81,7 @@ type Options struct {
 	//
 	// A hold that needs a decision is reported within seconds. One that may resolve automatically, or
 	// whose target another worker may know, is reported after a minute. While new holds keep arriving, they
-	// are reported in batches of up to about 1,000, up to 5 minutes apart. A hold is usually reported once,
+	// are reported in batches, up to 5 minutes apart. A hold is usually reported once,
 	// and again if it later needs a decision, after a restart, or when another worker has processed it.
 	//
 	// OnHold must return, because no other holds are reported until it does. If it panics, it is called

@@ -13,7 +13,7 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Adyen returns the contract for Adyen's Checkout API. It has no default base URL: set Target.Base
+// Adyen returns the contract for Adyen's Checkout API. Set Target.Base
 // to your endpoint including its version, such as https://checkout-test.adyen.com/v71, so that paths
 // look like /payments. Send your API key in the X-API-Key header.
 //
@@ -22,11 +22,9 @@ import (
 // programs that use the account. A response with another reference than the request's is held as a conflict.
 //
 // A payment that is Refused or Cancelled is rejected, even though its status is 200, and so is a
-// request that fails with the errorType "validation". A payment that is Authorised has taken effect.
-// So has one that is PartiallyAuthorised; check its amount if you allow partial authorizations.
+// request that fails with the errorType "validation". An Authorised or PartiallyAuthorised payment has taken effect, so check the amount if you allow partial authorizations.
 //
-// A payment is pending while it waits for the shopper or the bank, as with RedirectShopper or
-// Received. Send /payments/details in a separate job, because the pending payment blocks its own.
+// A payment is pending while it waits for the shopper or the bank. Send /payments/details in a separate job, because the pending payment blocks its own.
 // Captures, refunds, reversals, amount updates and cancellations of payments or orders are always
 // pending at first.
 //

@@ -19,18 +19,17 @@ import (
 // URL is https://api.github.com, so paths look like /repos/OWNER/REPO/issues. For GitHub Enterprise
 // Server, set Target.Base to https://HOST/api/v3. Set Target.Auth to intentlog.Bearer with a token.
 //
-// A 404, a 410 and a failed validation reject the action. Note that GitHub also answers 404 if the
+// A 404, a 410 and a failed validation reject the action. GitHub also answers 404 if the
 // token has no access to a private repository. Recovery retries after a rate limit, and when
-// GitHub asks it to, as for a merge whose base branch has just moved.
+// GitHub asks it to.
 //
 // The receipt's Reference is the object's id, not its number. A 202, as for a fork, confirms the
-// action, but means only that GitHub has started the work. The exception is a deployment, where a
-// 202 means that GitHub has merged the default branch instead of deploying; that action is held.
+// action, but means only that GitHub has started the work. For a deployment, a 202 means that GitHub hasn't deployed, and holds the action.
 //
 // The lookup finds a new issue or pull request among the latest 1,000, and a comment among the
 // first 3,000 of its issue. The request's title or body must contain the action's ID as a separate
 // word, for example in an HTML comment. The object must have the same title and body, and the
-// token's user as its author. An installation token can't ask for its own identity, so with one,
+// token's user as its author. With an installation token,
 // any app counts as the author.
 //
 // Sources: https://docs.github.com/en/rest/using-the-rest-api/troubleshooting-the-rest-api,

@@ -27,13 +27,11 @@ import (
 // Contract.Key returns for the action; PayPal keeps that for 30 days. Other requests are not
 // deduplicated, and have taken effect once PayPal accepts them.
 //
-// Declines and validation errors reject the action. An error that says that the work is already
-// done, such as ORDER_ALREADY_CAPTURED or DUPLICATE_INVOICE_ID, holds it as a conflict. A payout is also
+// Declines and validation errors reject the action. An error such as ORDER_ALREADY_CAPTURED, which says that the work is already done, holds it as a conflict. A payout is
 // rejected for good if your own balance is too low, so after a top-up, send it again under a new name.
 //
 // Creating an order takes effect even though the order is not paid yet. Once an order has a payment,
-// the contract judges that payment, because an order is COMPLETED even if its capture is DECLINED.
-// Likewise it judges a payout by its item, because a batch is a SUCCESS even if the item has FAILED.
+// the contract judges that payment rather than the order, and it judges a payout by its item rather than its batch.
 // An action is pending while its object is PENDING, or its payout is UNCLAIMED or ONHOLD. It is
 // held for manual review if its payout is BLOCKED or REVERSED, its capture has FAILED, or its
 // authorization is VOIDED. The receipt's Reference is the ID of the order, payout batch, capture,

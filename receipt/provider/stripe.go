@@ -20,13 +20,12 @@ import (
 // paths must begin with /v1/. Set Target.Auth to intentlog.Bearer with your secret key.
 //
 // Stripe keeps the idempotency key of a POST for 24 hours and replays its response, even a decline.
-// DELETE requests have no key. If an action's first request receives a replayed response, something
-// else has used its key, such as a program with another log, and the action is held as a conflict.
+// DELETE requests have no key. If an action's first request gets a replayed response, something else has used its key, and the action is held as a conflict.
 //
 // Stripe replays a 500 too. Such an action stays on hold, without asking for a review, until its key is about
 // to expire. To settle it sooner, report the payment's webhook, or check with Stripe and resolve the hold.
 //
-// Requests to /v1/ take a form, so pass url.Values as the intent's body. A response counts as Stripe's only if its
+// Pass url.Values as the intent's body. A response counts as Stripe's only if its
 // Request-Id header begins with req_, which a fake in a test must imitate.
 //
 // A 402 rejects the action, as do common validation errors. Trying to capture or confirm a payment
@@ -43,30 +42,22 @@ import (
 // Any other request has taken effect once Stripe accepts it.
 //
 // A payment is pending while it waits for the customer (requires_action) or the bank (processing).
-// If a PaymentIntent that was created with confirm=true has required action, it stays pending until
-// it succeeds or is canceled, even after the customer fails 3-D Secure: they can still pass on a
-// second try. To charge another card, cancel it first, as in the recipe for an [abandoned payment].
+// Once a PaymentIntent created with confirm=true has required action, it stays pending until it succeeds or is canceled, even if the customer fails 3-D Secure. Cancel such an [abandoned payment] before you charge another card.
 //
-// A decline without such a step rejects the action, so don't give that PaymentIntent's client secret to
-// the customer. That includes a 402 with the code authentication_required, for which the recipe for
-// a [card that needs authentication] shows how to start a new payment.
+// A decline without such a step rejects the action, even for a [card that needs authentication], so don't give that PaymentIntent's client secret to the customer.
 //
-// A PaymentIntent or an invoice can be paid only once, and each request to /confirm or to
-// /v1/invoices/{id}/pay is one attempt to pay it. The action is rejected when that attempt fails or
+// Each request to /confirm or /v1/invoices/{id}/pay is one attempt to pay. The action is rejected when that attempt fails or
 // is replaced by another. If another attempt succeeds first, the action is held as a conflict.
 // Attempts are told apart by their payment method, so name it in the request when you pay an
 // invoice.
 //
 // # A nil error doesn't always mean "paid"
 //
-// It means that the request has done what it asked for. In these states the money hasn't been
-// collected, or not all of it, so check the object's status before you ship:
+// In these states the money hasn't been fully collected, so check the object's status before you ship:
 //
 //   - a PaymentIntent that was created without confirm=true, whatever its status
-//   - a PaymentIntent in requires_capture, and a charge with capture=false: the amount is only
-//     authorized, or only partly captured
-//   - a PaymentIntent in requires_confirmation with confirmation_method=manual: the customer has
-//     authenticated, and you must confirm it again in a new action
+//   - a PaymentIntent in requires_capture, and a charge with capture=false
+//   - a PaymentIntent in requires_confirmation with confirmation_method=manual, which you must confirm again in a new action
 //   - a new invoice, Checkout Session or subscription, which may be a draft, open or incomplete
 //
 // # Lookups and webhooks
@@ -79,11 +70,7 @@ import (
 //
 // Pass an event's data.object to recovery.Report or Worker.Report. Reports are accepted for the requests listed above
 // and for those that create a searchable object. Report returns an error for an event that can't be
-// attributed to the request, and polling then determines the outcome. Examples are
-// payment_intent.created, the result of another attempt, and invoice.paid, which doesn't say which
-// attempt has paid. Report also returns such an error for payment_intent.payment_failed if the request
-// created the PaymentIntent and the action was never pending. The response to the request, or to its
-// retry, then determines the outcome.
+// attributed to the request, such as payment_intent.created, invoice.paid or some payment_intent.payment_failed events. The response, a retry or polling then determines the outcome.
 //
 // Sources: https://docs.stripe.com/api/idempotent_requests, https://docs.stripe.com/error-low-level,
 // https://docs.stripe.com/error-codes, https://docs.stripe.com/payments/paymentintents/lifecycle,

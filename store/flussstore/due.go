@@ -12,7 +12,7 @@ import (
 
 // Due implements [store.WorkerStore]. Leases are local to the process, so several workers may get the
 // same job, and each of them polls every pending action. To make that rarer, a store that has heard of other workers
-// returns jobs that fell due within five seconds of each other in an order of its own. Another worker's job
+// returns jobs that fell due at about the same time in an order of its own. Another worker's job
 // becomes due at most lease after its last event.
 //
 // At startup, Due returns none of a bucket's jobs until it has read that bucket in the background.

@@ -13,11 +13,7 @@ import (
 //	...
 //	_, err = tx.ExecContext(ctx, query, args...) // database/sql; with pgx, tx.Exec
 //
-// After the transaction commits, a running Worker picks the action up within a second, or
-// immediately if you call Worker.Wake. Without a Worker, the next recovery.Recover decides Retry
-// for it, and your loop sends it, provided that you pass its target to Recover.
-//
-// If the transaction rolls back, nothing is sent. A job's actions are sent one at a time, in the
+// If the transaction rolls back, nothing is sent. If it commits, a running Worker picks the action up within a second (see Worker.Wake). Without a Worker, the next recovery.Recover that is given its target decides Retry for it. A job's actions are sent one at a time, in the
 // order in which they were enqueued.
 //
 // Enqueueing the same request again has no effect, so it is safe to retry the transaction.

@@ -72,13 +72,11 @@ type Options struct {
 	//
 	// A call fails if it returns any other error, panics, or takes longer than Timeout. On a
 	// timeout, ctx is canceled and tx is rolled back, even if the function hasn't returned. A
-	// failed call is retried with a backoff that grows from 1 second to 5 minutes, while other
+	// failed call is retried with a backoff of up to 5 minutes, while other
 	// jobs' outcomes are still delivered. Failures are logged, as errors if they persist, and
 	// intentctl list then shows them. A job is never deleted while it has an undelivered outcome.
 	//
-	// If OnOutcome falls more than 128 outcomes behind, callers are slowed down so that it can catch
-	// up: each waits for up to 500 ms after its outcome has been recorded, but never for more than a
-	// tenth of the time that is left until its context's deadline.
+	// If OnOutcome falls far behind, callers wait briefly after their outcomes are recorded, so that it can catch up.
 	//
 	// Once a log has been opened with OnOutcome, it queues the outcomes recorded by every process,
 	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded before

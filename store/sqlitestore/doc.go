@@ -40,8 +40,7 @@
 // store remains usable.
 //
 // If an fsync fails, nobody knows whether the commit reached the disk. Load, Append and Scan then
-// return [store.ErrPoisoned] until a new commit has succeeded and overwritten the doubtful one. The
-// store attempts that at most once a second. Checkpoints are left to SQLite, which silently retries
+// return [store.ErrPoisoned] until a new commit has succeeded and overwritten the doubtful one. Checkpoints are left to SQLite, which silently retries
 // one that fails.
 //
 // # Detecting damage

@@ -46,7 +46,7 @@ type Options struct {
 	// it back; return an error to undo your writes.
 	//
 	// A call fails if it returns an error, panics, or takes more than 2 seconds. It is retried with
-	// a backoff that grows from 1 second to 5 minutes, while other jobs' outcomes are still
+	// a backoff of up to 5 minutes, while other jobs' outcomes are still
 	// delivered. Failures are logged, as errors if they persist, and intentctl list then shows them.
 	// A job is never deleted while it has an undelivered outcome.
 	//

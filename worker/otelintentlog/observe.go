@@ -35,12 +35,9 @@ const maxStatsTime = 5 * time.Second
 //	intentlog.outcomes.undelivered    jobs with an outcome that OnOutcome hasn't accepted; at most 1,000
 //	intentlog.undelivered.oldest.age  age of the oldest undelivered outcome
 //
-// Ages are in seconds, and zero if there is nothing to measure. A gauge with attributes has values
-// only for the targets that it applies to. All workers of a log report the same counts and know of
-// each other's breakers, so aggregate them with max, not sum.
+// Ages are in seconds, and zero if there is nothing to measure. All workers of a log report the same counts and breakers, so aggregate them with max, not sum.
 //
-// The collection succeeds even if the log is down or doesn't respond, so the program's other
-// metrics are still exported. The gauges stay registered until the meter provider shuts down.
+// Collection succeeds even if the log is down. The gauges stay registered until the meter provider shuts down.
 func (t *Tracer) Observe(w *worker.Worker) error {
 	var errs error
 	var all []metric.Observable
