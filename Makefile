@@ -23,8 +23,10 @@ api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 .PHONY: test lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules versions platforms
 .NOTPARALLEL:
 
+# The second command is for the simulations that are too slow with the race detector.
 test:
 	go test -race -timeout 45m ./...
+	go test -timeout 30m ./recovery ./worker
 	@$(call each,$(modules),go test ./...)
 
 # actionlint would also run shellcheck and pyflakes where they happen to be installed, and its result
@@ -57,9 +59,9 @@ nightly: sweeps soak comparison mutations fuzz slow-modules versions platforms
 
 # The exhaustive versions of tests that normally run a sample: all random seeds, a fault at every
 # system call, more kills, and every supported version of Flink. These runs also cover the tests
-# that call testenv.Sweep, which make test skips.
+# that call testenv.Sweep, which the race detector skips.
 sweeps:
-	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m ./worker ./examples/payouts
+	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m ./recovery ./worker ./examples/payouts
 	go test -timeout 30m ./worker -run '^TestOutageCost$$' -long
 	INTENTLOG_REQUIRE=time go test -timeout 30m ./store/flussstore -run '^TestRetention'
 	INTENTLOG_REQUIRE=time go test -timeout 30m ./internal/test/simulation -runs 1500

@@ -56,6 +56,7 @@ func (s *shop) failFor(firstResult error) (job string) {
 }
 
 func TestRecoverBacksOff(t *testing.T) {
+	testenv.Long(t)
 	for _, interval := range []time.Duration{time.Minute, 5 * time.Second} {
 		runShop(t, fmt.Sprint(interval), func(t *testing.T, s *shop) {
 			testenv.Sweep(t)
@@ -125,6 +126,7 @@ func TestWhileRecoverBacksOff(t *testing.T) {
 }
 
 func TestBackoffDelaysOnlyTheLoopsRetry(t *testing.T) {
+	testenv.Long(t)
 	runShop(t, "Alone", func(t *testing.T, s *shop) {
 		s.failFor(receipt.ErrUnprocessed)
 		opts := s.options()
@@ -172,6 +174,7 @@ func TestBackoffDelaysOnlyTheLoopsRetry(t *testing.T) {
 
 // The service recovers three minutes before it is too late, which is less than the backoff.
 func TestBackoffLeavesTimeForRetry(t *testing.T) {
+	testenv.Long(t)
 	const lifetime = 12 * time.Hour
 	for _, limit := range []string{"expiry", "key"} {
 		runShop(t, limit, func(t *testing.T, s *shop) {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 // Calls arrive at twice the limit, and their callers give up after two seconds.
@@ -76,6 +78,7 @@ func TestPerSecondWithAbandonedLookups(t *testing.T) {
 
 // Orders arrive at twice the limit, so the oldest in the backlog is always about to expire.
 func TestPerSecondWithExpiringBacklog(t *testing.T) {
+	testenv.Long(t)
 	for _, kind := range []string{"HTTP", "function"} {
 		runShop(t, kind, func(t *testing.T, s *shop) {
 			if kind == "function" {

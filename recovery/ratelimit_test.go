@@ -21,6 +21,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/worker"
@@ -94,6 +95,7 @@ func hang(r *http.Request) *http.Response {
 
 // 150 lookups and 150 retries need ten minutes' worth of the limit.
 func TestRateLimitBacklog(t *testing.T) {
+	testenv.Long(t)
 	for name, limit := range thirtyAMinute {
 		withBothAPIs(t, name, func(_ *testing.T, s *shop) {
 			s.gateway = limit()
@@ -123,6 +125,7 @@ func TestRateLimitWithoutBurst(t *testing.T) {
 
 // By default, nginx's limit_req answers 503 and HAProxy's deny 403. Neither proves that nothing was processed.
 func TestLimiterWithOtherStatus(t *testing.T) {
+	testenv.Long(t)
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusForbidden} {
 		withBothAPIs(t, fmt.Sprint(status, "/one request"), func(t *testing.T, s *shop) {
 			s.gateway = withStatus(status, tokenBucket(time.Second, 1))

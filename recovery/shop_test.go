@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -17,11 +18,17 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
+	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is tiny, so the collector would run all the time
+	m.Run()
+}
 
 // A shop is a program and its payment service, in simulated time. It recovers with either API, so that a
 // test can compare them.

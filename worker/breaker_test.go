@@ -46,6 +46,7 @@ func enqueueForTenants(t *testing.T, w *worker.Worker, prefix string, tenants, e
 
 // No tenant has enough failures to open its own breaker.
 func TestOutageOfAllTenants(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for length, row := range map[time.Duration]struct {
 		reviews       int
@@ -321,6 +322,7 @@ func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
 
 // Five failures open the tenant's own breaker, and its waiting backlog keeps that from being forgotten.
 func TestTenantRecoversAmongBrokenOnes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		hiccups := 5

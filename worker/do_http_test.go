@@ -24,6 +24,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -663,6 +664,7 @@ func TestResponseHeaderRepeatsSecret(t *testing.T) {
 
 // A broker refuses an order with 403 for lack of funds, and the funds arrive six hours later.
 func TestForbiddenIsRetriedUnlessRejected(t *testing.T) {
+	testenv.Long(t)
 	rejecting := keysForDay
 	rejecting.HTTP.ParseResponse = func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 		if resp.StatusCode == http.StatusForbidden {

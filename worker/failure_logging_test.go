@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -241,6 +242,7 @@ func startPayouts(t *testing.T, n int, logged *logLines, poll func(id string) *h
 }
 
 func TestFailingPollsGetLouder(t *testing.T) {
+	testenv.Long(t)
 	for name, row := range map[string]struct {
 		response func() *http.Response
 		want     string

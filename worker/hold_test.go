@@ -530,6 +530,7 @@ func TestResolveSlowAppend(t *testing.T) {
 // Workers restart and appends stall while an operator checks and resolves holds. Each
 // Retry decision leads to a request within two minutes.
 func TestResolveDuringRestarts(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for seed := range testenv.Sample(t, uint64(25)) {
 		runBubble(t, fmt.Sprint(seed), func(t *testing.T) {

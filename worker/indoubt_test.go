@@ -13,6 +13,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
@@ -264,6 +265,7 @@ func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
 // OnHold reports an action's need for a decision once, so a false alarm would also hide the real one. But
 // the retries of a repeatable request never run out, so that alarm is the only one.
 func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
+	testenv.Long(t)
 	for _, isRepeatable := range []bool{false, true} {
 		runBubble(t, fmt.Sprint("repeatable_", isRepeatable), func(t *testing.T) {
 			svc := answering(reply(404, "", "Content-Type", "text/html"))

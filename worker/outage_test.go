@@ -105,6 +105,7 @@ func mustStats(t *testing.T, w *worker.Worker) worker.Stats {
 
 // The figures are those of the table in docs/guarantees.md.
 func TestOutageCost(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const day = 24 * time.Hour
 	outages := []struct {
@@ -183,6 +184,7 @@ func TestOutageCost(t *testing.T) {
 
 // The service fails half of its requests at random.
 func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
+	testenv.Long(t)
 	testenv.Sweep(t)
 	t.Parallel()
 

@@ -208,6 +208,7 @@ func TestPendingInJob(t *testing.T) {
 }
 
 func TestPendingCostsNoGoroutine(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := testenv.Sample(t, 20_000)
 		contract := payouts()

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
@@ -153,6 +154,7 @@ func TestLostRequestRaisesNoAlert(t *testing.T) {
 
 // The service is back in time for a resend, but its lookup never is.
 func TestDelaysCostNoDelivery(t *testing.T) {
+	testenv.Long(t)
 	down := lookupThatReturns(errReset)
 	var failures atomic.Int32
 	erratic := func(context.Context, receipt.Request) (*receipt.Receipt, error) {

@@ -61,6 +61,7 @@ func TestRunServiceOutage(t *testing.T) {
 
 // A service that returns the same error for a day gets few requests.
 func TestRunBackoff(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		contract receipt.Contract
@@ -97,6 +98,7 @@ func TestRunBackoff(t *testing.T) {
 // After a 401, a target with Auth gets an extra try. The breaker refuses that, which must not make the
 // action due any sooner.
 func TestRunBackoffWithRevokedKey(t *testing.T) {
+	testenv.Long(t)
 	testenv.Sweep(t)
 	t.Parallel()
 	requests := func(auth func(*http.Request) error) int {
@@ -403,6 +405,7 @@ func TestRunEnqueued(t *testing.T) {
 }
 
 func TestRunKeepsNothingForWaitingJobs(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 1000
 		log := openFile(t, filepath.Join(t.TempDir(), "log.db")) // not on the heap

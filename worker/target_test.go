@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -325,6 +326,7 @@ func TestLimitsSharedRetryAfter(t *testing.T) {
 }
 
 func TestLimitsSharedByWorkers(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &countingService{slow: 3 * time.Second, respond: func(int) *http.Response { return status(201) }}

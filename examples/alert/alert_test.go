@@ -22,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/examples/alert"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/javatest"
+	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 	"github.com/intentlog/intentlog/worker/intenttest"

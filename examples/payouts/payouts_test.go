@@ -27,6 +27,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 

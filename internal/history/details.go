@@ -19,7 +19,8 @@ import (
 
 // This file defines the event details that are stored as small JSON documents.
 
-// DefaultLease is the lease of a claim that doesn't specify one.
+// DefaultLease is the lease of a claim that doesn't specify one. It is part of the log's format:
+// writers leave it out of their claims, so changing it would change what the recorded ones mean.
 const DefaultLease = time.Minute
 
 // Claim is the detail of STARTED.

@@ -24,6 +24,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"

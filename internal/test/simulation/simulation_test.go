@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	_ "github.com/intentlog/intentlog/internal/test/quiet"
 )
 
 func TestMain(m *testing.M) {
