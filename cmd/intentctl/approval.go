@@ -1,20 +1,21 @@
 package main
 
 import (
+	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
 )
 
 // approval holds the flags with which an operator repeats what a dry run has shown.
 //
 // The count alone doesn't identify the requests. If ten of them end after the dry run, and ten new
-// ones match the same filter, the count is still right. So the dry run also prints the time of its
-// newest request, and anything newer is left alone.
+// ones match the same filter, the count is still right. So the dry run also prints a time, and whatever
+// didn't match at that time is left alone.
 type approval struct {
 	count int
 	until instant
@@ -38,18 +39,27 @@ func (a *approval) check(args []string) error {
 	return nil
 }
 
-// untilMS returns the time of --until in Unix milliseconds. Without that flag, nothing is too new.
-func (a *approval) untilMS() int64 {
-	if a.until.IsZero() {
-		return math.MaxInt64
+// pinHolds limits a query to the holds that matched at the time of the dry run, which is now unless
+// --until is set. An old request can be put on hold at any moment, so the requests' own times won't do.
+func (a *approval) pinHolds(ctx context.Context, log store.WorkerStore, q *explain.Query, older age) error {
+	h, err := log.View(ctx, "intentctl") // Any job will do, because only the log's time is needed.
+	if err != nil {
+		return err
 	}
-	return a.until.UnixMilli()
+	if a.until.IsZero() || a.until.After(h.Now) {
+		a.until.Time = h.Now.Truncate(time.Millisecond)
+	}
+
+	q.Seen = a.until.Time
+	if older > 0 { // Otherwise more requests would be old enough with every second.
+		q.Before = q.Seen.Add(-time.Duration(older))
+	}
+	return nil
 }
 
-// printApproval ends a dry run.
-func printApproval(t *tool, count int, newestMS int64) {
-	until := instant{time.UnixMilli(newestMS)}
-	t.printf("Nothing was done. To go ahead, add: --count %s --until %s\n", count, until.String())
+// printDryRun ends a dry run.
+func (a *approval) printDryRun(t *tool, count int) {
+	t.printf("Nothing was done. To go ahead, add: --count %s --until %s\n", count, a.until.String())
 }
 
 // printLater warns that jobs continue after their selected requests have been withdrawn.

@@ -115,17 +115,38 @@ func TestDecisionLeavesNewerHolds(t *testing.T) {
 	}
 }
 
-// An operator repeats a command after its retry has failed. That needs a new decision only if the
-// retry may have arrived.
+// The retry fails, and the operator repeats the command from the shell's history.
 func TestRepeatedRetryCommand(t *testing.T) {
-	for result, want := range map[error]exitStatus{receipt.ReasonTransport: exitFailure, receipt.ErrUnprocessed: exitOK} {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		news := m.enqueue("news", 1, "mail")
+		m.send(receipt.ReasonTransport, news...)
+		command := "retry --target mail" + goAhead(m.run(t.Context(), exitOK, "retry --target mail"))
+		time.Sleep(time.Second)
+		m.run(t.Context(), exitOK, command)
+		m.send(receipt.ReasonTransport, news...)
+		m.run(t.Context(), exitFailure, command)
+	})
+}
+
+// Of three throttled requests, one is being retried during the dry run, and one is too young for it.
+// Both match afterward, when a worker has renewed all the holds.
+func TestBulkCommandsOnRenewedHolds(t *testing.T) {
+	for _, verb := range []string{"cancel", "reject"} {
 		withMailer(t, func(t *testing.T, m *mailer) {
-			news := m.enqueue("news", 1, "mail")
-			m.send(result, news...)
-			command := "retry --target mail" + goAhead(m.run(t.Context(), exitOK, "retry --target mail"))
-			m.run(t.Context(), exitOK, command)
-			m.send(result, news...)
-			m.run(t.Context(), want, command)
+			jobs := m.enqueue("old", 2, "mail")
+			time.Sleep(time.Hour)
+			jobs = append(jobs, m.enqueue("young", 1, "mail")...)
+			m.send(receipt.ErrUnprocessed, jobs...)
+			m.run(t.Context(), exitOK, "retry old-1 --by bob --why urgent")
+
+			command := verb + " --reason throttled --older 1h"
+			dryRun := m.run(t.Context(), exitOK, command)
+			require.Contains(t, dryRun, "1 request, such as old-0")
+			time.Sleep(time.Hour)
+			m.send(receipt.ErrUnprocessed, jobs...)
+
+			m.run(t.Context(), exitOK, command+goAhead(dryRun))
+			require.Contains(t, m.run(t.Context(), exitOK, command), "2 requests, such as old-1")
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -115,11 +116,7 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 
 // cancelMatching cancels the requests that match the filter, or does a dry run.
 func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) error {
-	q, _, err := c.query(ctx, log)
-	if err != nil {
-		return err
-	}
-	unsent, err := q.Unsent(ctx, log, c.untilMS())
+	unsent, err := c.selectUnsent(ctx, log)
 	if err != nil {
 		return err
 	}
@@ -134,13 +131,32 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 			c.printf("It is too late for %s more, which may have reached the service.\n", explain.Number(unsent.TooLate))
 		}
 		printLater(c.tool, unsent.Later)
-		printApproval(c.tool, n, unsent.NewestMS)
+		if c.until.IsZero() {
+			c.until.Time = time.UnixMilli(unsent.NewestMS)
+		}
+		c.printDryRun(c.tool, n)
 		return nil
 	case n > c.count:
 		return fmt.Errorf("%s now, not %s: repeat the dry run, and copy its --count and --until", explain.Count(n, "request matches", "requests match"), explain.Number(c.count))
 	}
 
 	return c.printCanceled(ctx, unsent.Requests, c.cancelAll(ctx, log, unsent))
+}
+
+// selectUnsent returns the requests that match the filter and --until.
+func (c *canceler) selectUnsent(ctx context.Context, log store.WorkerStore) (*explain.Unsent, error) {
+	q, _, err := c.query(ctx, log)
+	if err != nil {
+		return nil, err
+	}
+
+	q.Seen = c.until.Time
+	if c.reason != "" || c.failure != "" {
+		if err := c.pinHolds(ctx, log, &q, c.older); err != nil {
+			return nil, err
+		}
+	}
+	return q.Unsent(ctx, log)
 }
 
 // cancellations counts the results of cancelAll.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -82,7 +81,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	if err := r.approval.check(args); err != nil {
 		return err
 	}
-	s, err := r.holds(ctx, log, r.resolution.Decision, args, r.untilMS())
+	s, err := r.holds(ctx, log, r.resolution.Decision, args, &r.approval)
 	if err != nil {
 		return err
 	}
@@ -110,7 +109,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		if r.resolution.Decision == history.Reject {
 			printLater(r.tool, s.Later)
 		}
-		printApproval(r.tool, n, s.NewestMS)
+		r.printDryRun(r.tool, n)
 		return nil
 	case r.count != 0 && r.count != n:
 		return fmt.Errorf("%s now, not %s: review the holds with intentctl list, and repeat the dry run", explain.Count(n, "request matches", "requests match"), explain.Number(r.count))
@@ -158,7 +157,7 @@ With a filter, the command does a dry run and shows how many requests match, unl
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			yes = yes || len(args) > 0
 			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error {
-				s, err := f.holds(ctx, log, explain.CheckNow, args, math.MaxInt64) // A check is harmless, even for a new hold.
+				s, err := f.holds(ctx, log, explain.CheckNow, args, &approval{}) // A check is harmless, even for a new hold.
 				if err != nil {
 					return err
 				}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -65,8 +66,8 @@ func (f *filter) checkExclusive(args []string) error {
 	return nil
 }
 
-// holds returns the holds named in args, or those that match the filter and aren't newer than untilMS.
-func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string, untilMS int64) (*explain.Selection, error) {
+// holds returns the holds named in args, or those that match the filter, and did so at the approved time.
+func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string, approved *approval) (*explain.Selection, error) {
 	if err := f.checkExclusive(args); err != nil {
 		return nil, err
 	}
@@ -78,7 +79,10 @@ func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision stri
 	if err != nil {
 		return nil, err
 	}
-	s, err := q.Select(ctx, log, decision, untilMS)
+	if err := approved.pinHolds(ctx, log, &q, f.older); err != nil {
+		return nil, err
+	}
+	s, err := q.Select(ctx, log, decision, math.MaxInt64)
 	if err == nil && len(s.Holds)+s.Skipped == 0 {
 		err = errors.New("no held request matches: intentctl list shows what is on hold")
 	}

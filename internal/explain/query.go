@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -30,6 +31,10 @@ type Query struct {
 	// Failure selects the holds with exactly this [Timeline.Failure]. The index doesn't contain
 	// failures, so [Query.Entries] and [Query.Count] ignore this field.
 	Failure string
+
+	// Seen is the time of a dry run, by the log's clock. If it is set, [Query.Select] and [Query.Unsent] omit
+	// whatever didn't match then, since the operator hasn't seen it.
+	Seen time.Time
 
 	onlyTarget string // if set, the one target that Target is known to select, so that the store can filter by it
 }
@@ -231,14 +236,35 @@ func (q Query) eachIndexed(ctx context.Context, log store.WorkerStore, fn func(*
 }
 
 // Select returns the matching holds, to apply a decision or [CheckNow] to them. It omits holds that
-// began or changed after until (Unix milliseconds, by the log's clock), since the operator hasn't seen those.
+// began after until (Unix milliseconds, by the log's clock), since the operator hasn't seen those.
 func (q Query) Select(ctx context.Context, log store.WorkerStore, decision string, until int64) (*Selection, error) {
 	s := &Selection{Decision: decision}
 	err := q.Each(ctx, log, func(t *Timeline) error {
-		if c := CaseOf(t); c != nil && changedMS(t.Subject()) <= until {
+		if c := CaseOf(t); c != nil && c.Since.UnixMilli() <= until && q.wasSeen(t) {
 			s.Add(t, c)
 		}
 		return nil
 	})
 	return s, err
+}
+
+// wasSeen reports whether a job's hold already matched the query at q.Seen.
+//
+// During an outage, workers keep retrying, and each failure renews the hold. That still counts as the
+// same hold, or no bulk decision could ever be made. One that follows an operator's retry doesn't, so
+// repeating a command never sends its requests once more.
+func (q Query) wasSeen(t *Timeline) bool {
+	a := t.Subject()
+	seenMS := q.Seen.UnixMilli()
+	if q.Seen.IsZero() || a == nil || a.HeldMS <= seenMS {
+		return true
+	}
+
+	newer := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.CommitMS > seenMS })
+	then := NewTimeline(store.History{Job: t.ID, Records: t.Records[:newer], Now: q.Seen})
+	old := then.Job.Action(a.ID)
+	if old == nil || old.Status != history.Held || a.Contradiction != nil {
+		return false
+	}
+	return old.Hold.Reason == a.Hold.Reason && old.OperatorRetries == a.OperatorRetries && q.matchesFailure(then.Failure())
 }

@@ -22,19 +22,6 @@ type Selection struct {
 	Risks    map[string]int // number of holds, by the reason why a retry could take effect twice
 	Mix      Mix            // the failures of Holds
 	Later    Later          // what waits behind Holds
-	NewestMS int64          // the earliest until with which [Query.Select] returns all of Holds
-}
-
-// changedMS returns when an action's hold last changed in a way that matters for a decision. A retry
-// that the service turns away renews the hold, but tells an operator nothing new. a is nil for a damaged job.
-func changedMS(a *history.Action) int64 {
-	switch {
-	case a == nil:
-		return 0
-	case a.Contradiction != nil:
-		return a.HeldMS
-	}
-	return max(a.ReasonMS, a.LastSendMS)
 }
 
 // Later counts the open requests that follow the selected ones in their jobs.
@@ -71,7 +58,6 @@ func (s *Selection) Add(t *Timeline, c *Case) {
 	// Clone the IDs so that they don't keep the job's events in memory.
 	s.Holds = append(s.Holds, Hold{strings.Clone(c.ID), strings.Clone(t.ID), t.Job.Events})
 	s.Mix.add(t.Failure(), t.ID)
-	s.NewestMS = max(s.NewestMS, changedMS(t.Subject()))
 	for _, a := range t.Job.After(t.Subject()) {
 		s.Later.add(&a)
 	}

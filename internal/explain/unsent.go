@@ -16,16 +16,13 @@ type Unsent struct {
 	Requests int        // the number of those actions
 	TooLate  int        // open requests that match too, but may have reached their service
 	Later    Later      // what the jobs will still send
-	NewestMS int64      // the earliest until with which [Query.Unsent] returns all of Jobs
+	NewestMS int64      // when the newest of the requests was recorded
 }
 
 // Unsent returns the requests that match the query, and that may still be canceled. That includes one
 // that a worker has claimed, because it may yet be turned away. Unlike the other methods of a Query, it selects
 // actions in any state, even if they wait behind an action for another target.
-//
-// It omits requests that began to match after until (Unix milliseconds, by the log's clock), since the
-// operator hasn't seen those.
-func (q Query) Unsent(ctx context.Context, log store.WorkerStore, until int64) (*Unsent, error) {
+func (q Query) Unsent(ctx context.Context, log store.WorkerStore) (*Unsent, error) {
 	found := &Unsent{}
 	seen := map[string]bool{} // A job that moves on to its next action is listed again.
 
@@ -46,7 +43,7 @@ func (q Query) Unsent(ctx context.Context, log store.WorkerStore, until int64) (
 					return t.Err
 				}
 				if t.Err == nil { // Nothing is sent for a job that is damaged.
-					found.add(q, t, until)
+					found.add(q, t)
 				}
 			}
 		}
@@ -55,11 +52,11 @@ func (q Query) Unsent(ctx context.Context, log store.WorkerStore, until int64) (
 	return found, err
 }
 
-func (u *Unsent) add(q Query, t *Timeline, until int64) {
+func (u *Unsent) add(q Query, t *Timeline) {
 	var actions []string
 	for i := range t.Job.Actions {
 		switch a := &t.Job.Actions[i]; {
-		case !a.Status.Open() || !q.matchesAction(t, a) || q.matchedMS(a) > until:
+		case !a.Status.Open() || !q.matchesAction(t, a):
 			if len(actions) > 0 {
 				u.Later.add(a)
 			}
@@ -67,7 +64,7 @@ func (u *Unsent) add(q Query, t *Timeline, until int64) {
 			u.TooLate++
 		default:
 			actions = append(actions, strings.Clone(a.ID)) // The ID must not keep the job's events in memory.
-			u.NewestMS = max(u.NewestMS, q.matchedMS(a))
+			u.NewestMS = max(u.NewestMS, a.RequestedMS)
 		}
 	}
 
@@ -83,17 +80,9 @@ func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 		return false
 	}
 	if q.Reason == "" && q.Failure == "" {
-		return true
+		return q.Seen.IsZero() || a.RequestedMS <= q.Seen.UnixMilli()
 	}
 
 	isHeld := a.Status == history.Held && a == t.Subject()
-	return isHeld && (q.Reason == "" || q.Reason == string(a.Hold.Reason)) && q.matchesFailure(t.Failure())
-}
-
-// matchedMS returns when an action that the query selects began to match it.
-func (q Query) matchedMS(a *history.Action) int64 {
-	if q.Reason == "" && q.Failure == "" {
-		return a.RequestedMS
-	}
-	return changedMS(a)
+	return isHeld && (q.Reason == "" || q.Reason == string(a.Hold.Reason)) && q.matchesFailure(t.Failure()) && q.wasSeen(t)
 }

@@ -2,7 +2,6 @@ package explain_test
 
 import (
 	"context"
-	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,7 +13,7 @@ import (
 // SQLite sorts all active jobs for each page.
 func TestUnsentTakesFewPages(t *testing.T) {
 	log := &otherBacklog{jobs: 200_000}
-	_, err := explain.Query{Target: "mail"}.Unsent(t.Context(), log, math.MaxInt64)
+	_, err := explain.Query{Target: "mail"}.Unsent(t.Context(), log)
 	require.NoError(t, err)
 	require.Zero(t, log.jobs)
 	require.Less(t, len(log.pages), 15)
