@@ -125,7 +125,8 @@ type notices struct {
 	byJob      map[string]*notice        // a job has at most one open action
 	damaged    map[string]engine.Outcome // jobs whose events can't be read
 	unreported []engine.Outcome          // damaged jobs that OnHold hasn't received yet
-	warnedAt   time.Time                 // when a hold that may resolve by itself was last logged as a warning
+
+	warnedAt map[receipt.Reason]time.Time // when a hold that may resolve by itself was last logged as a warning
 }
 
 // of returns the notice of a job, which it creates if necessary. The caller holds mu.
@@ -252,12 +253,16 @@ func (r *Runner) levelOf(ctx context.Context, out engine.Outcome) slog.Level {
 	}
 
 	// A batch that meets a rate limit causes thousands of holds, and one warning says as much as all of them.
+	// Each reason has its own minute, so that the batch can't hide another target's revoked token.
 	r.notices.mu.Lock()
 	defer r.notices.mu.Unlock()
-	if time.Since(r.notices.warnedAt) < time.Minute {
+	if time.Since(r.notices.warnedAt[out.Reason]) < time.Minute {
 		return slog.LevelInfo
 	}
-	r.notices.warnedAt = time.Now()
+	if r.notices.warnedAt == nil {
+		r.notices.warnedAt = map[receipt.Reason]time.Time{}
+	}
+	r.notices.warnedAt[out.Reason] = time.Now()
 	return slog.LevelWarn
 }
 

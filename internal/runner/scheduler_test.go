@@ -398,7 +398,13 @@ func TestHoldsThatResolveWarnOnceAMinute(t *testing.T) {
 		f.enqueue("mail", 300)
 		f.enqueue("bank", 10)
 		w := f.start(1)
-		time.Sleep(150 * time.Second)
+		time.Sleep(140 * time.Second)
+
+		f.set("crm", intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			return nil, errors.Join(receipt.ErrUnprocessed, receipt.ReasonAuth)
+		}})
+		f.enqueue("crm", 2)
+		time.Sleep(10 * time.Second)
 		require.NoError(t, w.Close())
 		synctest.Wait()
 
@@ -408,6 +414,7 @@ func TestHoldsThatResolveWarnOnceAMinute(t *testing.T) {
 		require.Equal(t, 3, lines("WARN", "mail"))
 		require.Greater(t, lines("INFO", "mail"), 100)
 		require.Equal(t, 10, lines("WARN", "bank"), "each of these needs a review")
+		require.Equal(t, 1, lines("WARN", "crm"), "this is another reason")
 	})
 }
 
