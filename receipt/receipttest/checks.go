@@ -276,7 +276,8 @@ func checkLookupFinds(p *probe) (result, string) {
 			case found.MayBeBlind():
 				return failed, "the lookup didn't find an existing effect: " + found.Message()
 			case found.Is(decide.Absent):
-				return failed, "the lookup returned ErrAbsent for an existing effect; if its data can lag, return receipt.ReasonNoLookup instead, " +
+				return failed, "the lookup returned ErrAbsent for an existing effect; check its path and parameters; " +
+					"if its data can lag, return receipt.ReasonNoLookup instead, " +
 					"and if it looks for the action's ID, set that ID in Options.Request"
 			case found.Reason == receipt.ReasonNoLookup:
 				return skipped, "the lookup returned ReasonNoLookup for the request; if it looks for the action's ID, set that ID in Options.Request"

@@ -2,10 +2,11 @@
 // library relies on the contract without verifying it, so a wrong one can lead to duplicate effects.
 //
 // [Probe] sends repeated, concurrent and delayed requests, calls the contract's lookup, and reports
-// what it observed. Pass it the same target that your program uses:
+// what it observed. Pass it the same target that your program uses, with your lookup in its contract:
 //
+//	target.Contract.Lookup = lookup
 //	report, err := receipttest.Probe(t.Context(), target, &receipttest.Options{Effects: countTickets})
-//	if err != nil || len(report.Failed) > 0 {
+//	if err != nil || len(report.Failed) > 0 || !report.Lookup {
 //		t.Fatalf("error: %v\n%s", err, report)
 //	}
 //
@@ -17,5 +18,5 @@
 //
 // A failed check shows that the contract is wrong, but passing doesn't prove that it is right: the
 // probe sends too few requests to find a rare bug. It covers KeyTTL and Lookup, and doesn't check
-// Replays, Repeatable or SettlesWithin.
+// Replays, Repeatable or SettlesWithin, or what the lookup makes of a gateway's 404.
 package receipttest
