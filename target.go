@@ -23,7 +23,7 @@ type Target struct {
 	// Contract declares what the service guarantees. With the zero Contract, a request that may have arrived is never retried. See https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
-	// Defaults to the contract's HTTP.Base. One of them is required, unless you send requests and lookups with your own client.
+	// Defaults to the contract's HTTP.Base. Unless Send is set, recovery.Send, Claim.Send, Request.Get and a Worker require one of the two.
 	//
 	// If an intent's Path is empty, Base is used as given, as for a webhook. Base isn't recorded, but a response that quotes it may be. As in net/http, user:password@ becomes basic authentication unless the request has an Authorization header.
 	Base string
@@ -32,7 +32,7 @@ type Target struct {
 	// If Auth changes the idempotency key, or the value of a header in the intent other than Content-Type,
 	// the action is held without being sent. After a 401, a Worker calls Auth again and retries once.
 	//
-	// With Worker.Call, Auth always signs the action, but the SDK's unrecorded requests, such as reads, keep their own Authorization header. So give the SDK and Auth the same credential. If that differs between tenants, give each tenant its own target. See https://github.com/intentlog/intentlog/blob/main/docs/clients.md#credentials.
+	// With Worker.Call, Auth replaces the SDK's credential in the action's request, but the SDK's unrecorded requests, such as reads, keep their own Authorization header. So give the SDK and Auth the same credential. If that differs between tenants, give each tenant its own target. See https://github.com/intentlog/intentlog/blob/main/docs/clients.md#credentials.
 	Auth func(*http.Request) error
 	// Ready is called before each request other than a lookup, and an error keeps that request from being sent. Without it, every request that gets a gateway's 502 during an outage may have arrived, and can need manual review. Use [HealthCheck] or your own function. Defaults to no check.
 	//
@@ -52,7 +52,7 @@ type Target struct {
 	//
 	// With package recovery, raise Options.Lease if a request can take longer than Timeout, as a streamed one can. Otherwise your recovery loop may ask for a review of a request that is still running.
 	//
-	// A Worker gives a whole lookup 10 seconds, or up to Timeout if you set a longer one.
+	// A Worker gives a whole lookup 10 seconds, or up to Timeout if you set a longer one. Lookups that hang then delay Worker.Do and the target's other retries.
 	Timeout time.Duration
 	// MaxDuration limits a whole request, including a streamed response. Defaults to 1 hour. It doesn't
 	// apply to Claim.Do.
@@ -134,7 +134,7 @@ type InDoubt uint8
 // [HeldError] whose AutoResolves is true, and the job's next action waits and may expire, so give each independent effect
 // its own job. Worker.Run does the resending, so set Target.Auth even if your SDK has its own credentials.
 //
-// If the contract has a Lookup, the worker calls it first. It waits a short while for a late request to turn up, and longer for a lookup that is down or throttled, but then resends anyway, which can cause a duplicate. It doesn't wait for a lookup that lacks a permission. Neither delay applies in the last ten minutes before Intent.Expires. If you
+// If the contract has a Lookup, the worker calls it first. It waits a short while for a late request to turn up, and longer for a lookup that is down or throttled, but resends if it still hasn't found the effect, which can cause a duplicate. It doesn't wait for a lookup that lacks a permission. Neither delay applies in the last ten minutes before Intent.Expires. If you
 // set that and rely on Worker.RunOnce, call RunOnce more often than every ten minutes.
 //
 // The action is held for an operator if the last resend fails too, or after a 2xx or 3xx that the contract doesn't describe.

@@ -25,9 +25,8 @@ import (
 //   - Only the service's own "not found" is an absence. A gateway or a mistyped path gives a 404 too, so look
 //     for the service's error code.
 //   - The object must belong to this request. Compare its key and a field that nobody edits, such as the
-//     amount, or set the receipt's Key and Digest from the object, and the library compares those. If they
-//     differ, wrap [ReasonUnexpectedResponse], which asks for a review at once. Don't return ErrRejected,
-//     which would say that this action had no effect.
+//     amount. If they differ, wrap [ReasonUnexpectedResponse], which asks for a review at once. Don't return ErrRejected,
+//     which would say that this action had no effect. Alternatively, set the receipt's Key and Digest from the object, and the library compares each one that isn't empty.
 //
 // A Lookup returns one of the following:
 //
@@ -60,6 +59,7 @@ import (
 //   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes it.
 //   - Accepting an object that mentions the action's ID but that this request didn't create, such as the
 //     refund of a charge.
+//   - Trusting a text search, which can return a different object with similar words.
 //   - Matching by amount and time, or by anything else that two actions can share. One object can then
 //     confirm both, although one of them never took effect.
 //   - Asking a different account than the request went to, such as the platform's instead of a tenant's.

@@ -119,7 +119,7 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 //
 // # Outages and rate limits
 //
-// Recover never sleeps. It decides HoldUnknown instead of Retry while the target's Ready fails, and while it backs off from an action whose retries keep failing. A backoff lasts at most 15 minutes, and less if the intent is about to expire. Apply's [intentlog.HeldError] says when it ends. [Options.Alone] and an operator's [intentlog.Resend] skip it.
+// Recover never sleeps. It decides HoldUnknown instead of Retry while the target's Ready fails, and while it backs off from an action whose retries keep failing. A backoff lasts at most 15 minutes, and less if the intent, or an idempotency key that the retry relies on, is about to expire. Apply's [intentlog.HeldError] says when it ends. [Options.Alone] and an operator's [intentlog.Resend] skip the backoff.
 //
 // If a target's lookups keep timing out or being throttled, Recover may leave the rest for the next call, so don't rely on a single call at startup. The next call asks again regardless of a lookup's Retry-After. If lookups use up a rate limit that they share with writes, [pace the target].
 //

@@ -29,7 +29,7 @@ import (
 // waits out a longer Retry-After that ends before it. If another worker is processing the job, Do waits
 // for up to a minute.
 //
-// Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it, Do records and sends nothing, and returns the earlier
+// Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it, Do neither records nor sends the new one, and returns the earlier
 // action's [intentlog.HeldError] or [intentlog.PendingError] with Waiting set.
 //
 // When ctx ends, Do returns its error. A request in flight still completes and its outcome is recorded, but any retry is left to Run or to the next call.

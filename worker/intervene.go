@@ -36,7 +36,7 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // another worker.
 //
 // In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded, for
-// example because an SDK's login failed. It returns nil, and no later run can perform the action. Those runs get a [intentlog.RejectedError] with ReasonCanceled, and
+// example because an SDK's login failed. It returns nil, and no later run can perform the action. Later runs get a [intentlog.RejectedError] with ReasonCanceled for it, and
 // must take the same fallback as this one, so don't treat that error as a decline. An error from Cancel
 // that isn't permanent keeps the job unfinished, so pass a context that hasn't ended.
 func (w *Worker) Cancel(ctx context.Context, job, name string, c intentlog.Cancellation) error {

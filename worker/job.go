@@ -44,7 +44,7 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 	return j
 }
 
-// Job runs fn, which performs several actions as one job. After a crash or a redelivery, call Job again with the same function. fn then runs from the start, and the actions that are already done return their recorded outcomes.
+// Job runs fn, which performs several actions as one job. After a crash or a redelivery, call Job again with the same function. fn then runs from the start, and the actions that are already done return their recorded outcomes, even if their deadlines have passed.
 //
 // For that to work, fn must request the same actions under the same names in every run. Get anything
 // that could differ, such as the time or a model's answer, from [Compute].
@@ -55,7 +55,7 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action may still take effect, so fn must withdraw it with [Worker.Cancel] before reporting it as failed.
 //
-// The job also stays unfinished, whatever fn returns, if one of its steps has [no final answer], as when Do returns [intentlog.ErrClosed] or the function of a Call fails before making its request. Job then returns that step's error. To finish without such an action, call Worker.Cancel for it in fn. Only this job's steps count, and only if they use fn's context or its [Job].
+// The job also stays unfinished, whatever fn returns, if one of its steps has [no final answer], as when Do returns an error that isn't permanent, or the function of a Call fails before making its request. Job then returns that step's error. To finish without such an action, fn must call Worker.Cancel for it and get nil. Only this job's steps count, and only if they use fn's context or its [Job].
 //
 // Once fn has started, [Worker.Unfinished] lists the job even if fn fails or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
 // don't acknowledge its message before Job has returned. Return [GiveUp] for input that can never

@@ -24,7 +24,7 @@ import (
 // GitHub asks it to.
 //
 // The receipt's Reference is the object's id, not its number. A 202, as for a fork, confirms the
-// action, but means only that GitHub has started the work. For a deployment, a 202 means that GitHub hasn't deployed, and holds the action.
+// action, but means only that GitHub has started the work. For a deployment, a 202 means that GitHub has merged the default branch instead of deploying, so the action is held.
 //
 // The lookup finds a new issue or pull request among the latest 1,000, and a comment among the
 // first 3,000 of its issue. The request's title or body must contain the action's ID as a separate

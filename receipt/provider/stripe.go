@@ -42,7 +42,7 @@ import (
 // Any other request has taken effect once Stripe accepts it.
 //
 // A payment is pending while it waits for the customer (requires_action) or the bank (processing).
-// Once a PaymentIntent created with confirm=true has required action, it stays pending until it succeeds or is canceled, even if the customer fails 3-D Secure. Cancel such an [abandoned payment] before you charge another card.
+// Once a PaymentIntent created with confirm=true has required action, it stays pending until it succeeds or is canceled, even if the customer fails 3-D Secure, because they can still pass on a second try. Cancel such an [abandoned payment] before you charge another card.
 //
 // A decline without such a step rejects the action, even for a [card that needs authentication], so don't give that PaymentIntent's client secret to the customer.
 //

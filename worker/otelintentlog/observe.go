@@ -35,7 +35,7 @@ const maxStatsTime = 5 * time.Second
 //	intentlog.outcomes.undelivered    jobs with an outcome that OnOutcome hasn't accepted; at most 1,000
 //	intentlog.undelivered.oldest.age  age of the oldest undelivered outcome
 //
-// Ages are in seconds, and zero if there is nothing to measure. All workers of a log report the same counts and breakers, so aggregate them with max, not sum.
+// Ages are in seconds, and zero if there is nothing to measure. A gauge with attributes has values only for the targets that it applies to. All workers of a log report the same counts and breakers, so aggregate them with max, not sum.
 //
 // Collection succeeds even if the log is down. The gauges stay registered until the meter provider shuts down.
 func (t *Tracer) Observe(w *worker.Worker) error {
