@@ -3,7 +3,7 @@
 //
 //	go run ./internal/test/bench calls      # latency and throughput on each store, next to DBOS
 //	go run ./internal/test/bench recovery   # Record, Claim.Do and Recover on each store; Fluss needs Java
-//	go run ./internal/test/bench backlog    # how much of a target's limit 10,000 enqueued actions use; Fluss needs Java
+//	go run ./internal/test/bench backlog    # how much of a target's limit a large backlog uses; Fluss needs Java
 //	go run ./internal/test/bench replicas   # CPU per call with 1, 4 and 16 processes on one PostgreSQL
 //	go run ./internal/test/bench start      # startup on a log with a long history
 //	go run ./internal/test/bench operator   # intentctl and the console with 100,000 holds
