@@ -31,6 +31,10 @@ type logProxy struct {
 type appendPoint struct {
 	eventType string
 	stored    bool // the event is in the log, but the worker doesn't know it yet
+
+	// takeover limits the point to a later claim than the job's first. Send assumes that its job is
+	// new, so a worker that is still waiting for a lease tries to append a first claim too.
+	takeover bool
 }
 
 func beforeAppend(eventType string) appendPoint { return appendPoint{eventType: eventType} }
@@ -91,15 +95,17 @@ func (p *logProxy) catch(at appendPoint) *proctest.Barrier {
 	return p.barriers[at]
 }
 
-// takeBarrier removes and returns the barrier for any of the events. If there is none it returns
+// takeBarrier removes and returns the barrier for any of the events, before or after they are stored. If there is none it returns
 // nil, which doesn't block.
-func (p *logProxy) takeBarrier(events []store.Event, point func(eventType string) appendPoint) *proctest.Barrier {
+func (p *logProxy) takeBarrier(events []store.Event, stored bool) *proctest.Barrier {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, e := range events {
-		if barrier, ok := p.barriers[point(e.Type)]; ok {
-			delete(p.barriers, point(e.Type))
-			return barrier
+		for at, barrier := range p.barriers {
+			if at.eventType == e.Type && at.stored == stored && (!at.takeover || e.Attempt > 1) {
+				delete(p.barriers, at)
+				return barrier
+			}
 		}
 	}
 	return nil
@@ -130,7 +136,7 @@ func (p *logProxy) expireHeartbeat(ctx context.Context) error {
 
 // Append calls the log's Append, and waits at any barrier before or after it.
 func (p *logProxy) Append(args Args, reply *Reply) (err error) {
-	leaveFirst := p.takeBarrier(args.Events, beforeAppend).Pass()
+	leaveFirst := p.takeBarrier(args.Events, false).Pass()
 	defer leaveFirst()
 
 	p.mu.Lock()
@@ -141,7 +147,7 @@ func (p *logProxy) Append(args Args, reply *Reply) (err error) {
 	}
 	reply.Now, err = p.log.Append(context.Background(), args.Job, args.After, args.Events, args.Index)
 
-	leaveSecond := p.takeBarrier(args.Events, afterAppend).Pass()
+	leaveSecond := p.takeBarrier(args.Events, true).Pass()
 	defer leaveSecond()
 	return err
 }

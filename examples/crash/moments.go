@@ -30,7 +30,7 @@ var (
 	// Only a worker that is recovering the request reaches these.
 	startingLookup = moment{description: "as it asks for the receipt", inService: fakeservice.BeforeLookup}
 	awaitingLookup = moment{description: "while the lookup's response is in flight", inService: fakeservice.AfterLookup}
-	beforeClaiming = moment{description: "just before claiming the job", inLog: beforeAppend(store.Started)}
+	beforeClaiming = moment{description: "just before claiming the job", inLog: appendPoint{eventType: store.Started, takeover: true}}
 )
 
 // never lets a worker run without being caught.
