@@ -78,6 +78,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // The service is killed repeatedly, while webhooks are lost and duplicated. In the end its
 // table must agree with the bank's ledger.
 func TestKilled(t *testing.T) {
+	testenv.Long(t) // It usually takes over a minute, most of which is waiting.
 	ports, release, err := javatest.Ports(1)
 	require.NoError(t, err)
 	defer release()
