@@ -830,6 +830,22 @@ func TestPollsGiveWayToSlowBacklogOnlyAfterFailure(t *testing.T) {
 	}
 }
 
+// Only polls are refused here. If requests were too, the rule for 429s on both could hide a fault.
+func TestFailedPollAloneMakesPollsGiveWay(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fleet) {
+		target, lookups, refused := sharedLimit(rate.NewLimiter(1, 3).Allow)
+		target.Send = accepts
+		target.PerSecond = 2
+		f.set("bank", target)
+		f.enqueue("bank", 500)
+		f.start(1)
+		time.Sleep(200 * time.Second)
+
+		require.Positive(t, refused.Load())
+		require.Less(t, int(lookups.Load()), 150)
+	})
+}
+
 // Each payout is old when it falls due, but only because it has waited for its job's charge.
 func TestWaitForEarlierActionIsNoBacklog(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fleet) {
