@@ -1,17 +1,19 @@
 // Package intentlog makes requests with side effects, such as charging a card or sending an email,
 // safe across crashes. The library has three parts:
 //
-//   - An [intent.Intent] describes a request: a stable action ID, the exact bytes and their SHA-256.
-//   - A [github.com/intentlog/intentlog/store.Store] keeps it in SQLite, PostgreSQL, Apache Fluss or a
-//     database of your own. [github.com/intentlog/intentlog/recovery.Send] records it there, and then sends it.
-//   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads that log,
-//     asks the service what happened, and decides what to do.
+//   - An [intent.Intent] describes a request: a stable action ID, the exact bytes and their
+//     SHA-256.
+//   - A [github.com/intentlog/intentlog/store.Store] keeps it in SQLite, PostgreSQL, Apache Fluss
+//     or a database of your own. [github.com/intentlog/intentlog/recovery.Send] records it there,
+//     and then sends it.
+//   - After a crash or a lost response, [github.com/intentlog/intentlog/recovery.Recover] reads
+//     that log, asks the service what happened, and decides what to do.
 //
-// To call these parts from your own loop, use package
-// [github.com/intentlog/intentlog/recovery], as the example does. To have them run for you, use a Worker
-// from package [github.com/intentlog/intentlog/worker]. This package defines what the two share: the
-// errors that report an outcome, and the [Target] that describes a service. The [guides] explain how to
-// choose a contract, and how to deploy and operate your program.
+// To call these parts from your own loop, use package [github.com/intentlog/intentlog/recovery], as
+// the example does. To have them run for you, use a Worker from package
+// [github.com/intentlog/intentlog/worker]. This package defines what the two share: the errors that
+// report an outcome, and the [Target] that describes a service. The [guides] explain how to choose
+// a contract, and how to deploy and operate your program.
 //
 // # Decisions
 //
@@ -19,11 +21,12 @@
 // usually makes one of these decisions:
 //
 //   - Reconcile: the request took effect, so record its receipt.
-//   - Retry: the [receipt.Contract] makes another request safe, so send the same bytes with the same key.
+//   - Retry: the [receipt.Contract] makes another request safe, so send the same bytes with the
+//     same key.
 //   - HoldUnknown: the outcome can't be known yet, so send nothing, and check again later.
 //
-// A lookup may also find that the request was declined (Rejected) or is still being processed (Pending).
-// Apply every decision, whatever its kind, because Recover itself records nothing.
+// A lookup may also find that the request was declined (Rejected) or is still being processed
+// (Pending). Apply every decision, whatever its kind, because Recover itself records nothing.
 //
 // The library doesn't deduplicate retries. The service does, by the idempotency key, for as long as
 // its contract says.
@@ -31,10 +34,10 @@
 // # Terms
 //
 // A job is a unit of your work, such as order-1729. An action is one side effect within a job, such
-// as charge, and its intent is the request that performs it. A target is a service that you call, and
-// its contract declares what that service guarantees. A receipt is the service's confirmation of an
-// effect. A hold is an action that is paused, because it isn't safe or possible to continue. An
-// action is open until it has a final outcome, so held and pending actions are open too.
+// as charge, and its intent is the request that performs it. A target is a service that you call,
+// and its contract declares what that service guarantees. A receipt is the service's confirmation
+// of an effect. A hold is an action that is paused, because it isn't safe or possible to continue.
+// An action is open until it has a final outcome, so held and pending actions are open too.
 //
 // The service receives the action's ID, order-1729/charge, as the idempotency key. A job's actions
 // run one at a time: the next one isn't sent until the previous one has an outcome.
@@ -44,12 +47,12 @@
 //
 // # Errors
 //
-// recovery.Send, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil means that
-// the request took effect. [ErrNoEffect] means that it didn't and never will, so it is safe to try again
-// under a new name. [receipt.ErrPending] means that the service has accepted the request and will report
-// the result later. After any other error the outcome may be unknown: call again with the same names.
-// Recovery also continues the action, but only if it was recorded before the error. [IsPermanent] reports
-// whether calling again is pointless.
+// recovery.Send, recovery.Receipt and Worker.Do report the outcome of an action as an error. Nil
+// means that the request took effect. [ErrNoEffect] means that it didn't and never will, so it is
+// safe to try again under a new name. [receipt.ErrPending] means that the service has accepted the
+// request and will report the result later. After any other error the outcome may be unknown: call
+// again with the same names. Recovery also continues the action, but only if it was recorded before
+// the error. [IsPermanent] reports whether calling again is pointless.
 //
 // [guides]: https://github.com/intentlog/intentlog/blob/main/docs/README.md
 package intentlog

@@ -13,19 +13,23 @@ import (
 	"github.com/intentlog/intentlog/internal/ready"
 )
 
-// HealthCheck returns a function for [Target.Ready] that sends a GET to url, and returns nil if the status is 2xx:
+// HealthCheck returns a function for [Target.Ready] that sends a GET to url, and returns nil if the
+// status is 2xx:
 //
 //	desk.Ready = intentlog.HealthCheck("https://desk.example/healthz")
 //
-// Choose a URL that goes through the same gateway as your requests, that the service itself answers, and that its
-// rate limit doesn't count. Any cheap page will do, such as GitHub's /rate_limit. A wrong URL stops every request of the target.
+// Choose a URL that goes through the same gateway as your requests, that the service itself
+// answers, and that its rate limit doesn't count. Any cheap page will do, such as GitHub's
+// /rate_limit. A wrong URL stops every request of the target.
 //
-// The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials. In url,
-// user:password@ becomes basic authentication. The check follows no redirect, reads at most 64 KiB of the body, and
-// fails if it hasn't finished after 10 seconds. Its errors don't quote the URL, which may contain a secret.
+// The check uses [http.DefaultTransport], and neither the target's Transport nor its credentials.
+// In url, user:password@ becomes basic authentication. The check follows no redirect, reads at most
+// 64 KiB of the body, and fails if it hasn't finished after 10 seconds. Its errors don't quote the
+// URL, which may contain a secret.
 //
-// It can't detect a revoked token, or a maintenance page with status 200. For those, and for servers that close each
-// connection without saying so, see https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
+// It can't detect a revoked token, or a maintenance page with status 200. For those, and for
+// servers that close each connection without saying so, see
+// https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
 func HealthCheck(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := getHealth(ctx, url); err != nil {
@@ -50,8 +54,9 @@ func getHealth(ctx context.Context, address string) error {
 		req.SetBasicAuth(user.Username(), password)
 	}
 
-	// Unlike an http.Client, a transport follows no redirect. Sharing its connections with the requests is deliberate:
-	// behind a TCP load balancer, a check says something only about the backend at the other end of its connection.
+	// Unlike an http.Client, a transport follows no redirect. Sharing its connections with the
+	// requests is deliberate: behind a TCP load balancer, a check says something only about the
+	// backend at the other end of its connection.
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	if err != nil {
 		return causeOf(ctx, err)
@@ -72,8 +77,9 @@ func getHealth(ctx context.Context, address string) error {
 	return nil
 }
 
-// causeOf describes a failed request without the text of err, which can quote any part of the URL. A password with an
-// unescaped slash is taken for the host, for example, and an invalid response may echo the path.
+// causeOf describes a failed request without the text of err, which can quote any part of the URL.
+// A password with an unescaped slash is taken for the host, for example, and an invalid response
+// may echo the path.
 func causeOf(ctx context.Context, err error) error {
 	var errno syscall.Errno
 	switch {

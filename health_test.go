@@ -82,7 +82,8 @@ func TestHealthCheckHidesURL(t *testing.T) {
 		requireHidden(url)
 	}
 
-	// A password's first digits pass for a port, and a peer that echoes the request quotes its path.
+	// A password's first digits pass for a port, and a peer that echoes the request quotes its
+	// path.
 	require.NotContains(t, intentlog.HealthCheck("http://127.0.0.1:987654/x@desk.example")(t.Context()).Error(), "987654")
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()

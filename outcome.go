@@ -11,8 +11,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Hold describes an action that is paused, because it isn't safe or possible to continue, or because
-// the evidence about it is contradictory. The [operations guide] says what to do for each Reason.
+// Hold describes an action that is paused, because it isn't safe or possible to continue, or
+// because the evidence about it is contradictory. The [operations guide] says what to do for each
+// Reason.
 //
 // The action's ID is in Intent.Action, and MayHaveArrived reports whether the service may have
 // processed one of its requests. ID is empty if there is nothing for an operator to decide, as in a
@@ -30,9 +31,9 @@ type Hold struct {
 	LastChecked  time.Time      `json:"last_checked,omitzero"` // when the call that returned it last ran a lookup; may be zero
 	AutoResolves bool           `json:"auto_resolves"`         // whether recovery may resolve it without an operator
 
-	// LaterActions lists the IDs of the job's actions that were recorded after this one, if the reason
-	// is contradicted or duplicate_effect. They may have relied on the outcome that is now in
-	// question: if one of them charged a second card, for example, it may need a refund.
+	// LaterActions lists the IDs of the job's actions that were recorded after this one, if the
+	// reason is contradicted or duplicate_effect. They may have relied on the outcome that is now
+	// in question: if one of them charged a second card, for example, it may need a refund.
 	LaterActions []string `json:"later_actions,omitempty"`
 }
 
@@ -49,8 +50,8 @@ func (h Hold) String() string {
 func (h Hold) GoString() string { return "intentlog.Hold{" + h.String() + "}" }
 
 // LogValue returns a group with the hold's ID, its action and its reason. It omits the payload and
-// Message, in which the service may have quoted the payload. If [Target.Ready] has failed, the group
-// also has a cause that says so.
+// Message, in which the service may have quoted the payload. If [Target.Ready] has failed, the
+// group also has a cause that says so.
 func (h Hold) LogValue() slog.Value {
 	attrs := []slog.Attr{
 		slog.String("id", h.ID),
@@ -63,32 +64,35 @@ func (h Hold) LogValue() slog.Value {
 	return slog.GroupValue(attrs...)
 }
 
-// HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it. If
-// Decision.Apply returns one whose AutoResolves is false, ask an operator for a decision. Any other hold
-// whose Recorded is long ago has stalled, and needs its cause fixed instead. A Worker reports both through its OnHold.
+// HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it.
+// If Decision.Apply returns one whose AutoResolves is false, ask an operator for a decision. Any
+// other hold whose Recorded is long ago has stalled, and needs its cause fixed instead. A Worker
+// reports both through its OnHold.
 //
-// Decision.Apply also returns a HeldError for a confirmed action that has a duplicate or fails an audit.
+// Decision.Apply also returns a HeldError for a confirmed action that has a duplicate or fails an
+// audit.
 //
-// Don't retry under another name, because the request could then take effect twice. That is true even
-// if MayHaveArrived is false: no request has been processed so far, but recovery will send one unless you
-// withdraw it with recovery.Cancel or Worker.Cancel.
+// Don't retry under another name, because the request could then take effect twice. That is true
+// even if MayHaveArrived is false: no request has been processed so far, but recovery will send one
+// unless you withdraw it with recovery.Cancel or Worker.Cancel.
 //
 // Use [errors.AsType] to get at the fields. To test for a reason, compare the Reason field;
 // errors.Is doesn't match it.
 type HeldError struct {
 	Hold
 
-	// Waiting is the ID of the requested action, if this call didn't send it because an earlier action
-	// of the job is held or another caller is processing the job. This call didn't record it either, so
-	// call again later.
+	// Waiting is the ID of the requested action, if this call didn't send it because an earlier
+	// action of the job is held or another caller is processing the job. This call didn't record it
+	// either, so call again later.
 	Waiting string `json:"waiting,omitempty"`
 
-	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there was
-	// none, or if a later check has replaced the hold. If Waiting is set, it belongs to the earlier action.
+	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there
+	// was none, or if a later check has replaced the hold. If Waiting is set, it belongs to the
+	// earlier action.
 	Response receipt.Response `json:"response,omitzero"`
 
-	// Cause is why the call stopped working on the action, such as a canceled context. It is usually
-	// nil, and never the hold's Reason.
+	// Cause is why the call stopped working on the action, such as a canceled context. It is
+	// usually nil, and never the hold's Reason.
 	Cause error `json:"-"`
 }
 
@@ -117,8 +121,9 @@ func (e *HeldError) Error() string {
 // Unwrap returns Cause.
 func (e *HeldError) Unwrap() error { return e.Cause }
 
-// LogValue returns the error's text without Message, in which the service may have quoted the payload. It
-// shows the status code of Response instead, if there is one, or says that [Target.Ready] has failed.
+// LogValue returns the error's text without Message, in which the service may have quoted the
+// payload. It shows the status code of Response instead, if there is one, or says that
+// [Target.Ready] has failed.
 func (e *HeldError) LogValue() slog.Value {
 	short := *e
 	switch {
@@ -175,7 +180,8 @@ func (e *RejectedError) Error() string {
 	return strings.TrimSuffix(text+": "+e.Message, ": ")
 }
 
-// LogValue returns the error's text without Message, in which the service may have quoted the payload.
+// LogValue returns the error's text without Message, in which the service may have quoted the
+// payload.
 func (e *RejectedError) LogValue() slog.Value {
 	short := *e
 	short.Message = ""
@@ -188,8 +194,8 @@ func (e *RejectedError) Is(target error) bool { return target == ErrNoEffect }
 // Verdict is an operator's conclusion about a held action.
 type Verdict string
 
-// These are the verdicts that recovery.Resolve and Worker.Resolve accept. Their values appear in the log
-// and in error messages.
+// These are the verdicts that recovery.Resolve and Worker.Resolve accept. Their values appear in
+// the log and in error messages.
 const (
 	Confirm Verdict = "confirm" // the request took effect; the job continues
 	Reject  Verdict = "reject"  // the request did not take effect; it is never sent again
@@ -203,8 +209,8 @@ type Resolution struct {
 	By      string // the operator's name; required, printable, at most 256 bytes
 	Why     string // the reason for the decision, in free text; required
 	// Reference is the service's ID for the effect, such as ch_1, and is stored in the action's
-	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at most
-	// 256 bytes.
+	// receipt. It is optional, allowed only with [Confirm], and must be one printable line of at
+	// most 256 bytes.
 	Reference string
 }
 

@@ -24,8 +24,8 @@ const maxDepth = 100
 // already, and is reformatted.
 //
 // Canonical never changes a value. It returns [ErrNotCanonical] for a number that RFC 8785 would
-// write differently, such as 1.0 or 2^53+1 (encode those as strings), and for duplicate keys, invalid
-// Unicode, or more than 100 levels of nesting.
+// write differently, such as 1.0 or 2^53+1 (encode those as strings), and for duplicate keys,
+// invalid Unicode, or more than 100 levels of nesting.
 func Canonical(v any) ([]byte, error) {
 	var text []byte
 	switch v := v.(type) {

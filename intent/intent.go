@@ -39,7 +39,8 @@ type Intent struct {
 	// and refuses an Intent that already has a different one.
 	Action string `json:"action,omitempty"`
 
-	// Target is the name under which the service is configured in intentlog.Targets. It is not a URL.
+	// Target is the name under which the service is configured in intentlog.Targets. It is not a
+	// URL.
 	Target string `json:"target,omitempty"`
 
 	// Method is the HTTP method. Path is the escaped path and query, relative to the target's Base.
@@ -50,17 +51,17 @@ type Intent struct {
 	// Header is recorded, and sent with every attempt. It must not contain credentials. Those are
 	// added when the request is sent, by Target.Auth or by the request passed to Claim.Do.
 	//
-	// If it has an Idempotency-Key, or the header that the contract names in HTTP.KeyHeader, that value
-	// becomes the action's key. It must be the same every time the intent is built.
+	// If it has an Idempotency-Key, or the header that the contract names in HTTP.KeyHeader, that
+	// value becomes the action's key. It must be the same every time the intent is built.
 	Header http.Header `json:"-"`
 
 	// Payload is the request body, of at most [MaxPayload] bytes.
 	Payload []byte `json:"-"`
 
 	// Expires is the time after which the request is no longer sent. Use it for requests that are
-	// useless when late, such as a login code. An expired action is rejected if none of its requests
-	// can have arrived. Otherwise it is held, or abandoned if its target sets InDoubt. The zero value
-	// means that it never expires.
+	// useless when late, such as a login code. An expired action is rejected if none of its
+	// requests can have arrived. Otherwise it is held, or abandoned if its target sets InDoubt. The
+	// zero value means that it never expires.
 	//
 	// It is compared with the log's clock, to the millisecond. If the action is already recorded,
 	// the recorded time applies and this one is ignored.
@@ -70,9 +71,9 @@ type Intent struct {
 	jsonMark
 }
 
-// jsonMark makes the JSON of an Intent say "payload_omitted": true. Decoding that sets the field, so
-// the Intent can't be sent with an empty body by mistake. A MarshalJSON method on Intent could do
-// the same, but a struct that embeds an Intent would inherit it, and lose its other fields.
+// jsonMark makes the JSON of an Intent say "payload_omitted": true. Decoding that sets the field,
+// so the Intent can't be sent with an empty body by mistake. A MarshalJSON method on Intent could
+// do the same, but a struct that embeds an Intent would inherit it, and lose its other fields.
 type jsonMark struct {
 	PayloadOmitted alwaysTrue `json:"payload_omitted"`
 }
@@ -86,14 +87,15 @@ func (alwaysTrue) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
 // so equal values produce equal bytes. A []byte must therefore contain JSON; for other data, use an
 // [Intent] literal with a Payload, and call [Intent.WithAction].
 //
-// Canonicalizing sorts fields and removes whitespace, which breaks a signature over the original bytes.
-// Sign the intent's Payload instead, or pass the signed bytes to [POST].
+// Canonicalizing sorts fields and removes whitespace, which breaks a signature over the original
+// bytes. Sign the intent's Payload instead, or pass the signed bytes to [POST].
 //
-// New refuses a number that canonicalizing would change, such as the 1.50 that many decimal types write.
-// To keep your type, use [POST] or an [Intent] literal, neither of which canonicalizes.
+// New refuses a number that canonicalizing would change, such as the 1.50 that many decimal types
+// write. To keep your type, use [POST] or an [Intent] literal, neither of which canonicalizes.
 //
-// The intent has no method or path, and its target is "". For an HTTP request, prefer [POST] with
-// [Intent.WithAction]: the log then shows where the request goes, and recovery.Send or a Worker can send it.
+// The intent has no method or path, and its target is "". For an HTTP request, prefer [POST]
+// with [Intent.WithAction]: the log then shows where the request goes, and recovery.Send or a
+// Worker can send it.
 func New(job, name string, body any) Intent {
 	var in Intent
 	in.Payload, in.err = Canonical(body)
@@ -115,10 +117,10 @@ func New(job, name string, body any) Intent {
 // A string is refused, because it could mean either text or JSON. An io.Reader is refused too.
 // Convert either to a []byte first.
 //
-// Unlike [New], POST doesn't canonicalize the body. If the action is already recorded, the two bodies are
-// compared by their Content-Type: JSON may differ in whitespace and in the order of fields, forms in the
-// order of fields, and multipart bodies in their boundary. Other bodies must be identical. It is always the
-// recorded bytes that are sent.
+// Unlike [New], POST doesn't canonicalize the body. If the action is already recorded, the two
+// bodies are compared by their Content-Type: JSON may differ in whitespace and in the order of
+// fields, forms in the order of fields, and multipart bodies in their boundary. Other bodies must
+// be identical. It is always the recorded bytes that are sent.
 func POST(target, path string, body any) Intent {
 	return newRequest(http.MethodPost, target, path, body)
 }
@@ -174,8 +176,8 @@ func (in Intent) WithAction(job, name string) Intent {
 	return in
 }
 
-// WithHeader returns a copy of the intent with a header value added. A Content-Type replaces the one
-// that the intent has, because a request can have only one.
+// WithHeader returns a copy of the intent with a header value added. A Content-Type replaces the
+// one that the intent has, because a request can have only one.
 func (in Intent) WithHeader(name, value string) Intent {
 	in.Header = in.Header.Clone()
 	if in.Header == nil {

@@ -22,11 +22,13 @@ import (
 //
 // Every Lookup must follow two rules:
 //
-//   - Only the service's own "not found" is an absence. A gateway or a mistyped path gives a 404 too, so look
-//     for the service's error code.
-//   - The object must belong to this request. Compare its key and a field that nobody edits, such as the
-//     amount. If they differ, wrap [ReasonUnexpectedResponse], which asks for a review at once. Don't return ErrRejected,
-//     which would say that this action had no effect. Alternatively, set the receipt's Key and Digest from the object, and the library compares each one that isn't empty.
+//   - Only the service's own "not found" is an absence. A gateway or a mistyped path gives a 404
+//     too, so look for the service's error code.
+//   - The object must belong to this request. Compare its key and a field that nobody edits, such
+//     as the amount. If they differ, wrap [ReasonUnexpectedResponse], which asks for a review at
+//     once. Don't return ErrRejected, which would say that this action had no effect.
+//     Alternatively, set the receipt's Key and Digest from the object, and the library compares
+//     each one that isn't empty.
 //
 // A Lookup returns one of the following:
 //
@@ -35,39 +37,43 @@ import (
 //   - [ErrInFlight], [ErrPending], [ErrConflict] or [ErrRejected], as those errors describe.
 //   - [ReasonNoLookup], if this kind of request can't be looked up. The library then retries if the
 //     contract allows that, and otherwise holds the action.
-//   - An error that matches both ErrAbsent and ReasonNoLookup, if the lookup found nothing but may be
-//     unable to see the effect. Where no retry is safe, the action waits until [Contract.SettlesWithin] has
-//     passed. Otherwise this counts as ReasonNoLookup.
+//   - An error that matches both ErrAbsent and ReasonNoLookup, if the lookup found nothing but may
+//     be unable to see the effect. Where no retry is safe, the action waits until
+//     [Contract.SettlesWithin] has passed. Otherwise this counts as ReasonNoLookup.
 //   - Any other error, if the lookup failed. The library asks again later, and meanwhile holds the
 //     action, unless it is pending. If the target's InDoubt is AtLeastOnce, that wait has a limit.
 //
 // The receipt must carry the service's Reference for the effect, or the Key under which the service
-// recorded it. If the contract has a ParseObject, return the service's object as the receipt's Body, and
-// ParseObject decides what it means.
+// recorded it. If the contract has a ParseObject, return the service's object as the receipt's
+// Body, and ParseObject decides what it means.
 //
-// A body with neither an ID nor a key ends no action, since it may be an empty list or the lookup's own
-// error. It can still make the action pending, which rules out any retry, so don't let ParseObject default to that.
-// If ParseObject calls it failed, the outcome stays unknown: a pending action is held for review, and any other may
-// still be sent again if the contract or InDoubt allows that. For a service that assigns IDs only on success, write
-// a Lookup that returns ErrRejected itself.
+// A body with neither an ID nor a key ends no action, since it may be an empty list or the lookup's
+// own error. It can still make the action pending, which rules out any retry, so don't let
+// ParseObject default to that. If ParseObject calls it failed, the outcome stays unknown: a pending
+// action is held for review, and any other may still be sent again if the contract or InDoubt
+// allows that. For a service that assigns IDs only on success, write a Lookup that returns
+// ErrRejected itself.
 //
 // For a long-running operation, return r.Pending.Reference again. The created resource's ID would
 // look like a second effect, and be held as a duplicate.
 //
 // These mistakes make a Lookup unsafe:
 //
-//   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes it.
-//   - Accepting an object that mentions the action's ID but that this request didn't create, such as the
-//     refund of a charge.
+//   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes
+//     it.
+//   - Accepting an object that mentions the action's ID but that this request didn't create, such
+//     as the refund of a charge.
 //   - Trusting a text search, which can return a different object with similar words.
-//   - Matching by amount and time, or by anything else that two actions can share. One object can then
-//     confirm both, although one of them never took effect.
-//   - Asking a different account than the request went to, such as the platform's instead of a tenant's.
-//     Put the account's header in the intent, so that [Request.Get] sends it too, or give each tenant a target.
-//   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search index.
-//   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key contains a
-//     slash, and many routers answer 404 to it even if it is escaped. Put the key in the query, or set
-//     HTTP.Key to [UUIDKey] and take any key in the body from [Contract.Key].
+//   - Matching by amount and time, or by anything else that two actions can share. One object can
+//     then confirm both, although one of them never took effect.
+//   - Asking a different account than the request went to, such as the platform's instead of a
+//     tenant's. Put the account's header in the intent, so that [Request.Get] sends it too, or give
+//     each tenant a target.
+//   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search
+//     index.
+//   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key
+//     contains a slash, and many routers answer 404 to it even if it is escaped. Put the key in the
+//     query, or set HTTP.Key to [UUIDKey] and take any key in the body from [Contract.Key].
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
 //
@@ -95,16 +101,16 @@ const Forever time.Duration = 1<<63 - 1
 // declined card is held, because nothing says that the error is final.
 //
 // The guarantees are recorded with each request. If you change the contract later, an open action
-// gets only the guarantees that both versions declare. But it gets the new Lookup, which must still find the
-// requests of earlier releases, or SettlesWithin would repeat them.
+// gets only the guarantees that both versions declare. But it gets the new Lookup, which must still
+// find the requests of earlier releases, or SettlesWithin would repeat them.
 type Contract struct {
 	// KeyTTL is how long the service remembers an idempotency key, counted from the first
 	// request that carries it. Set it if the service documents that a request with a known key
 	// never creates a second object, even if the first object has failed. Use [Forever] if keys
 	// don't expire.
 	//
-	// Check whose keys the service remembers. If it keeps them for each device, session or API key, a retry
-	// from another one takes effect again, so a new login must not change that identity.
+	// Check whose keys the service remembers. If it keeps them for each device, session or API key,
+	// a retry from another one takes effect again, so a new login must not change that identity.
 	//
 	// Until KeyTTL minus Margin has passed, the library retries with the same key and body. After
 	// that it holds the action with [ReasonKeyExpired]. The default, zero, means that the service
@@ -132,12 +138,13 @@ type Contract struct {
 	// or without a key. Examples are replacing a document, and creating one under an ID that the
 	// caller chooses. The library then retries without a time limit.
 	//
-	// If the service refuses the repeat, as with 409 or 412 for an ID that exists, the action is held for
-	// review. To avoid that, add a Lookup, or have HTTP.ParseResponse return a receipt for that status if
-	// [Request.MayHaveArrived] is set. KeyTTL doesn't help, because it makes a 409 mean "still in progress".
+	// If the service refuses the repeat, as with 409 or 412 for an ID that exists, the action is
+	// held for review. To avoid that, add a Lookup, or have HTTP.ParseResponse return a receipt for
+	// that status if [Request.MayHaveArrived] is set. KeyTTL doesn't help, because it makes a 409
+	// mean "still in progress".
 	//
-	// The HTTP method doesn't imply Repeatable. Consider whether a late duplicate could overwrite a newer
-	// change, or trigger a second notification.
+	// The HTTP method doesn't imply Repeatable. Consider whether a late duplicate could overwrite a
+	// newer change, or trigger a second notification.
 	Repeatable bool
 
 	// SettlesWithin is the longest time that can pass between sending a request and its effect
@@ -145,17 +152,18 @@ type Contract struct {
 	// that froze just before sending. If Lookup returns [ErrAbsent] after that time, the request is
 	// known to have had no effect, and the library sends it again.
 	//
-	// The Lookup must find every kind of request that you send to the target, or return [ReasonNoLookup] for
-	// those that it can't. Otherwise a request that took effect is repeated, or reported as having had none.
-	// As a safeguard, the library stops trusting ErrAbsent once a resend gets a 2xx or 3xx that the contract
-	// doesn't describe. The action is then held with [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
+	// The Lookup must find every kind of request that you send to the target, or return
+	// [ReasonNoLookup] for those that it can't. Otherwise a request that took effect is repeated,
+	// or reported as having had none. As a safeguard, the library stops trusting ErrAbsent once a
+	// resend gets a 2xx or 3xx that the contract doesn't describe. The action is then held with
+	// [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
 	//
-	// SettlesWithin counts from the recorded end of the request. After a crash, that is when a Worker takes
-	// the job over, or when a decision about it is first applied, even a HoldUnknown.
+	// SettlesWithin counts from the recorded end of the request. After a crash, that is when a
+	// Worker takes the job over, or when a decision about it is first applied, even a HoldUnknown.
 	//
-	// If you would rather have a lost request fail than be sent again, give the intent an Expires that passes
-	// before this wait ends. The action is held with [ReasonInFlight] during the wait, and is then rejected
-	// if the lookup still finds nothing.
+	// If you would rather have a lost request fail than be sent again, give the intent an Expires
+	// that passes before this wait ends. The action is held with [ReasonInFlight] during the wait,
+	// and is then rejected if the lookup still finds nothing.
 	//
 	// It requires a Lookup. Few services document such a limit, and a guess risks a duplicate. The
 	// default, zero, means that a request can take effect at any later time.
@@ -165,13 +173,14 @@ type Contract struct {
 	// idempotency keys for payments but not for emails. The first Endpoint that matches a request
 	// applies, and a request that matches none has no guarantees.
 	//
-	// If Endpoints is set, the five fields above must be zero. Otherwise they apply to all requests.
+	// If Endpoints is set, the five fields above must be zero. Otherwise they apply to all
+	// requests.
 	Endpoints []Endpoint
 
 	// Lookup asks the service whether an action took effect. The library calls it before it retries
-	// a request that may have arrived, and keeps calling it while an action is held or pending.
-	// A retry that got a 429, 503 or 403 is usually repeated without
-	// another lookup, as long as KeyTTL or Repeatable makes it safe.
+	// a request that may have arrived, and keeps calling it while an action is held or pending. A
+	// retry that got a 429, 503 or 403 is usually repeated without another lookup, as long as
+	// KeyTTL or Repeatable makes it safe.
 	//
 	// If Lookup is nil, the library retries where the contract allows that, and otherwise holds the
 	// action.
@@ -179,12 +188,13 @@ type Contract struct {
 
 	// Reference names the field of the service's JSON object that holds its ID for the effect, such
 	// as "id". Dots separate nested fields and the indexes of arrays, as in "payment.id" or
-	// "messages.0.id". The value, a string or a number, becomes the receipt's Reference. Operators use
-	// it to find the effect at the service, and the library uses it to tell two objects apart. An
-	// ID that has only zeros and hyphens counts as none.
+	// "messages.0.id". The value, a string or a number, becomes the receipt's Reference. Operators
+	// use it to find the effect at the service, and the library uses it to tell two objects apart.
+	// An ID that has only zeros and hyphens counts as none.
 	//
-	// Setting it also declares that the service answers in JSON, so a web page with status 200, as from a
-	// wrong URL, doesn't count as a success, unless ParseObject or HTTP.ParseResponse accepts it.
+	// Setting it also declares that the service answers in JSON, so a web page with status 200, as
+	// from a wrong URL, doesn't count as a success, unless ParseObject or HTTP.ParseResponse
+	// accepts it.
 	//
 	// If it is empty, receipts have a reference only if one of the contract's functions sets it.
 	Reference string
@@ -199,26 +209,29 @@ type Contract struct {
 	//   - nil: the request took effect.
 	//   - [ErrPending]: the service has accepted the request, and the result comes later.
 	//   - [ErrRejected]: the object has failed, and can't succeed without a new request.
-	//   - [ReasonUnclearRefusal]: the object has stopped in a state that only an operator can judge,
-	//     such as "blocked". A pending action is held at once.
-	//   - Any other error: the outcome is unknown. A pending action stays pending, and a Worker logs
-	//     that its polls fail.
+	//   - [ReasonUnclearRefusal]: the object has stopped in a state that only an operator can
+	//     judge, such as "blocked". A pending action is held at once.
+	//   - Any other error: the outcome is unknown. A pending action stays pending, and a Worker
+	//     logs that its polls fail.
 	//
-	// reference is the service's ID for the object. Return "" to use the field that Reference names.
+	// reference is the service's ID for the object. Return "" to use the field that Reference
+	// names.
 	//
-	// One object may serve several actions, as a payment does when the customer tries a second card.
-	// ParseObject must then return an error if the object's state belongs to a different attempt.
-	// See [Request.Reported].
+	// One object may serve several actions, as a payment does when the customer tries a second
+	// card. ParseObject must then return an error if the object's state belongs to a different
+	// attempt. See [Request.Reported].
 	//
 	// If ParseObject is nil, every object counts as an effect, and Report can't be used.
 	ParseObject func(r Request, object []byte) (reference string, err error)
 
-	// PendingLimit is how long an action may stay pending before it is held with [ReasonOverdue], so
-	// that an operator notices. A result that arrives later still resolves it. Defaults to 7 days.
+	// PendingLimit is how long an action may stay pending before it is held with [ReasonOverdue],
+	// so that an operator notices. A result that arrives later still resolves it. Defaults to 7
+	// days.
 	PendingLimit time.Duration
 
 	// PollInterval is the time between calls of Lookup for a pending action. By default it grows
-	// with the action's age, from 5 seconds to an hour. Only a Worker uses it: recovery.Recover polls every pending action on each call.
+	// with the action's age, from 5 seconds to an hour. Only a Worker uses it: recovery.Recover
+	// polls every pending action on each call.
 	PollInterval time.Duration
 
 	// Where returns a hint for the operator who reviews a hold: a link to the request in the
@@ -254,9 +267,9 @@ type Contract struct {
 // can't contain a space; put a wildcard in its place.
 //
 // In the pattern of Worker.Call and in HTTP.NoEffect, ?name=value also matches a field of a
-// URL-encoded form, which is how services such as Amazon SNS name the operation. Every value of that
-// name must match, in both the query and the body, so a compressed form or one over 1 MiB never
-// matches. A bare ?name, and any parameter in Endpoint.Patterns, looks only at the query.
+// URL-encoded form, which is how services such as Amazon SNS name the operation. Every value of
+// that name must match, in both the query and the body, so a compressed form or one over 1 MiB
+// never matches. A bare ?name, and any parameter in Endpoint.Patterns, looks only at the query.
 type Endpoint struct {
 	// Patterns selects the requests. It must not be empty.
 	Patterns []string
@@ -284,9 +297,9 @@ func (c Contract) everyEndpoint() Endpoint {
 	return Endpoint{KeyTTL: c.KeyTTL, Margin: c.Margin, Replays: c.Replays, Repeatable: c.Repeatable, SettlesWithin: c.SettlesWithin}
 }
 
-// Key returns the idempotency key that is sent for an action ID of the form JOB/NAME, unless the intent
-// has its own in a header. Use it to build the request for a service that expects the key in the body
-// or in the path.
+// Key returns the idempotency key that is sent for an action ID of the form JOB/NAME, unless the
+// intent has its own in a header. Use it to build the request for a service that expects the key in
+// the body or in the path.
 func (c Contract) Key(action string) string {
 	if c.HTTP.Key == nil {
 		return action
@@ -296,8 +309,8 @@ func (c Contract) Key(action string) string {
 
 // Check returns an error if the contract's fields are invalid or contradict each other.
 // worker.Open, recovery.Record and recovery.Recover call it for you. A duration is invalid if it is
-// so short that its unit was probably forgotten: less than a second, or for PollInterval less than a
-// millisecond. Zero is always valid.
+// so short that its unit was probably forgotten: less than a second, or for PollInterval less than
+// a millisecond. Zero is always valid.
 //
 // Check doesn't know whether a target uses HTTP, so it accepts Replays without HTTP.FromService,
 // for example. Those three functions refuse that for a target with a base URL.
@@ -370,9 +383,9 @@ func checkPatterns(patterns []string) error {
 	return nil
 }
 
-// ByField returns a [Contract.ParseObject] function that decides by one field of a JSON object, such
-// as "status" or "payout.state". outcomes maps each value of the field to nil (the request took
-// effect), [ErrPending], [ErrRejected] or [ReasonUnclearRefusal]:
+// ByField returns a [Contract.ParseObject] function that decides by one field of a JSON object,
+// such as "status" or "payout.state". outcomes maps each value of the field to nil (the request
+// took effect), [ErrPending], [ErrRejected] or [ReasonUnclearRefusal]:
 //
 //	receipt.ByField("status", map[string]error{
 //		"paid":       nil,
@@ -380,13 +393,13 @@ func checkPatterns(patterns []string) error {
 //		"failed":     receipt.ErrRejected,
 //	})
 //
-// Write numbers and Booleans as they appear in JSON, such as "200" or "true". A value that isn't in the
-// map leaves the outcome unknown.
+// Write numbers and Booleans as they appear in JSON, such as "200" or "true". A value that isn't in
+// the map leaves the outcome unknown.
 //
 // Choose a field that describes the object. Never map a general error flag, such as "ok": false, to
-// ErrRejected. Services set that flag for internal errors too, and for a lookup that hits a rate limit, so an
-// action that took effect could be reported as having had none. Pick out the final errors in
-// HTTP.ParseResponse instead, which sees only the responses to the action's own requests.
+// ErrRejected. Services set that flag for internal errors too, and for a lookup that hits a rate
+// limit, so an action that took effect could be reported as having had none. Pick out the final
+// errors in HTTP.ParseResponse instead, which sees only the responses to the action's own requests.
 func ByField(field string, outcomes map[string]error) func(Request, []byte) (string, error) {
 	return func(_ Request, object []byte) (string, error) {
 		value := httpbody.Scalar(object, field)

@@ -13,9 +13,9 @@
 //	}
 //
 // The zero Contract is safe with any service. It guarantees nothing, so a request that may have
-// arrived is never sent again. The action (one named request of a job) is instead put on hold, which
-// means that nothing more is sent until an operator has reviewed it. The more a contract declares,
-// the fewer failures need manual review.
+// arrived is never sent again. The action (one named request of a job) is instead put on hold,
+// which means that nothing more is sent until an operator has reviewed it. The more a contract
+// declares, the fewer failures need manual review.
 //
 // The library trusts the contract, so declare only what the service documents. Package
 // [github.com/intentlog/intentlog/receipt/provider] has built-in contracts for common services, and
@@ -27,6 +27,7 @@
 // that you write to send a request or to look one up return a Receipt and an error:
 //
 //   - A nil error means that the request took effect.
-//   - The errors of this package, such as [ErrRejected] and [ErrAbsent], report other known results.
+//   - The errors of this package, such as [ErrRejected] and [ErrAbsent], report other known
+//     results.
 //   - Any other error means that the result is unknown.
 package receipt

@@ -12,8 +12,8 @@ import (
 	"github.com/intentlog/intentlog/intent"
 )
 
-// protocolVersion marks a body as a receipt document. A response without it may come from a proxy or
-// a login page, so its status proves nothing.
+// protocolVersion marks a body as a receipt document. A response without it may come from a proxy
+// or a login page, so its status proves nothing.
 const protocolVersion = "intentlog-receipt/1"
 
 // document is the body of every response in the receipt protocol. docs/formats.md specifies it.

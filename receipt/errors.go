@@ -20,11 +20,12 @@ var (
 	ErrAbsent = errors.New("no record of the action")
 
 	// ErrInFlight reports that the service is still processing a request of the action, and has no
-	// response to it yet. The library checks again later, and the circuit breaker doesn't count it as a
-	// failure.
+	// response to it yet. The library checks again later, and the circuit breaker doesn't count it
+	// as a failure.
 	//
-	// If a Lookup returns it, the action waits. If a request ends with it, the outcome is unknown: the
-	// request is retried if the contract allows that, and otherwise the target's InDoubt applies.
+	// If a Lookup returns it, the action waits. If a request ends with it, the outcome is unknown:
+	// the request is retried if the contract allows that, and otherwise the target's InDoubt
+	// applies.
 	ErrInFlight = errors.New("service is still processing the action")
 
 	// ErrPending reports that the service has accepted the request and will produce the result

@@ -13,8 +13,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This service remembers idempotency keys for a day, but only for charges and refunds. Its responses
-// carry a request ID, which distinguishes them from a gateway's.
+// This service remembers idempotency keys for a day, but only for charges and refunds. Its
+// responses carry a request ID, which distinguishes them from a gateway's.
 func ExampleContract() {
 	contract := receipt.Contract{
 		Endpoints: []receipt.Endpoint{{Patterns: []string{"POST /charges", "POST /charges/{id}/refunds"}, KeyTTL: 24 * time.Hour}},
@@ -32,8 +32,8 @@ func ExampleContract() {
 	// 0s
 }
 
-// This bank accepts a payout at once, and pays it later. One ParseObject function interprets the payout
-// wherever it comes from: the response, the lookup or a webhook.
+// This bank accepts a payout at once, and pays it later. One ParseObject function interprets the
+// payout wherever it comes from: the response, the lookup or a webhook.
 func ExampleByField() {
 	contract := receipt.Contract{
 		Reference: "id",
@@ -85,9 +85,9 @@ func ExampleContract_Judge() {
 	// 503 proves nothing
 }
 
-// This bank has no idempotency keys, but it books a payout within ten minutes or not at all, and it can
-// list the payouts that it has booked. A lost request can therefore be sent again if it still isn't
-// listed after ten minutes.
+// This bank has no idempotency keys, but it books a payout within ten minutes or not at all, and it
+// can list the payouts that it has booked. A lost request can therefore be sent again if it still
+// isn't listed after ten minutes.
 func ExampleContract_settlesWithin() {
 	contract := receipt.Contract{
 		SettlesWithin: 10 * time.Minute,
@@ -98,8 +98,8 @@ func ExampleContract_settlesWithin() {
 	// Output: <nil>
 }
 
-// findPayout lists the payouts that have a request's key as their reference. This bank says "not found"
-// with an empty list, so a 404 proves nothing.
+// findPayout lists the payouts that have a request's key as their reference. This bank says "not
+// found" with an empty list, so a 404 proves nothing.
 func findPayout(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/payouts?reference="+url.QueryEscape(r.Key))
 	if err != nil {

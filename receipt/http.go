@@ -25,24 +25,24 @@ type HTTP struct {
 
 	// KeyHeader is the name of the request header that carries the idempotency key. It defaults to
 	// "Idempotency-Key". Use "-" to send no such header. If the service expects the key in the body
-	// or the path instead, put your own or that of [Contract.Key] there, and set Check to verify that. In a
-	// path, set Key to [UUIDKey], because the default key contains a slash.
+	// or the path instead, put your own or that of [Contract.Key] there, and set Check to verify
+	// that. In a path, set Key to [UUIDKey], because the default key contains a slash.
 	//
-	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is empty,
-	// a POST or PATCH without a body is refused, unless the contract declares KeyTTL or Repeatable for
-	// it, or the intent has its own key in that header.
+	// Some proxies resend a request that has an Idempotency-Key and no body. So if KeyHeader is
+	// empty, a POST or PATCH without a body is refused, unless the contract declares KeyTTL or
+	// Repeatable for it, or the intent has its own key in that header.
 	KeyHeader string
 
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
-	// By default the key is the action ID itself. Set it if the service restricts the length or
-	// the format of keys; [UUIDKey] satisfies most services. Set it too if your program already passes
+	// By default the key is the action ID itself. Set it if the service restricts the length or the
+	// format of keys; [UUIDKey] satisfies most services. Set it too if your program already passes
 	// keys to an SDK, because Worker.Call replaces those.
 	//
 	// If Key is set, a key in the body must come from [Contract.Key].
 	//
-	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two must
-	// agree, or the intent is refused. The key is fixed when the action is recorded or, if it was
-	// enqueued, when recovery first claims it.
+	// An intent that has the header KeyHeader brings its own key. If Key is set as well, the two
+	// must agree, or the intent is refused. The key is fixed when the action is recorded or, if it
+	// was enqueued, when recovery first claims it.
 	//
 	// Different IDs must give different keys, or the service would drop the second action as a
 	// duplicate. A key must be printable ASCII without spaces, and at most 301 bytes long.
@@ -58,17 +58,18 @@ type HTTP struct {
 
 	// RetryStatuses lists the statuses which prove that a request wasn't processed, so that it is
 	// safe to send again even without any other guarantee. That must be true whether the service or
-	// a gateway sent the response, so add 503 only if it is documented for both. Never add 502, which a
-	// gateway also sends if the service dies after doing the work. For outages, set Target.Ready instead.
+	// a gateway sent the response, so add 503 only if it is documented for both. Never add 502,
+	// which a gateway also sends if the service dies after doing the work. For outages, set
+	// Target.Ready instead.
 	//
 	// If it is nil, the list is 401, 407 and 429, which authentication layers and rate limiters
 	// send before any work starts. Your list replaces that one, so include those three if you add a
 	// status, such as a 402 that can only mean that your own account is out of credit.
 	//
-	// Use an empty, non-nil slice behind a gateway that resends requests, as nginx does by default with
-	// a PUT. There, the first copy may have taken effect although the second got a 429. The price is
-	// that after a 429, the action can't be canceled, and is retried only if the contract makes that safe.
-	// Leave 429 out too if the service itself can send it after doing the work.
+	// Use an empty, non-nil slice behind a gateway that resends requests, as nginx does by default
+	// with a PUT. There, the first copy may have taken effect although the second got a 429. The
+	// price is that after a 429, the action can't be canceled, and is retried only if the contract
+	// makes that safe. Leave 429 out too if the service itself can send it after doing the work.
 	RetryStatuses []int
 
 	// FromService reports whether a response came from the service itself, and not from a gateway,
@@ -105,17 +106,18 @@ type HTTP struct {
 	// If that response is lost, a lookup may find the declined object with status 200. Set
 	// [Contract.ParseObject] to recognize it, or it counts as a success.
 	//
-	// Don't list a status that means that your own account is out of credit, or every request is lost
-	// until you top it up. Put it in RetryStatuses. If it can also mean a declined card, return
-	// [ErrUnprocessed] from ParseResponse when the body says that the problem is your account.
+	// Don't list a status that means that your own account is out of credit, or every request is
+	// lost until you top it up. Put it in RetryStatuses. If it can also mean a declined card,
+	// return [ErrUnprocessed] from ParseResponse when the body says that the problem is your
+	// account.
 	//
 	// The list is empty by default, because some services return an error after doing part of the
 	// work. Most client errors that aren't listed hold the action with [ReasonUnclearRefusal].
 	//
 	// The temporary statuses 401, 403, 407, 408, 425 and 429 aren't allowed. With a KeyTTL, neither
 	// is 409, which may mean that the first request is still in progress. After any of these, the
-	// request is retried if that is safe, possibly hours later. If a 403 can be final, as when an order
-	// is refused for lack of funds, return [ErrRejected] for it from ParseResponse.
+	// request is retried if that is safe, possibly hours later. If a 403 can be final, as when an
+	// order is refused for lack of funds, return [ErrRejected] for it from ParseResponse.
 	FinalStatuses []int
 
 	// Stored reports whether a rejection is one that the service stores under the idempotency key,
@@ -155,8 +157,8 @@ type HTTP struct {
 	// User-Agent, may vary between calls.
 	SignificantHeaders []string
 
-	// KeepHeaders lists additional response headers to record with a receipt, so that they are still
-	// there when a repeated call is answered from the log. Common ones, such as Content-Type,
+	// KeepHeaders lists additional response headers to record with a receipt, so that they are
+	// still there when a repeated call is answered from the log. Common ones, such as Content-Type,
 	// Location, ETag and request IDs, are always recorded. Headers that may contain credentials
 	// aren't allowed.
 	KeepHeaders []string
@@ -165,8 +167,8 @@ type HTTP struct {
 	// They are never recorded, so Target.Auth must add them to each request; see
 	// intentlog.BodyField.
 	//
-	// Worker.Call removes these fields from an SDK's form, or from the top level of its JSON object,
-	// before it records the request. Any other request that contains one is refused.
+	// Worker.Call removes these fields from an SDK's form, or from the top level of its JSON
+	// object, before it records the request. Any other request that contains one is refused.
 	//
 	// Requests that are enqueued without the contract (through a store, by SQL, or by a worker that
 	// lacks the target) can't be checked. A successful response is recorded as it is, even if it
@@ -174,9 +176,9 @@ type HTTP struct {
 	SecretFields []string
 
 	// BearerField names the field, one of SecretFields, that contains the same token as the header
-	// "Authorization: Bearer", as Slack's "token" does. If an SDK's request had this field, the worker
-	// fills it in from that header, so Target.Auth only needs to set the header. If the SDK's token was
-	// a different one, the worker logs a warning.
+	// "Authorization: Bearer", as Slack's "token" does. If an SDK's request had this field, the
+	// worker fills it in from that header, so Target.Auth only needs to set the header. If the
+	// SDK's token was a different one, the worker logs a warning.
 	BearerField string
 }
 
@@ -290,10 +292,11 @@ func (h HTTP) checkKey() error {
 // UUIDKey returns an [HTTP.Key] function that derives a 36-character UUID from each action ID. Use
 // it for services that require UUIDs or limit the length of keys.
 //
-// The library doesn't change a request's body or path, so a key in either must come from [Contract.Key].
-// Otherwise the lookup asks for a key that the service has never seen, and with SettlesWithin the request is
-// repeated. Switching to UUIDKey changes such a body, so a redelivery of an earlier action gets intentlog.ErrMismatch.
-// Before you switch, let enqueued actions finish, because they would get the new key and keep the old body.
+// The library doesn't change a request's body or path, so a key in either must come from
+// [Contract.Key]. Otherwise the lookup asks for a key that the service has never seen, and with
+// SettlesWithin the request is repeated. Switching to UUIDKey changes such a body, so a redelivery
+// of an earlier action gets intentlog.ErrMismatch. Before you switch, let enqueued actions finish,
+// because they would get the new key and keep the old body.
 //
 // secret may be nil. If the service shares one key space among all its customers, pass at least 16
 // random bytes, so that others can't guess your keys. Don't change the secret later: an action that

@@ -12,12 +12,13 @@ import (
 	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
-// Judge applies the contract to a response, and returns what it proves about the one request that it
-// answers: a receipt if the request took effect, and otherwise a [*ResponseError]. With [ErrPending]
-// or [ErrRejected] it may return both.
+// Judge applies the contract to a response, and returns what it proves about the one request that
+// it answers: a receipt if the request took effect, and otherwise a [*ResponseError]. With
+// [ErrPending] or [ErrRejected] it may return both.
 //
-// Claim.Send, Claim.Do and a Worker call Judge for you. Call it yourself in a Target's Send, or to test
-// a contract. resp must be complete, with its body decompressed and any trailers merged into Header.
+// Claim.Send, Claim.Do and a Worker call Judge for you. Call it yourself in a Target's Send, or to
+// test a contract. resp must be complete, with its body decompressed and any trailers merged into
+// Header.
 //
 // The first rule that applies decides:
 //
@@ -115,7 +116,8 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 			return withMessage(reasonOfStream(err), "%v", err)
 		}
 
-		// A Reference shows that the service answers in JSON. Many web applications answer any other URL with a page.
+		// A Reference shows that the service answers in JSON. Many web applications answer any
+		// other URL with a page.
 		if c.Reference != "" && c.ParseObject == nil && httpbody.IsPage(resp.Header.Get("Content-Type"), resp.Body) {
 			return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page instead of JSON; check the URL (Target.Base and the intent's path), "+
 				"or accept the page in HTTP.ParseResponse", status)
@@ -189,8 +191,8 @@ func reasonOfStream(err error) Reason {
 	return ReasonTransport
 }
 
-// statusError returns an error that matches kinds. Its text is the status, followed by the service's
-// message if there is one.
+// statusError returns an error that matches kinds. Its text is the status, followed by the
+// service's message if there is one.
 func statusError(resp Response, kinds ...error) error {
 	if text := httpbody.Message(resp.Body); text != "" {
 		return withMessage(errors.Join(kinds...), "status %d: %.200s", resp.StatusCode, text)

@@ -13,8 +13,8 @@ import (
 	"github.com/intentlog/intentlog/internal/httpbody"
 )
 
-// Respond writes a response in the receipt protocol. It is the server side of [Protocol]: call it in
-// your own service to answer a request with the given idempotency key, or a lookup of that key.
+// Respond writes a response in the receipt protocol. It is the server side of [Protocol]: call it
+// in your own service to answer a request with the given idempotency key, or a lookup of that key.
 //
 // If the effect exists, pass its receipt, with Digest set to the intent.Digest of the request's
 // body, and a nil err. The status is then 200, or 201 if r.StatusCode is 201. Otherwise pass
@@ -56,9 +56,10 @@ func Respond(w http.ResponseWriter, key string, r *Receipt, err error) {
 // write yourself, with [Respond] on the server side. See the [specification].
 //
 // keyTTL is how long the service keeps idempotency keys. Lookups are sent to path followed by the
-// key, such as /receipts/order-1729/charge for the path /receipts/. The key may contain slashes, so give the
-// route a wildcard that matches them, such as "GET /receipts/{key...}" in net/http. A response that isn't a
-// valid protocol document, such as a router's own 404, leaves the outcome unknown.
+// key, such as /receipts/order-1729/charge for the path /receipts/. The key may contain slashes, so
+// give the route a wildcard that matches them, such as "GET /receipts/{key...}" in net/http. A
+// response that isn't a valid protocol document, such as a router's own 404, leaves the outcome
+// unknown.
 //
 // [specification]: https://github.com/intentlog/intentlog/blob/main/docs/formats.md#the-receipt-protocol
 func Protocol(path string, keyTTL time.Duration) Contract {

@@ -1,12 +1,13 @@
 package receipt
 
-// A Reason says why an action is held, or why it was rejected. It is recorded in the log, and shown by
-// intentctl and the console. It implements error so that a [Lookup] or a Target's Send can return it.
+// A Reason says why an action is held, or why it was rejected. It is recorded in the log, and shown
+// by intentctl and the console. It implements error so that a [Lookup] or a Target's Send can
+// return it.
 //
-// A reason doesn't say whether the action took effect. For example, [ReasonExpired] is given both for
-// a request that expired unsent, and for one that may have arrived before it expired. The errors of
-// Claim.Send and Worker.Do therefore never match a Reason with errors.Is. Read the Reason field of
-// intentlog.HeldError or intentlog.RejectedError instead.
+// A reason doesn't say whether the action took effect. For example, [ReasonExpired] is given both
+// for a request that expired unsent, and for one that may have arrived before it expired. The
+// errors of Claim.Send and Worker.Do therefore never match a Reason with errors.Is. Read the Reason
+// field of intentlog.HeldError or intentlog.RejectedError instead.
 type Reason string
 
 // These are the reasons for holds, grouped by what resolves them.
@@ -33,7 +34,8 @@ const (
 	ReasonOverdue        Reason = "overdue"         // the action has been pending for longer than the contract's PendingLimit
 	ReasonRestored       Reason = "restored"        // the log was restored from a backup, and the request may have been sent since
 
-	// These record evidence that contradicts the log, even after an outcome. An operator closes them.
+	// These record evidence that contradicts the log, even after an outcome. An operator closes
+	// them.
 	ReasonContradicted    Reason = "contradicted"     // a success for an action that was rejected, or for an object that had failed
 	ReasonDuplicateEffect Reason = "duplicate_effect" // the action is confirmed, and a second object has succeeded or still may
 
@@ -48,8 +50,8 @@ const (
 	ReasonRejected Reason = "rejected" // by the service, or by an operator's decision about a hold
 	ReasonCanceled Reason = "canceled" // withdrawn before any request may have arrived
 
-	// ReasonExpired means that Intent.Expires has passed. If a request may have arrived, the action is
-	// held with this reason instead, or abandoned if its target sets InDoubt.
+	// ReasonExpired means that Intent.Expires has passed. If a request may have arrived, the action
+	// is held with this reason instead, or abandoned if its target sets InDoubt.
 	ReasonExpired Reason = "expired"
 )
 

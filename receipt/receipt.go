@@ -41,8 +41,8 @@ type Response struct {
 	// application logs.
 	Body []byte `json:"-"`
 
-	// BodyOmitted reports that the response had a body, but that it was too long to keep or couldn't
-	// be decompressed.
+	// BodyOmitted reports that the response had a body, but that it was too long to keep or
+	// couldn't be decompressed.
 	BodyOmitted bool `json:"body_omitted,omitempty"`
 
 	// Indirect reports that this isn't the response to the action's own request, but what a lookup
@@ -60,9 +60,9 @@ var ErrNoBody = errors.New("the receipt has no body")
 //
 //	charge, err := receipt.As[Charge](w.Do(ctx, "order-1729", "charge", in))
 //
-// If the receipt has no body, the error matches [ErrNoBody]. That happens when an operator confirmed
-// the effect, when a lookup found only its ID, or when the response was too long to record. The
-// action took effect nonetheless.
+// If the receipt has no body, the error matches [ErrNoBody]. That happens when an operator
+// confirmed the effect, when a lookup found only its ID, or when the response was too long to
+// record. The action took effect nonetheless.
 //
 // If [Response.Indirect] is set, As decodes the object that a lookup or a webhook supplied.
 func As[T any](r *Receipt, err error) (response T, _ error) {

@@ -25,9 +25,10 @@ type Request struct {
 	// Intent is the request to send.
 	Intent intent.Intent `json:"intent"`
 
-	// Recorded is when the action was first written to the log. Retries don't change it, and no request
-	// was sent before it. So a [Lookup] that reads a list needs to go back only this far, plus a margin for
-	// the service's clock. It is the earlier of the times by the log's clock and by the writer's.
+	// Recorded is when the action was first written to the log. Retries don't change it, and no
+	// request was sent before it. So a [Lookup] that reads a list needs to go back only this far,
+	// plus a margin for the service's clock. It is the earlier of the times by the log's clock and
+	// by the writer's.
 	//
 	// It is zero in [HTTP.Check], and if the action isn't recorded or its job's events are damaged.
 	Recorded time.Time `json:"recorded,omitzero"`
@@ -41,9 +42,9 @@ type Request struct {
 	MayHaveArrived bool `json:"may_have_arrived"`
 
 	// Pending is the receipt with which the service accepted the request, if the action is or was
-	// pending, and otherwise nil. A Lookup can use its Reference to fetch the object, but must check
-	// for an empty one, because a service can accept a request without naming an ID. After that object
-	// has failed, Pending is nil in calls of a Lookup.
+	// pending, and otherwise nil. A Lookup can use its Reference to fetch the object, but must
+	// check for an empty one, because a service can accept a request without naming an ID. After
+	// that object has failed, Pending is nil in calls of a Lookup.
 	Pending *Receipt `json:"pending,omitempty"`
 
 	// Reported is true while Contract.ParseObject judges an object that was passed to
@@ -52,18 +53,19 @@ type Request struct {
 	// it can't attribute the object to this request.
 	Reported bool `json:"reported,omitempty"`
 
-	// Deadline is when the idempotency key stops making a retry safe: the time of the first request,
-	// plus KeyTTL, minus Margin. It is zero if KeyTTL is zero or [Forever].
+	// Deadline is when the idempotency key stops making a retry safe: the time of the first
+	// request, plus KeyTTL, minus Margin. It is zero if KeyTTL is zero or [Forever].
 	Deadline time.Time `json:"deadline,omitzero"`
 
 	// Get sends a GET request to the action's service, with the target's credentials and the
-	// action's recorded headers. It is set only in a [Lookup]. path must be escaped, and is relative
-	// to the target's Base.
+	// action's recorded headers. It is set only in a [Lookup]. path must be escaped, and is
+	// relative to the target's Base.
 	//
 	// For a status other than 2xx, Get returns both the response and an error, so check the status
-	// first if you expect a 404. If the response is incomplete or fails HTTP.FromService, Get returns
-	// a zero Response and an error. For a 429, and for a 403 that names a nonzero wait in Retry-After or as the
-	// X-RateLimit-Reset of an exhausted limit, the error matches [ReasonThrottled].
+	// first if you expect a 404. If the response is incomplete or fails HTTP.FromService, Get
+	// returns a zero Response and an error. For a 429, and for a 403 that names a nonzero wait in
+	// Retry-After or as the X-RateLimit-Reset of an exhausted limit, the error matches
+	// [ReasonThrottled].
 	Get func(ctx context.Context, path string) (Response, error) `json:"-"`
 }
 

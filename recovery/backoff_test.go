@@ -38,8 +38,9 @@ func (s *shop) decision(opts *recovery.Options) recovery.Decision {
 	return decisions[0]
 }
 
-// failFor has the service refuse the requests of one order, but not its lookups, until the wait between retries has
-// reached its limit. The last retry has only just failed. It returns the order's job.
+// failFor has the service refuse the requests of one order, but not its lookups, until the wait
+// between retries has reached its limit. The last retry has only just failed. It returns the
+// order's job.
 func (s *shop) failFor(firstResult error) (job string) {
 	s.gateway = func(r *http.Request) *http.Response {
 		if r.Method == http.MethodPost {

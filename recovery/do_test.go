@@ -331,7 +331,8 @@ func TestClaimDoNeedsTheContract(t *testing.T) {
 	require.Zero(t, sent.Load())
 }
 
-// A receipt that the lookup has found is recorded, although another program has claimed the job since.
+// A receipt that the lookup has found is recorded, although another program has claimed the job
+// since.
 func TestApplyKeepsAReceipt(t *testing.T) {
 	log := memstore.New(nil)
 	record(t, log, order, keys)
@@ -433,7 +434,8 @@ func TestClaimDoLongResponse(t *testing.T) {
 	}
 }
 
-// The request's deadline passes while Do waits for the log to confirm the claim. That must not cost a review.
+// The request's deadline passes while Do waits for the log to confirm the claim. That must not cost
+// a review.
 func TestClaimDoDeadlineDuringOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var until time.Time

@@ -1,14 +1,15 @@
-// Package recovery makes the requests that your program already sends survive a crash, and leaves your
-// program in charge of when to send and when to recover. If you would rather have that done for you, use a
-// Worker from package [github.com/intentlog/intentlog/worker].
+// Package recovery makes the requests that your program already sends survive a crash, and leaves
+// your program in charge of when to send and when to recover. If you would rather have that done
+// for you, use a Worker from package [github.com/intentlog/intentlog/worker].
 //
 // You need three things:
 //
 //   - A log, which is a [store.Store], such as the one that sqlitestore.Open returns, or your own.
 //   - An [intent.Intent] for each request. It is recorded as an action, such as "charge", within a
-//     job, which is your unit of work, such as "order-1729". An action is open until it has an outcome,
-//     and a job's next action must wait until then.
-//   - An [intentlog.Target] for each service, whose [receipt.Contract] declares what the service guarantees.
+//     job, which is your unit of work, such as "order-1729". An action is open until it has an
+//     outcome, and a job's next action must wait until then.
+//   - An [intentlog.Target] for each service, whose [receipt.Contract] declares what the service
+//     guarantees.
 //
 // # Sending a request
 //
@@ -29,17 +30,18 @@
 //
 //	paid, err := recovery.Send(ctx, log, in, payments, nil) // Nil means that the card was charged.
 //
-// To keep your own HTTP client, call [Record] instead. It returns a [Claim], which is permission to send one
-// request, and [Claim.Do] takes the place of client.Do. For other protocols, set the target's Send function, or
-// send the request yourself and pass the result to [Claim.Finish].
+// To keep your own HTTP client, call [Record] instead. It returns a [Claim], which is permission to
+// send one request, and [Claim.Do] takes the place of client.Do. For other protocols, set the
+// target's Send function, or send the request yourself and pass the result to [Claim.Finish].
 //
 // # Recovering
 //
 // Nothing in this package runs in the background, and nothing retries by itself. Call [Recover] at
 // startup, and then periodically, such as once a minute. It reads the log, asks the service through
 // your [ReceiptLookup], and returns a [Decision] for each job that has an open action. The main
-// kinds are [Retry], [Reconcile] (record the receipt that the lookup found) and [HoldUnknown] (send nothing).
-// Apply every decision, whatever its kind: a decline whose response was lost, for example, gives [Rejected].
+// kinds are [Retry], [Reconcile] (record the receipt that the lookup found) and [HoldUnknown] (send
+// nothing). Apply every decision, whatever its kind: a decline whose response was lost, for
+// example, gives [Rejected].
 //
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
 //		Targets: intentlog.Targets{"payments": payments},
@@ -62,18 +64,20 @@
 //		}
 //	}
 //
-// If you call several services, run a loop for each, with only that service in [Options.Targets]. In a
-// shared loop, retries that hang delay those of every other service, which may expire meanwhile. Each
-// loop should skip the decisions whose Intent.Target belongs to another.
+// If you call several services, run a loop for each, with only that service in [Options.Targets].
+// In a shared loop, retries that hang delay those of every other service, which may expire
+// meanwhile. Each loop should skip the decisions whose Intent.Target belongs to another.
 //
-// If the contract allows no retry, each request that is sent during an outage can need manual review. Set the
-// target's Ready, for example to an [intentlog.HealthCheck], and requests wait unsent instead.
+// If the contract allows no retry, each request that is sent during an outage can need manual
+// review. Set the target's Ready, for example to an [intentlog.HealthCheck], and requests wait
+// unsent instead.
 //
-// If a lookup fails, the decision is HoldUnknown, unless the contract declares the request Repeatable or an
-// operator has asked to resend it.
+// If a lookup fails, the decision is HoldUnknown, unless the contract declares the request
+// Repeatable or an operator has asked to resend it.
 //
-// You write the lookup. Only the service's own "not found" is an absence, so look for its error code in a 404.
-// And the object must belong to this request, so compare its key and its content. See the example of [ReceiptLookup].
+// You write the lookup. Only the service's own "not found" is an absence, so look for its error
+// code in a 404. And the object must belong to this request, so compare its key and its content.
+// See the example of [ReceiptLookup].
 //
 // # Outcomes
 //
@@ -84,19 +88,20 @@
 //   - [intentlog.ErrNoEffect]: the action had no effect and never will.
 //   - [intentlog.PendingError]: the service has accepted the request, and the result comes later.
 //     Recover polls for it, or you can pass it to [Report].
-//   - [intentlog.HeldError]: the action is on hold, and Recover will check it again. If Apply returns one
-//     whose AutoResolves is false, alert an operator, who checks with the service and records the answer with
-//     [Resolve] or the command intentctl. A later lookup may still resolve the hold first.
+//   - [intentlog.HeldError]: the action is on hold, and Recover will check it again. If Apply
+//     returns one whose AutoResolves is false, alert an operator, who checks with the service and
+//     records the answer with [Resolve] or the command intentctl. A later lookup may still resolve
+//     the hold first.
 //
 // [intentlog.IsPermanent] reports whether trying again is pointless.
 //
-// Your program can crash after an outcome is recorded but before it has updated its own data, and Recover
-// doesn't return finished actions. So before you call Send, save your own row with a state such as
-// "charging", and periodically call [Receipt] for the rows in that state. If the error is
-// [intentlog.ErrNotRecorded], call Send again. With SQLite or PostgreSQL, the store's OnOutcome callback
-// can update your rows instead.
+// Your program can crash after an outcome is recorded but before it has updated its own data, and
+// Recover doesn't return finished actions. So before you call Send, save your own row with a state
+// such as "charging", and periodically call [Receipt] for the rows in that state. If the error is
+// [intentlog.ErrNotRecorded], call Send again. With SQLite or PostgreSQL, the store's OnOutcome
+// callback can update your rows instead.
 //
 // This package and a Worker use the same log format and rules, so either can finish what the other
-// started. Finished jobs stay in the log until you remove them, for example with "intentctl expire".
-// The command intentctl works only with the stores of this module.
+// started. Finished jobs stay in the log until you remove them, for example with "intentctl
+// expire". The command intentctl works only with the stores of this module.
 package recovery

@@ -134,7 +134,8 @@ func ExampleRecover() {
 	// Retry <nil>
 }
 
-// findCharge is the ReceiptLookup. The service stores each charge's key and the SHA-256 of its request.
+// findCharge is the ReceiptLookup. The service stores each charge's key and the SHA-256 of its
+// request.
 func findCharge(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/charges/lookup?key="+url.QueryEscape(r.Key))
 	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_charge"`)) {
@@ -154,8 +155,8 @@ func findCharge(ctx context.Context, r receipt.Request) (*receipt.Receipt, error
 	return &receipt.Receipt{Key: found.Key, Digest: found.SHA256, Response: resp}, nil
 }
 
-// A lookup reports an absence only if the service itself says so. It passes on the key and the digest
-// that the service has stored, and Recover compares them with the action's.
+// A lookup reports an absence only if the service itself says so. It passes on the key and the
+// digest that the service has stored, and Recover compares them with the action's.
 func ExampleReceiptLookup() {
 	// A process has recorded a charge, and crashed.
 	ctx := context.Background()

@@ -24,7 +24,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// Each test in this file shows a mistake that the guides warn of, and the remedy that they recommend.
+// Each test in this file shows a mistake that the guides warn of, and the remedy that they
+// recommend.
 
 // send records an action and sends its first request.
 func (s *shop) send(in intent.Intent) error {
@@ -85,7 +86,8 @@ func TestGuideLookupAsksSameAccount(t *testing.T) {
 	}
 }
 
-// The gateway's first copy of a request takes effect, and only the 429 of its second copy reaches us.
+// The gateway's first copy of a request takes effect, and only the 429 of its second copy reaches
+// us.
 func TestGuideGatewayThatResends(t *testing.T) {
 	resend := func(s *shop) {
 		s.gateway = func(r *http.Request) *http.Response {
@@ -176,8 +178,8 @@ func TestGuideOutOfCredit(t *testing.T) {
 	}
 }
 
-// The service creates an object under an ID that we choose, and refuses to create it again. The first
-// response is lost.
+// The service creates an object under an ID that we choose, and refuses to create it again. The
+// first response is lost.
 func TestGuideRefusedRepeat(t *testing.T) {
 	alreadyExists := func(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 		if r.MayHaveArrived && (resp.StatusCode == http.StatusConflict || resp.StatusCode == http.StatusPreconditionFailed) {
@@ -223,8 +225,8 @@ func TestGuideRefusedRepeat(t *testing.T) {
 	}
 }
 
-// The service takes the key in the path, and remembers it for each device. The first response is lost, and
-// the program logs in again before it recovers.
+// The service takes the key in the path, and remembers it for each device. The first response is
+// lost, and the program logs in again before it recovers.
 func TestGuideKeyInPath(t *testing.T) {
 	for name, c := range map[string]struct {
 		nextDevice string
@@ -267,7 +269,8 @@ func TestGuideKeyInPath(t *testing.T) {
 	}
 }
 
-// A loop sends one retry at a time, so 200 that hang for 30 seconds each keep it busy for 100 minutes.
+// A loop sends one retry at a time, so 200 that hang for 30 seconds each keep it busy for 100
+// minutes.
 func TestGuideLoopForEachTarget(t *testing.T) {
 	for name, c := range map[string]struct {
 		loops [][]string // the targets of each loop; none for a Worker
@@ -341,8 +344,8 @@ func (s *shop) recoverTargets(ctx context.Context, targets intentlog.Targets) {
 	}
 }
 
-// A decline whose response was lost gives a decision other than Retry, Reconcile and HoldUnknown. The
-// action stays open until that decision is applied.
+// A decline whose response was lost gives a decision other than Retry, Reconcile and HoldUnknown.
+// The action stays open until that decision is applied.
 func TestGuideLostDecline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)

@@ -20,7 +20,8 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// requireHeld checks that a decision is a hold that needs an operator, and that applying it records nothing.
+// requireHeld checks that a decision is a hold that needs an operator, and that applying it records
+// nothing.
 func requireHeld(t *testing.T, log store.Store, d recovery.Decision, reason receipt.Reason) intentlog.Hold {
 	t.Helper()
 	require.Equal(t, recovery.HoldUnknown, d.Kind)
@@ -267,7 +268,8 @@ func TestExpiredHoldShowsRefusedLookup(t *testing.T) {
 	})
 }
 
-// A loop has no circuit breaker, so during an overload it would resend its whole backlog again and again.
+// A loop has no circuit breaker, so during an overload it would resend its whole backlog again and
+// again.
 func TestRecoverIgnoresInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)

@@ -32,8 +32,8 @@ func TestExampleLookup(t *testing.T) {
 	})
 }
 
-// keyInPath is the contract of a service without keys. Its lookup never finds the default key at a shop,
-// and says that it may be blind.
+// keyInPath is the contract of a service without keys. Its lookup never finds the default key at a
+// shop, and says that it may be blind.
 var keyInPath = receipt.Contract{
 	SettlesWithin: 10 * time.Minute,
 	Reference:     "id",
@@ -93,7 +93,8 @@ func TestSlashRemedies(t *testing.T) {
 	}
 }
 
-// Another router might still find the effect, so InDoubt must not act before SettlesWithin has passed.
+// Another router might still find the effect, so InDoubt must not act before SettlesWithin has
+// passed.
 func TestSlashDelaysInDoubt(t *testing.T) {
 	for setting, want := range map[intentlog.InDoubt]error{intentlog.AtLeastOnce: nil, intentlog.AtMostOnce: intentlog.ErrAbandoned} {
 		synctest.Test(t, func(t *testing.T) {
@@ -136,7 +137,8 @@ func answer(method, body string) gateway {
 
 var byState = receipt.ByField("state", map[string]error{"": nil, "queued": receipt.ErrPending, "failed": receipt.ErrRejected})
 
-// A card is charged and the response is lost. For an hour, lookups then get a body that isn't a charge.
+// A card is charged and the response is lost. For an hour, lookups then get a body that isn't a
+// charge.
 func TestLookupWithoutID(t *testing.T) {
 	const noID = `lookup: the response has no ID in the field "id"`
 	for body, want := range map[string]struct {
@@ -171,7 +173,8 @@ func TestLookupWithoutID(t *testing.T) {
 	}
 }
 
-// The response is lost. One lookup says "queued" without an ID, and the others fail until the payout is done.
+// The response is lost. One lookup says "queued" without an ID, and the others fail until the
+// payout is done.
 func TestPendingWithoutIDIsNotResent(t *testing.T) {
 	for name, allowResend := range map[string]func(*intentlog.Target){
 		"AtLeastOnce": func(target *intentlog.Target) { target.InDoubt = intentlog.AtLeastOnce },

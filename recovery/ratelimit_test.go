@@ -123,7 +123,8 @@ func TestRateLimitWithoutBurst(t *testing.T) {
 	}
 }
 
-// By default, nginx's limit_req answers 503 and HAProxy's deny 403. Neither proves that nothing was processed.
+// By default, nginx's limit_req answers 503 and HAProxy's deny 403. Neither proves that nothing was
+// processed.
 func TestLimiterWithOtherStatus(t *testing.T) {
 	testenv.Long(t)
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusForbidden} {
@@ -187,8 +188,8 @@ func TestRateLimitWithoutHTTP(t *testing.T) {
 	})
 }
 
-// A retry is turned away, and the first request then turns out to have arrived after all. Each row lacks
-// one of the conditions for skipping the lookup, so the next check finds the charge.
+// A retry is turned away, and the first request then turns out to have arrived after all. Each row
+// lacks one of the conditions for skipping the lookup, so the next check finds the charge.
 func TestLookupAfterThrottledRetry(t *testing.T) {
 	for name, row := range map[string]struct{ before, after func(*shop) }{
 		"no key": {before: func(s *shop) {
@@ -239,8 +240,8 @@ func TestLookupAfterThrottledRetry(t *testing.T) {
 	}
 }
 
-// The retries get a 429 until SettlesWithin has passed, and the next one is declined. Only a lookup in
-// between can show that the first request has had no effect either.
+// The retries get a 429 until SettlesWithin has passed, and the next one is declined. Only a lookup
+// in between can show that the first request has had no effect either.
 func TestThrottledRetryOutlastsSettling(t *testing.T) {
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		s.target.Contract.SettlesWithin = 150 * time.Second
@@ -331,8 +332,8 @@ func TestThrottledLookupKeepsHold(t *testing.T) {
 	}
 }
 
-// The checks of an old hold are up to an hour apart. A throttled lookup must not cost another such wait,
-// because the intent could expire unsent.
+// The checks of an old hold are up to an hour apart. A throttled lookup must not cost another such
+// wait, because the intent could expire unsent.
 func TestThrottledLookupIsRepeatedSoon(t *testing.T) {
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		s.target.Contract.KeyTTL = 0
@@ -464,7 +465,8 @@ func TestRecoverStopsAsking(t *testing.T) {
 	}
 }
 
-// A skipped audit would be a false alarm, and a skipped lookup before a resend could cause a second charge.
+// A skipped audit would be a false alarm, and a skipped lookup before a resend could cause a second
+// charge.
 func TestRecoverKeepsAskingForOperators(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
@@ -510,8 +512,8 @@ func TestOldHoldsDontStarveNewOrders(t *testing.T) {
 	})
 }
 
-// Pausing a target after a throttled lookup, or sleeping in Recover, would drain more backlogs. These are
-// the programs that would pay for it.
+// Pausing a target after a throttled lookup, or sleeping in Recover, would drain more backlogs.
+// These are the programs that would pay for it.
 func TestLookupsDelayNobodyElse(t *testing.T) {
 	withBothAPIs(t, "intents that expire", func(_ *testing.T, s *shop) {
 		s.gateway = throttle("GET", time.Hour)
@@ -574,7 +576,8 @@ func (s *shop) pace() *rate.Limiter {
 	return limiter
 }
 
-// Without pacing, the lookups of "many holds" and "no keys" use up each of the limits on every pass of Recover.
+// Without pacing, the lookups of "many holds" and "no keys" use up each of the limits on every pass
+// of Recover.
 func TestPacing(t *testing.T) {
 	backlogs := map[string]func(*shop) []string{
 		"lost requests": func(s *shop) []string { return s.place("order", 150, errReset) },
@@ -608,8 +611,8 @@ func TestPacing(t *testing.T) {
 	}
 }
 
-// Each lookup reads five pages, and waits in line for each. If it timed out, the loop would never finish, and
-// AtLeastOnce would resend.
+// Each lookup reads five pages, and waits in line for each. If it timed out, the loop would never
+// finish, and AtLeastOnce would resend.
 func TestPacingKeepsLookupsWorking(t *testing.T) {
 	withBothAPIs(t, "", func(_ *testing.T, s *shop) {
 		lastPage := s.target.Contract.Lookup
@@ -655,8 +658,8 @@ func TestPacingCostsNoOrders(t *testing.T) {
 	})
 }
 
-// Orders arrive faster than the limiter allows, so some must expire. If those used up their turns, all would.
-// PerSecond keeps most of them out of the line, and wastes a few turns at random.
+// Orders arrive faster than the limiter allows, so some must expire. If those used up their turns,
+// all would. PerSecond keeps most of them out of the line, and wastes a few turns at random.
 func TestPacingUnderOverload(t *testing.T) {
 	for hasPerSecond, maxWasted := range map[bool]float64{false: 0.05, true: 0.2} {
 		synctest.Test(t, func(t *testing.T) {
@@ -694,8 +697,9 @@ func (s *shop) pacedWorkers(n int) (workers []*worker.Worker) {
 	return workers
 }
 
-// After one burst, orders arrive at two thirds of the limit, and their callers don't wait long. Without
-// PerSecond, the line would stay longer than that, and most turns would go to callers that have left.
+// After one burst, orders arrive at two thirds of the limit, and their callers don't wait long.
+// Without PerSecond, the line would stay longer than that, and most turns would go to callers that
+// have left.
 func TestPacingRecoversFromBurst(t *testing.T) {
 	for _, c := range []struct {
 		workers  int
@@ -773,7 +777,8 @@ func TestPacingGivesUp(t *testing.T) {
 	})
 }
 
-// The line is longer than a lease. Orders that waited with a claim would be held for review, although unsent.
+// The line is longer than a lease. Orders that waited with a claim would be held for review,
+// although unsent.
 func TestPacingWithDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)

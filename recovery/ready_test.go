@@ -83,7 +83,8 @@ func (s *shop) useSendFunction() {
 	}
 }
 
-// claimSenders has the ways to send the request of a claim, and senders all ways to send a first request.
+// claimSenders has the ways to send the request of a claim, and senders all ways to send a first
+// request.
 var (
 	claimSenders = map[string]func(context.Context, *shop) error{
 		"Claim.Send": func(ctx context.Context, s *shop) error {
@@ -128,8 +129,8 @@ var (
 	}
 )
 
-// However a check fails, nothing is sent and nothing is proved. The contract allows no retry, so the request is
-// only sent later if the log knows that.
+// However a check fails, nothing is sent and nothing is proved. The contract allows no retry, so
+// the request is only sent later if the log knows that.
 func TestReadyKeepsRequestUnsent(t *testing.T) {
 	returns := func(err error) func(*testing.T) error { return func(*testing.T) error { return err } }
 	for failure, fail := range map[string]func(*testing.T) error{
@@ -191,7 +192,8 @@ func TestReadyIsCalledForEachRequest(t *testing.T) {
 	})
 }
 
-// afterRecoversCheck lets the first check of Recover pass, so that ready gets its turn with a claim.
+// afterRecoversCheck lets the first check of Recover pass, so that ready gets its turn with a
+// claim.
 func (s *shop) afterRecoversCheck(ready func(context.Context) error) func(context.Context) error {
 	var calls atomic.Int32
 	return func(ctx context.Context) error {
@@ -266,8 +268,8 @@ func TestReadyUsesUpNoResend(t *testing.T) {
 	})
 }
 
-// A response was lost, and the service has been down for so long that AtLeastOnce no longer waits for the lookup.
-// It comes back during a call whose lookup has already failed.
+// A response was lost, and the service has been down for so long that AtLeastOnce no longer waits
+// for the lookup. It comes back during a call whose lookup has already failed.
 func TestResendRepeatsLookupAfterOutage(t *testing.T) {
 	fails := func(context.Context, <-chan struct{}) error { return receipt.ReasonUnreachable }
 	hangs := func(ctx context.Context, _ <-chan struct{}) error {
@@ -328,7 +330,8 @@ func TestResendRepeatsLookupAfterOutage(t *testing.T) {
 	}
 }
 
-// The service comes back, but its lookup keeps failing slowly. There is time for neither two whole lookups nor a second turn.
+// The service comes back, but its lookup keeps failing slowly. There is time for neither two whole
+// lookups nor a second turn.
 func TestResendAfterOutageWithBrokenLookup(t *testing.T) {
 	const timeLeft = 15 * time.Second
 	for _, limit := range []string{"deadline", "expiry", "hang"} {
@@ -510,7 +513,8 @@ func TestSlowReadyObeysLimits(t *testing.T) {
 	}
 }
 
-// A probe that would cost a review is made only every five minutes, but one that stops at the check is free.
+// A probe that would cost a review is made only every five minutes, but one that stops at the check
+// is free.
 func TestReadyOpensBreaker(t *testing.T) {
 	runShop(t, "", func(t *testing.T, s *shop) {
 		c := s.pause()
@@ -746,7 +750,8 @@ func TestOutageNeedsNoReview(t *testing.T) {
 	})
 }
 
-// reviewsAfter runs the outage, and returns how many orders need a review ten minutes later. The others must be paid.
+// reviewsAfter runs the outage, and returns how many orders need a review ten minutes later. The
+// others must be paid.
 func (s *shop) reviewsAfter(outage gateway, ready func(context.Context) error) (reviews int) {
 	s.serveDefaultTransport()
 

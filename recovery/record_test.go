@@ -472,8 +472,8 @@ func TestWebhookOvertakesDecline(t *testing.T) {
 	}
 }
 
-// The first request may have arrived. The log doesn't count the second, which the program has called
-// unsent, so its rejection would pass for that of the only request.
+// The first request may have arrived. The log doesn't count the second, which the program has
+// called unsent, so its rejection would pass for that of the only request.
 func TestFinishRejectedAfterUnsent(t *testing.T) {
 	log := memstore.New(nil)
 	record(t, log, order, keys)

@@ -42,7 +42,8 @@ func TestRecordedOutlastsRetries(t *testing.T) {
 	})
 }
 
-// A log's clock that is ahead looks like a log that was moved, and whose events were committed again.
+// A log's clock that is ahead looks like a log that was moved, and whose events were committed
+// again.
 func TestRecordedIsTheEarlierTime(t *testing.T) {
 	for _, ahead := range []time.Duration{-time.Hour, 0, 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {

@@ -23,38 +23,43 @@ import (
 )
 
 // A ReceiptLookup asks a service whether an action took effect. It returns a receipt if so, and
-// [receipt.ErrAbsent] if the service has no record of the action. Only the service's own "not found" is an
-// absence, and the object must belong to this request. [receipt.Lookup] explains how to write one:
+// [receipt.ErrAbsent] if the service has no record of the action. Only the service's own "not
+// found" is an absence, and the object must belong to this request. [receipt.Lookup] explains how
+// to write one:
 //
 //	func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error)
 type ReceiptLookup = receipt.Lookup
 
-// Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the defaults.
+// Options configures [Send], [Record] and [Recover]. A nil *Options and zero fields select the
+// defaults.
 type Options struct {
 	// Lease is how long recovery skips a job after this program has claimed it, because the request
-	// may still be in flight. It defaults to the target's Timeout plus 30 seconds, and is shortened if that leaves
-	// time for a safe retry before the idempotency key or the intent expires. The default is never under a minute.
-	// Lease doesn't affect whether a retry is considered safe.
+	// may still be in flight. It defaults to the target's Timeout plus 30 seconds, and is shortened
+	// if that leaves time for a safe retry before the idempotency key or the intent expires. The
+	// default is never under a minute. Lease doesn't affect whether a retry is considered safe.
 	//
-	// Timeout doesn't bound a streamed response, or a request that you send with [Claim.Do] or by yourself, so
-	// set Lease for those, wherever you pass Options. It must be at least a second. Unless it exceeds your longest request
-	// plus its Target.Ready, Recover may ask for a review of a request that is still running.
+	// Timeout doesn't bound a streamed response, or a request that you send with [Claim.Do] or by
+	// yourself, so set Lease for those, wherever you pass Options. It must be at least a second.
+	// Unless it exceeds your longest request plus its Target.Ready, Recover may ask for a review of
+	// a request that is still running.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor
 	// another goroutine. That is typically true at the startup of a single-instance program.
-	// Recover then examines every open job at once, and doesn't back off. Otherwise it skips jobs whose lease hasn't ended.
+	// Recover then examines every open job at once, and doesn't back off. Otherwise it skips jobs
+	// whose lease hasn't ended.
 	Alone bool
 
-	// Targets describes each service, under the name that its intents use ("" for intent.New). Only Recover uses
-	// it. Most programs must set it, because a lookup's [receipt.Request.Get] needs it, and so does a retry with
-	// [Claim.Send] or [Claim.Do]. If a contract has changed since an action was recorded, only the guarantees
-	// that both versions declare apply.
+	// Targets describes each service, under the name that its intents use ("" for intent.New). Only
+	// Recover uses it. Most programs must set it, because a lookup's [receipt.Request.Get] needs
+	// it, and so does a retry with [Claim.Send] or [Claim.Do]. If a contract has changed since an
+	// action was recorded, only the guarantees that both versions declare apply.
 	//
-	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget]. Nothing is
-	// looked up or recorded for it, because another program may own that target. Programs or loops that
-	// share a log should ignore that reason for each other's targets. Give each service its own loop,
-	// because in a shared one, retries that hang delay those of every other service.
+	// An action whose target isn't listed gets HoldUnknown with [receipt.ReasonUnknownTarget].
+	// Nothing is looked up or recorded for it, because another program may own that target.
+	// Programs or loops that share a log should ignore that reason for each other's targets. Give
+	// each service its own loop, because in a shared one, retries that hang delay those of every
+	// other service.
 	//
 	// If Targets is nil, Recover decides on all actions by the guarantees that were recorded with
 	// them. The rest of a contract isn't in the log, so the lookup must set the receipt's Reference
@@ -66,8 +71,8 @@ type Options struct {
 	// the service doesn't confirm. It reads the whole log, so run it only occasionally.
 	Audit bool
 
-	// Timeout limits each lookup. Defaults to 10 seconds. A lookup's HTTP requests are also subject to the
-	// target's own Timeout.
+	// Timeout limits each lookup. Defaults to 10 seconds. A lookup's HTTP requests are also subject
+	// to the target's own Timeout.
 	Timeout time.Duration
 }
 
@@ -102,26 +107,41 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 	return engine.New(log, engine.Options{Worker: "recovery", Lease: opts.Lease, Alone: opts.Alone, Services: services})
 }
 
-// Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix
-// [0, H), where H is the end of the log when the call begins, and returns a decision for the first open
-// action of each job, oldest first. It skips recently claimed jobs (see [Options.Lease]), so an empty result doesn't mean that nothing is in doubt. To learn an action's outcome, call [Receipt].
+// Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix [0,
+// H), where H is the end of the log when the call begins, and returns a decision for the first open
+// action of each job, oldest first. It skips recently claimed jobs (see [Options.Lease]), so an
+// empty result doesn't mean that nothing is in doubt. To learn an action's outcome, call [Receipt].
 //
-// Recover records no events and sends nothing but lookups and health checks, so it is safe to
-// call at any time. On Fluss it still needs write permission. Use [Decision.Apply] to carry out each decision.
+// Recover records no events and sends nothing but lookups and health checks, so it is safe to call
+// at any time. On Fluss it still needs write permission. Use [Decision.Apply] to carry out each
+// decision.
 //
-// lookup is called concurrently for the actions whose requests may have arrived. If it is nil, each contract's own Lookup is used, and without one Recover decides from the log alone. It is an error to pass a lookup together with several targets, or with a contract that has its own.
+// lookup is called concurrently for the actions whose requests may have arrived. If it is nil, each
+// contract's own Lookup is used, and without one Recover decides from the log alone. It is an error
+// to pass a lookup together with several targets, or with a contract that has its own.
 //
-// Without opts.Targets, lookup is called for the actions of every target in the log. It must then check
-// the request's Intent.Target, and return [receipt.ReasonNoLookup] for a service that it can't ask.
-// Returning [receipt.ErrAbsent] instead could cause a second effect.
+// Without opts.Targets, lookup is called for the actions of every target in the log. It must then
+// check the request's Intent.Target, and return [receipt.ReasonNoLookup] for a service that it
+// can't ask. Returning [receipt.ErrAbsent] instead could cause a second effect.
 //
-// Recover also returns HoldUnknown for each action that may have taken effect twice, and, with [receipt.ReasonCorruptHistory], for each open job whose events are damaged. If the log can't be read completely, or ctx is canceled, it returns an error and no decisions. A damaged job doesn't keep the others from being decided, but Recover can fail with [store.ErrCorrupt] if Options.Audit is set or the store has no List method.
+// Recover also returns HoldUnknown for each action that may have taken effect twice, and, with
+// [receipt.ReasonCorruptHistory], for each open job whose events are damaged. If the log can't be
+// read completely, or ctx is canceled, it returns an error and no decisions. A damaged job doesn't
+// keep the others from being decided, but Recover can fail with [store.ErrCorrupt] if Options.Audit
+// is set or the store has no List method.
 //
 // # Outages and rate limits
 //
-// Recover never sleeps. It decides HoldUnknown instead of Retry while the target's Ready fails, and while it backs off from an action whose retries keep failing. A backoff lasts at most 15 minutes, and less if the intent, or an idempotency key that the retry relies on, is about to expire. Apply's [intentlog.HeldError] says when it ends. [Options.Alone] and an operator's [intentlog.Resend] skip the backoff.
+// Recover never sleeps. It decides HoldUnknown instead of Retry while the target's Ready fails, and
+// while it backs off from an action whose retries keep failing. A backoff lasts at most 15 minutes,
+// and less if the intent, or an idempotency key that the retry relies on, is about to expire.
+// Apply's [intentlog.HeldError] says when it ends. [Options.Alone] and an operator's
+// [intentlog.Resend] skip the backoff.
 //
-// If a target's lookups keep timing out or being throttled, Recover may leave the rest for the next call, so don't rely on a single call at startup. The next call asks again regardless of a lookup's Retry-After. If lookups use up a rate limit that they share with writes, [pace the target].
+// If a target's lookups keep timing out or being throttled, Recover may leave the rest for the next
+// call, so don't rely on a single call at startup. The next call asks again regardless of a
+// lookup's Retry-After. If lookups use up a rate limit that they share with writes,
+// [pace the target].
 //
 // [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#rate-limits-that-count-lookups
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
@@ -184,8 +204,8 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine, opts *Optio
 
 // decideAll runs the lookups of the plans concurrently, and returns the decisions worth reporting.
 func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration) ([]Decision, error) {
-	// A rate limit lets only the first lookups through. In a fixed order, those could be the same old
-	// holds on every pass.
+	// A rate limit lets only the first lookups through. In a fixed order, those could be the same
+	// old holds on every pass.
 	rand.Shuffle(len(plans), func(i, j int) { plans[i], plans[j] = plans[j], plans[i] })
 
 	const maxLookups = 8
@@ -297,19 +317,19 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 	}, nil
 }
 
-// Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the main decisions about
-// an action whose response was lost. The zero Kind is HoldUnknown.
+// Kind says what a [Decision] is. [Retry], [Reconcile] and [HoldUnknown] are the main decisions
+// about an action whose response was lost. The zero Kind is HoldUnknown.
 //
-// If the lookup finds an unfinished or a declined request, the decision is [Pending] or [Rejected]. Those only
-// record what is known, as Reconcile does, but still need [Decision.Apply]. They are separate kinds so that they
-// can't be mistaken for a success.
+// If the lookup finds an unfinished or a declined request, the decision is [Pending] or [Rejected].
+// Those only record what is known, as Reconcile does, but still need [Decision.Apply]. They are
+// separate kinds so that they can't be mistaken for a success.
 type Kind uint8
 
-// The constants are declared one by one, because go doc lists only the first of a group. Their values
-// are those of decide.Verb.
+// The constants are declared one by one, because go doc lists only the first of a group. Their
+// values are those of decide.Verb.
 
-// HoldUnknown means that nothing may be sent now. Usually the outcome is unknown and a retry isn't safe, but
-// the service may also have asked you to wait.
+// HoldUnknown means that nothing may be sent now. Usually the outcome is unknown and a retry isn't
+// safe, but the service may also have asked you to wait.
 const HoldUnknown Kind = 0
 
 // Retry means that it is safe to send the recorded request with the same key.
@@ -349,7 +369,8 @@ func (k *Kind) UnmarshalText(text []byte) error {
 // A Decision is what [Recover] has decided about one action. Nothing changes until you call
 // [Decision.Apply].
 type Decision struct {
-	// Request is the action's recorded request. For a damaged job it has only Job and MayHaveArrived.
+	// Request is the action's recorded request. For a damaged job it has only Job and
+	// MayHaveArrived.
 	receipt.Request
 
 	// Kind says what to do.
@@ -360,8 +381,8 @@ type Decision struct {
 	Receipt *receipt.Receipt `json:"receipt,omitempty"`
 
 	// Reason says why the decision is HoldUnknown or Rejected. Message adds details for a person to
-	// read, in at most 256 bytes. For HoldUnknown and Pending, it also shows a lookup that has failed or found
-	// no record. It may quote the payload.
+	// read, in at most 256 bytes. For HoldUnknown and Pending, it also shows a lookup that has
+	// failed or found no record. It may quote the payload.
 	Reason  receipt.Reason `json:"reason,omitempty"`
 	Message string         `json:"message,omitempty"`
 
@@ -372,13 +393,22 @@ func decisionOf(p *engine.Plan) Decision {
 	return Decision{Request: p.Request, Kind: Kind(p.Decision), Receipt: p.Receipt, Reason: p.Reason, Message: p.Message, plan: p}
 }
 
-// Apply records the decision in the log, if there is anything to record. For [Retry] it returns a claim, and you must then send the request. Otherwise the error is the action's outcome: nil for [Reconcile], an [intentlog.HeldError] for [HoldUnknown], and so on. A confirmed action stays confirmed despite a hold.
+// Apply records the decision in the log, if there is anything to record. For [Retry] it returns a
+// claim, and you must then send the request. Otherwise the error is the action's outcome: nil for
+// [Reconcile], an [intentlog.HeldError] for [HoldUnknown], and so on. A confirmed action stays
+// confirmed despite a hold.
 //
-// Test the claim, not the Kind, to know whether to send. Apply returns an error for a Retry if the idempotency key or the intent has since expired, or if Worker.Call left the request's credentials out of the log, in which case a Worker must send it.
+// Test the claim, not the Kind, to know whether to send. Apply returns an error for a Retry if the
+// idempotency key or the intent has since expired, or if Worker.Call left the request's credentials
+// out of the log, in which case a Worker must send it.
 //
-// If the decision is out of date or already applied, the error matches [store.ErrConflict]; call Recover again. So if two processes recover at once, only one gets a claim. A receipt that the lookup found is recorded even if the job has changed.
+// If the decision is out of date or already applied, the error matches [store.ErrConflict]; call
+// Recover again. So if two processes recover at once, only one gets a claim. A receipt that the
+// lookup found is recorded even if the job has changed.
 //
-// If ctx ends while a Retry is being recorded, Apply records that the request wasn't sent and returns the context's error. A later Recover offers the request again. But if the log takes more than a few seconds, the request may count as sent.
+// If ctx ends while a Retry is being recorded, Apply records that the request wasn't sent and
+// returns the context's error. A later Recover offers the request again. But if the log takes more
+// than a few seconds, the request may count as sent.
 func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 	if d.plan == nil {
 		return nil, errors.New("this Decision didn't come from recovery.Recover, so it can't be applied; call Recover again")
@@ -388,7 +418,8 @@ func (d Decision) Apply(ctx context.Context) (*Claim, error) {
 	return claimOf(claim), err
 }
 
-// String returns the action ID, the kind and the reason. It also says if the target's Ready has failed.
+// String returns the action ID, the kind and the reason. It also says if the target's Ready has
+// failed.
 func (d Decision) String() string {
 	s := fmt.Sprintf("%s: %s", cmp.Or(d.Intent.Action, d.Job), d.Kind)
 	if d.Reason != "" {

@@ -158,7 +158,8 @@ func TestShortDurationsAreRefused(t *testing.T) {
 	}
 }
 
-// The lookup of one service would find no record of another's request, and Recover would offer a retry.
+// The lookup of one service would find no record of another's request, and Recover would offer a
+// retry.
 func TestRecoverRefusesAmbiguousLookup(t *testing.T) {
 	mail := receipt.Contract{SettlesWithin: time.Minute, Lookup: finds(nil, 0)}
 	for name, targets := range map[string]intentlog.Targets{
@@ -186,7 +187,8 @@ func TestKindsAreConsecutive(t *testing.T) {
 	require.Equal(t, "[HoldUnknown Retry Reconcile Pending Rejected Kind(5)]", fmt.Sprint([]recovery.Kind{0, 1, 2, 3, 4, 5}))
 }
 
-// With an Expires shorter than SettlesWithin, recovery finds out what happened, but never sends again.
+// With an Expires shorter than SettlesWithin, recovery finds out what happened, but never sends
+// again.
 func TestFindOutWithoutSendingLate(t *testing.T) {
 	for want, found := range map[string]error{"confirmed": nil, "no effect: expired": receipt.ErrAbsent} {
 		t.Run(want, func(t *testing.T) {

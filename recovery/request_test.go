@@ -87,7 +87,8 @@ func TestClaimDoComparesRequests(t *testing.T) {
 	}
 }
 
-// The program's URL is missing from its configuration. Setting Target.Base wouldn't help, because Do ignores it.
+// The program's URL is missing from its configuration. Setting Target.Base wouldn't help, because
+// Do ignores it.
 func TestClaimDoRelativeURL(t *testing.T) {
 	for _, url := range []string{"/charges", "pay.example/charges", "https:///charges"} {
 		log := memstore.New(nil)

@@ -15,7 +15,8 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// refuseAfterCharge makes the service perform the first request, but answer 400. Without a lookup, that needs a review.
+// refuseAfterCharge makes the service perform the first request, but answer 400. Without a lookup,
+// that needs a review.
 func (s *shop) refuseAfterCharge() {
 	s.target.Contract.Lookup = nil
 	s.gateway = func(*http.Request) *http.Response { return respond(http.StatusBadRequest, "{}") }
@@ -23,7 +24,8 @@ func (s *shop) refuseAfterCharge() {
 	s.charges["order/charge"] = 1
 }
 
-// A delay keeps the shop's requests from being processed for as long as the returned flag is set, which it is at first.
+// A delay keeps the shop's requests from being processed for as long as the returned flag is set,
+// which it is at first.
 type delay func(*shop) (isDelayed *atomic.Bool)
 
 func refuseWith(status int) delay {
@@ -49,7 +51,8 @@ var delays = map[string]delay{
 	},
 }
 
-// delayResend has an operator retry a refused request, and delays that for 15 minutes. It returns the delay's flag.
+// delayResend has an operator retry a refused request, and delays that for 15 minutes. It returns
+// the delay's flag.
 func (s *shop) delayResend(begin delay) (isDelayed *atomic.Bool) {
 	s.refuseAfterCharge()
 	isDelayed = begin(s)
@@ -61,7 +64,8 @@ func (s *shop) delayResend(begin delay) (isDelayed *atomic.Bool) {
 	return isDelayed
 }
 
-// An operator retries because the key makes that safe, but the request can't be sent until the key has expired.
+// An operator retries because the key makes that safe, but the request can't be sent until the key
+// has expired.
 func TestResendLapsesWithKey(t *testing.T) {
 	for name, delay := range delays {
 		withBothAPIs(t, name, func(t *testing.T, s *shop) {
@@ -121,7 +125,8 @@ func TestResendAfterClockSetBack(t *testing.T) {
 	})
 }
 
-// AtLeastOnce resends anyway. AtMostOnce would abandon the action, although an operator has asked for it.
+// AtLeastOnce resends anyway. AtMostOnce would abandon the action, although an operator has asked
+// for it.
 func TestLapsedResendWithInDoubt(t *testing.T) {
 	for inDoubt, want := range map[intentlog.InDoubt]string{intentlog.AtLeastOnce: "confirmed", intentlog.AtMostOnce: "held: key_expired"} {
 		synctest.Test(t, func(t *testing.T) {

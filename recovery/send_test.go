@@ -20,7 +20,8 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// runShop runs a test with a shop whose contract allows no retry, so that any doubt shows as a hold.
+// runShop runs a test with a shop whose contract allows no retry, so that any doubt shows as a
+// hold.
 func runShop(t *testing.T, name string, test func(*testing.T, *shop)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// A shop is a program and its payment service, in simulated time. It recovers with either API, so that a
-// test can compare them.
+// A shop is a program and its payment service, in simulated time. It recovers with either API, so
+// that a test can compare them.
 type shop struct {
 	t       *testing.T
 	log     *memstore.Store
@@ -41,7 +41,8 @@ type shop struct {
 	usesWorker    bool
 	lookupTimeout time.Duration // for Recover
 
-	// gateway sees each request first. If it returns a response, the service doesn't get the request.
+	// gateway sees each request first. If it returns a response, the service doesn't get the
+	// request.
 	gateway func(*http.Request) *http.Response
 
 	mu       sync.Mutex
@@ -73,7 +74,8 @@ func withBothAPIs(t *testing.T, name string, test func(*testing.T, *shop)) {
 	}
 }
 
-// RoundTrip is the service. Like Gin, Flask and FastAPI, it decodes the path before it routes a request.
+// RoundTrip is the service. Like Gin, Flask and FastAPI, it decodes the path before it routes a
+// request.
 func (s *shop) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	s.requests = append(s.requests, r.Method)

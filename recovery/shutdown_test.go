@@ -32,7 +32,8 @@ func (l *slowAcks) Append(ctx context.Context, job string, after store.Head, eve
 	return now, backoff.Sleep(ctx, delay)
 }
 
-// interruptRetry applies the shop's only decision with a context that ends after a second, and returns how long that took.
+// interruptRetry applies the shop's only decision with a context that ends after a second, and
+// returns how long that took.
 func (s *shop) interruptRetry(delays ...time.Duration) time.Duration {
 	d := decisionOf(s.t, &slowAcks{s.log, delays}, nil, s.options())
 	require.Equal(s.t, recovery.Retry, d.Kind)
@@ -111,7 +112,8 @@ func (l lockedLog) Append(ctx context.Context, job string, after store.Head, eve
 	return l.Store.Append(ctx, job, after, events, x)
 }
 
-// If Record outlasted its context as Apply does, recovery would send the request of a call that had timed out.
+// If Record outlasted its context as Apply does, recovery would send the request of a call that had
+// timed out.
 func TestRecordEndsWithItsContext(t *testing.T) {
 	runShop(t, "locked log", func(t *testing.T, s *shop) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -57,7 +57,8 @@ func TestIncompleteHistory(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrCorrupt)
 }
 
-// If the scan finds damage that none of the listed jobs explains, the list may be missing an open job.
+// If the scan finds damage that none of the listed jobs explains, the list may be missing an open
+// job.
 func TestDamageOutsideListedJobs(t *testing.T) {
 	log := memstore.New(&memstore.Options{Fault: func(method, _ string, _ []store.Event) (before, after error) {
 		if method == "Scan" {

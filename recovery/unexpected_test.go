@@ -79,8 +79,9 @@ func TestWebPageIsNoReceipt(t *testing.T) {
 	}
 }
 
-// postComments makes the shop's requests of a kind that its contract wasn't written for: ParseObject doesn't
-// understand their responses, and the lookup doesn't find them. The result sets the status of the lookup's answer.
+// postComments makes the shop's requests of a kind that its contract wasn't written for:
+// ParseObject doesn't understand their responses, and the lookup doesn't find them. The result sets
+// the status of the lookup's answer.
 func (s *shop) postComments(settlesWithin time.Duration) (lookupStatus *atomic.Int32) {
 	s.target.Contract.KeyTTL = 0
 	s.target.Contract.SettlesWithin = settlesWithin
@@ -159,7 +160,8 @@ func TestAtMostOnceWaitsAfterUnexpectedResponse(t *testing.T) {
 	})
 }
 
-// failFirst gives the shop a contract with SettlesWithin, and answers its first n requests in place of the service.
+// failFirst gives the shop a contract with SettlesWithin, and answers its first n requests in place
+// of the service.
 func (s *shop) failFirst(n int, failure func() *http.Response) {
 	s.target.Contract.KeyTTL = 0
 	s.target.Contract.SettlesWithin = time.Minute
@@ -269,8 +271,8 @@ func TestLookupThrottledWith403(t *testing.T) {
 	}
 }
 
-// Some services put Retry-After: 0 on every response. If that made a 403 look like a rate limit, the hold would
-// forget that the request was forbidden.
+// Some services put Retry-After: 0 on every response. If that made a 403 look like a rate limit,
+// the hold would forget that the request was forbidden.
 func TestZeroRetryAfterIsNoRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)

@@ -6,17 +6,17 @@ import "errors"
 //
 // If Append returns any error other than [ErrConflict], its events may still have been stored.
 var (
-	// ErrConflict reports that another writer has appended to the job since it was loaded. Load the job
-	// again, and make the decision again.
+	// ErrConflict reports that another writer has appended to the job since it was loaded. Load the
+	// job again, and make the decision again.
 	ErrConflict = errors.New("job history has changed")
-	// ErrJobOpen reports that a job can't be deleted yet because it is still open, or because one of
-	// its outcomes is undelivered. Worker.DeleteJobs also returns it for a job that a delayed append
-	// could still start again; see [MaxAppendDelay].
+	// ErrJobOpen reports that a job can't be deleted yet because it is still open, or because one
+	// of its outcomes is undelivered. Worker.DeleteJobs also returns it for a job that a delayed
+	// append could still start again; see [MaxAppendDelay].
 	ErrJobOpen = errors.New("job is still open")
 	// ErrClosed reports that the store is closed.
 	ErrClosed = errors.New("store is closed")
-	// ErrReadOnly reports a write to a store that was opened read-only, or an attempt to open a standby
-	// server. The library doesn't retry after it, so don't return it for a passing outage.
+	// ErrReadOnly reports a write to a store that was opened read-only, or an attempt to open a
+	// standby server. The library doesn't retry after it, so don't return it for a passing outage.
 	ErrReadOnly = errors.New("store is read-only")
 	// ErrPoisoned reports that an I/O error has left the store in an unknown state. The SQLite
 	// store recovers by itself once the disk works again, so a later call may succeed.
@@ -30,8 +30,8 @@ var (
 	ErrVersion = errors.New("format version is not supported")
 	// ErrTooLarge reports an append that exceeds [MaxEvents] or [MaxDetail].
 	ErrTooLarge = errors.New("append is too large")
-	// ErrCorrupt reports that events are missing, altered or inconsistent. With the stores of this module,
-	// run intentctl verify to find out which jobs are affected.
+	// ErrCorrupt reports that events are missing, altered or inconsistent. With the stores of this
+	// module, run intentctl verify to find out which jobs are affected.
 	ErrCorrupt = errors.New("events are missing or damaged")
 	// ErrLogRegressed reports that the log has lost acknowledged events, for example because it was
 	// replaced by an older copy. A worker that continues with such a log can repeat requests, so

@@ -75,8 +75,8 @@ func CheckAppend(job string, after Head, events []Event) error {
 }
 
 // CheckComplete returns [ErrCorrupt] unless the records belong to the job and run without gaps from
-// step 1 to the head. The library calls it before it decides anything from a history, so that a partial
-// read is never mistaken for a complete one.
+// step 1 to the head. The library calls it before it decides anything from a history, so that a
+// partial read is never mistaken for a complete one.
 func (h *History) CheckComplete() error {
 	if int(h.Events) != len(h.Records) {
 		return fmt.Errorf("job %q: %w: read %d events, want %d", h.Job, ErrCorrupt, len(h.Records), h.Events)

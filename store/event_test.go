@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// If a job is deleted and started again during a read, its head and its records can agree on the number of
-// events, and still belong to different histories.
+// If a job is deleted and started again during a read, its head and its records can agree on the
+// number of events, and still belong to different histories.
 func TestCheckCompleteLastEvent(t *testing.T) {
 	h := store.History{
 		Job:     "order",

@@ -13,17 +13,17 @@ import (
 //
 //	func (m metered) Unwrap() store.Store { return m.Store }
 //
-// For a Worker, embed a [WorkerStore] instead. Unwrap must still return a Store, or the wrapper doesn't
-// implement this interface.
+// For a Worker, embed a [WorkerStore] instead. Unwrap must still return a Store, or the wrapper
+// doesn't implement this interface.
 //
-// Without Unwrap, a Fluss log's retention isn't checked, and undelivered outcomes aren't listed. If the
-// wrapper is only a Store, package recovery also loses two methods. Without List, one damaged job that
-// makes Scan fail stops the recovery of all jobs. Without Postpone, a Worker that shares the log may
-// repeat a lookup sooner than necessary.
+// Without Unwrap, a Fluss log's retention isn't checked, and undelivered outcomes aren't listed. If
+// the wrapper is only a Store, package recovery also loses two methods. Without List, one damaged
+// job that makes Scan fail stops the recovery of all jobs. Without Postpone, a Worker that shares
+// the log may repeat a lookup sooner than necessary.
 //
-// With Unwrap, the extensions are called on the inner store directly, and the console may read events from
-// it as well. A wrapper that changes or hides events must therefore not implement Unwrap. It can
-// implement the extensions itself instead.
+// With Unwrap, the extensions are called on the inner store directly, and the console may read
+// events from it as well. A wrapper that changes or hides events must therefore not implement
+// Unwrap. It can implement the extensions itself instead.
 type Wrapper interface {
 	// Unwrap returns the store that this one wraps.
 	Unwrap() Store
@@ -51,8 +51,8 @@ func As[T any](log Store) (T, bool) {
 }
 
 // Purger is an extension for deleting a job whose events are damaged. Such a job can't end, so
-// [WorkerStore.Delete] would keep it forever. The command intentctl delete uses it, and all the stores
-// of this module implement it.
+// [WorkerStore.Delete] would keep it forever. The command intentctl delete uses it, and all the
+// stores of this module implement it.
 type Purger interface {
 	// Purge removes everything recorded for a job, even if the job is open or can't be read.
 	// It returns nil for a job that isn't in the log.

@@ -49,8 +49,8 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// Queue is one of the three queues in which open jobs wait for a worker. A Worker serves them side by side,
-// so that a backlog in one doesn't delay the others.
+// Queue is one of the three queues in which open jobs wait for a worker. A Worker serves them side
+// by side, so that a backlog in one doesn't delay the others.
 type Queue uint8
 
 // The queues. The indexes of the SQL stores contain these values.

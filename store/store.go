@@ -1,6 +1,6 @@
 // Package store defines [Store], the interface to the log in which intentlog records requests and
-// their outcomes. Most programs only open a store and pass it to package recovery or worker. Read on if you
-// want to wrap a store, implement your own, or read its events directly.
+// their outcomes. Most programs only open a store and pass it to package recovery or worker. Read
+// on if you want to wrap a store, implement your own, or read its events directly.
 //
 // The log is organized by job, which is the caller's unit of work, such as one order. Each job has
 // a history: an append-only list of [Event] values. An action is one request within a job. A job is
@@ -15,25 +15,27 @@
 //
 // # Writing a store
 //
-// To keep the log in another database, implement the four methods of [Store], and check them with package
-// [storetest]. That is enough for package recovery. The [MySQL example] is such a store, and says what it
-// lacks.
+// To keep the log in another database, implement the four methods of [Store], and check them with
+// package [storetest]. That is enough for package recovery. The [MySQL example] is such a store,
+// and says what it lacks.
 //
-// Two tables will do. One has a row for each [Record]. The other has a row for each job, with its [Head] and
-// whether it is open, which Append locks, compares and updates in the transaction that inserts the events.
-// For a new job, let the primary key refuse the second writer. Read both tables in one snapshot, and return the
-// Head from the job's row instead of deriving it from the events. The library then notices if an event is
-// missing, and holds only that job. So if you can't decode an event's row, leave that row out. Returning
-// [ErrCorrupt] from Scan instead would stop the recovery of all jobs.
+// Two tables will do. One has a row for each [Record]. The other has a row for each job, with its
+// [Head] and whether it is open, which Append locks, compares and updates in the transaction that
+// inserts the events. For a new job, let the primary key refuse the second writer. Read both tables
+// in one snapshot, and return the Head from the job's row instead of deriving it from the events.
+// The library then notices if an event is missing, and holds only that job. So if you can't decode
+// an event's row, leave that row out. Returning [ErrCorrupt] from Scan instead would stop the
+// recovery of all jobs.
 //
-// Nothing notices if a whole job is lost, and storetest can't check for it. The job then looks new, and
-// its requests are sent again. So the database must never drop or hide data by itself: no eviction, as in a
-// Redis that is configured as a cache, no TTL, and no reads from a replica that can lag.
+// Nothing notices if a whole job is lost, and storetest can't check for it. The job then looks new,
+// and its requests are sent again. So the database must never drop or hide data by itself: no
+// eviction, as in a Redis that is configured as a cache, no TTL, and no reads from a replica that
+// can lag.
 //
-// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A detail is
-// UTF-8 of up to [MaxDetail] bytes, and may contain NULs. Take all times from one clock, preferably the
-// database's, to the millisecond, because they decide when leases and idempotency keys expire. If that
-// clock is set back, reuse the job's previous CommitMS.
+// Job IDs are case-sensitive ASCII of up to 200 bytes, and event and action IDs fit in 320. A
+// detail is UTF-8 of up to [MaxDetail] bytes, and may contain NULs. Take all times from one clock,
+// preferably the database's, to the millisecond, because they decide when leases and idempotency
+// keys expire. If that clock is set back, reuse the job's previous CommitMS.
 //
 // # Extensions
 //
@@ -63,26 +65,27 @@ import (
 	"time"
 )
 
-// Store is a log of job histories, and is all that package recovery needs. Its methods must be safe for
-// concurrent use.
+// Store is a log of job histories, and is all that package recovery needs. Its methods must be safe
+// for concurrent use.
 //
 // A failed read must be reported as an error, never as an empty or shorter history. The library
 // would otherwise conclude that a request was never sent, and send it again.
 type Store interface {
 	// Load returns the complete history of a job, including every append that was acknowledged to
-	// any process before the call. For an unknown job, it returns a History that has only Job and Now (and
-	// Deleted, if the store deletes jobs), and a nil error.
+	// any process before the call. For an unknown job, it returns a History that has only Job and
+	// Now (and Deleted, if the store deletes jobs), and a nil error.
 	//
-	// Load must return only durable events, because the library trusts it after an Append has failed. To be
-	// sure of all this, a store may have to write, in Load and in Scan, as the Fluss store does.
+	// Load must return only durable events, because the library trusts it after an Append has
+	// failed. To be sure of all this, a store may have to write, in Load and in Scan, as the Fluss
+	// store does.
 	Load(ctx context.Context, job string) (History, error)
 
 	// Append atomically adds events to a job, provided that the job's history still ends at after,
 	// and sets the job's index entry to index. When it returns a nil error, the events are durable
 	// and visible to every later Load. It must call [CheckAppend] first.
 	//
-	// A store that isn't a [WorkerStore] needs only one fact from index: the job is open unless index.State
-	// is [Ended]. A later append may open an ended job again.
+	// A store that isn't a [WorkerStore] needs only one fact from index: the job is open unless
+	// index.State is [Ended]. A later append may open an ended job again.
 	//
 	// If the history ends elsewhere, Append returns [ErrConflict], and the events are never stored.
 	// Any other error, including a canceled ctx, leaves the result unknown: the events may have
@@ -110,8 +113,9 @@ type Store interface {
 	Close() error
 }
 
-// WorkerStore is a [Store] that can also schedule, list and delete jobs, and track running processes. A
-// Worker, the console and intentctl need one. All the stores of this module implement it.
+// WorkerStore is a [Store] that can also schedule, list and delete jobs, and track running
+// processes. A Worker, the console and intentctl need one. All the stores of this module implement
+// it.
 type WorkerStore interface {
 	Store
 
@@ -119,17 +123,19 @@ type WorkerStore interface {
 	// appends by other processes.
 	View(ctx context.Context, job string) (History, error)
 
-	// Due returns up to limit jobs of a queue that are due, and postpones each of them by lease so that
-	// other workers leave it alone. It picks roughly those that have been due longest. The lease is only an
-	// optimization: callers must tolerate that two workers occasionally receive the same job.
+	// Due returns up to limit jobs of a queue that are due, and postpones each of them by lease so
+	// that other workers leave it alone. It picks roughly those that have been due longest. The
+	// lease is only an optimization: callers must tolerate that two workers occasionally receive
+	// the same job.
 	//
-	// If a target is in room, Due returns at most that many of its jobs, which may be zero. The rest of
-	// that target's backlog must not keep Due from returning the jobs of other targets. room may be nil.
+	// If a target is in room, Due returns at most that many of its jobs, which may be zero. The
+	// rest of that target's backlog must not keep Due from returning the jobs of other targets.
+	// room may be nil.
 	Due(ctx context.Context, queue Queue, limit int, lease time.Duration, room map[string]int) ([]Entry, error)
 
-	// Postpone makes an open job due after wait. A negative wait makes it overdue by that much, which
-	// puts it ahead of the jobs that have fallen due since. events is the length of the history that the
-	// caller has seen; if the job's length differs, Postpone does nothing.
+	// Postpone makes an open job due after wait. A negative wait makes it overdue by that much,
+	// which puts it ahead of the jobs that have fallen due since. events is the length of the
+	// history that the caller has seen; if the job's length differs, Postpone does nothing.
 	Postpone(ctx context.Context, job string, events int32, wait time.Duration) error
 
 	// List returns the open jobs that match f, ordered by Since and then by job ID.
@@ -142,8 +148,8 @@ type WorkerStore interface {
 	// are open, it deletes the others and returns [ErrJobOpen]. Both here and in Expire, a job with
 	// an [UndeliveredOutcome] counts as open.
 	//
-	// Neither method protects a job from a delayed append, which could start it again. Programs should
-	// use Worker.DeleteJobs and Options.Retention, which do.
+	// Neither method protects a job from a delayed append, which could start it again. Programs
+	// should use Worker.DeleteJobs and Options.Retention, which do.
 	//
 	// A store that can't delete returns errors.ErrUnsupported.
 	Delete(ctx context.Context, jobs ...string) error
@@ -179,8 +185,8 @@ type History struct {
 	Now     time.Time // the store's time at the read; may precede CommitMS if its clock was set back
 
 	// Deleted helps to distinguish a new job from a deleted one, and is set only if the history is
-	// empty. It is a high-water mark for the whole log: no deleted job had an event after this time. It
-	// is zero if no job was ever deleted.
+	// empty. It is a high-water mark for the whole log: no deleted job had an event after this
+	// time. It is zero if no job was ever deleted.
 	Deleted time.Time
 }
 

@@ -13,7 +13,8 @@ import (
 )
 
 // Receipt returns an action's recorded outcome, with the same results as [Worker.Do]. It records no
-// events, and sends nothing. If the action isn't recorded, the error matches [intentlog.ErrNotRecorded].
+// events, and sends nothing. If the action isn't recorded, the error matches
+// [intentlog.ErrNotRecorded].
 func (w *Worker) Receipt(ctx context.Context, job, name string) (*receipt.Receipt, error) {
 	leave, err := w.enter()
 	if err != nil {
@@ -65,11 +66,11 @@ func (a Action) LogValue() slog.Value {
 }
 
 // MarshalJSON encodes the action as an object. Its field "error" has the text of Err, and is
-// missing if the request took effect. Decoding an Action that has this field fails, so that it can't
-// be mistaken for a confirmed one.
+// missing if the request took effect. Decoding an Action that has this field fails, so that it
+// can't be mistaken for a confirmed one.
 //
-// A struct that embeds an Action inherits this method, and is encoded without its other fields. Give
-// it a named field of type Action instead.
+// A struct that embeds an Action inherits this method, and is encoded without its other fields.
+// Give it a named field of type Action instead.
 func (a Action) MarshalJSON() ([]byte, error) {
 	var errText string
 	if a.Err != nil {
@@ -86,8 +87,8 @@ func (a Action) MarshalJSON() ([]byte, error) {
 // GoString omits the payload from %#v.
 func (a Action) GoString() string { return "worker.Action{" + a.String() + "}" }
 
-// Actions returns all actions of a job with their recorded outcomes, in the order in which they were
-// recorded. If the job isn't in the log, the result is empty.
+// Actions returns all actions of a job with their recorded outcomes, in the order in which they
+// were recorded. If the job isn't in the log, the result is empty.
 func (w *Worker) Actions(ctx context.Context, job string) ([]Action, error) {
 	leave, err := w.enter()
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Bookmark returns a short string that identifies the last events that this worker has written. Store
-// it outside the log and pass it to a later [Open] as Options.Bookmark, to detect that the log has
-// been restored from an older backup. It is empty if the worker has written nothing yet and was
-// opened without a bookmark.
+// Bookmark returns a short string that identifies the last events that this worker has written.
+// Store it outside the log and pass it to a later [Open] as Options.Bookmark, to detect that the
+// log has been restored from an older backup. It is empty if the worker has written nothing yet and
+// was opened without a bookmark.
 func (w *Worker) Bookmark() string {
 	w.bookmark.mu.Lock()
 	defer w.bookmark.mu.Unlock()
@@ -52,8 +52,8 @@ func (b *bookmark) add(job, event string, at time.Time) {
 	b.last[i] = mark{job, event, at}
 }
 
-// restore loads the bookmark of an earlier process, and returns [store.ErrLogRegressed] if one of its
-// events is missing from the log.
+// restore loads the bookmark of an earlier process, and returns [store.ErrLogRegressed] if one of
+// its events is missing from the log.
 //
 // A missing event is fine if its job may have been deleted since. That is the case if the log has
 // deleted any event from the same time or later, which also shows that the log isn't older than the

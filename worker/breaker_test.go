@@ -94,8 +94,8 @@ func TestBrokenTenantsDoNotBlockOthers(t *testing.T) {
 		enqueueForTenants(t, w, "mail/broken-", 30, 12)
 		startRun(t, w)
 
-		// By now the shared breaker probes a minute apart. A healthy tenant doesn't wait for that, and
-		// the broken ones can't open the breaker a second time.
+		// By now the shared breaker probes a minute apart. A healthy tenant doesn't wait for that,
+		// and the broken ones can't open the breaker a second time.
 		time.Sleep(70 * time.Second)
 		for round, patience := range []time.Duration{7 * time.Second, 2 * time.Second, 2 * time.Second} {
 			enqueueForTenants(t, w, fmt.Sprint("mail/healthy-", round, "-"), 1, 1)
@@ -232,7 +232,8 @@ func TestRepeatedRetryAfterDelaysOnlyItsAction(t *testing.T) {
 	}
 }
 
-// Every action of the backlog has had its first Retry-After, and the service still asks for a pause.
+// Every action of the backlog has had its first Retry-After, and the service still asks for a
+// pause.
 func TestRetryAfterOfProbePausesTarget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -248,8 +249,8 @@ func TestRetryAfterOfProbePausesTarget(t *testing.T) {
 	})
 }
 
-// The service limits the messages to one phone number, whose owner has asked for a code twenty times.
-// Run's retries of those open the breaker whenever the other logins leave a gap.
+// The service limits the messages to one phone number, whose owner has asked for a code twenty
+// times. Run's retries of those open the breaker whenever the other logins leave a gap.
 func TestRateLimitOfOneRecipient(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -297,7 +298,8 @@ func TestOnlyRateLimitLetsCallersPassBreaker(t *testing.T) {
 	}
 }
 
-// A 429 says nothing about an outage, so its tenant doesn't have to queue for probes with the broken ones.
+// A 429 says nothing about an outage, so its tenant doesn't have to queue for probes with the
+// broken ones.
 func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var throttled sync.Once
@@ -320,7 +322,8 @@ func TestThrottledTenantIsNotTakenForBroken(t *testing.T) {
 	})
 }
 
-// Five failures open the tenant's own breaker, and its waiting backlog keeps that from being forgotten.
+// Five failures open the tenant's own breaker, and its waiting backlog keeps that from being
+// forgotten.
 func TestTenantRecoversAmongBrokenOnes(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

@@ -30,11 +30,13 @@ const OutcomeHeader = "Intentlog-Outcome"
 //		return err
 //	})
 //
-// A nil error means that the request took effect and that fn succeeded. After a crash or a redelivery, make the same call again. If the action has already completed, nothing
-// is sent and the SDK receives the recorded response.
+// A nil error means that the request took effect and that fn succeeded. After a crash or a
+// redelivery, make the same call again. If the action has already completed, nothing is sent and
+// the SDK receives the recorded response.
 //
-// Call replaces the SDK's idempotency key, even one that you chose. If your program already sends its own keys, make the contract's
-// HTTP.Key return them. Otherwise work that an earlier release has started can take effect twice.
+// Call replaces the SDK's idempotency key, even one that you chose. If your program already sends
+// its own keys, make the contract's HTTP.Key return them. Otherwise work that an earlier release
+// has started can take effect twice.
 //
 // # Requests
 //
@@ -50,25 +52,30 @@ const OutcomeHeader = "Intentlog-Outcome"
 // SDK's own Authorization header. Give both the same credential.
 //
 // If fn repeats the request, Call treats that as the SDK's retry. Once fn has received a success,
-// another match is refused with [intentlog.ErrActionReused]. A match that differs from the recorded request is
-// refused with [intentlog.ErrMismatch], and one whose body exceeds 1 MiB with [intent.ErrInvalid]. After any
-// refusal, the call doesn't send the action again.
+// another match is refused with [intentlog.ErrActionReused]. A match that differs from the recorded
+// request is refused with [intentlog.ErrMismatch], and one whose body exceeds 1 MiB with
+// [intent.ErrInvalid]. After any refusal, the call doesn't send the action again.
 //
-// Use one Call for each effect. For SDK methods that make several requests, and for setting up a client, see https://github.com/intentlog/intentlog/blob/main/docs/clients.md.
+// Use one Call for each effect. For SDK methods that make several requests, and for setting up a
+// client, see https://github.com/intentlog/intentlog/blob/main/docs/clients.md.
 //
 // # Errors
 //
 // Call returns the error that [Worker.Do] would return for the request, joined with the error from
-// fn and with any refusal, even one that fn ignored. Only the action's outcome can make it match [intentlog.ErrNoEffect]. If fn doesn't make the request, Call
-// reports the recorded outcome, or [intentlog.ErrNoRequest] if there is none and fn returned nil.
+// fn and with any refusal, even one that fn ignored. Only the action's outcome can make it match
+// [intentlog.ErrNoEffect]. If fn doesn't make the request, Call reports the recorded outcome, or
+// [intentlog.ErrNoRequest] if there is none and fn returned nil.
 //
-// An SDK's error doesn't mean that the request is over. After a 429, for example, [Worker.Run] will still send it. Before you fall back to another
-// provider, withdraw it with [Worker.Cancel], unless the error matches ErrNoEffect.
+// An SDK's error doesn't mean that the request is over. After a 429, for example, [Worker.Run] will
+// still send it. Before you fall back to another provider, withdraw it with [Worker.Cancel], unless
+// the error matches ErrNoEffect.
 //
-// [receipt.ErrNoBody] means that the action took effect, but that there is no response to replay, for example because an operator confirmed it. Don't use what fn produced; call [Worker.Receipt] instead.
+// [receipt.ErrNoBody] means that the action took effect, but that there is no response to replay,
+// for example because an operator confirmed it. Don't use what fn produced; call [Worker.Receipt]
+// instead.
 //
-// Call waits until the outcome is recorded, unless ctx ends
-// first. A request that starts after fn has returned is refused.
+// Call waits until the outcome is recorded, unless ctx ends first. A request that starts after fn
+// has returned is refused.
 func (w *Worker) Call(ctx context.Context, job, name string, request intent.Pattern, fn func(context.Context) error) error {
 	if err := ids.CheckAction(job, name); err != nil {
 		return decide.Mark(fmt.Errorf("%w: %w", intent.ErrInvalid, err), intentlog.ErrNoEffect)
@@ -86,8 +93,8 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 	})
 }
 
-// call runs the function of a [Worker.Call]. Besides the error of the Call, it returns the answer by which a
-// [Job] judges the step, which is normally the action's outcome alone. run may be nil.
+// call runs the function of a [Worker.Call]. Besides the error of the Call, it returns the answer
+// by which a [Job] judges the step, which is normally the action's outcome alone. run may be nil.
 func (w *Worker) call(ctx context.Context, run *Job, job, name string, request intent.Pattern, fn func(context.Context) error) (answer, err error) {
 	call, err := w.newCall(ctx, ids.Action(job, name), request)
 	if err != nil {

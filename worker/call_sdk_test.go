@@ -126,7 +126,8 @@ func TestCallWarnsOfDifferentCredentials(t *testing.T) {
 			target.Auth = row.auth
 			var logged bytes.Buffer
 			w := open(t, memstore.New(nil), "w", target, func(o *worker.Options) {
-				// FindTarget builds the target anew for each call, and it must still warn only once.
+				// FindTarget builds the target anew for each call, and it must still warn only
+				// once.
 				o.Targets = nil
 				o.FindTarget = func(context.Context, string) (intentlog.Target, error) { return target, nil }
 				o.Logger = slog.New(slog.NewTextHandler(&logged, nil))

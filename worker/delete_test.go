@@ -80,7 +80,8 @@ func newDelayingLog() *delayingLog {
 	return log
 }
 
-// A delayed write that found its job deleted would start the job again, and Run would send its request.
+// A delayed write that found its job deleted would start the job again, and Run would send its
+// request.
 func TestDelayedWriteDoesNotRestartDeletedJob(t *testing.T) {
 	type fixture struct {
 		log *delayingLog

@@ -15,24 +15,30 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Do performs one action of a job: it records the request, sends it, and records the outcome. If the
-// action already has an outcome, Do returns it and sends nothing, so it is always safe to repeat the call.
+// Do performs one action of a job: it records the request, sends it, and records the outcome. If
+// the action already has an outcome, Do returns it and sends nothing, so it is always safe to
+// repeat the call.
 //
-// A nil error means that the request took effect. [intentlog.ErrNoEffect] means that it didn't and never will.
-// A [intentlog.PendingError] means that the service will report the result later.
-// After any other error the outcome may be unknown, so call Do again, unless [intentlog.IsPermanent] is true.
-// [Worker.Run] also continues the action, but only if it was recorded before the error.
+// A nil error means that the request took effect. [intentlog.ErrNoEffect] means that it didn't and
+// never will. A [intentlog.PendingError] means that the service will report the result later. After
+// any other error the outcome may be unknown, so call Do again, unless [intentlog.IsPermanent] is
+// true. [Worker.Run] also continues the action, but only if it was recorded before the error.
 //
-// The idempotency key is JOB/NAME, unless the intent's header or the contract's HTTP.Key sets another. Two actions of a job can't have the same key and target. in.Action must be empty or JOB/NAME.
+// The idempotency key is JOB/NAME, unless the intent's header or the contract's HTTP.Key sets
+// another. Two actions of a job can't have the same key and target. in.Action must be empty or
+// JOB/NAME.
 //
-// While the service is unreachable or busy, Do keeps trying for up to 20 seconds or Target.MaxSends requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also
-// waits out a longer Retry-After that ends before it. If another worker is processing the job, Do waits
-// for up to a minute.
+// While the service is unreachable or busy, Do keeps trying for up to 20 seconds or Target.MaxSends
+// requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also waits out a
+// longer Retry-After that ends before it. If another worker is processing the job, Do waits for up
+// to a minute.
 //
-// Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it, Do neither records nor sends the new one, and returns the earlier
-// action's [intentlog.HeldError] or [intentlog.PendingError] with Waiting set.
+// Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it,
+// Do neither records nor sends the new one, and returns the earlier action's [intentlog.HeldError]
+// or [intentlog.PendingError] with Waiting set.
 //
-// When ctx ends, Do returns its error. A request in flight still completes and its outcome is recorded, but any retry is left to Run or to the next call.
+// When ctx ends, Do returns its error. A request in flight still completes and its outcome is
+// recorded, but any retry is left to Run or to the next call.
 func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*receipt.Receipt, error) {
 	if err := checkAction(job, name, in); err != nil {
 		return nil, err
@@ -44,8 +50,8 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 
 	ctx = run.contextFor(ctx, step{name: name})
 
-	// The name counts as used only once the caller has received the success. A caller that has stopped
-	// waiting must be able to ask again.
+	// The name counts as used only once the caller has received the success. A caller that has
+	// stopped waiting must be able to ask again.
 	var got *receipt.Receipt
 	err := run.useName(name, func() (err error) {
 		got, err = w.performInBackground(ctx, run, job, name, in)
@@ -103,8 +109,8 @@ func checkAction(job, name string, in intent.Intent) error {
 	return nil
 }
 
-// perform performs an action and converts its outcome to the caller's error. run is the run of a Job
-// that the action belongs to, or nil.
+// perform performs an action and converts its outcome to the caller's error. run is the run of a
+// Job that the action belongs to, or nil.
 func (w *Worker) perform(ctx context.Context, run *Job, job string, want engine.Request) (out engine.Outcome, err error) {
 	w.heartbeat.Wake(ctx) // Send a heartbeat first if one is overdue.
 	ctx, end := w.traceAction(ctx, Span{Kind: SpanDo, Action: ids.Action(job, want.Name), Target: want.Target})
@@ -114,8 +120,8 @@ func (w *Worker) perform(ctx context.Context, run *Job, job string, want engine.
 		out, err = w.engine.Do(ctx, job, want)
 	}
 
-	// The engine's errors may wrap those of user code, which prove nothing about this action. But it
-	// reports an invalid request only after it has checked that the action isn't recorded.
+	// The engine's errors may wrap those of user code, which prove nothing about this action. But
+	// it reports an invalid request only after it has checked that the action isn't recorded.
 	err = withoutNoEffect(err)
 	if errors.Is(err, intent.ErrInvalid) && !errors.Is(err, intentlog.ErrUnknownTarget) {
 		err = decide.Mark(err, intentlog.ErrNoEffect)
@@ -132,20 +138,20 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 	return fmt.Errorf("action %q: %w", action, w.engine.ExplainDelay(ctx.Err()))
 }
 
-// Enqueue records an action for [Worker.Run] to perform, and returns without waiting for its outcome.
-// Run starts it within about a second, in this process or another, unless older work is due. To wait
-// for the outcome, call [Worker.Do] with the same arguments. To enqueue an action in your own
-// transaction, use sqlitestore.Enqueue or pgstore.Enqueue instead.
+// Enqueue records an action for [Worker.Run] to perform, and returns without waiting for its
+// outcome. Run starts it within about a second, in this process or another, unless older work is
+// due. To wait for the outcome, call [Worker.Do] with the same arguments. To enqueue an action in
+// your own transaction, use sqlitestore.Enqueue or pgstore.Enqueue instead.
 //
 // The actions of a job run one at a time, in the order in which they were enqueued. If one is
-// rejected, the next still runs. If one is held or pending, the next waits. Unlike Do, Enqueue accepts a
-// new action for a job that [Worker.Job] has finished, and Run sends it.
+// rejected, the next still runs. If one is held or pending, the next waits. Unlike Do, Enqueue
+// accepts a new action for a job that [Worker.Job] has finished, and Run sends it.
 //
-// Enqueueing the same request again does nothing and returns nil, while a different request under the
-// same name returns [intentlog.ErrMismatch]. If a job canceled the action before it was recorded, Enqueue
-// returns a [intentlog.RejectedError]. After any other error the action may or may not be recorded, so
-// call Enqueue again, unless [intentlog.IsPermanent] is true. The target doesn't have to be known to this
-// worker, because another one may send the request.
+// Enqueueing the same request again does nothing and returns nil, while a different request under
+// the same name returns [intentlog.ErrMismatch]. If a job canceled the action before it was
+// recorded, Enqueue returns a [intentlog.RejectedError]. After any other error the action may or
+// may not be recorded, so call Enqueue again, unless [intentlog.IsPermanent] is true. The target
+// doesn't have to be known to this worker, because another one may send the request.
 //
 // On Fluss, Enqueue blocks while a request of the same job is in flight.
 func (w *Worker) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {

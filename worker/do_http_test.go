@@ -437,7 +437,8 @@ func TestDoEndlessResponse(t *testing.T) {
 }
 
 func TestDoUnauthorized(t *testing.T) {
-	// accepting returns a service that takes one token, and counts the requests that it has accepted.
+	// accepting returns a service that takes one token, and counts the requests that it has
+	// accepted.
 	accepting := func(token string, accepted *atomic.Int32) *webService {
 		return &webService{respond: func(r *http.Request, _ int) (*http.Response, error) {
 			if r.Header.Get("Authorization") != "Bearer "+token {

@@ -1,14 +1,15 @@
-// Package worker sends requests with side effects, and recovers them in the background after a crash, a
-// timeout or a lost response. A [Worker] records each request in a log before sending it, and sends it again
-// only if that is safe:
+// Package worker sends requests with side effects, and recovers them in the background after a
+// crash, a timeout or a lost response. A [Worker] records each request in a log before sending it,
+// and sends it again only if that is safe:
 //
 //	w, err := worker.Open(ctx, log, &worker.Options{Targets: targets})
 //	go w.Run(ctx)
 //	r, err := w.Do(ctx, "order-1729", "charge", intent.POST("payments", "/charges", charge))
 //
-// A Worker follows the same rules as package [github.com/intentlog/intentlog/recovery], and either can
-// finish what the other started. It adds rate limits, circuit breakers, alerts and the deletion of
-// old jobs. Package [intentlog] explains the terms, and defines the targets and errors that both use.
+// A Worker follows the same rules as package [github.com/intentlog/intentlog/recovery], and either
+// can finish what the other started. It adds rate limits, circuit breakers, alerts and the deletion
+// of old jobs. Package [intentlog] explains the terms, and defines the targets and errors that both
+// use.
 //
 // # Entry points
 //

@@ -77,7 +77,8 @@ func TestRetentionShorterThanKeyTTL(t *testing.T) {
 			})
 			require.Equal(t, row.warns, strings.Contains(logged.String(), warning))
 
-			// A program may have thousands of tenants, so one warning covers all those with the same KeyTTL.
+			// A program may have thousands of tenants, so one warning covers all those with the
+			// same KeyTTL.
 			target.Contract = receipt.Contract{KeyTTL: 48 * time.Hour}
 			logged.Reset()
 			for _, tenant := range []string{"acme", "bolt"} {

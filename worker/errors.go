@@ -20,8 +20,8 @@ func errorOf(out engine.Outcome, err error) error {
 	return out.Err()
 }
 
-// withoutNoEffect returns an error like err that doesn't match [intentlog.ErrNoEffect]. User code may return
-// the error of another action, which must not pass for the outcome of this one.
+// withoutNoEffect returns an error like err that doesn't match [intentlog.ErrNoEffect]. User code
+// may return the error of another action, which must not pass for the outcome of this one.
 func withoutNoEffect(err error) error {
 	if errors.Is(err, intentlog.ErrNoEffect) {
 		return &maskedError{err}

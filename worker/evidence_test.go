@@ -174,7 +174,8 @@ func TestReportDoesNotCallService(t *testing.T) {
 	})
 }
 
-// The webhook changes the log while the lookup is running, so the first append of the receipt fails.
+// The webhook changes the log while the lookup is running, so the first append of the receipt
+// fails.
 func TestLookupReceiptSurvivesWebhook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w *worker.Worker
@@ -238,8 +239,8 @@ func TestGoexitInParseObject(t *testing.T) {
 	})
 }
 
-// A program must send one request for each claim. If it sends another after all, and passes the doubt
-// to a second Finish, the log must stop saying that nothing can have arrived.
+// A program must send one request for each claim. If it sends another after all, and passes the
+// doubt to a second Finish, the log must stop saying that nothing can have arrived.
 func TestDoubtInSecondFinish(t *testing.T) {
 	for first, want := range map[error]string{
 		receipt.ErrUnprocessed: "in doubt: transport",
@@ -357,7 +358,8 @@ func TestTwoObjectsSucceed(t *testing.T) {
 	})
 }
 
-// The first card is declined, the program tries a second one, and then the first succeeds after all.
+// The first card is declined, the program tries a second one, and then the first succeeds after
+// all.
 func TestDisputeAndLaterActions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()

@@ -14,8 +14,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// enqueueCharge enqueues an order's charge in the transaction that creates the order. On PostgreSQL,
-// use pgstore.Enqueue, which also takes the name of the log's schema.
+// enqueueCharge enqueues an order's charge in the transaction that creates the order. On
+// PostgreSQL, use pgstore.Enqueue, which also takes the name of the log's schema.
 func enqueueCharge(ctx context.Context, tx *sql.Tx) error {
 	charge := intent.POST("payments", "/charges", map[string]int{"amount": 1799})
 	query, args, err := sqlitestore.Enqueue("order-1729", "charge", charge)

@@ -18,8 +18,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// This example sends email over SMTP. A server accepts a message with its reply to the final dot, so a
-// failure before that dot proves that nothing was sent. After it, only the reply can tell.
+// This example sends email over SMTP. A server accepts a message with its reply to the final dot,
+// so a failure before that dot proves that nothing was sent. After it, only the reply can tell.
 func Example_smtp() {
 	ctx := context.Background()
 	intents, err := sqlitestore.Open(ctx, "intents.db", nil)
@@ -49,8 +49,8 @@ func Example_smtp() {
 	}
 }
 
-// mail returns the intent of an email to a single recipient. With several recipients, the server could
-// refuse only some of them.
+// mail returns the intent of an email to a single recipient. With several recipients, the server
+// could refuse only some of them.
 func mail(from, to, message string) intent.Intent {
 	return intent.Intent{Target: "mail", Payload: []byte(message)}.WithHeader("From", from).WithHeader("To", to)
 }

@@ -105,7 +105,8 @@ func compareStatement(ctx context.Context, w *worker.Worker, statement io.Reader
 			fmt.Printf("%s: %s\n", job, finding)
 		}
 	}
-	// That a payout is missing proves nothing: the bank may book it tomorrow. So an open one stays open.
+	// That a payout is missing proves nothing: the bank may book it tomorrow. So an open one stays
+	// open.
 	for _, job := range payouts {
 		actions, err := w.Actions(ctx, job)
 		if err != nil {
@@ -118,7 +119,8 @@ func compareStatement(ctx context.Context, w *worker.Worker, statement io.Reader
 	return nil
 }
 
-// compareBooking compares one row with the log. It returns an empty finding if they agree in the end.
+// compareBooking compares one row with the log. It returns an empty finding if they agree in the
+// end.
 func compareBooking(ctx context.Context, w *worker.Worker, job, bankID, cents string) (finding string, err error) {
 	actions, err := w.Actions(ctx, job)
 	if err != nil && !errors.Is(err, intent.ErrInvalid) { // others' bookings need not have a valid ID
@@ -148,7 +150,8 @@ func compareBooking(ctx context.Context, w *worker.Worker, job, bankID, cents st
 	case isHeld && held.Reason == receipt.ReasonContradicted: // The payee may have been paid again after the rejection.
 		return "on the statement, but reported as both failed and paid", nil
 	case isHeld && pay.Pending != nil && pay.Pending.Reference != "" && pay.Pending.Reference != bankID:
-		// The payout was pending before it was held. Unlike Report, Resolve doesn't compare the IDs.
+		// The payout was pending before it was held. Unlike Report, Resolve doesn't compare the
+		// IDs.
 		return "on the statement as " + bankID + ", but pending as another payout", nil
 	case isHeld && held.ID != "":
 		return "", w.Resolve(ctx, held.ID, intentlog.Resolution{Verdict: intentlog.Confirm, By: "statement", Why: "the bank has booked it", Reference: bankID})

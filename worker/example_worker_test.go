@@ -75,8 +75,8 @@ func ExampleWorker_Do() {
 	// tr_1 <nil>
 }
 
-// The function stands in for an SDK that was given the worker's client. The second time, it gets the
-// recorded response.
+// The function stands in for an SDK that was given the worker's client. The second time, it gets
+// the recorded response.
 func ExampleWorker_Call() {
 	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Println("the bank gets", r.Header.Get("Idempotency-Key"))
@@ -172,7 +172,8 @@ func ExampleWorker_Cancel() {
 	// too late: true
 }
 
-// The bank has neither idempotency keys nor a lookup, so after a 502 the action needs manual review.
+// The bank has neither idempotency keys nor a lookup, so after a 502 the action needs manual
+// review.
 func ExampleWorker_Resolve() {
 	w, stop := openBank(http.StatusBadGateway, "")
 	defer stop()

@@ -26,7 +26,8 @@ func watchLog(log store.WorkerStore, logger *slog.Logger) *watchedLog {
 	return &watchedLog{WorkerStore: log, logger: logger, failures: faillog.Log{Logger: logger, Message: "log unavailable", Subject: "method"}}
 }
 
-// watch notes the result of a call to the store that began at the given time. It returns err unchanged.
+// watch notes the result of a call to the store that began at the given time. It returns err
+// unchanged.
 func (l *watchedLog) watch(ctx context.Context, method string, begun time.Time, err error) error {
 	const slow = time.Second
 	isForOneJob := method == "Load" || method == "View" || method == "Append"

@@ -66,8 +66,8 @@ func openFile(t *testing.T, path string) *sqlitestore.Store {
 	return log
 }
 
-// startRun runs a worker until the test ends, or until stop is called. It returns once Run has nothing
-// left to do but wait, so it must be called in a synctest bubble.
+// startRun runs a worker until the test ends, or until stop is called. It returns once Run has
+// nothing left to do but wait, so it must be called in a synctest bubble.
 func startRun(t *testing.T, w *worker.Worker) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -82,8 +82,8 @@ func startRun(t *testing.T, w *worker.Worker) (stop func()) {
 	}
 	t.Cleanup(stop)
 
-	// Run begins by checking the jobs that its worker has left active. If that overlapped with the test's
-	// next call, that call's action could get an extra check.
+	// Run begins by checking the jobs that its worker has left active. If that overlapped with the
+	// test's next call, that call's action could get an extra check.
 	synctest.Wait()
 	return stop
 }

@@ -186,8 +186,8 @@ func TestInDoubtEndsAtExpiry(t *testing.T) {
 	}
 }
 
-// If resends counted as failures, a few messages that always fail would keep the breaker open for a day.
-// After a spell of 429s, those resends are its probes.
+// If resends counted as failures, a few messages that always fail would keep the breaker open for a
+// day. After a spell of 429s, those resends are its probes.
 func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
 	for _, throttled := range []time.Duration{0, 2 * time.Minute} {
 		runBubble(t, fmt.Sprint("throttled_for_", throttled), func(t *testing.T) {
@@ -218,7 +218,8 @@ func TestResendsDoNotBlockHealthyRequests(t *testing.T) {
 	}
 }
 
-// A resend that is turned away doesn't count toward the ten, so only the breaker limits its attempts.
+// A resend that is turned away doesn't count toward the ten, so only the breaker limits its
+// attempts.
 func TestResendsThatAreTurnedAwayObeyBreaker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var code atomic.Int32
@@ -262,8 +263,8 @@ func TestOtherWorkerKeepsHoldForRedirect(t *testing.T) {
 	})
 }
 
-// OnHold reports an action's need for a decision once, so a false alarm would also hide the real one. But
-// the retries of a repeatable request never run out, so that alarm is the only one.
+// OnHold reports an action's need for a decision once, so a false alarm would also hide the real
+// one. But the retries of a repeatable request never run out, so that alarm is the only one.
 func TestErrorPageOfGatewayIsOnlyAWait(t *testing.T) {
 	testenv.Long(t)
 	for _, isRepeatable := range []bool{false, true} {
@@ -369,8 +370,8 @@ func TestJitterLeavesTimeForLastResend(t *testing.T) {
 	})
 }
 
-// ErrInFlight from a request leaves the action in doubt, and isn't a failure of the service. From a lookup,
-// it means that a result is coming.
+// ErrInFlight from a request leaves the action in doubt, and isn't a failure of the service. From a
+// lookup, it means that a result is coming.
 func TestInDoubtAppliesToRequestInFlight(t *testing.T) {
 	for name, row := range map[string]struct {
 		inDoubt intentlog.InDoubt

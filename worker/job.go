@@ -17,8 +17,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Job represents one run of the function passed to [Worker.Job]. Its methods are safe for concurrent
-// use, but its actions run one at a time.
+// Job represents one run of the function passed to [Worker.Job]. Its methods are safe for
+// concurrent use, but its actions run one at a time.
 type Job struct {
 	w        *Worker
 	id       string
@@ -44,26 +44,34 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 	return j
 }
 
-// Job runs fn, which performs several actions as one job. After a crash or a redelivery, call Job again with the same function. fn then runs from the start, and the actions that are already done return their recorded outcomes, even if their deadlines have passed.
+// Job runs fn, which performs several actions as one job. After a crash or a redelivery, call Job
+// again with the same function. fn then runs from the start, and the actions that are already done
+// return their recorded outcomes, even if their deadlines have passed.
 //
-// For that to work, fn must request the same actions under the same names in every run. Get anything
-// that could differ, such as the time or a model's answer, from [Compute].
+// For that to work, fn must request the same actions under the same names in every run. Get
+// anything that could differ, such as the time or a model's answer, from [Compute].
 //
 // The job finishes when no action is open and fn returns nil, a [intentlog.RejectedError],
-// [intentlog.ErrAbandoned] or an error from [GiveUp]. Later calls return the same result without running
-// fn. After any other error the job is unfinished, and you must call Job again.
+// [intentlog.ErrAbandoned] or an error from [GiveUp]. Later calls return the same result without
+// running fn. After any other error the job is unfinished, and you must call Job again.
 //
-// If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action may still take effect, so fn must withdraw it with [Worker.Cancel] before reporting it as failed.
+// If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and
+// returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action
+// may still take effect, so fn must withdraw it with [Worker.Cancel] before reporting it as failed.
 //
-// The job also stays unfinished, whatever fn returns, if one of its steps has [no final answer], as when Do returns an error that isn't permanent, or the function of a Call fails before making its request. Job then returns that step's error. To finish without such an action, fn must call Worker.Cancel for it and get nil. Only this job's steps count, and only if they use fn's context or its [Job].
+// The job also stays unfinished, whatever fn returns, if one of its steps has [no final answer], as
+// when Do returns an error that isn't permanent, or the function of a Call fails before making its
+// request. Job then returns that step's error. To finish without such an action, fn must call
+// Worker.Cancel for it and get nil. Only this job's steps count, and only if they use fn's context
+// or its [Job].
 //
-// Once fn has started, [Worker.Unfinished] lists the job even if fn fails or the process dies. A job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so
-// don't acknowledge its message before Job has returned. Return [GiveUp] for input that can never
-// succeed.
+// Once fn has started, [Worker.Unfinished] lists the job even if fn fails or the process dies. A
+// job that [Worker.Do] or [Worker.Enqueue] began isn't listed until then, so don't acknowledge its
+// message before Job has returned. Return [GiveUp] for input that can never succeed.
 //
-// The error of a job never matches [intentlog.ErrNoEffect], because its other actions may have taken effect. If
-// fn stopped at a rejected or abandoned action that later turns out to have taken effect, later calls
-// return [intentlog.ErrJobDone].
+// The error of a job never matches [intentlog.ErrNoEffect], because its other actions may have
+// taken effect. If fn stopped at a rejected or abandoned action that later turns out to have taken
+// effect, later calls return [intentlog.ErrJobDone].
 //
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
 //
@@ -78,9 +86,9 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 //
 // The value must survive a round trip through encoding/json and take at most 1 MiB. Otherwise the
 // error matches intent.ErrInvalid and the job stays unfinished. That includes a 64-bit ID in a
-// map[string]any, which would come back rounded, although a type with its own UnmarshalJSON isn't checked
-// for that. Every call, even the first, returns the value as decoded from the log. Like a request body,
-// the value stays in the log until the job is deleted.
+// map[string]any, which would come back rounded, although a type with its own UnmarshalJSON isn't
+// checked for that. Every call, even the first, returns the value as decoded from the log. Like a
+// request body, the value stays in the log until the job is deleted.
 //
 // If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
 // error matches [intentlog.ErrJobDone].
@@ -111,15 +119,15 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 //		return worker.GiveUp(errors.New("too many steps"))
 //	}
 //
-// That call of [Worker.Job] and all later ones then return [intentlog.ErrGivenUp], with the first 256 bytes of
-// the error's text. Only the text is recorded, so their error doesn't wrap err. Actions that took
-// effect are not undone.
+// That call of [Worker.Job] and all later ones then return [intentlog.ErrGivenUp], with the first
+// 256 bytes of the error's text. Only the text is recorded, so their error doesn't wrap err.
+// Actions that took effect are not undone.
 //
 // A job can't end while it has an open action, or a step without a final answer, as described at
-// Worker.Job. Worker.Job then returns that step's error, such as a [intentlog.HeldError], and the next
-// call runs the function again. To give up at once, first call [Worker.Cancel] for such an action. If you
-// want its effect, as with an enqueued refund, let [Worker.Run] complete it and then call Worker.Job
-// again.
+// Worker.Job. Worker.Job then returns that step's error, such as a [intentlog.HeldError], and the
+// next call runs the function again. To give up at once, first call [Worker.Cancel] for such an
+// action. If you want its effect, as with an enqueued refund, let [Worker.Run] complete it and then
+// call Worker.Job again.
 //
 // GiveUp never returns nil, even if err is nil.
 func GiveUp(err error) error {
@@ -132,17 +140,18 @@ type finalError struct{ error }
 func (e *finalError) Unwrap() error { return e.error }
 
 // GiveUp ends a job of [Worker.Job] whose function will never succeed, so that [Worker.Unfinished]
-// stops listing it and it can be deleted. Later calls of Worker.Job return [intentlog.ErrGivenUp]. Actions
-// that took effect are not undone. If the function is still running, its next new action or
+// stops listing it and it can be deleted. Later calls of Worker.Job return [intentlog.ErrGivenUp].
+// Actions that took effect are not undone. If the function is still running, its next new action or
 // computation fails with ErrGivenUp.
 //
-// GiveUp also accepts a job that [Worker.Do] or recovery.Record has created, whose new actions then fail
-// in the same way. Use that after restoring a backup. Giving up is final, but doesn't stop Enqueue.
+// GiveUp also accepts a job that [Worker.Do] or recovery.Record has created, whose new actions then
+// fail in the same way. Use that after restoring a backup. Giving up is final, but doesn't stop
+// Enqueue.
 //
 // A nil error means that the job is given up, by this call or an earlier one. If the job has an
 // open action, the error matches [store.ErrJobOpen]: end that action first, with [Worker.Cancel] or
-// [Worker.Resolve]. If its function has already finished, the error matches [intentlog.ErrJobDone], and if it
-// isn't in the log, [intentlog.ErrNotRecorded].
+// [Worker.Resolve]. If its function has already finished, the error matches [intentlog.ErrJobDone],
+// and if it isn't in the log, [intentlog.ErrNotRecorded].
 func (w *Worker) GiveUp(ctx context.Context, job string, c intentlog.Cancellation) error {
 	leave, err := w.enter()
 	if err != nil {
@@ -180,8 +189,8 @@ func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, er
 		return nil, err
 	}
 
-	// The run must end even if fn panics. Ending it waits for a request that is still in flight, which
-	// the caller shouldn't have to do once ctx has ended.
+	// The run must end even if fn panics. Ending it waits for a request that is still in flight,
+	// which the caller shouldn't have to do once ctx has ended.
 	defer func() {
 		done := make(chan struct{})
 		go func() {
@@ -256,8 +265,9 @@ func (j *Job) finish(ctx context.Context, result []byte, fnErr error) ([]byte, e
 		return nil, j.blockedError(ctx, err)
 	}
 
-	// The log decides, because the job may have been finished or given up elsewhere during this run.
-	// If the log agrees with the function, keep the context that the function added to its error.
+	// The log decides, because the job may have been finished or given up elsewhere during this
+	// run. If the log agrees with the function, keep the context that the function added to its
+	// error.
 	refusal := ending.Refusal
 	isStillRefused := refusal != nil && (refusal.Status == history.Rejected || refusal.Status == history.Abandoned)
 	if isStillRefused && refusal.Request.Intent.Action == end.Action {
@@ -297,8 +307,8 @@ func (j *Job) blockedError(ctx context.Context, err error) error {
 // ID returns the job's ID.
 func (j *Job) ID() string { return j.id }
 
-// checkUse returns an error for a call from inside Compute, or from a run that has already ended. j may
-// be nil.
+// checkUse returns an error for a call from inside Compute, or from a run that has already ended. j
+// may be nil.
 func checkUse(ctx context.Context, j *Job) error {
 	switch {
 	case ctx.Value(computeKey{}) != nil:
@@ -309,8 +319,8 @@ func checkUse(ctx context.Context, j *Job) error {
 	return nil
 }
 
-// useName calls perform, unless the name has been used for an effect in this run. perform must pass the
-// action's outcome to [Job.answer]. j may be nil.
+// useName calls perform, unless the name has been used for an effect in this run. perform must pass
+// the action's outcome to [Job.answer]. j may be nil.
 func (j *Job) useName(name string, perform func() error) error {
 	if j == nil {
 		return perform()
@@ -337,11 +347,11 @@ func (j *Job) useName(name string, perform func() error) error {
 //
 // Do also catches names that change between runs, which would otherwise repeat the effect. If the
 // name is new, but an earlier run recorded an equal request under a name that this run hasn't used,
-// Do returns [intentlog.ErrActionRenamed]. Rejected requests don't count. The check can't recognize a request
-// whose body has changed too, so it is no substitute for [Compute].
+// Do returns [intentlog.ErrActionRenamed]. Rejected requests don't count. The check can't recognize
+// a request whose body has changed too, so it is no substitute for [Compute].
 //
-// A function may make equal requests in parallel, so Do waits up to 3 seconds for the run to use the
-// other name. If the run uses it only later, the job stays unfinished.
+// A function may make equal requests in parallel, so Do waits up to 3 seconds for the run to use
+// the other name. If the run uses it only later, the job stays unfinished.
 func (j *Job) Do(ctx context.Context, name string, in intent.Intent) (*receipt.Receipt, error) {
 	return j.w.Do(j.within(ctx), j.id, name, in)
 }
@@ -357,14 +367,15 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // runs again, Compute returns the recorded result without calling fn. Use it for values
 // that must not change between runs, such as a price.
 //
-// fn must have no effects on other services, so Do and Call return [intentlog.ErrMisplaced] if they are called
-// with its context. The result must survive a round trip through encoding/json and take at most 1 MiB,
-// or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns it and records
-// no result. Each such attempt adds events to the job, so don't use Compute to wait for something.
+// fn must have no effects on other services, so Do and Call return [intentlog.ErrMisplaced] if they
+// are called with its context. The result must survive a round trip through encoding/json and take
+// at most 1 MiB, or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns
+// it and records no result. Each such attempt adds events to the job, so don't use Compute to wait
+// for something.
 //
-// Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already returned a
-// result in this run, Compute returns [intentlog.ErrActionReused], because a loop would otherwise get its first
-// result forever.
+// Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already
+// returned a result in this run, Compute returns [intentlog.ErrActionReused], because a loop would
+// otherwise get its first result forever.
 func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Context) (T, error)) (T, error) {
 	var zero T
 	if err := checkUse(ctx, j); err != nil {

@@ -234,7 +234,8 @@ func TestJobActionRenamed(t *testing.T) {
 		require.Equal(t, 3, svc.sent())
 	})
 
-	// inParallel makes the recorded request and an equal one, and asks for the recorded one after a delay.
+	// inParallel makes the recorded request and an equal one, and asks for the recorded one after a
+	// delay.
 	inParallel := func(delay time.Duration) func(context.Context, *worker.Job) error {
 		return func(ctx context.Context, j *worker.Job) error {
 			second := make(chan error, 1)
@@ -464,8 +465,8 @@ func TestGiveUpByOperator(t *testing.T) {
 	}
 }
 
-// Only the rejection of one of the job's own actions ends it. A job with the same ID in another log is
-// another job.
+// Only the rejection of one of the job's own actions ends it. A job with the same ID in another log
+// is another job.
 func TestJobEndsOnlyWithRecordedRejection(t *testing.T) {
 	for name, isSameLog := range map[string]bool{"same_log": true, "other_log": false} {
 		runBubble(t, name, func(t *testing.T) {

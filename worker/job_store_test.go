@@ -23,7 +23,8 @@ type appendFault struct {
 	before, after error
 }
 
-// faultyPair returns two workers on one log, and a function that makes the next append of events fail.
+// faultyPair returns two workers on one log, and a function that makes the next append of events
+// fail.
 func faultyPair(t *testing.T) (w, other *worker.Worker, failNext func(appendFault)) {
 	var next atomic.Pointer[appendFault]
 	st := memstore.New(&memstore.Options{Fault: func(_, _ string, events []store.Event) (before, after error) {
@@ -53,7 +54,8 @@ func TestJobAfterDelayedAppend(t *testing.T) {
 	rerun := func(t *testing.T, w *worker.Worker, failNext func(appendFault), rest func(context.Context, *worker.Job) error) error {
 		require.Error(t, w.Job(t.Context(), "order", doThen("reserve", pay(2), errReset)))
 
-		// A run that finds an open action doesn't claim the job, so the delayed claim is its only one.
+		// A run that finds an open action doesn't claim the job, so the delayed claim is its only
+		// one.
 		require.NoError(t, w.Enqueue(t.Context(), "order", "email", pay(3)))
 		return w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
 			require.NoError(t, w.Cancel(ctx, "order", "email", intentlog.Cancellation{}))
@@ -117,7 +119,8 @@ func TestFinishedJobAppendsNothing(t *testing.T) {
 	require.NoError(t, other.Job(t.Context(), "order", chargeInJob))
 }
 
-// An operator gives up a job whose function hangs, and deletes it while a duplicate call is waiting.
+// An operator gives up a job whose function hangs, and deletes it while a duplicate call is
+// waiting.
 func TestJobDeletedWhileDuplicateWaits(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"before_give_up": 0, "after_give_up": 2 * time.Minute} {
 		runBubble(t, name, func(t *testing.T) {

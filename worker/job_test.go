@@ -650,7 +650,8 @@ func TestJobDeletedDuringRun(t *testing.T) {
 	})
 }
 
-// A function may take a long time to get to its first action, and jobs may be deleted in the meantime.
+// A function may take a long time to get to its first action, and jobs may be deleted in the
+// meantime.
 func TestJobSlowToStart(t *testing.T) {
 	runBubble(t, "other_job_deleted", func(t *testing.T) {
 		st := memstore.New(nil)
@@ -813,9 +814,9 @@ func TestJobDoAgainAfterTimeout(t *testing.T) {
 	})
 }
 
-// A goroutine that outlives the job's function can't use the job, even if its call began in time. It
-// would claim the job after the run has released it, and keep other workers out for as long as this
-// one lives.
+// A goroutine that outlives the job's function can't use the job, even if its call began in time.
+// It would claim the job after the run has released it, and keep other workers out for as long as
+// this one lives.
 func TestJobRefusesLeftoverGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := memstore.New(nil)

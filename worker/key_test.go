@@ -50,8 +50,8 @@ func (s *webService) keys() (keys []string) {
 	return keys
 }
 
-// recordAndCrash records the action order/charge with the given terms, whether or not a worker would
-// accept it today, and leaves it as a crash during its first request would.
+// recordAndCrash records the action order/charge with the given terms, whether or not a worker
+// would accept it today, and leaves it as a crash during its first request would.
 func recordAndCrash(t *testing.T, log store.WorkerStore, in intent.Intent, terms history.Terms) {
 	t.Helper()
 	in = in.WithAction("order", "charge")
@@ -205,7 +205,8 @@ func TestRequestWithoutBody(t *testing.T) {
 	})
 }
 
-// An action keeps the key that it was recorded with, and is finished even if it would be refused today.
+// An action keeps the key that it was recorded with, and is finished even if it would be refused
+// today.
 func TestRecordedKeyNeverChanges(t *testing.T) {
 	runBubble(t, "header_in_an_older_log", func(t *testing.T) {
 		svc := answering(reply(200, "{}"))
@@ -347,8 +348,8 @@ func TestAuthMustNotChangeTheRequest(t *testing.T) {
 	}
 }
 
-// The service loses the first response. Only a request that carried the recorded key may be retried,
-// by this worker or by the next.
+// The service loses the first response. Only a request that carried the recorded key may be
+// retried, by this worker or by the next.
 func TestTransportChangesTheKey(t *testing.T) {
 	rename := func(h http.Header) {
 		h["X-Request-Id"] = h[keyHeader]
@@ -430,7 +431,8 @@ func TestCallKeepsKeysWithHTTPKey(t *testing.T) {
 	require.Equal(t, []string{"shop-order/charge"}, svc.keys())
 }
 
-// firstFails returns a server whose first request goes to fail, and the number of its other requests.
+// firstFails returns a server whose first request goes to fail, and the number of its other
+// requests.
 func firstFails(t *testing.T, fail http.HandlerFunc) (*httptest.Server, *atomic.Int32) {
 	var first sync.Once
 	var later atomic.Int32
@@ -464,7 +466,8 @@ func TestRemovedKeyOfAnsweredRequest(t *testing.T) {
 	require.Zero(t, retries.Load())
 }
 
-// The log is down for longer than a call usually waits, and only that call knows of the replaced key.
+// The log is down for longer than a call usually waits, and only that call knows of the replaced
+// key.
 func TestReplacedKeyOutlastsLogOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var down atomic.Bool
@@ -526,7 +529,8 @@ func TestIntactKeyIsNotTakenForReplaced(t *testing.T) {
 	})
 }
 
-// Neither request has a body, so the library can't tell the token request from the action without its key.
+// Neither request has a body, so the library can't tell the token request from the action without
+// its key.
 func TestFailedTokenRequestIsNamedAsCause(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()

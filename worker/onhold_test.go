@@ -22,8 +22,8 @@ import (
 
 // In these tests, one process leaves a hold or an unfinished job, and another has to notice it.
 
-// alerting starts a worker that runs with an OnHold. When it returns, every worker has announced whether it
-// alerts, which matters because two of them may report the same hold before that.
+// alerting starts a worker that runs with an OnHold. When it returns, every worker has announced
+// whether it alerts, which matters because two of them may report the same hold before that.
 func alerting(t *testing.T, st *memstore.Store, name string, target intentlog.Target) (*worker.Worker, *holdRecorder) {
 	p := &holdRecorder{}
 	w := open(t, st.Reopen(), name, target, p.option)
@@ -191,7 +191,8 @@ func TestOnHoldUnknownTarget(t *testing.T) {
 		}
 	})
 
-	// The worker that lacks the target holds the action twice, and doesn't see the other worker's hold in between.
+	// The worker that lacks the target holds the action twice, and doesn't see the other worker's
+	// hold in between.
 	runBubble(t, "grace_period_starts_over", func(t *testing.T) {
 		svc := &fakeService{}
 		svc.throttleAll()

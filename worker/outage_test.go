@@ -188,8 +188,8 @@ func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
 	testenv.Sweep(t)
 	t.Parallel()
 
-	// timesToDeliver returns how long 1,000 emails take to yield a number of deliveries, once for each
-	// seed, shortest first.
+	// timesToDeliver returns how long 1,000 emails take to yield a number of deliveries, once for
+	// each seed, shortest first.
 	timesToDeliver := func(t *testing.T, deliveries int, seeds uint64, settings intentlog.Target) (times []time.Duration) {
 		for seed := range seeds {
 			synctest.Test(t, func(t *testing.T) {
@@ -212,8 +212,9 @@ func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
 		return slices.Sorted(slices.Values(times))
 	}
 
-	// This is the worst case, because only a probe can close the breaker. It is also the one in which
-	// the seed alone decides how many requests fail in a row, so that the mean varies little between runs.
+	// This is the worst case, because only a probe can close the breaker. It is also the one in
+	// which the seed alone decides how many requests fail in a row, so that the mean varies little
+	// between runs.
 	t.Run("one_at_a_time", func(t *testing.T) {
 		const seeds = 8
 		mean := func(threshold int) (mean time.Duration) {
@@ -229,8 +230,8 @@ func TestFlakyServiceIsNotSlowedDown(t *testing.T) {
 		require.Less(t, with, 3*without)
 	})
 
-	// A breaker that ignores answers while it is open would take many times as long in every run. Ours
-	// does in a few, and which ones depends on the order of goroutines.
+	// A breaker that ignores answers while it is open would take many times as long in every run.
+	// Ours does in a few, and which ones depends on the order of goroutines.
 	t.Run("in_parallel", func(t *testing.T) {
 		with := timesToDeliver(t, 900, 21, intentlog.Target{Contract: keysForDay})
 		without := timesToDeliver(t, 900, 1, intentlog.Target{Contract: keysForDay, BreakerThreshold: -1})[0]
@@ -394,7 +395,8 @@ func TestRetryAfterBindsEveryEntryPoint(t *testing.T) {
 		require.Equal(t, 429, callSDK(t.Context(), first, "charge", bankURL+"/charges", "{}").status)
 		end := time.Now().Add(300 * time.Second)
 
-		// The SDK retries whatever it gets, and the queue redelivers to a process that knows only the log.
+		// The SDK retries whatever it gets, and the queue redelivers to a process that knows only
+		// the log.
 		redeliver := func(w *worker.Worker) error {
 			return w.Call(t.Context(), "order-1", "charge", anyPOST, func(ctx context.Context) error {
 				if send(ctx, w, "POST /charges", "{}") == nil {
@@ -431,7 +433,8 @@ func TestRetryAfterBindsEveryEntryPoint(t *testing.T) {
 	})
 }
 
-// The service has no keys, so only the log's word that a request was never sent allows it to be sent.
+// The service has no keys, so only the log's word that a request was never sent allows it to be
+// sent.
 func TestKilledWhileWaiting(t *testing.T) {
 	hang := func(ctx context.Context, _ receipt.Request) (*receipt.Receipt, error) {
 		<-ctx.Done()

@@ -128,8 +128,8 @@ func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
 	})
 }
 
-// slowView is a log whose View returns one earlier history until changesAt, and another one from then
-// on.
+// slowView is a log whose View returns one earlier history until changesAt, and another one from
+// then on.
 type slowView struct {
 	store.WorkerStore
 	histories []store.History
@@ -185,8 +185,8 @@ func TestLaggingViewHidesNoOverturnedRejection(t *testing.T) {
 	})
 }
 
-// openBehindOverturn returns a worker whose view shows the charge in flight, and a second later the job
-// finished with its rejection. In the log itself, that rejection is already overturned.
+// openBehindOverturn returns a worker whose view shows the charge in flight, and a second later the
+// job finished with its rejection. In the log itself, that rejection is already overturned.
 func openBehindOverturn(t *testing.T) *worker.Worker {
 	log := memstore.New(nil)
 	view := &slowView{WorkerStore: log.Reopen(), changesAt: time.Now().Add(time.Second)}
@@ -235,7 +235,8 @@ func TestChangingViewHidesNoOverturnedRejection(t *testing.T) {
 
 // If the log can't confirm a rejection that the worker remembers, the call must not report it.
 func TestUnconfirmedRejectionIsNotReported(t *testing.T) {
-	// askTwice has the charge rejected and then overturned, and asks for it again while the log is silent.
+	// askTwice has the charge rejected and then overturned, and asks for it again while the log is
+	// silent.
 	askTwice := func(ctx context.Context, t *testing.T, w *worker.Worker, log *silentStore, shutsDown bool) {
 		_, err := w.Do(ctx, "order", "charge", pay(1))
 		require.ErrorIs(t, err, intentlog.ErrNoEffect)

@@ -48,7 +48,8 @@ func startEcho(t *testing.T, status func(*http.Request) int) string {
 	return server.URL
 }
 
-// everythingRecorded performs an action. It returns the error, and all text in the log and the logger.
+// everythingRecorded performs an action. It returns the error, and all text in the log and the
+// logger.
 func everythingRecorded(t *testing.T, target intentlog.Target, in intent.Intent) (string, error) {
 	var text bytes.Buffer
 	log := memstore.New(nil)

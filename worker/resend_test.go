@@ -70,7 +70,8 @@ func TestTimeOfFirstResend(t *testing.T) {
 	}
 }
 
-// lossyTracker is a service without keys that answers every request with 504, but performs it after a delay.
+// lossyTracker is a service without keys that answers every request with 504, but performs it after
+// a delay.
 type lossyTracker struct {
 	delay time.Duration
 
@@ -122,7 +123,8 @@ func TestResendAvoidsDuplicates(t *testing.T) {
 	}
 }
 
-// Only the resend is put off, so a ticket that turns up after five seconds is still found after about ten.
+// Only the resend is put off, so a ticket that turns up after five seconds is still found after
+// about ten.
 func TestResendKeepsEarlyLookups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &lossyTracker{delay: 5 * time.Second}
@@ -198,7 +200,8 @@ func TestDelaysCostNoDelivery(t *testing.T) {
 	}
 }
 
-// A release turns on AtLeastOnce while an action is held for review, and its lookup is told to wait for an hour.
+// A release turns on AtLeastOnce while an action is held for review, and its lookup is told to wait
+// for an hour.
 func TestResendTakesOverHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)

@@ -35,8 +35,8 @@ func holdRestored(t *testing.T, st *memstore.Store) {
 	require.NoError(t, engine.New(st.Reopen(), engine.Options{}).HoldRestored(t.Context(), "order"))
 }
 
-// A copy of the log has an action that a worker would send without asking. The request takes effect,
-// and then the copy is restored.
+// A copy of the log has an action that a worker would send without asking. The request takes
+// effect, and then the copy is restored.
 func TestHoldRestored(t *testing.T) {
 	before := map[string]func(*testing.T, *worker.Worker, *fakeService){
 		"enqueued": func(t *testing.T, w *worker.Worker, _ *fakeService) {

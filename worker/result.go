@@ -39,8 +39,9 @@ func decodeResult[T any](what string, text []byte) (T, error) {
 	return result, nil
 }
 
-// checkDecodes returns an error if the encoding of result can't be decoded, or if that would round a number.
-// encoding/json decodes a number in an interface value as a float64, which changes most 64-bit IDs.
+// checkDecodes returns an error if the encoding of result can't be decoded, or if that would round
+// a number. encoding/json decodes a number in an interface value as a float64, which changes most
+// 64-bit IDs.
 func checkDecodes[T any](result T, text []byte) error {
 	var decoded, unrounded T
 	if err := json.Unmarshal(text, &decoded); err != nil || reflect.DeepEqual(decoded, result) {
@@ -55,8 +56,9 @@ func checkDecodes[T any](result T, text []byte) error {
 	return nil
 }
 
-// hasRoundedNumber reports whether v contains an interface value with a number that a float64 can't hold.
-// It skips the types that decode themselves. They choose their own numbers, and may contain cycles.
+// hasRoundedNumber reports whether v contains an interface value with a number that a float64 can't
+// hold. It skips the types that decode themselves. They choose their own numbers, and may contain
+// cycles.
 func hasRoundedNumber(v reflect.Value) bool {
 	if !v.IsValid() || decodesItself(v.Type()) {
 		return false
@@ -92,8 +94,8 @@ func decodesItself(t reflect.Type) bool {
 	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// isRounded reports whether converting a number to a float64 changes it. An integer must be exact. Any other
-// number only has to keep its digits, as 0.1 does.
+// isRounded reports whether converting a number to a float64 changes it. An integer must be exact.
+// Any other number only has to keep its digits, as 0.1 does.
 func isRounded(number json.Number) bool {
 	f, err := number.Float64()
 	exact, ok := new(big.Rat).SetString(number.String())

@@ -12,18 +12,19 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Run does the worker's background work until ctx ends or the worker shuts down, and then returns the
-// error of ctx or [intentlog.ErrClosed]. Start it once, in its own goroutine. Other failures, such as an
-// unreachable log, don't stop it; they are logged to Options.Logger.
+// Run does the worker's background work until ctx ends or the worker shuts down, and then returns
+// the error of ctx or [intentlog.ErrClosed]. Start it once, in its own goroutine. Other failures,
+// such as an unreachable log, don't stop it; they are logged to Options.Logger.
 //
 // Run sends enqueued actions, recovers the actions that a crash or a lost response left open, polls
 // pending actions, and takes over the jobs of workers that have died. It also deletes old jobs and
-// calls Options.OnHold. Each target's enqueued actions are sent roughly in order, and its retries don't wait for them.
+// calls Options.OnHold. Each target's enqueued actions are sent roughly in order, and its retries
+// don't wait for them.
 //
-// A held action is checked again at growing intervals: up to a few minutes while the service is unreachable, and up to several hours for other reasons. If an action
-// needs an operator's decision, Run keeps calling the contract's Lookup, but doesn't send the
-// request again. During an outage, a circuit breaker holds back the rest of the backlog; see
-// Target.BreakerThreshold.
+// A held action is checked again at growing intervals: up to a few minutes while the service is
+// unreachable, and up to several hours for other reasons. If an action needs an operator's
+// decision, Run keeps calling the contract's Lookup, but doesn't send the request again. During an
+// outage, a circuit breaker holds back the rest of the backlog; see Target.BreakerThreshold.
 func (w *Worker) Run(ctx context.Context) error {
 	leave, err := w.enter()
 	if err != nil {
@@ -38,8 +39,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Wake makes [Worker.Run] check for enqueued actions immediately, instead of within a second. Call it
-// after committing a transaction that enqueued one.
+// Wake makes [Worker.Run] check for enqueued actions immediately, instead of within a second. Call
+// it after committing a transaction that enqueued one.
 func (w *Worker) Wake() { w.runner.Wake(store.Enqueued) }
 
 // RunOnce does once what [Worker.Run] does continuously, for the given jobs: it looks up the
@@ -48,8 +49,8 @@ func (w *Worker) Wake() { w.runner.Wake(store.Enqueued) }
 // see what it would do without doing it, call recovery.Recover with the same Targets. Like Recover,
 // and unlike Run, it also continues the holds that "intentctl restored" has made.
 //
-// A process that has only just started takes over the jobs of a dead one ten minutes later than usual, and
-// until then leaves them out without an error. See [Options.TakeoverAfter].
+// A process that has only just started takes over the jobs of a dead one ten minutes later than
+// usual, and until then leaves them out without an error. See [Options.TakeoverAfter].
 //
 // RunOnce returns each action that was open, with its outcome, sorted by action ID. For a job that
 // can't be read, it returns an Action that has only Job and Err. If ctx ends early, RunOnce returns
@@ -95,11 +96,11 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 // can't resume them, because only your program knows the function, so call [Worker.Job] for each of
 // them, at startup and at intervals.
 //
-// Jobs that have an open action, and jobs that a running worker has claimed, are omitted. The job of a
-// process that has died is listed after Options.TakeoverAfter at the latest, but on Fluss that time doesn't
-// begin before this process has started. A job may be listed while
-// another process is running it, for example until a rerun records its first new step, but two runs
-// don't repeat an action. If Unfinished returns an error, the list may be incomplete.
+// Jobs that have an open action, and jobs that a running worker has claimed, are omitted. The job
+// of a process that has died is listed after Options.TakeoverAfter at the latest, but on Fluss that
+// time doesn't begin before this process has started. A job may be listed while another process is
+// running it, for example until a rerun records its first new step, but two runs don't repeat an
+// action. If Unfinished returns an error, the list may be incomplete.
 func (w *Worker) Unfinished(ctx context.Context) ([]string, error) {
 	leave, err := w.enter()
 	if err != nil {

@@ -95,8 +95,8 @@ func TestRunBackoff(t *testing.T) {
 	}
 }
 
-// After a 401, a target with Auth gets an extra try. The breaker refuses that, which must not make the
-// action due any sooner.
+// After a 401, a target with Auth gets an extra try. The breaker refuses that, which must not make
+// the action due any sooner.
 func TestRunBackoffWithRevokedKey(t *testing.T) {
 	testenv.Long(t)
 	testenv.Sweep(t)
@@ -265,7 +265,8 @@ func TestRunUnknownEventType(t *testing.T) {
 	})
 }
 
-// olderVersion is a log as an older version sees it: the job "order" has an event that it doesn't know.
+// olderVersion is a log as an older version sees it: the job "order" has an event that it doesn't
+// know.
 type olderVersion struct{ store.WorkerStore }
 
 func (s olderVersion) Load(ctx context.Context, job string) (store.History, error) {
@@ -1130,7 +1131,8 @@ func logSize(t *testing.T, path string) (bytes int64) {
 	return bytes
 }
 
-// Run skips a job that a call is using. That call may end without an append that makes it due again.
+// Run skips a job that a call is using. That call may end without an append that makes it due
+// again.
 func TestRunReturnsToBusyJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := &fakeService{}

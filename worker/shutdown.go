@@ -22,13 +22,14 @@ const (
 
 // Shutdown stops the worker gracefully. From the moment it is called, no request is started, by
 // callers or by [Worker.Run]. Calls that are waiting return promptly with an error that matches
-// [intentlog.ErrClosed], and so do all later calls. Shutdown then waits until the requests in flight have
-// finished and their outcomes are recorded, and until the functions of [Worker.Job] have returned.
+// [intentlog.ErrClosed], and so do all later calls. Shutdown then waits until the requests in
+// flight have finished and their outcomes are recorded, and until the functions of [Worker.Job]
+// have returned.
 //
 // If ctx ends first, Shutdown cancels the remaining requests and functions, and returns an error
 // that wraps the error of ctx. Another worker recovers those requests, as it would after a crash.
-// Shutdown returns at most two seconds after ctx ends, even if the log doesn't respond or a function
-// ignores its context.
+// Shutdown returns at most two seconds after ctx ends, even if the log doesn't respond or a
+// function ignores its context.
 //
 // Shutdown doesn't close the log. A function that the worker has called, such as a Target's Send,
 // must call Shutdown in another goroutine. Otherwise Shutdown waits for its own caller until ctx
@@ -57,7 +58,8 @@ func (w *Worker) Shutdown(ctx context.Context) error {
 }
 
 // Close is like [Worker.Shutdown] with a deadline, and returns within 25 seconds. That is less than
-// the default Timeout of a [intentlog.Target], so a program with slow requests should call Shutdown instead.
+// the default Timeout of a [intentlog.Target], so a program with slow requests should call Shutdown
+// instead.
 func (w *Worker) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -139,8 +141,8 @@ func (life *lifetime) leave() {
 	}
 }
 
-// keepAlive sends heartbeats for as long as the worker may have a request in flight, so that no other
-// worker takes over its jobs. It then reports that the worker has ended.
+// keepAlive sends heartbeats for as long as the worker may have a request in flight, so that no
+// other worker takes over its jobs. It then reports that the worker has ended.
 func (w *Worker) keepAlive(ctx context.Context) {
 	defer close(w.lifetime.stopped)
 

@@ -78,7 +78,8 @@ func TestCloseStartsNoRequest(t *testing.T) {
 		require.NoError(t, <-closed)
 		require.Equal(t, 8, svc.sent())
 
-		// The service has no keys, so another worker sends the rest only if the log proves them unsent.
+		// The service has no keys, so another worker sends the rest only if the log proves them
+		// unsent.
 		startRun(t, open(t, st.Reopen(), "next", target))
 		time.Sleep(10 * time.Second)
 		require.Len(t, svc.effectCounts(), 200)
@@ -371,8 +372,8 @@ func TestCloseReportsNoOutcomeOfAnotherRequest(t *testing.T) {
 	})
 }
 
-// If the log is down until shutdown ends, a call returns ErrClosed although its request took effect.
-// That error must invite another call, which then doesn't repeat the effect.
+// If the log is down until shutdown ends, a call returns ErrClosed although its request took
+// effect. That error must invite another call, which then doesn't repeat the effect.
 func TestClosedBeforeResponseIsRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)

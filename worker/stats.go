@@ -31,7 +31,8 @@ type Stats struct {
 	Undelivered       int
 	OldestUndelivered time.Time
 
-	// LogRegressed reports whether this worker has seen [store.ErrLogRegressed] since it was opened.
+	// LogRegressed reports whether this worker has seen [store.ErrLogRegressed] since it was
+	// opened.
 	LogRegressed bool
 }
 

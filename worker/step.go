@@ -17,8 +17,8 @@ import (
 // This file keeps a run from ending its job while a step has no final answer.
 //
 // The log can't show that. If a refund gets ErrClosed, it was never recorded, so the job looks
-// complete. If the function then returned the rejection that it was compensating for, the job would end,
-// and nobody would ever send the refund.
+// complete. If the function then returned the rejection that it was compensating for, the job would
+// end, and nobody would ever send the refund.
 
 // step identifies something that the function of a job has asked for. Each kind has its own names.
 type step struct {
@@ -52,8 +52,8 @@ type answer struct {
 	err error // nil while the call is in progress
 }
 
-// answers holds the answers of one run that may keep it from ending the job. The zero value is ready to
-// use.
+// answers holds the answers of one run that may keep it from ending the job. The zero value is
+// ready to use.
 type answers struct {
 	mu      sync.Mutex
 	list    []answer // in the order of the calls
@@ -82,9 +82,9 @@ func (all *answers) set(a answer, keep bool) {
 
 type replayKey struct{} // context key of the context that [Job.contextFor] has replaced
 
-// contextFor returns the context in which to take a step. That is ctx, unless it has ended and the step is
-// only being replayed. If steps run under an order's deadline, every run after that deadline would otherwise
-// fail at the first step, although it succeeded in time. j may be nil.
+// contextFor returns the context in which to take a step. That is ctx, unless it has ended and the
+// step is only being replayed. If steps run under an order's deadline, every run after that
+// deadline would otherwise fail at the first step, although it succeeded in time. j may be nil.
 func (j *Job) contextFor(ctx context.Context, s step) context.Context {
 	if ended, ok := ctx.Value(replayKey{}).(context.Context); ok {
 		ctx = ended // A step within a replayed Call is still past its deadline.
@@ -126,8 +126,8 @@ func (j *Job) answer(s step, err error) error {
 
 // withdraw calls cancel, which cancels an action, and notes its result.
 //
-// The cancellation is a step of its own. If it failed and the function ignored that, the end of the job
-// would send an action that the function believes it has withdrawn.
+// The cancellation is a step of its own. If it failed and the function ignored that, the end of the
+// job would send an action that the function believes it has withdrawn.
 func (j *Job) withdraw(name string, cancel func() error) error {
 	cancellation := step{name: name, kind: cancellationStep}
 	j.answers.set(answer{step: cancellation}, true)
@@ -144,8 +144,8 @@ func (j *Job) withdraw(name string, cancel func() error) error {
 
 // useLog calls use, which reads or records a computation, and notes its result.
 //
-// If ctx has already ended, the log isn't to blame for a failure. The function may have canceled the
-// computation on purpose, as an errgroup does, and would do so again in every run.
+// If ctx has already ended, the log isn't to blame for a failure. The function may have canceled
+// the computation on purpose, as an errgroup does, and would do so again in every run.
 func (j *Job) useLog(ctx context.Context, computation string, use func() error) error {
 	isCanceled := ctx.Err() != nil
 	err := j.blockedError(ctx, use())
@@ -155,11 +155,12 @@ func (j *Job) useLog(ctx context.Context, computation string, use func() error) 
 	return j.answer(step{name: computation, kind: computationStep}, err)
 }
 
-// withoutRequest returns the answer of a Call whose function failed before it made the request. err is
-// the error of the Call, and refusal that of the worker's client, if any.
+// withoutRequest returns the answer of a Call whose function failed before it made the request. err
+// is the error of the Call, and refusal that of the worker's client, if any.
 //
-// That err is permanent says little, because it may include the rejection that the action should have
-// compensated for. Only the worker's own refusal, or the function's [GiveUp], makes the answer final.
+// That err is permanent says little, because it may include the rejection that the action should
+// have compensated for. Only the worker's own refusal, or the function's [GiveUp], makes the answer
+// final.
 func withoutRequest(action string, err, refusal error) error {
 	_, isGivenUp := errors.AsType[*finalError](err)
 	switch {

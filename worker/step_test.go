@@ -321,7 +321,8 @@ func TestJobStepWithoutFinalAnswer(t *testing.T) {
 		}), context.DeadlineExceeded)
 	})
 
-	// The append that recorded the charge seemed to fail, and reaches the log after the cancellation.
+	// The append that recorded the charge seemed to fail, and reaches the log after the
+	// cancellation.
 	for name, isBehindEmail := range map[string]bool{"withdrawn_before_delayed_append": false, "withdrawn_behind_open_action": true} {
 		runBubble(t, name, func(t *testing.T) {
 			w, _, failNext := faultyPair(t)
@@ -447,7 +448,8 @@ func TestJobJudgesOutcomeOfCall(t *testing.T) {
 	}
 }
 
-// The first provider's login fails, so the function pays through a second one. Then the job runs again.
+// The first provider's login fails, so the function pays through a second one. Then the job runs
+// again.
 func TestCancelBindsLaterRuns(t *testing.T) {
 	svc := answering(reply(200, "{}"))
 	w := open(t, openFile(t, filepath.Join(t.TempDir(), "log.db")), "w", svc.target(receipt.Contract{}))

@@ -18,8 +18,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// A peer is a worker whose heartbeats a test can count and cut off. Its service takes an hour for a request,
-// and has no guarantees, so a takeover shows as a hold.
+// A peer is a worker whose heartbeats a test can count and cut off. Its service takes an hour for a
+// request, and has no guarantees, so a takeover shows as a hold.
 type peer struct {
 	*worker.Worker
 	*heartbeatLog
@@ -68,7 +68,8 @@ func openPeer(t *testing.T, st *memstore.Store, name string) *peer {
 	return &peer{open(t, log, name, slow), log, t}
 }
 
-// begin leaves a request in flight for each job. It outlasts the two heartbeats that announce the use of a limit.
+// begin leaves a request in flight for each job. It outlasts the two heartbeats that announce the
+// use of a limit.
 func (p *peer) begin(jobs ...string) {
 	for _, job := range jobs {
 		go func() { _, _ = p.Do(p.t.Context(), job, "charge", pay(1)) }()
@@ -90,7 +91,8 @@ func manyJobs(n int) (jobs []string) {
 	return jobs
 }
 
-// A timer starts a new process every minute. For the first eleven, the silence might be an outage of the log.
+// A timer starts a new process every minute. For the first eleven, the silence might be an outage
+// of the log.
 func TestShortLivedWorkerTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
@@ -108,7 +110,8 @@ func TestShortLivedWorkerTakesOver(t *testing.T) {
 	})
 }
 
-// A worker that has seen the log fail gives the others half of TakeoverAfter, however long they were silent.
+// A worker that has seen the log fail gives the others half of TakeoverAfter, however long they
+// were silent.
 func TestNoEarlyTakeoverAfterLongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)

@@ -115,8 +115,8 @@ func (all *targets) newService(name string, t intentlog.Target) (*engine.Service
 	return svc, nil
 }
 
-// warnReplacedCredential warns that an SDK and its target have different credentials. That can mean,
-// for example, that the SDK reads from a test account while its actions go to the live one.
+// warnReplacedCredential warns that an SDK and its target have different credentials. That can
+// mean, for example, that the SDK reads from a test account while its actions go to the live one.
 func (all *targets) warnReplacedCredential(ctx context.Context, target, credential string) {
 	all.warnOnce(ctx, target, "the SDK's credential differs from that of Target.Auth, which signs the action; "+
 		"give both the same one, or use Options.FindTarget to give each account its own target", "credential", credential)
@@ -136,10 +136,10 @@ func (all *targets) warnOnce(ctx context.Context, target, message string, args .
 	}
 }
 
-// warnShortRetention warns if jobs are deleted while the service still knows their keys. A job that is
-// delivered again after that looks new, so the worker mistakes its old key for a fresh one, and may retry
-// after the service has forgotten it. FindTarget may return thousands of targets with the same contract,
-// so there is one warning for each value of KeyTTL.
+// warnShortRetention warns if jobs are deleted while the service still knows their keys. A job that
+// is delivered again after that looks new, so the worker mistakes its old key for a fresh one, and
+// may retry after the service has forgotten it. FindTarget may return thousands of targets with the
+// same contract, so there is one warning for each value of KeyTTL.
 func (all *targets) warnShortRetention(target string, c receipt.Contract) {
 	keyTTL := c.KeyTTL
 	for _, e := range c.Endpoints {

@@ -44,9 +44,9 @@ const (
 
 // Span describes one operation of a worker to a [Tracer].
 //
-// Some fields come from the log, so they are still empty in the call of Start, and are filled in for
-// End. That applies to Attempt and First in do, recover, report and cancel spans, and to Target in the
-// last three. An append span has only Kind and Events.
+// Some fields come from the log, so they are still empty in the call of Start, and are filled in
+// for End. That applies to Attempt and First in do, recover, report and cancel spans, and to Target
+// in the last three. An append span has only Kind and Events.
 type Span struct {
 	Kind SpanKind
 

@@ -30,73 +30,77 @@ type Options struct {
 	// Targets lists the services that intents can name.
 	Targets intentlog.Targets
 	// FindTarget looks up a target that isn't in Targets, such as a tenant's account in your
-	// database. It should return [intentlog.ErrUnknownTarget] if there is no such target. Its context ends
-	// after 10 seconds.
+	// database. It should return [intentlog.ErrUnknownTarget] if there is no such target. Its
+	// context ends after 10 seconds.
 	//
 	// The log records only the target's name, never its URL, so a Base may contain a secret path.
 	FindTarget func(ctx context.Context, target string) (intentlog.Target, error)
 
 	// WorkerID identifies this worker, so that after a restart it can recover the jobs of its
-	// previous process without waiting for TakeoverAfter. It should be stable across restarts, and must
-	// be unique among running workers. It has the same format as a job ID. Defaults to the environment
-	// variable POD_NAME, or else to the host name.
+	// previous process without waiting for TakeoverAfter. It should be stable across restarts, and
+	// must be unique among running workers. It has the same format as a job ID. Defaults to the
+	// environment variable POD_NAME, or else to the host name.
 	//
-	// On PostgreSQL and Fluss, a worker assumes that another process with the same WorkerID or POD_NAME
-	// is its crashed predecessor, and may take over a request that is still in flight. So set WorkerID
-	// if one pod runs two workers. A host name isn't trusted in that way, and a restarted worker that
-	// uses it waits for TakeoverAfter. Processes that share a SQLite log may share an ID, because file
-	// locks tell them apart.
+	// On PostgreSQL and Fluss, a worker assumes that another process with the same WorkerID or
+	// POD_NAME is its crashed predecessor, and may take over a request that is still in flight. So
+	// set WorkerID if one pod runs two workers. A host name isn't trusted in that way, and a
+	// restarted worker that uses it waits for TakeoverAfter. Processes that share a SQLite log may
+	// share an ID, because file locks tell them apart.
 	WorkerID string
 	// TakeoverAfter is how long another worker must go without a heartbeat before this worker takes
 	// over its jobs. It must be at least a second, and defaults to 1 minute.
 	//
-	// A longer value delays recovery. A value that is too short treats a slow request as lost, which
-	// can cause an unnecessary hold. Even then, a request is retried only if the contract or
+	// A longer value delays recovery. A value that is too short treats a slow request as lost,
+	// which can cause an unnecessary hold. Even then, a request is retried only if the contract or
 	// Target.InDoubt allows it.
 	//
-	// An outage of the log silences every worker, so a worker takes over only after its own heartbeats have
-	// succeeded for half of TakeoverAfter. One that hasn't run for that long, such as a cron job or a serverless
-	// function, requires a silence of TakeoverAfter plus ten minutes, and no recent failure of its own heartbeat. So after
-	// an outage of more than eleven minutes (by default), a process that has just started can take over a
-	// request that is still in flight. On Fluss, a process counts only the silence that it has seen itself, so a
-	// short-lived one needs a fixed WorkerID.
+	// An outage of the log silences every worker, so a worker takes over only after its own
+	// heartbeats have succeeded for half of TakeoverAfter. One that hasn't run for that long, such
+	// as a cron job or a serverless function, requires a silence of TakeoverAfter plus ten minutes,
+	// and no recent failure of its own heartbeat. So after an outage of more than eleven minutes
+	// (by default), a process that has just started can take over a request that is still in
+	// flight. On Fluss, a process counts only the silence that it has seen itself, so a short-lived
+	// one needs a fixed WorkerID.
 	TakeoverAfter time.Duration
-	// Retention is how long the log keeps a job after it has ended. Defaults to zero, which keeps all
-	// jobs. Open jobs are never deleted. Any other value must be at least 61 seconds, for the reason
-	// given at [Worker.DeleteJobs].
+	// Retention is how long the log keeps a job after it has ended. Defaults to zero, which keeps
+	// all jobs. Open jobs are never deleted. Any other value must be at least 61 seconds, for the
+	// reason given at [Worker.DeleteJobs].
 	//
-	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a value
-	// at least a minute longer than the time in which your queue can redeliver a message, and longer
-	// than the KeyTTL of every target. The worker logs a warning if it finds a longer KeyTTL.
+	// Once a job is deleted, a call with its ID starts a new job with new effects. So choose a
+	// value at least a minute longer than the time in which your queue can redeliver a message, and
+	// longer than the KeyTTL of every target. The worker logs a warning if it finds a longer
+	// KeyTTL.
 	//
-	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own retention,
-	// which applies even if this field is zero, and [Open] refuses a different value.
+	// On PostgreSQL, the worker's role needs the DELETE privilege. A Fluss log has its own
+	// retention, which applies even if this field is zero, and [Open] refuses a different value.
 	Retention time.Duration
-	// OnHold is called with held actions while [Worker.Run] is running. Use it to alert an operator.
-	// If it is nil, holds are only logged.
+	// OnHold is called with held actions while [Worker.Run] is running. Use it to alert an
+	// operator. If it is nil, holds are only logged.
 	//
-	// One such worker is enough for a log. It also reports the holds of workers that have stopped, that
-	// don't call Run, or that have no OnHold, and finds those within 30 seconds. Several such workers
-	// divide the holds among themselves.
+	// One such worker is enough for a log. It also reports the holds of workers that have stopped,
+	// that don't call Run, or that have no OnHold, and finds those within 30 seconds. Several such
+	// workers divide the holds among themselves.
 	//
-	// A hold that needs a decision is reported within seconds. One that may resolve automatically, or
-	// whose target another worker may know, is reported after a minute. While new holds keep arriving, they
-	// are reported in batches, up to 5 minutes apart. A hold is usually reported once,
-	// and again if it later needs a decision, after a restart, or when another worker has processed it.
+	// A hold that needs a decision is reported within seconds. One that may resolve automatically,
+	// or whose target another worker may know, is reported after a minute. While new holds keep
+	// arriving, they are reported in batches, up to 5 minutes apart. A hold is usually reported
+	// once, and again if it later needs a decision, after a restart, or when another worker has
+	// processed it.
 	//
-	// OnHold must return, because no other holds are reported until it does. If it panics, it is called
-	// again. When Run stops, it cancels the context and waits up to a second for OnHold to return.
+	// OnHold must return, because no other holds are reported until it does. If it panics, it is
+	// called again. When Run stops, it cancels the context and waits up to a second for OnHold to
+	// return.
 	OnHold func(context.Context, []intentlog.Hold)
-	// Bookmark is the result of [Worker.Bookmark] in an earlier process. If it is set, [Open] returns
-	// [store.ErrLogRegressed] if the log has since been replaced by an older copy. Defaults to no
-	// check.
+	// Bookmark is the result of [Worker.Bookmark] in an earlier process. If it is set, [Open]
+	// returns [store.ErrLogRegressed] if the log has since been replaced by an older copy. Defaults
+	// to no check.
 	Bookmark string
 
 	Tracer Tracer // if nil, tracing is disabled
-	// Logger receives what happens in the background. A failure that repeats is logged as a warning at
-	// first, and as an error once it has lasted, so alert on errors. A panic in the logger's handler is
-	// recovered. If Logger is nil, warnings and errors go to [slog.Default]. To silence them, pass
-	// slog.New(slog.DiscardHandler).
+	// Logger receives what happens in the background. A failure that repeats is logged as a warning
+	// at first, and as an error once it has lasted, so alert on errors. A panic in the logger's
+	// handler is recovered. If Logger is nil, warnings and errors go to [slog.Default]. To silence
+	// them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 
@@ -117,8 +121,8 @@ type Worker struct {
 	tracerPanic sync.Once // logs the first panic of the tracer
 }
 
-// Open returns a worker that uses the given log. opts may be nil. Call [Worker.Run] next, to recover
-// the actions that a previous process left open.
+// Open returns a worker that uses the given log. opts may be nil. Call [Worker.Run] next, to
+// recover the actions that a previous process left open.
 //
 // Open returns an error if a target or an option is invalid, or if it can't record the worker's
 // first heartbeat in the log. Canceling ctx after Open has returned doesn't stop the worker; use
@@ -236,19 +240,20 @@ func defaultWorkerID() string {
 // Log returns the worker's log.
 func (w *Worker) Log() store.WorkerStore { return w.log.WorkerStore }
 
-// DeleteJobs deletes all events of the given jobs, for example when a customer asks for their data to
-// be erased. Jobs that aren't in the log are ignored. Open jobs are kept, and the error then matches
-// [store.ErrJobOpen] and says how to end them. If the store can't delete jobs, the error matches
-// errors.ErrUnsupported.
+// DeleteJobs deletes all events of the given jobs, for example when a customer asks for their data
+// to be erased. Jobs that aren't in the log are ignored. Open jobs are kept, and the error then
+// matches [store.ErrJobOpen] and says how to end them. If the store can't delete jobs, the error
+// matches errors.ErrUnsupported.
 //
-// A job is also kept for 61 seconds after its last event, because a write that seemed to fail can reach
-// the log that late ([store.MaxAppendDelay]), and would start a deleted job again. The error then
-// matches store.ErrJobOpen too, and says when to try again.
+// A job is also kept for 61 seconds after its last event, because a write that seemed to fail can
+// reach the log that late ([store.MaxAppendDelay]), and would start a deleted job again. The error
+// then matches store.ErrJobOpen too, and says when to try again.
 //
 // Don't reuse the ID of a deleted job, because the worker would perform its actions again.
 //
 // A Fluss log only hides the events from readers, and they stay in the table until its TTL has
-// passed. See the [Fluss guide] for that, and the [operations guide] for other copies that may remain.
+// passed. See the [Fluss guide] for that, and the [operations guide] for other copies that may
+// remain.
 //
 // [Fluss guide]: https://github.com/intentlog/intentlog/blob/main/docs/fluss.md#deleting-jobs
 // [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#erase-a-customers-data

@@ -14,8 +14,8 @@ import (
 // approval holds the flags with which an operator repeats what a dry run has shown.
 //
 // The count alone doesn't identify the requests. If ten of them end after the dry run, and ten new
-// ones match the same filter, the count is still right. So the dry run also prints a time, and whatever
-// didn't match at that time is left alone.
+// ones match the same filter, the count is still right. So the dry run also prints a time, and
+// whatever didn't match at that time is left alone.
 type approval struct {
 	count int
 	until instant
@@ -26,7 +26,8 @@ func (a *approval) register(cmd *cobra.Command, countUsage string) {
 	cmd.Flags().Var(&a.until, "until", "leave out whatever is newer than this time, which the dry run prints")
 }
 
-// check returns an error unless the flags fit the command's arguments, which are empty if it has a filter.
+// check returns an error unless the flags fit the command's arguments, which are empty if it has a
+// filter.
 func (a *approval) check(args []string) error {
 	switch {
 	case a.count < 0:
@@ -39,8 +40,9 @@ func (a *approval) check(args []string) error {
 	return nil
 }
 
-// pinHolds limits a query to the holds that matched at the time of the dry run, which is now unless
-// --until is set. An old request can be put on hold at any moment, so the requests' own times won't do.
+// pinHolds limits a query to the holds that matched at the time of the dry run, which is now
+// unless --until is set. An old request can be put on hold at any moment, so the requests' own
+// times won't do.
 func (a *approval) pinHolds(ctx context.Context, log store.WorkerStore, q *explain.Query, older age) error {
 	h, err := log.View(ctx, "intentctl") // Any job will do, because only the log's time is needed.
 	if err != nil {

@@ -128,8 +128,8 @@ func TestRepeatedRetryCommand(t *testing.T) {
 	})
 }
 
-// Of three throttled requests, one is being retried during the dry run, and one is too young for it.
-// Both match afterward, when a worker has renewed all the holds.
+// Of three throttled requests, one is being retried during the dry run, and one is too young for
+// it. Both match afterward, when a worker has renewed all the holds.
 func TestBulkCommandsOnRenewedHolds(t *testing.T) {
 	for _, verb := range []string{"cancel", "reject"} {
 		withMailer(t, func(t *testing.T, m *mailer) {

@@ -96,7 +96,8 @@ func testOpenBreaker(t *testing.T, log store.WorkerStore, address string) {
 	require.Eventually(t, func() bool { return !strings.Contains(list(), "circuit breaker") }, time.Minute, 100*time.Millisecond)
 }
 
-// A wrong health check stops every request, so the tools must name it, even if they hide its message.
+// A wrong health check stops every request, so the tools must name it, even if they hide its
+// message.
 func TestFailingReadyIsShown(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "intents.db")
 	log, err := sqlitestore.Open(t.Context(), path, nil)

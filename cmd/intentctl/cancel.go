@@ -121,7 +121,8 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 		return err
 	}
 
-	// Unlike a decision about holds, this can't insist on the exact count: a batch that is being sent shrinks every second.
+	// Unlike a decision about holds, this can't insist on the exact count: a batch that is being
+	// sent shrinks every second.
 	switch n := unsent.Requests; {
 	case n == 0:
 		return errors.New("no matching request can be canceled: all have ended, or may have reached their service")
@@ -165,8 +166,8 @@ type cancellations struct {
 	err                       error // of the last failure
 }
 
-// cancelAll cancels the requests of many jobs at once, and so overtakes the workers. If ctx ends, it finishes the
-// jobs that it has begun.
+// cancelAll cancels the requests of many jobs at once, and so overtakes the workers. If ctx ends,
+// it finishes the jobs that it has begun.
 func (c *canceler) cancelAll(ctx context.Context, log store.WorkerStore, unsent *explain.Unsent) (n cancellations) {
 	show, done := c.progress("of " + explain.Number(unsent.Requests))
 	defer done()
@@ -187,7 +188,8 @@ func (c *canceler) cancelAll(ctx context.Context, log store.WorkerStore, unsent 
 		show(n.canceled + n.tooLate + n.failed)
 	}
 
-	// Shutting the engine down ends its waits for workers, but not its writes, which could then not be counted.
+	// Shutting the engine down ends its waits for workers, but not its writes, which could then not
+	// be counted.
 	e := engine.New(log, engine.Options{Lifetime: engine.Lifetime{Open: ctx}})
 	var jobs errgroup.Group
 	jobs.SetLimit(256) // stores commit concurrent appends together
@@ -205,7 +207,8 @@ func (c *canceler) cancelAll(ctx context.Context, log store.WorkerStore, unsent 
 	return n
 }
 
-// printCanceled prints the result for the requests that have matched, even if the command was interrupted.
+// printCanceled prints the result for the requests that have matched, even if the command was
+// interrupted.
 func (c *canceler) printCanceled(ctx context.Context, matched int, n cancellations) error {
 	if ctx.Err() != nil {
 		c.printf("Interrupted: ")

@@ -379,7 +379,8 @@ func TestVerifyStopped(t *testing.T) {
 	require.EqualError(t, err, "stopped after 0 events: connection lost")
 }
 
-// Without their labels, the key would look like a field named "body", and the worker's ID like a stray word.
+// Without their labels, the key would look like a field named "body", and the worker's ID like a
+// stray word.
 func TestTraceLabels(t *testing.T) {
 	f := filled(t, 0)
 	in := intent.POST("desk", "/tickets", []byte("Ref: order/ticket")).WithAction("order", "ticket")

@@ -286,7 +286,8 @@ func report(ctx context.Context, t *tool, log store.WorkerStore, args []string, 
 	}
 	a := actions[0]
 
-	// An unfamiliar reference is probably a typo, and the engine would record it as a second object.
+	// An unfamiliar reference is probably a typo, and the engine would record it as a second
+	// object.
 	if a.IsOther(reference) && !a.Knows(reference) && !a.HasFailed(a.Reference) {
 		return fmt.Errorf("action %q has the reference %q, not %q: correct --reference, or leave it out", a.ID, a.Reference, reference)
 	}

@@ -66,7 +66,8 @@ func (f *filter) checkExclusive(args []string) error {
 	return nil
 }
 
-// holds returns the holds named in args, or those that match the filter, and did so at the approved time.
+// holds returns the holds named in args, or those that match the filter, and did so at the approved
+// time.
 func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string, approved *approval) (*explain.Selection, error) {
 	if err := f.checkExclusive(args); err != nil {
 		return nil, err

@@ -98,8 +98,8 @@ func (a flussAddress) configure(o *flussstore.Options) error {
 	return err
 }
 
-// remoteReader never returns nil. A log that uses remote storage can be opened without access to it,
-// because its checkpoints hold the open jobs.
+// remoteReader never returns nil. A log that uses remote storage can be opened without access to
+// it, because its checkpoints hold the open jobs.
 func remoteReader(dir string) flussstore.ReadRemote {
 	if dir != "" {
 		return flussstore.RemoteDir(dir)

@@ -230,8 +230,8 @@ func printMix(t *tool, mix explain.Mix) {
 	}
 }
 
-// printRest says how to see the jobs that a table has left out, if there are any. flags would give the
-// table more room, and may be empty.
+// printRest says how to see the jobs that a table has left out, if there are any. flags would give
+// the table more room, and may be empty.
 func (l *lister) printRest(shown, matches int, flags string) {
 	if matches <= shown {
 		return

@@ -40,7 +40,8 @@ func writeIf(write bool) access {
 type logFlags struct {
 	flag, schema string
 
-	// logger receives what the store logs. Only the proxy sets it, so other commands print just the warnings.
+	// logger receives what the store logs. Only the proxy sets it, so other commands print just the
+	// warnings.
 	logger *slog.Logger
 
 	// loss is set by open if the log is marked as having lost events.
@@ -48,14 +49,16 @@ type logFlags struct {
 }
 
 func (l *logFlags) register(flags *pflag.FlagSet) {
-	// INTENTLOG_LOG isn't set as the flag's default, because the help would then print its password.
+	// INTENTLOG_LOG isn't set as the flag's default, because the help would then print its
+	// password.
 	flags.StringVar(&l.flag, "log", "", "SQLite file, postgres://… or fluss://… address of the log (default $INTENTLOG_LOG)")
 	flags.StringVar(&l.schema, "schema", "", "PostgreSQL schema of the log (default \"intentlog\")")
 }
 
 func (l *logFlags) address() string { return cmp.Or(l.flag, os.Getenv("INTENTLOG_LOG")) }
 
-// isPostgres reports whether the address is a PostgreSQL URL, or key=value pairs such as service=shop.
+// isPostgres reports whether the address is a PostgreSQL URL, or key=value pairs such as
+// service=shop.
 func (l *logFlags) isPostgres() bool {
 	if scheme, _, isURL := strings.Cut(l.address(), "://"); isURL {
 		return scheme == "postgres" || scheme == "postgresql"
@@ -91,8 +94,9 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.WorkerStore
 	return log, nil
 }
 
-// openPostgres also opens a log that has lost events, or whose server runs with fsync=off, because an
-// operator needs intentctl to inspect and repair it. The exception is the proxy, which sends requests.
+// openPostgres also opens a log that has lost events, or whose server runs with fsync=off, because
+// an operator needs intentctl to inspect and repair it. The exception is the proxy, which sends
+// requests.
 //
 // It always sets PgBouncer, because some poolers can't be recognized, and would pass the store's
 // session settings on to other programs.

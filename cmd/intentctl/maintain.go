@@ -250,8 +250,8 @@ func deleteJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []stri
 	return errors.Join(errs...)
 }
 
-// whyKept says why deleteJob would refuse a job. It returns an empty string if the job's events show no
-// reason.
+// whyKept says why deleteJob would refuse a job. It returns an empty string if the job's events
+// show no reason.
 func whyKept(timeline *explain.Timeline) string {
 	if timeline.State() == explain.Damaged {
 		return ""
@@ -336,14 +336,15 @@ promoted. Requests that look unsent may have been sent already, and a worker wou
 	return cmd
 }
 
-// holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it only
-// counts them.
+// holdRestored puts every request that looks unsent or in flight on hold. Unless yes is set, it
+// only counts them.
 func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool) error {
 	var jobs, unfinished []string
 	var unreadable []error
 	var requests int
 	err := eachJob(ctx, log, false, func(timeline *explain.Timeline) {
-		// A job that can't be read here can't be held, and a newer worker might still send its requests.
+		// A job that can't be read here can't be held, and a newer worker might still send its
+		// requests.
 		if timeline.Err != nil {
 			unreadable = append(unreadable, withNextStep(timeline.Err, timeline))
 		}
@@ -359,8 +360,8 @@ func holdRestored(ctx context.Context, t *tool, log store.WorkerStore, yes bool)
 		return err
 	}
 
-	// The command list would show some of these as running, while the log has recent heartbeats of their
-	// workers.
+	// The command list would show some of these as running, while the log has recent heartbeats of
+	// their workers.
 	if len(unfinished) > 0 {
 		slices.Sort(unfinished)
 		t.printf("%s may have sent requests that the log has lost. Check with the services, and use intentctl give-up on each that has:\n",

@@ -74,7 +74,8 @@ func TestOtherDefaultIsolation(t *testing.T) {
 	runAt(t, url+"&"+parameter, exitOK, "list")
 }
 
-// Workers see what intentctl writes to their log. The server runs with fsync=off, as some hosted ones do.
+// Workers see what intentctl writes to their log. The server runs with fsync=off, as some hosted
+// ones do.
 func TestPostgres(t *testing.T) {
 	url := pgtest.Run(t, &pgtest.Options{Conf: []string{"fsync = off"}}).URL("postgres")
 	ctl := func(want exitStatus, args ...string) string {

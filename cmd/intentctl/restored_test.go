@@ -24,8 +24,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// A job charges, and then pays out, at a bank without idempotency keys. A copy of the log that has only the
-// charge is restored, and an operator follows the runbook before any worker starts.
+// A job charges, and then pays out, at a bank without idempotency keys. A copy of the log that has
+// only the charge is restored, and an operator follows the runbook before any worker starts.
 func TestRestoreRunbook(t *testing.T) {
 	for state, command := range map[string]string{
 		"enqueued":  "confirm order/charge",
@@ -102,7 +102,8 @@ func TestRestoreRunbookWithOnOutcome(t *testing.T) {
 	require.Empty(t, continued)
 }
 
-// The restored log has only the charge of an order that has also been paid out, and no Worker.Job ran it.
+// The restored log has only the charge of an order that has also been paid out, and no Worker.Job
+// ran it.
 func TestGiveUpAfterRestore(t *testing.T) {
 	for _, api := range []string{"Record", "Do"} {
 		t.Run(api, func(t *testing.T) {
@@ -166,8 +167,8 @@ func workerSending(t *testing.T, f file, send func(receipt.Request) error) *work
 	return w
 }
 
-// backupWithCharge returns a backup that was made while the job was running, with its charge in the given
-// state.
+// backupWithCharge returns a backup that was made while the job was running, with its charge in the
+// given state.
 func backupWithCharge(t *testing.T, state string) file {
 	live := filled(t, 0)
 	path := filepath.Join(t.TempDir(), "backup.db")

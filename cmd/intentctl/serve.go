@@ -82,8 +82,8 @@ func requireKey(next http.Handler, key string) http.Handler {
 	isKey := func(s string) bool { return subtle.ConstantTimeCompare([]byte(s), []byte(key)) == 1 }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isKey(r.URL.Query().Get("key")) {
-			// A proxy may have added a path prefix, so the redirect is relative. The cookie has no Path,
-			// which makes the browser limit it to that prefix.
+			// A proxy may have added a path prefix, so the redirect is relative. The cookie has no
+			// Path, which makes the browser limit it to that prefix.
 			http.SetCookie(w, &http.Cookie{Name: cookie, Value: key, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 			w.Header().Set("Referrer-Policy", "no-referrer")
 			w.Header().Set("Location", "./")

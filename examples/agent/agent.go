@@ -20,17 +20,17 @@ const maxTurns = 10
 // tools maps the name of each tool to its endpoint at the shop. Both have side effects.
 var tools = map[string]string{"refund": "/refunds", "email": "/emails"}
 
-// shopContract declares what the shop documents. Models often get an argument wrong, so it matters that
-// FinalStatuses lists the statuses with which the shop refuses a request without doing anything. After
-// most other 4xx responses, the conversation waits for an operator. Even a 202 counts as a success, so set
-// ParseObject if a call can be pending.
+// shopContract declares what the shop documents. Models often get an argument wrong, so it matters
+// that FinalStatuses lists the statuses with which the shop refuses a request without doing
+// anything. After most other 4xx responses, the conversation waits for an operator. Even a 202
+// counts as a success, so set ParseObject if a call can be pending.
 var shopContract = receipt.Contract{
 	KeyTTL: 24 * time.Hour,
 	HTTP:   receipt.HTTP{FinalStatuses: []int{400, 404, 422}},
 }
 
-// message is one entry of a conversation. A message from the model contains either tool calls or the
-// final answer.
+// message is one entry of a conversation. A message from the model contains either tool calls or
+// the final answer.
 type message struct {
 	Role   string     `json:"role"` // user, model or tool
 	Text   string     `json:"text,omitempty"`
@@ -49,13 +49,13 @@ type model func(ctx context.Context, conversation []message) (message, error)
 
 // runAgent lets the model work on a task until it has an answer.
 //
-// Call it again with the same job ID after a crash, and after any error for which IsPermanent is false.
-// The loop then starts from the top, but the model's earlier replies and the tools' results come from
-// the log, so the conversation is rebuilt and continues where it stopped. Once the job has finished, the
-// answer itself comes from the log.
+// Call it again with the same job ID after a crash, and after any error for which IsPermanent is
+// false. The loop then starts from the top, but the model's earlier replies and the tools' results
+// come from the log, so the conversation is rebuilt and continues where it stopped. Once the job
+// has finished, the answer itself comes from the log.
 //
-// Nothing else resumes the conversation, so call runAgent from a job queue, as in examples/queue, or for
-// each job that Worker.Unfinished lists, as in examples/ticket.
+// Nothing else resumes the conversation, so call runAgent from a job queue, as in examples/queue,
+// or for each job that Worker.Unfinished lists, as in examples/ticket.
 func runAgent(ctx context.Context, w *worker.Worker, job, task string, ask model) (string, error) {
 	return worker.JobResult(ctx, w, job, func(ctx context.Context, j *worker.Job) (string, error) {
 		conversation := []message{{Role: "user", Text: task}}
@@ -87,15 +87,16 @@ func runAgent(ctx context.Context, w *worker.Worker, job, task string, ask model
 	})
 }
 
-// callTools performs the tool calls of one turn in parallel, and returns their results in order. Actions
-// are named after their position in the conversation, because the model's IDs may not be unique.
+// callTools performs the tool calls of one turn in parallel, and returns their results in order.
+// Actions are named after their position in the conversation, because the model's IDs may not be
+// unique.
 //
-// If the model repeats a tool call, even with the same arguments, that is a new action and takes effect
-// again. The log only keeps a resumed conversation from repeating its earlier calls.
+// If the model repeats a tool call, even with the same arguments, that is a new action and takes
+// effect again. The log only keeps a resumed conversation from repeating its earlier calls.
 //
-// The actions of a job run one at a time, so parallel calls each need a job of their own. Such a job ends
-// with its call, and once it is deleted, resuming the conversation would repeat that call. So if you set
-// Options.Retention, make it longer than a conversation can stay unfinished.
+// The actions of a job run one at a time, so parallel calls each need a job of their own. Such a
+// job ends with its call, and once it is deleted, resuming the conversation would repeat that call.
+// So if you set Options.Retention, make it longer than a conversation can stay unfinished.
 func callTools(ctx context.Context, w *worker.Worker, conversation, turn string, calls []toolCall) ([]message, error) {
 	results := make([]message, len(calls))
 	errs := make([]error, len(calls))
@@ -112,7 +113,8 @@ func callTools(ctx context.Context, w *worker.Worker, conversation, turn string,
 	}
 	running.Wait()
 
-	// The conversation's job doesn't know about the others, so only these errors keep it unfinished.
+	// The conversation's job doesn't know about the others, so only these errors keep it
+	// unfinished.
 	return results, errors.Join(errs...)
 }
 
@@ -133,8 +135,8 @@ func callTool(ctx context.Context, w *worker.Worker, job, name string, call tool
 	case errors.Is(err, intentlog.ErrNoEffect):
 		return failed + reasonOf(err), nil
 	case err != nil:
-		// The call may have taken effect. If we reported a failure, the model would call the tool again
-		// and could repeat the effect. Stop instead, and run the job again later.
+		// The call may have taken effect. If we reported a failure, the model would call the tool
+		// again and could repeat the effect. Stop instead, and run the job again later.
 		return "", err
 	case len(r.Body) == 0: // For example, the response was lost and an operator has confirmed the call.
 		text := "The call succeeded, but there is no response to show. Don't repeat it."
@@ -146,8 +148,9 @@ func callTool(ctx context.Context, w *worker.Worker, job, name string, call tool
 	return string(r.Body), nil
 }
 
-// reasonOf returns why a call had no effect: the shop's whole response if the shop refused it, because
-// that says which argument to fix, and otherwise the error's text, which includes an operator's reason.
+// reasonOf returns why a call had no effect: the shop's whole response if the shop refused it,
+// because that says which argument to fix, and otherwise the error's text, which includes an
+// operator's reason.
 func reasonOf(err error) string {
 	rejected, ok := errors.AsType[*intentlog.RejectedError](err)
 	if ok && rejected.Reason == receipt.ReasonRejected && rejected.By == "" && len(rejected.Response.Body) > 0 {

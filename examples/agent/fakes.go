@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// fakeModel refunds an order, emails the customer, and then answers. Like some real models, it numbers
-// its tool calls from zero in each turn.
+// fakeModel refunds an order, emails the customer, and then answers. Like some real models, it
+// numbers its tool calls from zero in each turn.
 func fakeModel(_ context.Context, conversation []message) (message, error) {
 	call := func(tool, arguments string) (message, error) {
 		fmt.Println("  model: call", tool)
@@ -27,7 +27,8 @@ func fakeModel(_ context.Context, conversation []message) (message, error) {
 	return message{Role: "model", Text: "Refunded: " + conversation[2].Text}, nil
 }
 
-// shop is a fake of the service behind the tools. It deduplicates requests by their idempotency key.
+// shop is a fake of the service behind the tools. It deduplicates requests by their idempotency
+// key.
 type shop struct {
 	out io.Writer
 

@@ -4,9 +4,9 @@
 //	go run ./examples/agent
 //
 // It runs the same task in three processes, one after the other. The first is killed after the shop
-// has issued the refund, but before it responds. The second resumes from the model's recorded reply,
-// and resends the request with the same idempotency key, so the shop deduplicates it. The third
-// simulates a redelivery from a queue, and gets the recorded answer.
+// has issued the refund, but before it responds. The second resumes from the model's recorded
+// reply, and resends the request with the same idempotency key, so the shop deduplicates it. The
+// third simulates a redelivery from a queue, and gets the recorded answer.
 package main
 
 import (

@@ -67,8 +67,8 @@ func TestEndlessModel(t *testing.T) {
 	require.Equal(t, maxTurns, asked)
 }
 
-// scripted returns a model that makes the given calls, a list for each turn. It then answers with the
-// results that it has received, as JSON.
+// scripted returns a model that makes the given calls, a list for each turn. It then answers with
+// the results that it has received, as JSON.
 func scripted(turns ...[]toolCall) model {
 	return func(_ context.Context, conversation []message) (message, error) {
 		turn := 0

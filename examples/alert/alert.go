@@ -1,5 +1,5 @@
-// Package alert posts a message to a Slack channel when actions are put on hold. The file to copy is
-// alert.go. Call [Post] from OnHold:
+// Package alert posts a message to a Slack channel when actions are put on hold. The file to copy
+// is alert.go. Call [Post] from OnHold:
 //
 //	var w *worker.Worker
 //	w, err := worker.Open(ctx, log, &worker.Options{
@@ -8,8 +8,8 @@
 //	})
 //	go w.Run(ctx)
 //
-// The worker sends the message like any other request, so the message survives a restart, or a Slack
-// outage of up to about a day.
+// The worker sends the message like any other request, so the message survives a restart, or a
+// Slack outage of up to about a day.
 package alert
 
 import (
@@ -28,8 +28,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// Slack returns the target for an incoming webhook. The URL is a secret, so the whole URL is
-// used as Base, which is never recorded. Slack's webhooks have neither idempotency keys nor a lookup.
+// Slack returns the target for an incoming webhook. The URL is a secret, so the whole URL is used
+// as Base, which is never recorded. Slack's webhooks have neither idempotency keys nor a lookup.
 // The target uses AtLeastOnce, because a duplicate alert is better than a lost one.
 func Slack(webhook string) intentlog.Target {
 	return intentlog.Target{

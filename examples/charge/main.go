@@ -1,8 +1,10 @@
 // Command charge calls a payment service that has idempotency keys. It charges an order, and then
-// keeps recovering until you interrupt it. Run it again, and it reports the same charge without repeating it.
+// keeps recovering until you interrupt it. Run it again, and it reports the same charge without
+// repeating it.
 //
-// It needs a payment service, whose URL and API key it takes from PAYMENTS_URL and PAYMENTS_KEY. So adapt the
-// paths and the contract to a service of yours. For a demo that brings its own, run ./examples/quickstart.
+// It needs a payment service, whose URL and API key it takes from PAYMENTS_URL and PAYMENTS_KEY. So
+// adapt the paths and the contract to a service of yours. For a demo that brings its own, run
+// ./examples/quickstart.
 //
 // The file to copy is main.go.
 package main
@@ -44,9 +46,9 @@ var payments = intentlog.Target{
 // lookup asks the service for a request's charge. Only the service's own error code counts as "not
 // found", and the charge must belong to this request.
 //
-// With idempotency keys, a nil lookup is enough for retries. This one avoids a review if a decline is
-// lost, or if a response is lost and the key then expires. But a copy that doesn't recognize your
-// service's "not found" never retries a lost request, so check yours with package receipttest.
+// With idempotency keys, a nil lookup is enough for retries. This one avoids a review if a decline
+// is lost, or if a response is lost and the key then expires. But a copy that doesn't recognize
+// your service's "not found" never retries a lost request, so check yours with package receipttest.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/charges/lookup?key="+url.QueryEscape(r.Key))
 	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_charge"`)) {

@@ -70,8 +70,8 @@ func use(t *testing.T, s service) *strings.Builder {
 	return &logged
 }
 
-// simulate charges an order, which must be held at first, and then recovers for a period of simulated time.
-// It returns what the program has logged, and the outcome that a redelivery gets.
+// simulate charges an order, which must be held at first, and then recovers for a period of
+// simulated time. It returns what the program has logged, and the outcome that a redelivery gets.
 func simulate(t *testing.T, period time.Duration, s service) (_ string, outcome error) {
 	logged := use(t, s)
 	synctest.Test(t, func(t *testing.T) {
@@ -89,7 +89,8 @@ func simulate(t *testing.T, period time.Duration, s service) (_ string, outcome 
 	return logged.String(), outcome
 }
 
-// The program gets a charge through an outage without a restart, and logs nothing that the service said.
+// The program gets a charge through an outage without a restart, and logs nothing that the service
+// said.
 func TestChargeLoop(t *testing.T) {
 	var requests int
 	var charges []string

@@ -58,7 +58,8 @@ const (
 	completed  = confirmed + "COMPLETED "
 )
 
-// allCases returns the cases in the order in which they run: first with Recover, and then with a Worker.
+// allCases returns the cases in the order in which they run: first with Recover, and then with a
+// Worker.
 func allCases() []testCase {
 	var all []testCase
 	for _, c := range workerCases {
@@ -71,8 +72,8 @@ func allCases() []testCase {
 
 const recoverPrefix = "recover-"
 
-// withRecover returns the same case for a program that uses package recovery. Its decisions, effects
-// and requests must be those of the Worker, and only its events differ.
+// withRecover returns the same case for a program that uses package recovery. Its decisions,
+// effects and requests must be those of the Worker, and only its events differ.
 func withRecover(c testCase) testCase {
 	c.name = recoverPrefix + c.name
 	c.usesRecover = true

@@ -27,8 +27,8 @@ type deskClient struct {
 // createFollowUp returns nil once the ticket's follow-up exists, whichever process has created it.
 // If recovery has to hold the request, it returns that hold, and a later run tries again.
 //
-// restarted declares that every other process that used the log has died, and that this one has sent
-// nothing yet. Recovery then doesn't have to wait for a lease to end.
+// restarted declares that every other process that used the log has died, and that this one has
+// sent nothing yet. Recovery then doesn't have to wait for a lease to end.
 func (c deskClient) createFollowUp(ctx context.Context, ticket string, restarted bool) error {
 	body := map[string]string{"ticket": ticket, "outcome": "needs-followup"}
 	in := intent.POST("desk", "/followups", body).WithAction(ticket, "followup")
@@ -48,7 +48,8 @@ func (c deskClient) createFollowUp(ctx context.Context, ticket string, restarted
 	}
 }
 
-// recoverOnce carries out a decision for each open request, and returns the jobs that it had to hold.
+// recoverOnce carries out a decision for each open request, and returns the jobs that it had to
+// hold.
 func (c deskClient) recoverOnce(ctx context.Context, alone bool) (map[string]bool, error) {
 	decisions, err := recovery.Recover(ctx, c.log, nil, &recovery.Options{
 		Targets: intentlog.Targets{"desk": c.desk},

@@ -95,8 +95,8 @@ func (p *logProxy) catch(at appendPoint) *proctest.Barrier {
 	return p.barriers[at]
 }
 
-// takeBarrier removes and returns the barrier for any of the events, before or after they are stored. If there is none it returns
-// nil, which doesn't block.
+// takeBarrier removes and returns the barrier for any of the events, before or after they are
+// stored. If there is none it returns nil, which doesn't block.
 func (p *logProxy) takeBarrier(events []store.Event, stored bool) *proctest.Barrier {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -181,8 +181,8 @@ func (p *logProxy) Heartbeat(args Args, reply *Reply) (err error) {
 	return err
 }
 
-// A proxyClient is the worker's end of a logProxy. It implements only those methods of store.WorkerStore
-// that the two programs need.
+// A proxyClient is the worker's end of a logProxy. It implements only those methods of
+// store.WorkerStore that the two programs need.
 type proxyClient struct {
 	store.WorkerStore
 	rpc *rpc.Client

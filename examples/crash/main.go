@@ -4,8 +4,9 @@
 //	go run github.com/intentlog/intentlog/examples/crash@latest
 //
 // Each case starts a real worker process and interrupts it. The worker either calls
-// recovery.Recover itself (followup.go), or uses a Worker (package [ticket]). The command then compares the log with the service's own record of what it did, and
-// exits with status 0 if all cases pass.
+// recovery.Recover itself (followup.go), or uses a Worker (package [ticket]). The command then
+// compares the log with the service's own record of what it did, and exits with status 0 if all
+// cases pass.
 //
 // To read the code, start with the list of cases in cases.go. The README describes the other files.
 //

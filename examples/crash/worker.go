@@ -17,7 +17,8 @@ const (
 )
 
 // runWorker is the main function of a worker process. It opens the log and hands over to
-// followup.go or to package ticket. Both are ordinary programs that know nothing about the supervisor.
+// followup.go or to package ticket. Both are ordinary programs that know nothing about the
+// supervisor.
 func runWorker(ctx context.Context, args []string) (err error) {
 	flags := flag.NewFlagSet("worker", flag.ContinueOnError)
 	logAddress := flags.String("log", "", "`address` of the log")

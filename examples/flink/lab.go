@@ -101,8 +101,9 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 	return l, l.fill(ctx)
 }
 
-// anyRetention hides a log's retention from a worker. The lab has to see the table's TTL pass within
-// seconds, and a worker refuses such a log because it could repeat effects. Don't do this in a program.
+// anyRetention hides a log's retention from a worker. The lab has to see the table's TTL pass
+// within seconds, and a worker refuses such a log because it could repeat effects. Don't do this in
+// a program.
 type anyRetention struct{ store.WorkerStore }
 
 // Close stops everything that the lab started.

@@ -44,7 +44,8 @@ func (l *lakehouse) startTiering(ctx context.Context) (o outcome, err error) {
 	return outcome{int64(len(l.want)), "the trace as Go reads it"}, l.flink.StartTiering(ctx, l.fluss.Bootstrap(), l.fluss.LakeConfig())
 }
 
-// trace runs the trace query on a table until it returns the rows of the log. The log has no void rows here.
+// trace runs the trace query on a table until it returns the rows of the log. The log has no void
+// rows here.
 func (l *lakehouse) trace(table string) func(context.Context) (outcome, error) {
 	return func(ctx context.Context) (o outcome, err error) {
 		if _, err := l.session.Exec(ctx, "SET 'execution.runtime-mode' = 'batch'"); err != nil {

@@ -46,8 +46,8 @@ func (l *lab) wanted(ctx context.Context, name string) ([]string, error) {
 	return []string{time.UnixMilli(h.Records[at].EmittedAtMS).UTC().Format("2006-01-02 15:00") + " 1"}, nil
 }
 
-// query runs a file's query as a stream until it produces the expected rows. That result could be an
-// intermediate state of the stream, so it then checks that a batch job returns the same rows.
+// query runs a file's query as a stream until it produces the expected rows. That result could be
+// an intermediate state of the stream, so it then checks that a batch job returns the same rows.
 func (l *lab) query(name string) func(context.Context) (outcome, error) {
 	return func(ctx context.Context) (o outcome, err error) {
 		statement, err := query(name)

@@ -17,7 +17,8 @@ import (
 // freshTaskManager reads events_by_id on a new TaskManager, which can't have cached anything, and
 // checks that the scan really ran there.
 func (l *lab) freshTaskManager(ctx context.Context) (o outcome, err error) {
-	// Wait for a snapshot with every row, so that kvSnapshot can check that the scan started from it.
+	// Wait for a snapshot with every row, so that kvSnapshot can check that the scan started from
+	// it.
 	l.snapshot, err = l.awaitSnapshot(ctx)
 	if err != nil {
 		return o, err
@@ -58,8 +59,8 @@ func (l *lab) freshTaskManager(ctx context.Context) (o outcome, err error) {
 // splitLine matches the line that a TaskManager logs when it starts reading a split.
 var splitLine = regexp.MustCompile(`snapshotId=(-?\d+),.* logStartingOffset=(-?\d+)`)
 
-// kvSnapshot checks that the scan in freshTaskManager got all of its rows from the table's snapshot,
-// and none from the changelog after it.
+// kvSnapshot checks that the scan in freshTaskManager got all of its rows from the table's
+// snapshot, and none from the changelog after it.
 func (l *lab) kvSnapshot(ctx context.Context) (o outcome, err error) {
 	if l.reading == nil || l.reading.tm == nil {
 		return o, errors.New("this case needs the scan from the case fresh-taskmanager")

@@ -1,6 +1,7 @@
-// Command fluss shows the three parts on Apache Fluss: an Intent, the Fluss Store, and Recover with a
-// lookup. It charges an order through a stand-in payment service that loses its response. Run it twice: the
-// second run finds the receipt in the log, and sends nothing. The file to copy is main.go.
+// Command fluss shows the three parts on Apache Fluss: an Intent, the Fluss Store, and Recover with
+// a lookup. It charges an order through a stand-in payment service that loses its response. Run it
+// twice: the second run finds the receipt in the log, and sends nothing. The file to copy is
+// main.go.
 //
 //	go run ./examples/flusscluster    # in another terminal, unless you have a cluster
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123
@@ -26,9 +27,9 @@ import (
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// contract declares that the payment service keeps idempotency keys for a day, and speaks the receipt
-// protocol. Its lookup believes only the service's own "not found", and a receipt must have the
-// request's key and digest. For any other service, write a lookup as in examples/recover.
+// contract declares that the payment service keeps idempotency keys for a day, and speaks the
+// receipt protocol. Its lookup believes only the service's own "not found", and a receipt must have
+// the request's key and digest. For any other service, write a lookup as in examples/recover.
 var contract = receipt.Protocol("/receipts/", 24*time.Hour)
 
 func main() {
@@ -41,7 +42,8 @@ func main() {
 func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	flags := flag.NewFlagSet("fluss", flag.ContinueOnError)
 	bootstrap := flags.String("bootstrap", "127.0.0.1:9123", "`host:port` of any server in the cluster")
-	// Recover reads the whole log, so in a shared table it would send other programs' charges to the stand-in.
+	// Recover reads the whole log, so in a shared table it would send other programs' charges to
+	// the stand-in.
 	table := flags.String("table", "fluss_example", "`name` of a table for the log that no other program uses")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -91,7 +93,8 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	return nil
 }
 
-// paymentService stands in for a real service, behind a gateway that loses the responses to charges.
+// paymentService stands in for a real service, behind a gateway that loses the responses to
+// charges.
 func paymentService(stdout io.Writer) http.Handler {
 	var receipts sync.Map // by idempotency key
 	mux := http.NewServeMux()

@@ -30,11 +30,12 @@ var (
 	seed    = flag.Uint64("seed", 1, "selects the faults of TestComparison")
 )
 
-// TestComparison runs four programs under the same faults, each with its own Gitea, and prints a table.
-// To run it, use "make comparison".
+// TestComparison runs four programs under the same faults, each with its own Gitea, and prints a
+// table. To run it, use "make comparison".
 //
-// A duplicate is any ticket after a job's first. A review is a hold that remains after the late requests
-// have arrived and have been looked up. A lost ticket doesn't exist, although the program asks for no review.
+// A duplicate is any ticket after a job's first. A review is a hold that remains after the late
+// requests have arrived and have been looked up. A lost ticket doesn't exist, although the program
+// asks for no review.
 func TestComparison(t *testing.T) {
 	if !*compare {
 		t.Skip("it takes about ten minutes; run it with -compare")
@@ -110,7 +111,8 @@ func measure(t *testing.T, program string, f faults) string {
 	return fmt.Sprintf("%d | %d | %d", duplicates, lost, len(reviews))
 }
 
-// runRival runs one of the programs that the example is compared with. It returns nil when nothing is left to do.
+// runRival runs one of the programs that the example is compared with. It returns nil when nothing
+// is left to do.
 func runRival(program, file string, jobs []string) error {
 	t := &tracker{url: os.Getenv("GITEA_URL"), repo: os.Getenv("GITEA_REPO"), token: os.Getenv("GITEA_TOKEN"), bot: "bot"}
 	if program == "worker" {
@@ -119,7 +121,8 @@ func runRival(program, file string, jobs []string) error {
 	return runBaseline(context.Background(), t, file, jobs, program == "search")
 }
 
-// runWorker files the tickets with a Worker that resends a request if findTicket doesn't find its ticket.
+// runWorker files the tickets with a Worker that resends a request if findTicket doesn't find its
+// ticket.
 func runWorker(ctx context.Context, t *tracker, file string, jobs []string) error {
 	log, err := sqlitestore.Open(ctx, file, nil)
 	if err != nil {
@@ -159,14 +162,15 @@ type progress struct {
 	done        bool
 }
 
-// isDue reports whether a request may be sent. The waits are those of AtLeastOnce with a lookup, and give a late
-// request time to arrive.
+// isDue reports whether a request may be sent. The waits are those of AtLeastOnce with a lookup,
+// and give a late request time to arrive.
 func (p progress) isDue() bool {
 	waits := []time.Duration{0, 45 * time.Second, 45 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute}
 	return !p.done && time.Since(p.last) >= waits[min(p.requests, len(waits)-1)]
 }
 
-// A journal keeps a baseline's progress in a file, with a line before each request and one after a success.
+// A journal keeps a baseline's progress in a file, with a line before each request and one after a
+// success.
 type journal struct {
 	file *os.File
 	jobs map[string]progress
@@ -211,9 +215,9 @@ func (j *journal) apply(line string) {
 	j.jobs[job] = p
 }
 
-// runBaseline files the tickets without intentlog. It keeps its progress on disk, backs off, and sends nothing
-// while Gitea is down. With searchFirst, it repeats a request only right after findTicket has read the whole list
-// without finding the ticket.
+// runBaseline files the tickets without intentlog. It keeps its progress on disk, backs off, and
+// sends nothing while Gitea is down. With searchFirst, it repeats a request only right after
+// findTicket has read the whole list without finding the ticket.
 func runBaseline(ctx context.Context, t *tracker, file string, jobs []string, searchFirst bool) error {
 	j, err := openJournal(file)
 	if err != nil {

@@ -30,8 +30,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// faults describes what goes wrong in a trial. Besides these, the program is killed five times and Gitea
-// once, each time during a request.
+// faults describes what goes wrong in a trial. Besides these, the program is killed five times and
+// Gitea once, each time during a request.
 type faults struct {
 	jobs     int
 	seed     uint64
@@ -66,8 +66,8 @@ func newTrial(t *testing.T, gitea *server, f faults) *trial {
 	return tr
 }
 
-// runUnderFaults restarts the program until isDone accepts the result of a run. When it returns, Gitea is
-// up and no request is on its way.
+// runUnderFaults restarts the program until isDone accepts the result of a run. When it returns,
+// Gitea is up and no request is on its way.
 func (tr *trial) runUnderFaults(program string, isDone func(exit error) bool) {
 	proxy := httptest.NewServer(tr)
 	defer tr.background.Wait()
@@ -104,8 +104,8 @@ func (tr *trial) runOnce(ctx context.Context, program, url string) (string, erro
 	return string(output), err
 }
 
-// runExample runs the example under faults until it has tried every job, and then without faults until
-// every job is either confirmed or needs manual review. It returns the log and those holds.
+// runExample runs the example under faults until it has tried every job, and then without faults
+// until every job is either confirmed or needs manual review. It returns the log and those holds.
 func (tr *trial) runExample() (store.Store, []intentlog.Hold) {
 	tr.runUnderFaults("example", func(error) bool {
 		tr.mu.Lock()
@@ -128,7 +128,8 @@ func (tr *trial) runExample() (store.Store, []intentlog.Hold) {
 	}
 }
 
-// settled reports whether every job is confirmed or needs manual review, and returns the holds of the latter.
+// settled reports whether every job is confirmed or needs manual review, and returns the holds of
+// the latter.
 func settled(ctx context.Context, log store.Store, jobs []string) (reviews []intentlog.Hold, ok bool) {
 	for _, job := range jobs {
 		_, err := recovery.Receipt(ctx, log, job, "follow-up")
@@ -142,8 +143,8 @@ func settled(ctx context.Context, log store.Store, jobs []string) (reviews []int
 	return reviews, true
 }
 
-// ServeHTTP is the proxy. What happens to a job's nth request depends only on the seed, so every program
-// meets the same faults, whatever its timing.
+// ServeHTTP is the proxy. What happens to a job's nth request depends only on the seed, so every
+// program meets the same faults, whatever its timing.
 func (tr *trial) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {

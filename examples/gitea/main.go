@@ -1,21 +1,22 @@
-// Command gitea files one issue for each job on a real Gitea server, and is safe to kill and run again.
-// The file to copy is tickets.go.
+// Command gitea files one issue for each job on a real Gitea server, and is safe to kill and run
+// again. The file to copy is tickets.go.
 //
-// Gitea has no idempotency keys, so each issue's text ends with a marker, such as
-// <!-- ticket-1042/follow-up -->. If a response is lost, recovery finds the issue by its marker. If it finds
-// none, the request may still be on its way, so the command holds the ticket for manual review, and prints
-// how to resolve the hold.
+// Gitea has no idempotency keys, so each issue's text ends with a marker, such as <!--
+// ticket-1042/follow-up -->. If a response is lost, recovery finds the issue by its marker. If it
+// finds none, the request may still be on its way, so the command holds the ticket for manual
+// review, and prints how to resolve the hold.
 //
 // # Starting a Gitea
 //
-// Skip this if you have a server, a repository, and a token with the scopes write:issue, read:repository and
-// read:user. Otherwise install Gitea, which is a single binary that needs Git, for example with:
+// Skip this if you have a server, a repository, and a token with the scopes write:issue,
+// read:repository and read:user. Otherwise install Gitea, which is a single binary that needs Git,
+// for example with:
 //
 //	micromamba create -y -p /tmp/gitea-bin -c conda-forge gitea
 //	export PATH=$PATH:/tmp/gitea-bin/bin
 //
-// Gitea refuses to run as root, so if you are root, first switch with "su -p nobody". Then start it in
-// a terminal of its own:
+// Gitea refuses to run as root, so if you are root, first switch with "su -p nobody". Then start it
+// in a terminal of its own:
 //
 //	export GITEA_WORK_DIR=$(mktemp -d)
 //	export HOME=$GITEA_WORK_DIR  # Gitea would otherwise write to your ~/.ssh.
@@ -38,8 +39,8 @@
 //		--must-change-password=false --access-token
 //	gitea web
 //
-// The second gitea command prints a token. Once the server is listening, use that token in another terminal
-// to create a repository:
+// The second gitea command prints a token. Once the server is listening, use that token in another
+// terminal to create a repository:
 //
 //	export GITEA_URL=http://127.0.0.1:3000 GITEA_REPO=bot/tickets GITEA_TOKEN=the-token
 //	curl -H "Authorization: Bearer $GITEA_TOKEN" -d name=tickets $GITEA_URL/api/v1/user/repos
@@ -50,9 +51,10 @@
 //
 //	go run ./examples/gitea ticket-1042 ticket-1043
 //
-// It prints a link to each issue. Run it again, and it prints the same links and files nothing, because the
-// log, gitea-intents.db in the current directory, has recorded both. Keep it and the files beside it, and run
-// only one command at a time on it. The exit status is 0 only if every job has its ticket.
+// It prints a link to each issue. Run it again, and it prints the same links and files nothing,
+// because the log, gitea-intents.db in the current directory, has recorded both. Keep it and the
+// files beside it, and run only one command at a time on it. The exit status is 0 only if every job
+// has its ticket.
 package main
 
 import (
@@ -150,8 +152,8 @@ func (t *tracker) fileTickets(ctx context.Context, out io.Writer, jobs []string)
 	for _, job := range jobs {
 		err := t.fileTicket(ctx, job, "Follow up on "+job, "Please check that the customer is happy.")
 
-		// Continue after a hold, unless the other tickets would be held too. That happens if the token may
-		// not write, if Gitea is down, or if the repository has moved.
+		// Continue after a hold, unless the other tickets would be held too. That happens if the
+		// token may not write, if Gitea is down, or if the repository has moved.
 		switch held, isHeld := errors.AsType[*intentlog.HeldError](err); {
 		case errors.As(err, new(*recovery.RecordedError)): // An earlier run has tried it, and printOutcomes reports the result.
 		case isHeld && held.Reason == receipt.ReasonAuth:
@@ -179,7 +181,8 @@ issue's NUMBER (without a #), and then run this command again:
   go run ./cmd/intentctl retry %[3]s --log %[4]q --by NAME --why "it doesn't exist"
 `
 
-// printOutcomes prints what the log says about each job, and returns an error unless all have a ticket.
+// printOutcomes prints what the log says about each job, and returns an error unless all have a
+// ticket.
 func (t *tracker) printOutcomes(ctx context.Context, out io.Writer, jobs []string) error {
 	missing := 0
 	for _, job := range jobs {

@@ -32,7 +32,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// TestMain runs the example, or a program to compare it with, if the test binary was started as a child process.
+// TestMain runs the example, or a program to compare it with, if the test binary was started as a
+// child process.
 func TestMain(m *testing.M) {
 	program := os.Getenv("PROGRAM")
 	if program == "" {
@@ -174,7 +175,8 @@ func testLookup(t *testing.T, s *server) {
 	require.NotContains(t, s.tickets(t, tr.repo), "")
 }
 
-// overtakenLog calls a function after each scan, which is when Recover has read the log but applied nothing.
+// overtakenLog calls a function after each scan, which is when Recover has read the log but applied
+// nothing.
 type overtakenLog struct {
 	store.Store
 	afterScan func()
@@ -209,8 +211,8 @@ func testRace(t *testing.T, s *server) {
 	require.Len(t, s.tickets(t, fast.repo)["Help"], 1)
 }
 
-// The first 30 of 1,500 responses are lost. By the end of the run, findTicket can't reach those tickets. This
-// test uses a fake, because a real Gitea would take minutes.
+// The first 30 of 1,500 responses are lost. By the end of the run, findTicket can't reach those
+// tickets. This test uses a fake, because a real Gitea would take minutes.
 func TestManyJobs(t *testing.T) {
 	type issue struct {
 		Number int    `json:"number"`
@@ -272,7 +274,8 @@ func testTextSearch(t *testing.T, s *server) {
 	tr := s.newTracker(t, "search")
 	search := func(action string) string { return tr.issuesPath() + "?state=all&q=" + url.QueryEscape(action) }
 
-	// There is one such issue for each of the probe's requests. Gitea indexes them in the background.
+	// There is one such issue for each of the probe's requests. Gitea indexes them in the
+	// background.
 	for n := 1; n <= 8; n++ {
 		s.call(t, s.token, "POST", tr.issuesPath(), map[string]string{"title": fmt.Sprintf("Refund for order %d, follow up soon", n)}, nil)
 	}
@@ -330,7 +333,8 @@ func testFaults(t *testing.T, s *server) {
 	}
 }
 
-// findTicket reports an absence only after it has read the whole list, and only if the ticket would be in it.
+// findTicket reports an absence only after it has read the whole list, and only if the ticket would
+// be in it.
 func TestFindTicket(t *testing.T) {
 	tr := &tracker{repo: "bot/tickets", bot: "bot"}
 	ticket := tr.newTicket("order-17", "Help", "Text")

@@ -65,8 +65,8 @@ func newWorkerFiler(t *testing.T, tr *tracker) *filer {
 	}
 }
 
-// Gitea goes down behind a reverse proxy, just as each API's first ticket has passed its health check. Only that
-// ticket may need a review, and not the ten that follow.
+// Gitea goes down behind a reverse proxy, just as each API's first ticket has passed its health
+// check. Only that ticket may need a review, and not the ten that follow.
 func testOutage(t *testing.T, s *server, name string, begin, end func()) {
 	address, err := url.Parse(s.url)
 	require.NoError(t, err)

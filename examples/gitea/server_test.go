@@ -65,8 +65,8 @@ func needGitea(t *testing.T) {
 	})
 }
 
-// startServer runs a new Gitea until the test ends. indexer selects its text search: "bleve" is the default,
-// and "db" needs no work for each new issue.
+// startServer runs a new Gitea until the test ends. indexer selects its text search: "bleve" is the
+// default, and "db" needs no work for each new issue.
 func startServer(t *testing.T, indexer string) *server {
 	// Another user couldn't enter t.TempDir.
 	dir, err := os.MkdirTemp("", "gitea")

@@ -18,7 +18,8 @@ import (
 )
 
 // contract declares what Gitea guarantees, which is little. It has no SettlesWithin, because Gitea
-// promises no such limit: a request that a gateway has passed on can create a ticket long after we gave up.
+// promises no such limit: a request that a gateway has passed on can create a ticket long after we
+// gave up.
 var contract = receipt.Contract{
 	Reference: "number",
 	HTTP: receipt.HTTP{
@@ -41,7 +42,8 @@ func (t *tracker) target() intentlog.Target {
 		Base:     t.url + "/api/v1",
 		Auth:     intentlog.Bearer(t.token),
 		Contract: contract,
-		// Without this, every ticket that gets a gateway's 502 during an outage would need manual review.
+		// Without this, every ticket that gets a gateway's 502 during an outage would need manual
+		// review.
 		Ready: intentlog.HealthCheck(t.url + "/api/healthz"),
 	}
 }
@@ -59,8 +61,8 @@ func (t *tracker) newTicket(job, title, text string) intent.Intent {
 	return intent.POST("gitea", t.issuesPath(), ticket).WithAction(job, "follow-up")
 }
 
-// findTicket is the recovery.ReceiptLookup. It reads the bot's recent issues, and returns the one that
-// contains the action's marker.
+// findTicket is the recovery.ReceiptLookup. It reads the bot's recent issues, and returns the one
+// that contains the action's marker.
 func (t *tracker) findTicket(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	// The list says nothing about other requests, such as comments, or about a ticket without a marker.
 	mark := marker(r.Intent.Action)
@@ -102,19 +104,21 @@ func (t *tracker) findTicket(ctx context.Context, r receipt.Request) (*receipt.R
 	return nil, receipt.ReasonNoLookup // The ticket may be on a page that we haven't read.
 }
 
-// fileTicket records a job's ticket in the log, and then sends it. It returns nil only if the ticket was filed,
-// by this call or an earlier one. After a HeldError, recoverTickets continues.
+// fileTicket records a job's ticket in the log, and then sends it. It returns nil only if the
+// ticket was filed, by this call or an earlier one. After a HeldError, recoverTickets continues.
 func (t *tracker) fileTicket(ctx context.Context, job, title, text string) error {
 	_, err := recovery.Send(ctx, t.log, t.newTicket(job, title, text), t.target(), nil)
 	return err
 }
 
-// recoverEvery is how many tickets may be filed between two calls of recoverTickets. findTicket reads only the
-// newest 1,000, so a ticket whose response was lost needs manual review if it is any further down the list.
+// recoverEvery is how many tickets may be filed between two calls of recoverTickets. findTicket
+// reads only the newest 1,000, so a ticket whose response was lost needs manual review if it is any
+// further down the list.
 const recoverEvery = 500
 
-// recoverTickets looks up the tickets that have no outcome yet, sends those that are safe to send, and
-// returns the holds that need manual review. Call it regularly, and at least once per recoverEvery tickets.
+// recoverTickets looks up the tickets that have no outcome yet, sends those that are safe to send,
+// and returns the holds that need manual review. Call it regularly, and at least once per
+// recoverEvery tickets.
 func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold, err error) {
 	decisions, err := recovery.Recover(ctx, t.log, t.findTicket, &recovery.Options{
 		Targets: intentlog.Targets{"gitea": t.target()},

@@ -25,14 +25,15 @@ import (
 // context that it was given. Tools that aren't listed are unaffected.
 //
 // conversationID identifies the conversation that a call belongs to, and must be stable across
-// restarts. Within a conversation, calls to the same tool with the same arguments count as one action,
-// so a repeated call returns the first response. While an action is held or pending, no other request
-// is sent in that conversation, even if the model rephrases the call. But once the action has an outcome,
-// as it may after a brief outage, a rephrased call is sent as a new action, and both can take effect. The
-// tool's result warns the model of that.
+// restarts. Within a conversation, calls to the same tool with the same arguments count as one
+// action, so a repeated call returns the first response. While an action is held or pending, no
+// other request is sent in that conversation, even if the model rephrases the call. But once the
+// action has an outcome, as it may after a brief outage, a rephrased call is sent as a new action,
+// and both can take effect. The tool's result warns the model of that.
 //
-// Models often get an argument wrong, so list the statuses with which each service refuses a request in
-// its contract's HTTP.FinalStatuses. After most other 4xx responses, the conversation waits for an operator.
+// Models often get an argument wrong, so list the statuses with which each service refuses a
+// request in its contract's HTTP.FinalStatuses. After most other 4xx responses, the conversation
+// waits for an operator.
 func Durable(w *worker.Worker, conversationID func(*mcp.CallToolRequest) string, tools map[string]intent.Pattern) mcp.Middleware {
 	return func(next mcp.MethodHandler) mcp.MethodHandler {
 		return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {
@@ -66,8 +67,8 @@ func Durable(w *worker.Worker, conversationID func(*mcp.CallToolRequest) string,
 				return result, nil
 			}
 
-			// The handler may have failed after its request took effect. Report that, because a model that
-			// sees only the failure would try again with different arguments.
+			// The handler may have failed after its request took effect. Report that, because a
+			// model that sees only the failure would try again with different arguments.
 			_, outcome := w.Receipt(ctx, job, name)
 			if outcome == nil {
 				return textResult("The request took effect; don't repeat it. The tool could not finish: "+err.Error(), false), nil
@@ -77,8 +78,8 @@ func Durable(w *worker.Worker, conversationID func(*mcp.CallToolRequest) string,
 	}
 }
 
-// actionName names an action after its tool and arguments. The order of the arguments and the spelling of
-// numbers don't matter, because a model may repeat a call with 20.0 in place of 20.
+// actionName names an action after its tool and arguments. The order of the arguments and the
+// spelling of numbers don't matter, because a model may repeat a call with 20.0 in place of 20.
 func actionName(call *mcp.CallToolParamsRaw) (string, error) {
 	arguments := map[string]any{}
 	dec := json.NewDecoder(bytes.NewReader(call.Arguments))
@@ -111,8 +112,8 @@ func normalize(value any) any {
 	return value
 }
 
-// explain returns a message for the model about an action that isn't confirmed. err is the error of the
-// call, and outcome that of Worker.Receipt.
+// explain returns a message for the model about an action that isn't confirmed. err is the error of
+// the call, and outcome that of Worker.Receipt.
 func explain(err, outcome error) string {
 	const (
 		askAgain    = " Don't rephrase the call, because both could take effect. Call again with the same arguments later, or tell the user."

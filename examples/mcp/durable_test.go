@@ -60,7 +60,8 @@ func TestDurable(t *testing.T) {
 	}
 }
 
-// Equal numbers make the same call, however they are written. Different ones don't, however long they are.
+// Equal numbers make the same call, however they are written. Different ones don't, however long
+// they are.
 func TestNumbers(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
 	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"pay": pay.Target()}})
@@ -84,7 +85,8 @@ func TestOutcomeUnreadable(t *testing.T) {
 	require.Contains(t, durableCharge(w, pay)(t, `{}`), "not known")
 }
 
-// A rephrased call is blocked only until the first call has an outcome, so the model must be warned.
+// A rephrased call is blocked only until the first call has an outcome, so the model must be
+// warned.
 func TestRephrasedAfterOutage(t *testing.T) {
 	pay := intenttest.NewService(t, receipt.Contract{})
 	target := pay.Target()
@@ -109,7 +111,8 @@ func TestRephrasedAfterOutage(t *testing.T) {
 	require.Contains(t, blocked, "both could take effect")
 }
 
-// durableCharge returns a function that calls a tool through Durable, and returns the result's text.
+// durableCharge returns a function that calls a tool through Durable, and returns the result's
+// text.
 func durableCharge(w *worker.Worker, pay *intenttest.Service) func(t *testing.T, arguments string) string {
 	handler := func(ctx context.Context, _ string, _ mcp.Request) (mcp.Result, error) {
 		result, _, err := post[int](w.Client(), pay.URL())(ctx, nil, 1)

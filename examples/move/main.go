@@ -3,13 +3,14 @@
 //	intentctl --log postgres://db.internal/shop migrate
 //	go run ./examples/move -from intents.db -to postgres://db.internal/shop
 //
-// If your program sets pgstore.Options.Schema, pass the same name to intentctl with --schema, and to move
-// with -schema. Otherwise the jobs end up in a log that your program never reads, and it can repeat them.
+// If your program sets pgstore.Options.Schema, pass the same name to intentctl with --schema, and
+// to move with -schema. Otherwise the jobs end up in a log that your program never reads, and it
+// can repeat them.
 //
-// The new log needs the finished jobs, so that a redelivered message still gets its
-// recorded outcome instead of a second payment. Open jobs must not be copied. A store stamps each
-// appended event with the current time, so the idempotency key of a week-old request would look new,
-// and a worker would send that request again although the service has forgotten the key.
+// The new log needs the finished jobs, so that a redelivered message still gets its recorded
+// outcome instead of a second payment. Open jobs must not be copied. A store stamps each appended
+// event with the current time, so the idempotency key of a week-old request would look new, and a
+// worker would send that request again although the service has forgotten the key.
 //
 // So before you run move, resolve all holds, let the workers finish their jobs and deliver their
 // outcomes, and stop every process that uses the log. Otherwise move refuses to start. If move is
@@ -19,8 +20,8 @@
 // the old configuration then fails to start, instead of using a log that the others no
 // longer read. The retention period (Options.Retention) of the copied jobs starts over.
 //
-// The whole file is renamed, but only the log is copied. If the file also holds your own tables, move
-// them to PostgreSQL first.
+// The whole file is renamed, but only the log is copied. If the file also holds your own tables,
+// move them to PostgreSQL first.
 package main
 
 import (
@@ -53,7 +54,8 @@ func main() {
 	fmt.Printf("Moved %d jobs to the schema %s, and renamed the file to %s.moved. Start the workers on PostgreSQL.\n", jobs, *schema, *path)
 }
 
-// move copies the log at path to a schema of the database at url, renames the file, and returns the number of jobs.
+// move copies the log at path to a schema of the database at url, renames the file, and returns the
+// number of jobs.
 func move(ctx context.Context, path, url, schema string) (jobs int, err error) {
 	source, err := sqlitestore.Open(ctx, path, &sqlitestore.Options{MustExist: true})
 	if err != nil {
@@ -155,7 +157,8 @@ func checkDestination(ctx context.Context, url, schema string) error {
 	return nil
 }
 
-// copyJob copies a finished job to dest, skipping any events that an earlier run has already copied.
+// copyJob copies a finished job to dest, skipping any events that an earlier run has already
+// copied.
 func copyJob(ctx context.Context, dest store.WorkerStore, h store.History) error {
 	existing, err := dest.Load(ctx, h.Job)
 	if err != nil {
@@ -175,7 +178,8 @@ func copyJob(ctx context.Context, dest store.WorkerStore, h store.History) error
 		}
 		last := events[len(events)-1]
 
-		// A long job takes several appends. Until the last one, mark it so that no worker picks it up.
+		// A long job takes several appends. Until the last one, mark it so that no worker picks it
+		// up.
 		index := store.Index{State: store.Waiting, Wait: store.Never}
 		if last.Step == h.Events {
 			index = store.Index{State: store.Ended}

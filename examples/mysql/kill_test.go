@@ -22,8 +22,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Two processes race to charge the same orders, while they and the database server are killed again and
-// again. In the end, every outcome must agree with the payment service's own ledger.
+// Two processes race to charge the same orders, while they and the database server are killed again
+// and again. In the end, every outcome must agree with the payment service's own ledger.
 func TestKills(t *testing.T) {
 	if url := os.Getenv("KILLS_URL"); url != "" {
 		runChild(t, url, os.Getenv("KILLS_DSN"))
@@ -58,8 +58,8 @@ func TestKills(t *testing.T) {
 	}
 	children := []*proctest.Child{start(0), start(1)}
 
-	// Each kill hits a child that is waiting for the response to a charge which the service has processed.
-	// Its other goroutines, and the other child, are wherever they happen to be.
+	// Each kill hits a child that is waiting for the response to a charge which the service has
+	// processed. Its other goroutines, and the other child, are wherever they happen to be.
 	const kills, serverEvery = 30, 5
 	for round := range kills {
 		i := round % 2
@@ -112,8 +112,8 @@ func TestKills(t *testing.T) {
 	t.Logf("%d orders, %d kills of a child, %d of the server; events: %v", orders, kills, kills/serverEvery, events)
 }
 
-// awaitOutcome waits until an order has ended, and returns the ID of its charge, or "" if it had no effect.
-// It plays the operator, but only for the holds that recovery can't resolve by itself.
+// awaitOutcome waits until an order has ended, and returns the ID of its charge, or "" if it had no
+// effect. It plays the operator, but only for the holds that recovery can't resolve by itself.
 func awaitOutcome(ctx context.Context, t *testing.T, log *Store, s *service, o order) string {
 	for ; ; time.Sleep(5 * time.Millisecond) {
 		r, err := recovery.Receipt(ctx, log, o.job(), "charge")
@@ -143,8 +143,8 @@ func awaitOutcome(ctx context.Context, t *testing.T, log *Store, s *service, o o
 	}
 }
 
-// runChild charges orders and runs recovery until it is killed. It leaves errors to the next delivery or
-// the next pass, because the server is often down.
+// runChild charges orders and runs recovery until it is killed. It leaves errors to the next
+// delivery or the next pass, because the server is often down.
 func runChild(t *testing.T, url, dsn string) {
 	ctx := t.Context()
 	get := func(path string) (o order) {

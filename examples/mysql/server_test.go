@@ -62,7 +62,8 @@ func newServer(t *testing.T, flags ...string) *server {
 
 // start starts the server, and waits until it answers.
 func (s *server) start(t *testing.T) {
-	// A subshell kills the server when its input is closed, which also happens if the test process dies.
+	// A subshell kills the server when its input is closed, which also happens if the test process
+	// dies.
 	const script = `exec 3<&0; (read -r line <&3; kill -KILL $$) & exec "$@"`
 	cmd := exec.Command("sh", append([]string{"-c", script, "sh"}, s.command...)...)
 	input, err := cmd.StdinPipe()
@@ -92,10 +93,11 @@ func (s *server) newDatabase(t *testing.T) string {
 	return s.dsn + name
 }
 
-// newShop creates a database with the log's tables, and returns the DSN of a user who can only read and
-// write rows.
+// newShop creates a database with the log's tables, and returns the DSN of a user who can only read
+// and write rows.
 func (s *server) newShop(t *testing.T) string {
-	// So far the server has no accounts. The script that creates their tables is installed along with it.
+	// So far the server has no accounts. The script that creates their tables is installed along
+	// with it.
 	scripts, _ := filepath.Glob(filepath.Join(s.command[0], "../../share/*/*_system_tables.sql"))
 	require.NotEmpty(t, scripts)
 	script, err := os.ReadFile(scripts[0])

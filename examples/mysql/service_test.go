@@ -37,9 +37,9 @@ func (q *queue) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, next)
 }
 
-// rewind fixes the number of orders, and returns it. From then on the queue redelivers them in turn, so a
-// request that the log has forgotten is sent again. The last orders are new, which ensures that the losses
-// and declines also occur without a kill.
+// rewind fixes the number of orders, and returns it. From then on the queue redelivers them in
+// turn, so a request that the log has forgotten is sent again. The last orders are new, which
+// ensures that the losses and declines also occur without a kill.
 func (q *queue) rewind() order {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -53,10 +53,11 @@ type charge struct {
 	Status string `json:"status"`
 }
 
-// service is a payment service that keeps its own ledger. It deduplicates only for the target "dedup". For
-// the others, every request that it processes is another charge.
+// service is a payment service that keeps its own ledger. It deduplicates only for the target
+// "dedup". For the others, every request that it processes is another charge.
 type service struct {
-	// A child's request is never answered if the test is waiting to receive from that child's channel.
+	// A child's request is never answered if the test is waiting to receive from that child's
+	// channel.
 	caught [2]chan struct{}
 
 	mu       sync.Mutex
@@ -132,8 +133,8 @@ func (s *service) serveOutcome(_ http.ResponseWriter, r *http.Request) {
 	s.reported[order(n)] = append(s.reported[order(n)], r.FormValue("charge"))
 }
 
-// settle returns the ID of the charge that paid for an order, or "" if there is none. The answer is final,
-// because the service declines any request that is still on its way.
+// settle returns the ID of the charge that paid for an order, or "" if there is none. The answer is
+// final, because the service declines any request that is still on its way.
 func (s *service) settle(o order) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,29 +1,30 @@
-// Package mysql keeps the log in MySQL 8 or MariaDB, and shows how to write a [store.Store] of your own.
-// Its tests run on MariaDB. The file to copy is store.go.
+// Package mysql keeps the log in MySQL 8 or MariaDB, and shows how to write a [store.Store] of your
+// own. Its tests run on MariaDB. The file to copy is store.go.
 //
 //	log, err := mysql.Open(ctx, "shop:password@tcp(localhost:3306)/shop")
 //	paid, err := recovery.Send(ctx, log, in, payments, nil)
 //
 // # What it lacks
 //
-// It has no protection after a restore from a backup, or after a failover that loses commits. The log is
-// then missing the latest requests, nothing notices, and they can take effect a second time. Stop your
-// program, and check those requests with each service before you restart it. For the same reason, always
-// connect to a single primary, never to a replica.
+// It has no protection after a restore from a backup, or after a failover that loses commits. The
+// log is then missing the latest requests, nothing notices, and they can take effect a second time.
+// Stop your program, and check those requests with each service before you restart it. For the same
+// reason, always connect to a single primary, never to a replica.
 //
-// It works only with package recovery, and not with a Worker, the console or intentctl. To close a hold
-// (an action that is paused because its outcome is unknown), call recovery.Resolve. There is no retention
-// either, so the tables grow forever.
+// It works only with package recovery, and not with a Worker, the console or intentctl. To close a
+// hold (an action that is paused because its outcome is unknown), call recovery.Resolve. There is
+// no retention either, so the tables grow forever.
 //
 // # Damaged jobs
 //
-// If an open job has lost some of its events, recovery.Recover holds that job and continues with the others.
-// Resolve can't close such a hold. Ask the service what happened, and then take the job out of recovery:
+// If an open job has lost some of its events, recovery.Recover holds that job and continues with
+// the others. Resolve can't close such a hold. Ask the service what happened, and then take the job
+// out of recovery:
 //
 //	UPDATE intentlog_jobs SET is_open = FALSE WHERE job_id = 'order-1729';
 //
-// Record keeps refusing that job. If you delete its rows from both tables instead, it becomes a new job,
-// and its requests can be sent again.
+// Record keeps refusing that job. If you delete its rows from both tables instead, it becomes a new
+// job, and its requests can be sent again.
 package mysql
 
 import (
@@ -39,8 +40,9 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// The columns are binary, because the default collations would treat "order-a" and "order-A" as one job.
-// The foreign key prevents deleting a job's row without its events, which would hide the job from recovery.
+// The columns are binary, because the default collations would treat "order-a" and "order-A" as one
+// job. The foreign key prevents deleting a job's row without its events, which would hide the job
+// from recovery.
 var schema = []string{
 	`CREATE TABLE IF NOT EXISTS intentlog_jobs (
 		job_id        VARBINARY(200) PRIMARY KEY,
@@ -69,10 +71,10 @@ var schema = []string{
 
 const eventColumns = `job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, detail, commit_ms`
 
-// timeout enforces [store.MaxAppendDelay] as far as MySQL can. After Append has given up, its COMMIT may
-// spend one timeout in the network before the server drops the idle connection, and another waiting for
-// a lock. No setting limits a commit on a frozen server or a stalled disk, but such a commit keeps the
-// job's row locked, so no other append can overtake it.
+// timeout enforces [store.MaxAppendDelay] as far as MySQL can. After Append has given up, its
+// COMMIT may spend one timeout in the network before the server drops the idle connection, and
+// another waiting for a lock. No setting limits a commit on a frozen server or a stalled disk, but
+// such a commit keeps the job's row locked, so no other append can overtake it.
 const timeout = store.MaxAppendDelay / 3
 
 // Store is a log in two InnoDB tables. It is safe for concurrent use, also by several processes.
@@ -84,9 +86,9 @@ type Store struct {
 var _ store.Store = (*Store)(nil)
 
 // Open connects to a database, and creates the tables if they don't exist. It ignores the session
-// variables and timeouts in dsn. If the server's current settings could lose a commit in a crash, it
-// returns [store.ErrNotDurableEnough], and for a read-only server, [store.ErrReadOnly]. Once the tables
-// exist, the user needs only SELECT, INSERT and UPDATE.
+// variables and timeouts in dsn. If the server's current settings could lose a commit in a crash,
+// it returns [store.ErrNotDurableEnough], and for a read-only server, [store.ErrReadOnly]. Once the
+// tables exist, the user needs only SELECT, INSERT and UPDATE.
 func Open(ctx context.Context, dsn string) (*Store, error) {
 	cfg, err := mysql.ParseDSN(dsn)
 	if err != nil {
@@ -167,10 +169,10 @@ func (s *Store) Load(ctx context.Context, job string) (store.History, error) {
 		return h, err
 	}
 
-	// InnoDB can show a commit to readers before it is on disk. After an Append that timed out, the library
-	// could find its events here and send the request, and a crash could still erase them. Committing a
-	// change of our own syncs all earlier commits too. It needs a fresh snapshot, but the same connection, so
-	// that it fails if the server has crashed since the read.
+	// InnoDB can show a commit to readers before it is on disk. After an Append that timed out, the
+	// library could find its events here and send the request, and a crash could still erase them.
+	// Committing a change of our own syncs all earlier commits too. It needs a fresh snapshot, but
+	// the same connection, so that it fails if the server has crashed since the read.
 	if _, err := tx.ExecContext(ctx, `COMMIT AND CHAIN`); err != nil {
 		return store.History{}, err
 	}
@@ -191,8 +193,8 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 	}
 	defer tx.Rollback()
 
-	// Lock the job's row, and create it if necessary. For a new job, SELECT FOR UPDATE would lock the gap
-	// between its neighbors instead, and two new jobs in the same gap would deadlock.
+	// Lock the job's row, and create it if necessary. For a new job, SELECT FOR UPDATE would lock
+	// the gap between its neighbors instead, and two new jobs in the same gap would deadlock.
 	if len(events) > 0 {
 		_, err := tx.ExecContext(ctx, `INSERT INTO intentlog_jobs (job_id) VALUES (?) ON DUPLICATE KEY UPDATE job_id = job_id`, job)
 		if err != nil {
@@ -200,7 +202,8 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 		}
 	}
 
-	// This must be the transaction's first read, so that its snapshot is taken while it holds the lock.
+	// This must be the transaction's first read, so that its snapshot is taken while it holds the
+	// lock.
 	head, lastCommitMS, err := readHead(ctx, tx, job)
 	if err != nil {
 		return time.Time{}, err
@@ -233,8 +236,8 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 	return time.UnixMilli(commitMS), tx.Commit()
 }
 
-// Scan calls fn with the history of each open job, or of every job if all is true. It keeps a transaction
-// open in the meantime, and fails if a call of fn takes longer than the timeout.
+// Scan calls fn with the history of each open job, or of every job if all is true. It keeps a
+// transaction open in the meantime, and fails if a call of fn takes longer than the timeout.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	tx, err := s.begin(ctx)
 	if err != nil {
@@ -269,7 +272,8 @@ func (s *Store) Close() error {
 	return s.db.Close()
 }
 
-// begin starts a transaction whose reads all see one snapshot, whatever the server's default isolation is.
+// begin starts a transaction whose reads all see one snapshot, whatever the server's default
+// isolation is.
 func (s *Store) begin(ctx context.Context) (*sql.Tx, error) {
 	if s.closed.Load() {
 		return nil, store.ErrClosed
@@ -277,15 +281,16 @@ func (s *Store) begin(ctx context.Context) (*sql.Tx, error) {
 	return s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
 }
 
-// readClock returns the server's time. UNIX_TIMESTAMP(NOW(3)) would convert through the session's time
-// zone, and could be off by an hour when daylight saving time ends.
+// readClock returns the server's time. UNIX_TIMESTAMP(NOW(3)) would convert through the session's
+// time zone, and could be off by an hour when daylight saving time ends.
 func readClock(ctx context.Context, tx *sql.Tx) (time.Time, error) {
 	var micros int64
 	err := tx.QueryRowContext(ctx, `SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3))`).Scan(&micros)
 	return time.UnixMicro(micros), err
 }
 
-// readHead returns the end of a job's history and its last commit time, or zeros if the job has no row.
+// readHead returns the end of a job's history and its last commit time, or zeros if the job has no
+// row.
 func readHead(ctx context.Context, tx *sql.Tx, job string) (head store.Head, commitMS int64, err error) {
 	row := tx.QueryRowContext(ctx, `SELECT event_count, last_event_id, commit_ms FROM intentlog_jobs WHERE job_id = ?`, job)
 	err = row.Scan(&head.Events, &head.Last, &commitMS)
@@ -295,15 +300,17 @@ func readHead(ctx context.Context, tx *sql.Tx, job string) (head store.Head, com
 	return head, commitMS, err
 }
 
-// readHistory returns a job's head and events as they are, even if they disagree. The library notices that
-// and holds this one job, whereas an error from Scan would stop the recovery of all jobs.
+// readHistory returns a job's head and events as they are, even if they disagree. The library
+// notices that and holds this one job, whereas an error from Scan would stop the recovery of all
+// jobs.
 func readHistory(ctx context.Context, tx *sql.Tx, job string, now time.Time) (store.History, error) {
 	head, _, err := readHead(ctx, tx, job)
 	if err != nil {
 		return store.History{}, err
 	}
 
-	// Look for events even without a head, so that a job that has lost its row isn't mistaken for a new one.
+	// Look for events even without a head, so that a job that has lost its row isn't mistaken for a
+	// new one.
 	rows, err := tx.QueryContext(ctx, `SELECT `+eventColumns+` FROM intentlog_events WHERE job_id = ? ORDER BY step`, job)
 	if err != nil {
 		return store.History{}, err
@@ -322,8 +329,8 @@ func readHistory(ctx context.Context, tx *sql.Tx, job string, now time.Time) (st
 	return h, rows.Err() // A broken connection ends the loop just as the last row does.
 }
 
-// listJobs returns the IDs of the open jobs, or of all jobs. Only the latter include a job that has lost
-// its row despite the foreign key, because finding one means reading the whole log.
+// listJobs returns the IDs of the open jobs, or of all jobs. Only the latter include a job that has
+// lost its row despite the foreign key, because finding one means reading the whole log.
 func listJobs(ctx context.Context, tx *sql.Tx, all bool) ([]string, error) {
 	query := `SELECT job_id FROM intentlog_jobs WHERE is_open = TRUE`
 	if all {

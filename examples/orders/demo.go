@@ -27,7 +27,8 @@ func demo(ctx context.Context, server string, stdout io.Writer) (err error) {
 		return err
 	}
 
-	// The mail server hangs on the first email for the last order, and reports which replica sent it.
+	// The mail server hangs on the first email for the last order, and reports which replica sent
+	// it.
 	caught := make(chan string, 1)
 	killed, kill := context.WithCancel(ctx)
 	var lost atomic.Bool

@@ -1,5 +1,5 @@
-// Command orders is an example shop service whose replicas share a PostgreSQL database.
-// Each order is committed in the same transaction as the request that charges for it. Once the charge
+// Command orders is an example shop service whose replicas share a PostgreSQL database. Each order
+// is committed in the same transaction as the request that charges for it. Once the charge
 // succeeds, the shop emails the customer. The payment service supports idempotency keys, but the
 // mail server doesn't.
 //

@@ -46,16 +46,16 @@ func migrate(ctx context.Context, url string) error {
 // targets returns the services that the shop calls.
 func targets(c config) intentlog.Targets {
 	return intentlog.Targets{
-		// The payment service remembers idempotency keys for a day, so a charge with an unknown outcome
-		// can be retried safely. It responds with 2xx only once the charge has succeeded. For services
-		// that report the result later, see examples/payouts.
+		// The payment service remembers idempotency keys for a day, so a charge with an unknown
+		// outcome can be retried safely. It responds with 2xx only once the charge has succeeded.
+		// For services that report the result later, see examples/payouts.
 		"payments": {Base: c.Payments, Auth: intentlog.Bearer(c.Key), Contract: receipt.Contract{
 			KeyTTL: 24 * time.Hour, HTTP: receipt.HTTP{FinalStatuses: []int{402}}, // a declined card
 		}},
 
-		// The mail server has neither idempotency keys nor a lookup, so an email with an unknown outcome
-		// is held for manual review. To avoid that, set InDoubt to AtLeastOnce for emails that must
-		// arrive, or to AtMostOnce for those that must not be duplicated.
+		// The mail server has neither idempotency keys nor a lookup, so an email with an unknown
+		// outcome is held for manual review. To avoid that, set InDoubt to AtLeastOnce for emails
+		// that must arrive, or to AtMostOnce for those that must not be duplicated.
 		"mail": {Base: c.Mail},
 	}
 }
@@ -77,8 +77,8 @@ func serve(ctx context.Context, c config, stdout io.Writer) error {
 
 	w, err := worker.Open(ctx, log, &worker.Options{
 		Targets: targets(c), TakeoverAfter: c.TakeoverAfter, Retention: 30 * 24 * time.Hour, Logger: logger,
-		// Alert an operator here. If they confirm or reject a charge in the console or with intentctl,
-		// handleOutcome receives that outcome like any other.
+		// Alert an operator here. If they confirm or reject a charge in the console or
+		// with intentctl, handleOutcome receives that outcome like any other.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
 				logger.ErrorContext(ctx, "request is held", "hold", h)

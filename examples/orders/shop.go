@@ -76,8 +76,9 @@ func (o order) check() error {
 	return nil
 }
 
-// place commits an order and its charge together: both exist, or neither does. It is safe to call again
-// with the same order. Nil means that the charge is enqueued, and the order's state shows whether it is paid.
+// place commits an order and its charge together: both exist, or neither does. It is safe to call
+// again with the same order. Nil means that the charge is enqueued, and the order's state shows
+// whether it is paid.
 func (s *shop) place(ctx context.Context, o order) error {
 	if err := o.check(); err != nil {
 		return err
@@ -149,8 +150,8 @@ func handleOutcome(ctx context.Context, tx pgx.Tx, out store.Outcome) error {
 		return err
 	}
 
-	// The email gets a job of its own, so that a hold on it can't block later actions of the order's
-	// job, such as a refund.
+	// The email gets a job of its own, so that a hold on it can't block later actions of the
+	// order's job, such as a refund.
 	query, args, err := pgstore.Enqueue(pgstore.DefaultSchema, o.ID+"-mail", "confirm", intent.POST("mail", "/messages", message{
 		To: o.Email, Text: fmt.Sprintf("Thank you for %s. We charged %d.%02d.", o.ID, o.Total/100, o.Total%100),
 	}))

@@ -38,8 +38,9 @@ var contract = receipt.Contract{
 	},
 }
 
-// lookup finds a payout by the idempotency key of its request. Only the bank's own error code counts as
-// "not found", and the payout must have the request's reference, which is part of that key, and its amount.
+// lookup finds a payout by the idempotency key of its request. Only the bank's own error code
+// counts as "not found", and the payout must have the request's reference, which is part of that
+// key, and its amount.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/payouts?key="+url.QueryEscape(r.Key))
 	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_payout"`)) {
@@ -66,7 +67,8 @@ type bank struct {
 	tokens sync.Map // a *token for each login
 }
 
-// login includes the secret, because rotating it may revoke a cached token long before that expires.
+// login includes the secret, because rotating it may revoke a cached token long before that
+// expires.
 type login struct{ tenant, secret string }
 
 func newBank(db *sql.DB, url string) *bank { return &bank{db: db, url: url} }

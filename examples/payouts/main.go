@@ -2,9 +2,10 @@
 //
 //	go run ./examples/payouts    # then open http://localhost:8080
 //
-// The bank accepts a payout with status 202, and reports the result later by webhook. The result can
-// also be polled. Each tenant has its own credentials, with short-lived access tokens. A payout has a
-// cut-off time after which it isn't sent, and can be canceled as long as the bank hasn't received it.
+// The bank accepts a payout with status 202, and reports the result later by webhook. The result
+// can also be polled. Each tenant has its own credentials, with short-lived access tokens. A payout
+// has a cut-off time after which it isn't sent, and can be canceled as long as the bank hasn't
+// received it.
 //
 //	payouts.go    the payouts table, and how its status column is kept up to date
 //	bank.go       the bank's contract, and each tenant's credentials

@@ -105,8 +105,8 @@ func redirectToList(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-// fail responds with status 500, which tells the client to try again. The client may be a tenant or the
-// bank, so the details go only to the logs.
+// fail responds with status 500, which tells the client to try again. The client may be a tenant or
+// the bank, so the details go only to the logs.
 func fail(w http.ResponseWriter, r *http.Request, err error) {
 	slog.ErrorContext(r.Context(), "request failed", "path", r.URL.Path, "error", err)
 	http.Error(w, "please try again", http.StatusInternalServerError)

@@ -93,8 +93,8 @@ var (
 )
 
 // create stores a payout and its request in one transaction, so neither exists without the other.
-// Nil doesn't mean that it is paid: the status column shows that. It is safe to call again with the same
-// payout, which keeps its first cut-off time.
+// Nil doesn't mean that it is paid: the status column shows that. It is safe to call again with the
+// same payout, which keeps its first cut-off time.
 func (s *service) create(ctx context.Context, p payout) error {
 	job := jobID(p.Tenant, p.ID)
 	in := intent.POST("bank/"+p.Tenant, "/payouts", p)
@@ -134,9 +134,9 @@ func (s *service) create(ctx context.Context, p payout) error {
 	return tx.Commit()
 }
 
-// setStatus is the store's OnOutcome callback, and the only writer of the status column. It is called
-// for each outcome, whether it came from a response, a lookup, a webhook, an expired cut-off time, the
-// cancel button or an operator.
+// setStatus is the store's OnOutcome callback, and the only writer of the status column. It is
+// called for each outcome, whether it came from a response, a lookup, a webhook, an expired cut-off
+// time, the cancel button or an operator.
 func setStatus(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	var status, note string
 	switch {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// serve runs the service until ctx ends. It then stops the HTTP server, the worker and the log, in that
-// order, because each uses the next.
+// serve runs the service until ctx ends. It then stops the HTTP server, the worker and the log, in
+// that order, because each uses the next.
 func serve(ctx context.Context, file, address, bankURL string) error {
 	s, err := openService(ctx, file, bankURL)
 	if err != nil {

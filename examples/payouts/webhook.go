@@ -15,8 +15,8 @@ import (
 )
 
 // webhook records the result that the bank sends for a payout. A webhook may arrive twice, out of
-// order, or before the response to the request, and Report handles all of those. If it never arrives,
-// the worker gets the result from the contract's lookup.
+// order, or before the response to the request, and Report handles all of those. If it never
+// arrives, the worker gets the result from the contract's lookup.
 func (s *service) webhook(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	tenant := r.PathValue("tenant")

@@ -6,13 +6,13 @@
 //	queue insert order-1729 1799 ada@example.org
 //	queue work                                    # in each replica
 //
-// River decides when a job runs, and intentlog whether a request is sent. Worker.Run finishes a recorded
-// request even if River has dropped its job, so River must keep the job until the log has ended it. For
-// the same reason, stop an order with "intentctl cancel". Cancel it in River only if that command doesn't
-// find it, which means that River hasn't started it yet.
+// River decides when a job runs, and intentlog whether a request is sent. Worker.Run finishes a
+// recorded request even if River has dropped its job, so River must keep the job until the log has
+// ended it. For the same reason, stop an order with "intentctl cancel". Cancel it in River only if
+// that command doesn't find it, which means that River hasn't started it yet.
 //
-// The files to copy are result.go, checkout.go and main.go. The first maps intentlog's errors to River's
-// results, and works for any job.
+// The files to copy are result.go, checkout.go and main.go. The first maps intentlog's errors to
+// River's results, and works for any job.
 package main
 
 import (
@@ -83,7 +83,8 @@ func migrate(ctx context.Context, pool *pgxpool.Pool) error {
 	return pgstore.Migrate(ctx, pool.Config().ConnString(), nil)
 }
 
-// insert adds a job to the queue. A shop would call InsertTx, in the transaction that creates the order.
+// insert adds a job to the queue. A shop would call InsertTx, in the transaction that creates the
+// order.
 func insert(ctx context.Context, pool *pgxpool.Pool, args checkoutArgs) error {
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{})
 	if err != nil {
@@ -93,8 +94,9 @@ func insert(ctx context.Context, pool *pgxpool.Pool, args checkoutArgs) error {
 	return err
 }
 
-// work runs jobs until ctx ends. It then stops River, the worker and the log, in that order, because each
-// uses the next. That takes at most 28 seconds, within the default grace period of Kubernetes.
+// work runs jobs until ctx ends. It then stops River, the worker and the log, in that order,
+// because each uses the next. That takes at most 28 seconds, within the default grace period of
+// Kubernetes.
 func work(ctx context.Context, pool *pgxpool.Pool) error {
 	log, err := pgstore.New(ctx, pool, &pgstore.Options{Logger: slog.Default()})
 	if err != nil {
@@ -106,8 +108,8 @@ func work(ctx context.Context, pool *pgxpool.Pool) error {
 		Targets:   targets(os.Getenv("PAYMENTS_URL"), os.Getenv("PAYMENTS_KEY"), os.Getenv("MAIL_URL")),
 		Retention: 30 * 24 * time.Hour, // longer than River keeps a job that someone could retry
 		Logger:    slog.Default(),
-		// A snoozing job looks healthy in River, so alert an operator here: see examples/alert. Alert on
-		// "checkout failed" too, because a rejection isn't a hold.
+		// A snoozing job looks healthy in River, so alert an operator here: see examples/alert.
+		// Alert on "checkout failed" too, because a rejection isn't a hold.
 		OnHold: func(ctx context.Context, holds []intentlog.Hold) {
 			for _, h := range holds {
 				slog.ErrorContext(ctx, "action is held", "hold", h)
@@ -119,8 +121,8 @@ func work(ctx context.Context, pool *pgxpool.Pool) error {
 	}
 	defer intents.Close()
 
-	// Run recovers open requests and calls OnHold. Nothing needs to call Unfinished, because River runs
-	// every unfinished job again.
+	// Run recovers open requests and calls OnHold. Nothing needs to call Unfinished, because River
+	// runs every unfinished job again.
 	go intents.Run(ctx)
 
 	workers := river.NewWorkers()

@@ -38,8 +38,8 @@ func TestMain(m *testing.M) {
 	testenv.IOBound(m, 4)
 }
 
-// ledger counts effects by service and order, as in "charges order-1". It doesn't count by idempotency
-// key, so that it shows a duplicate with another key too.
+// ledger counts effects by service and order, as in "charges order-1". It doesn't count by
+// idempotency key, so that it shows a duplicate with another key too.
 type ledger map[string]int
 
 // paid returns the ledger in which each of the orders has one charge and one email.
@@ -52,8 +52,8 @@ func paid(orders ...string) ledger {
 	return l
 }
 
-// A gateway stands between the replicas and the services. It returns the status for a request, such as
-// "charges order-1", and calls perform to let it take effect.
+// A gateway stands between the replicas and the services. It returns the status for a request, such
+// as "charges order-1", and calls perform to let it take effect.
 type gateway func(request string, perform func()) (status int)
 
 func healthy(_ string, perform func()) int {
@@ -120,8 +120,8 @@ func (w *world) setGateway(g gateway) {
 	w.gateway = g
 }
 
-// stall makes the services hang at the given requests, before or after their effect, until release is
-// called. It reports each of them on the channel.
+// stall makes the services hang at the given requests, before or after their effect, until release
+// is called. It reports each of them on the channel.
 func (w *world) stall(afterEffect map[string]bool) (stalled <-chan string, release func()) {
 	arrived := make(chan string, len(afterEffect))
 	released := make(chan struct{})
@@ -200,7 +200,8 @@ func (w *world) kill(replica *exec.Cmd) {
 	w.exec("DELETE FROM river_leader")
 }
 
-// awaitJobs waits until the query returns want. Meanwhile it cuts River's snoozes and backoffs short.
+// awaitJobs waits until the query returns want. Meanwhile it cuts River's snoozes and backoffs
+// short.
 func (w *world) awaitJobs(query string, want ...string) {
 	w.Helper()
 	require.EventuallyWithT(w, func(t *assert.CollectT) {
@@ -242,8 +243,8 @@ func (w *world) requireEnded() {
 	require.Empty(w, open)
 }
 
-// The replica is killed before and after each effect, and again while it repeats the charges. A kill
-// costs each running job an attempt.
+// The replica is killed before and after each effect, and again while it repeats the charges. A
+// kill costs each running job an attempt.
 func TestKilled(t *testing.T) {
 	w := newWorld(t)
 	orders := []string{"order-1", "order-2", "order-3", "order-4"}
@@ -286,7 +287,8 @@ func TestKilled(t *testing.T) {
 	w.requireEnded()
 }
 
-// The payment service is down for more runs than the jobs have attempts, and two orders become overdue.
+// The payment service is down for more runs than the jobs have attempts, and two orders become
+// overdue.
 func TestOutage(t *testing.T) {
 	const attempts = 2
 	const givenUp = "overdue-unsent " + string(rivertype.JobStateCancelled)
@@ -314,8 +316,8 @@ func TestOutage(t *testing.T) {
 	w.requireEnded()
 }
 
-// A replica is replaced while a charge and an email are in flight. They outlast River's patience, but the
-// old replica waits for them, so nothing needs manual review and no job loses an attempt.
+// A replica is replaced while a charge and an email are in flight. They outlast River's patience,
+// but the old replica waits for them, so nothing needs manual review and no job loses an attempt.
 func TestDeployment(t *testing.T) {
 	testenv.SkipOnWindows(t, "it has no SIGTERM")
 	w := newWorld(t)

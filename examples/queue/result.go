@@ -13,15 +13,16 @@ import (
 )
 
 // maxAttempts is River's highest limit, which a job never reaches. Use it for every job that calls
-// intentlog. River discards a job that is killed or panics in its last attempt, and no code of yours
-// can prevent that. Worker.Run would still send the job's open request, but nobody would run the rest
-// of the job.
+// intentlog. River discards a job that is killed or panics in its last attempt, and no code of
+// yours can prevent that. Worker.Run would still send the job's open request, but nobody would run
+// the rest of the job.
 const maxAttempts = math.MaxInt16
 
 // snooze is how long a job waits before it checks on a held or pending action again.
 const snooze = 30 * time.Second
 
-// riverResult converts the error of Worker.Job, Worker.Do or Worker.Call to the result of a River job.
+// riverResult converts the error of Worker.Job, Worker.Do or Worker.Call to the result of a River
+// job.
 func riverResult(job *rivertype.JobRow, err error) error {
 	_, isHeld := errors.AsType[*intentlog.HeldError](err)
 	_, isPending := errors.AsType[*intentlog.PendingError](err)
@@ -30,8 +31,9 @@ func riverResult(job *rivertype.JobRow, err error) error {
 	case err == nil:
 		return nil
 
-	// Worker.Run, a webhook or an operator will settle the action, and the job must be there to continue.
-	// Snoozing uses no attempt. Check this first, because such an error can match a permanent one too.
+	// Worker.Run, a webhook or an operator will settle the action, and the job must be there to
+	// continue. Snoozing uses no attempt. Check this first, because such an error can match a
+	// permanent one too.
 	case isHeld, isPending, errors.Is(err, intentlog.ErrClosed):
 		return river.JobSnooze(snooze)
 
@@ -46,8 +48,8 @@ func riverResult(job *rivertype.JobRow, err error) error {
 	return err // For example, the job timed out or the log is unreachable. River retries with backoff.
 }
 
-// withoutMessage removes the service's message from an error. That message may quote the request, with
-// the customer's data, and River logs errors and shows them in its UI.
+// withoutMessage removes the service's message from an error. That message may quote the request,
+// with the customer's data, and River logs errors and shows them in its UI.
 func withoutMessage(err error) error {
 	type redactable interface {
 		error

@@ -70,7 +70,8 @@ func TestPendingCharge(t *testing.T) {
 	require.Len(t, s.mail.Effects(), 1)
 }
 
-// A release has changed the request, which is a permanent error, but the recorded one is still open.
+// A release has changed the request, which is a permanent error, but the recorded one is still
+// open.
 func TestChangedRequest(t *testing.T) {
 	s := newShop(t)
 	s.payments.Next(intenttest.Pending)

@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// helpDesk is a fake service behind a gateway that spoils the first three attempts to create a ticket.
-// It doesn't deduplicate, so every request that reaches it creates one.
+// helpDesk is a fake service behind a gateway that spoils the first three attempts to create a
+// ticket. It doesn't deduplicate, so every request that reaches it creates one.
 type helpDesk struct {
 	out io.Writer
 

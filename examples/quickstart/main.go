@@ -1,5 +1,6 @@
-// Command quickstart is the README's demo. It files three tickets at a fake help desk that has no idempotency
-// keys. Each request fails in a different way, so recovery makes each of its three main decisions.
+// Command quickstart is the README's demo. It files three tickets at a fake help desk that has no
+// idempotency keys. Each request fails in a different way, so recovery makes each of its three main
+// decisions.
 //
 //	go run ./examples/quickstart
 //
@@ -29,7 +30,8 @@ func main() {
 }
 
 func run(ctx context.Context, out io.Writer) error {
-	// A real program keeps its log. This one starts with a new help desk each time, so it needs a new log too.
+	// A real program keeps its log. This one starts with a new help desk each time, so it needs a
+	// new log too.
 	dir, err := os.MkdirTemp("", "quickstart")
 	if err != nil {
 		return err

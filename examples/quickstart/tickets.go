@@ -35,7 +35,8 @@ var desk = intentlog.Target{
 
 // lookup asks the help desk for a request's ticket. Only the desk's own error code counts as "not
 // found", and the ticket must belong to this request. Compare a field that nobody edits: a changed
-// subject would cause a needless review. Package receipttest checks your copy against the real service.
+// subject would cause a needless review. Package receipttest checks your copy against the real
+// service.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/tickets/find?ref="+url.QueryEscape(r.Key))
 	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_ticket"`)) {
@@ -55,16 +56,18 @@ func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	return &receipt.Receipt{Response: resp}, nil
 }
 
-// newTicket returns the request for an order's ticket. Its ref must equal the action's key, which the lookup asks for.
+// newTicket returns the request for an order's ticket. Its ref must equal the action's key, which
+// the lookup asks for.
 func newTicket(order, customer string) intent.Intent {
 	ref := desk.Contract.Key(order + "/ticket")
 	body := map[string]string{"subject": "Parcel is late", "customer": customer, "ref": ref}
 	return intent.POST("desk", "/tickets", body).WithAction(order, "ticket")
 }
 
-// fileTicket returns the ID of an order's ticket, if this call or an earlier one has filed it. After an error,
-// call it again later, unless intentlog.IsPermanent is true. The ID can be empty, as when an operator has run
-// "intentctl confirm" without --reference, so only the error shows whether the ticket was filed.
+// fileTicket returns the ID of an order's ticket, if this call or an earlier one has filed it.
+// After an error, call it again later, unless intentlog.IsPermanent is true. The ID can be empty,
+// as when an operator has run "intentctl confirm" without --reference, so only the error shows
+// whether the ticket was filed.
 func fileTicket(ctx context.Context, log store.Store, order, customer string) (string, error) {
 	ticket, err := recovery.Send(ctx, log, newTicket(order, customer), desk, nil)
 	if err != nil {
@@ -73,8 +76,9 @@ func fileTicket(ctx context.Context, log store.Store, order, customer string) (s
 	return ticket.Reference, nil
 }
 
-// recoverOnce continues the tickets that have no outcome yet. Call it at startup and then once a minute,
-// because nothing else retries. At shutdown, wait for it to return before you close the log.
+// recoverOnce continues the tickets that have no outcome yet. Call it at startup and then once a
+// minute, because nothing else retries. At shutdown, wait for it to return before you close the
+// log.
 func recoverOnce(ctx context.Context, log store.Store) error {
 	opts := &recovery.Options{Targets: intentlog.Targets{"desk": desk}}
 	decisions, err := recovery.Recover(ctx, log, lookup, opts)
@@ -91,7 +95,8 @@ func recoverOnce(ctx context.Context, log store.Store) error {
 	return nil
 }
 
-// report logs a decision and its result. Route the two errors that it can log to someone who will act on them.
+// report logs a decision and its result. Route the two errors that it can log to someone who will
+// act on them.
 func report(d recovery.Decision, err error) {
 	slog.Info("recovery", "decision", d, "error", err)
 

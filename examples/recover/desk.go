@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// helpDesk is the fake service. It deduplicates requests by idempotency key, and can look up a ticket
-// by that key. A ticket names its key, and the SHA-256 of the request that created it.
+// helpDesk is the fake service. It deduplicates requests by idempotency key, and can look up a
+// ticket by that key. A ticket names its key, and the SHA-256 of the request that created it.
 type helpDesk struct {
 	mu      sync.Mutex
 	tickets []string // the key of each ticket
@@ -49,7 +49,8 @@ func keyOf(r *http.Request) string {
 }
 
 // withFailingGateway puts a gateway in front of a service. It drops the first response for case-1,
-// the first request for case-2, and the first request and lookup for case-3, and answers 504 instead.
+// the first request for case-2, and the first request and lookup for case-3, and answers 504
+// instead.
 func withFailingGateway(service http.Handler) http.Handler {
 	var seen sync.Map
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

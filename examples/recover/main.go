@@ -1,5 +1,5 @@
-// Command recover shows Intent, Store and Recover, for programs that make their own HTTP calls and choose
-// when to run recovery. The file to copy is tickets.go.
+// Command recover shows Intent, Store and Recover, for programs that make their own HTTP calls and
+// choose when to run recovery. The file to copy is tickets.go.
 //
 //	go run ./examples/recover
 //	go run ./examples/recover -fluss 127.0.0.1:9123
@@ -90,7 +90,8 @@ func demo(ctx context.Context, client deskClient, interval time.Duration) error 
 		}
 	}
 
-	// A server would start this loop before it takes requests. The demo waits, to keep its output in order.
+	// A server would start this loop before it takes requests. The demo waits, to keep its output
+	// in order.
 	ctx, stop := context.WithCancel(ctx)
 	var loop sync.WaitGroup
 	loop.Go(func() { client.keepRecovering(ctx, interval) })

@@ -70,7 +70,8 @@ func runWorker(ctx context.Context, file, url string) error {
 	return nil
 }
 
-// expiredLeases is a log whose clock is past the lease of any claim, so that the test doesn't have to wait.
+// expiredLeases is a log whose clock is past the lease of any claim, so that the test doesn't have
+// to wait.
 type expiredLeases struct{ store.WorkerStore }
 
 func (s expiredLeases) Load(ctx context.Context, job string) (store.History, error) {
@@ -310,7 +311,8 @@ func TestLoopSkipsRequestInFlight(t *testing.T) {
 	require.EqualValues(t, 1, requests.Load())
 }
 
-// A request has been failing for two hours. Nobody has to decide anything, but somebody has to know.
+// A request has been failing for two hours. Nobody has to decide anything, but somebody has to
+// know.
 func TestStallIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged strings.Builder

@@ -18,17 +18,19 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// contract declares what the help desk documents: it remembers idempotency keys for a day, a ticket's ID
-// is in the field "id", and it refuses an invalid ticket with status 400.
+// contract declares what the help desk documents: it remembers idempotency keys for a day, a
+// ticket's ID is in the field "id", and it refuses an invalid ticket with status 400.
 var contract = receipt.Contract{
 	KeyTTL:    24 * time.Hour,
 	Reference: "id",
 	HTTP:      receipt.HTTP{FinalStatuses: []int{400}},
-	// The lookup finds refused tickets too. Without this, one whose 400 was lost would count as created.
+	// The lookup finds refused tickets too. Without this, one whose 400 was lost would count as
+	// created.
 	ParseObject: receipt.ByField("result", map[string]error{"created": nil, "refused": receipt.ErrRejected}),
 }
 
-// lookup is the recovery.ReceiptLookup. It asks the help desk for the ticket that was created with a key.
+// lookup is the recovery.ReceiptLookup. It asks the help desk for the ticket that was created with
+// a key.
 func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	resp, err := r.Get(ctx, "/tickets/lookup?key="+url.QueryEscape(r.Key))
 	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_ticket"`)) {
@@ -83,8 +85,8 @@ func (c deskClient) createTicket(ctx context.Context, job, subject string) error
 // send makes the HTTP request. It calls claim.Do in place of client.Do, which adds the idempotency
 // key and the recorded body, and records the outcome.
 func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
-	// Let the request finish during a shutdown, but limit its time: recovery leaves it to its sender for
-	// only a minute, and one that hung would block the loop.
+	// Let the request finish during a shutdown, but limit its time: recovery leaves it to its
+	// sender for only a minute, and one that hung would block the loop.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 
@@ -96,9 +98,9 @@ func (c deskClient) send(ctx context.Context, claim *recovery.Claim) error {
 	return err
 }
 
-// keepRecovering recovers at the given interval, such as a minute, until ctx ends. Run it in a goroutine
-// for as long as the program sends requests, because nothing else retries one that has failed. Wait for
-// it to return before you close the log.
+// keepRecovering recovers at the given interval, such as a minute, until ctx ends. Run it in a
+// goroutine for as long as the program sends requests, because nothing else retries one that has
+// failed. Wait for it to return before you close the log.
 func (c deskClient) keepRecovering(ctx context.Context, interval time.Duration) {
 	for {
 		select {
@@ -116,9 +118,9 @@ func (c deskClient) keepRecovering(ctx context.Context, interval time.Duration) 
 
 // recoverTickets gets a recovery decision for each request that has no outcome yet, and applies it.
 //
-// alone declares that no request can be in flight, which saves a minute's wait for the requests of a
-// process that has crashed. That is true only at startup, before the program sends anything, and only if
-// no other process uses the log.
+// alone declares that no request can be in flight, which saves a minute's wait for the requests of
+// a process that has crashed. That is true only at startup, before the program sends anything, and
+// only if no other process uses the log.
 func (c deskClient) recoverTickets(ctx context.Context, alone bool) error {
 	decisions, err := recovery.Recover(ctx, c.log, lookup, &recovery.Options{
 		Targets: intentlog.Targets{"desk": c.target()},

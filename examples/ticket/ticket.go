@@ -54,8 +54,9 @@ func Open(ctx context.Context, log store.WorkerStore, desk intentlog.Target) (*w
 	})
 }
 
-// Work processes one ticket. Call it again after a crash, or after an error that isn't permanent: the
-// function runs from the top, and the steps that already finished return their recorded results.
+// Work processes one ticket. Call it again after a crash, or after an error that isn't permanent:
+// the function runs from the top, and the steps that already finished return their recorded
+// results.
 func Work(ctx context.Context, w *worker.Worker, desk intentlog.Target, ticket string) error {
 	return w.Job(ctx, ticket, func(ctx context.Context, j *worker.Job) error {
 		outcome, err := worker.Compute(ctx, j, "classify", func(ctx context.Context) (string, error) {
@@ -70,9 +71,10 @@ func Work(ctx context.Context, w *worker.Worker, desk intentlog.Target, ticket s
 	})
 }
 
-// Resume calls [Work] once a minute for each ticket that a crash or an error has left unfinished, until
-// ctx ends. Run finishes their open requests, but can't run the rest of the function. You don't need
-// Resume if a queue redelivers each ticket until Work has returned nil or a permanent error.
+// Resume calls [Work] once a minute for each ticket that a crash or an error has left unfinished,
+// until ctx ends. Run finishes their open requests, but can't run the rest of the function. You
+// don't need Resume if a queue redelivers each ticket until Work has returned nil or a permanent
+// error.
 func Resume(ctx context.Context, w *worker.Worker, desk intentlog.Target) {
 	for ctx.Err() == nil {
 		tickets, err := w.Unfinished(ctx)

@@ -19,8 +19,9 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// Three processes are killed: in the middle of the fan-out, after the commit, and with a request in flight.
-// The test takes 10 to 15 seconds, because that is how long AtLeastOnce waits before it resends.
+// Three processes are killed: in the middle of the fan-out, after the commit, and with a request in
+// flight. The test takes 10 to 15 seconds, because that is how long AtLeastOnce waits before it
+// resends.
 func TestKills(t *testing.T) {
 	if event := os.Getenv("WEBHOOK_EVENT"); event != "" {
 		runChild(t, event, os.Getenv("WEBHOOK_DB"), os.Getenv("WEBHOOK_URL"))
@@ -83,7 +84,8 @@ func TestKills(t *testing.T) {
 	require.GreaterOrEqual(t, received["in-flight/ada"], 2, "the request without a response must be resent")
 }
 
-// runChild publishes an event, and works until no job is open. The event's ID says where it will be killed.
+// runChild publishes an event, and works until no job is open. The event's ID says where it will be
+// killed.
 func runChild(t *testing.T, event, path, url string) {
 	ctx := t.Context()
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}

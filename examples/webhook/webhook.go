@@ -1,22 +1,24 @@
-// Package webhook sends events to your subscribers' URLs, with Standard Webhooks signatures. It needs
-// neither a queue nor an operator. The file to copy is webhook.go.
+// Package webhook sends events to your subscribers' URLs, with Standard Webhooks signatures. It
+// needs neither a queue nor an operator. The file to copy is webhook.go.
 //
 //	log, err := sqlitestore.New(ctx, db, nil)
 //	w, err := worker.Open(ctx, log, webhook.Options(findSubscriber, webhook.PublicTransport()))
 //	go w.Run(ctx)
 //	err = webhook.Publish(ctx, tx, "evt_1729", body, subscriberIDs)
 //
-// A 2xx is a success, and a 3xx or a 410 ends the delivery. After any other response, or none, the event is
-// resent up to ten times over a day; a 429 doesn't count toward those. Events can arrive out of order or more
-// than once, so subscribers should ignore a webhook-id that they have already processed. To disable
-// subscribers that keep failing, count their outcomes in the store's OnOutcome.
+// A 2xx is a success, and a 3xx or a 410 ends the delivery. After any other response, or none, the
+// event is resent up to ten times over a day; a 429 doesn't count toward those. Events can arrive
+// out of order or more than once, so subscribers should ignore a webhook-id that they have already
+// processed. To disable subscribers that keep failing, count their outcomes in the store's
+// OnOutcome.
 //
-// If a subscriber keeps giving no response, a 429 or a status above 500, its circuit breaker opens, and its
-// new events wait until a request gets through. That can take an hour after a long outage, and many hours if
-// most of its requests time out. A 500, or a 4xx other than 429, may be about just one event, and doesn't
-// open the breaker.
+// If a subscriber keeps giving no response, a 429 or a status above 500, its circuit breaker opens,
+// and its new events wait until a request gets through. That can take an hour after a long outage,
+// and many hours if most of its requests time out. A 500, or a 4xx other than 429, may be about
+// just one event, and doesn't open the breaker.
 //
-// A worker makes up to 128 deliveries at a time. If that many hang, the others wait for some to time out.
+// A worker makes up to 128 deliveries at a time. If that many hang, the others wait for some to
+// time out.
 package webhook
 
 import (
@@ -45,16 +47,16 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// Subscriber is a row of your own table. It is read again for each attempt, so a change also applies
-// to the deliveries that are waiting for a retry.
+// Subscriber is a row of your own table. It is read again for each attempt, so a change also
+// applies to the deliveries that are waiting for a retry.
 type Subscriber struct {
 	URL    string // must be https; check that when it is saved
 	Secret string // "whsec_", followed by 32 random bytes in base64
 }
 
-// Publish enqueues an event for each subscriber. Call it in the transaction that makes the change which
-// the event reports, so that a crash can't leave some subscribers out. IDs should consist of letters,
-// digits, "_" and "-". On PostgreSQL, use pgstore.Enqueue, which also takes a schema.
+// Publish enqueues an event for each subscriber. Call it in the transaction that makes the change
+// which the event reports, so that a crash can't leave some subscribers out. IDs should consist of
+// letters, digits, "_" and "-". On PostgreSQL, use pgstore.Enqueue, which also takes a schema.
 func Publish(ctx context.Context, tx *sql.Tx, eventID string, body json.RawMessage, subscriberIDs []string) error {
 	for _, id := range subscriberIDs {
 		query, args, err := sqlitestore.Enqueue(delivery(eventID, body, id))
@@ -68,18 +70,20 @@ func Publish(ctx context.Context, tx *sql.Tx, eventID string, body json.RawMessa
 	return nil
 }
 
-// delivery gives each event and subscriber its own job, because the actions of a job wait for each other.
+// delivery gives each event and subscriber its own job, because the actions of a job wait for each
+// other.
 func delivery(eventID string, body json.RawMessage, subscriberID string) (job, name string, in intent.Intent) {
 	// The header is recorded with the body, so every resend has the same ID.
 	in = intent.POST(subscriberID, "", body).WithHeader(standardwebhooks.HeaderWebhookID, eventID)
-	// AtLeastOnce resends for 24 hours after the first attempt, which an outage can delay. Without an expiry,
-	// whatever is left would wait for an operator.
+	// AtLeastOnce resends for 24 hours after the first attempt, which an outage can delay. Without
+	// an expiry, whatever is left would wait for an operator.
 	in.Expires = time.Now().Add(48 * time.Hour)
 	return eventID + "/" + subscriberID, "deliver", in
 }
 
-// Options configures the worker. find must return [sql.ErrNoRows] for a subscriber that was deleted. Any
-// other error postpones the delivery. Pass [PublicTransport] as the transport, except in tests.
+// Options configures the worker. find must return [sql.ErrNoRows] for a subscriber that was
+// deleted. Any other error postpones the delivery. Pass [PublicTransport] as the transport, except
+// in tests.
 func Options(find func(ctx context.Context, id string) (Subscriber, error), transport http.RoundTripper) *worker.Options {
 	client := &http.Client{
 		Transport:     transport,
@@ -100,14 +104,16 @@ func Options(find func(ctx context.Context, id string) (Subscriber, error), tran
 	return &worker.Options{
 		Retention: 7 * 24 * time.Hour, // Until then, publishing an event again doesn't send it again.
 		Logger:    slog.Default(),
-		// Each subscriber is a target, so that it has its own circuit breaker and its own Retry-After.
+		// Each subscriber is a target, so that it has its own circuit breaker and its own
+		// Retry-After.
 		FindTarget: func(context.Context, string) (intentlog.Target, error) {
 			return intentlog.Target{Send: send, InDoubt: intentlog.AtLeastOnce}, nil
 		},
 	}
 }
 
-// post makes one attempt. It signs each anew, because subscribers refuse a timestamp that is over five minutes old.
+// post makes one attempt. It signs each anew, because subscribers refuse a timestamp that is over
+// five minutes old.
 func (s Subscriber) post(ctx context.Context, client *http.Client, r receipt.Request) (*receipt.Receipt, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL, bytes.NewReader(r.Intent.Payload))
 	if err != nil || req.URL.Scheme != "https" {
@@ -141,7 +147,8 @@ func (s Subscriber) post(ctx context.Context, client *http.Client, r receipt.Req
 	return contract.Judge(r, receipt.Response{StatusCode: resp.StatusCode, Header: http.Header{"Retry-After": {retryAfter}}})
 }
 
-// contract says what a status means. Even a 401 or a 404 is worth a resend, because gateways answer so during a deploy.
+// contract says what a status means. Even a 401 or a 404 is worth a resend, because gateways answer
+// so during a deploy.
 var contract = receipt.Contract{HTTP: receipt.HTTP{
 	RetryStatuses: []int{http.StatusTooManyRequests},
 	FinalStatuses: []int{http.StatusGone},
@@ -156,16 +163,18 @@ var contract = receipt.Contract{HTTP: receipt.HTTP{
 	},
 }}
 
-// eventError is a status that may be about just one event, for example of a type that the subscriber doesn't
-// handle. It matches ErrInFlight, after which the worker resends without counting a failure of the service.
-// Otherwise such events would keep the circuit breaker open, and the wanted ones would expire behind them.
+// eventError is a status that may be about just one event, for example of a type that the
+// subscriber doesn't handle. It matches ErrInFlight, after which the worker resends without
+// counting a failure of the service. Otherwise such events would keep the circuit breaker open, and
+// the wanted ones would expire behind them.
 type eventError int
 
 func (e eventError) Error() string { return fmt.Sprint("status ", int(e)) }
 func (e eventError) Unwrap() error { return receipt.ErrInFlight }
 
-// PublicTransport connects only to public addresses, so that a subscriber's URL can't reach into your
-// network (server-side request forgery). It ignores HTTPS_PROXY, because a proxy would bypass the check.
+// PublicTransport connects only to public addresses, so that a subscriber's URL can't reach into
+// your network (server-side request forgery). It ignores HTTPS_PROXY, because a proxy would bypass
+// the check.
 func PublicTransport() *http.Transport {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: refusePrivate}
 	return &http.Transport{
@@ -190,7 +199,8 @@ func refusePrivate(_, address string, _ syscall.RawConn) error {
 	return nil
 }
 
-// reserved lists the internal ranges that package netip doesn't know. Add those of your own network.
+// reserved lists the internal ranges that package netip doesn't know. Add those of your own
+// network.
 var reserved = []string{
 	"100.64.0.0/10",    // carrier-grade NAT, which clouds and VPNs use too
 	"168.63.129.16/32", // Azure's platform services

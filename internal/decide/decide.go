@@ -25,8 +25,8 @@ type Facts struct {
 	InDoubt      intentlog.InDoubt
 	PollInterval time.Duration // zero for an interval that grows
 	PendingLimit time.Duration
-	// OthersMayLookUp is set for package recovery. Even if it wasn't given a lookup, a Worker on the
-	// same log may have one.
+	// OthersMayLookUp is set for package recovery. Even if it wasn't given a lookup, a Worker on
+	// the same log may have one.
 	OthersMayLookUp bool
 
 	// What only the caller knows.
@@ -34,7 +34,8 @@ type Facts struct {
 	Response *Result   // the result of the caller's last request; nil if it sent none
 	Lookup   *Result   // the result of a lookup since that request; nil if there was none
 	AskedAt  time.Time // a lower bound for the start of that lookup, or else for the current time, by the store's clock
-	// IgnoresPause is set for an SDK that has seen the service's Retry-After, and follows it itself.
+	// IgnoresPause is set for an SDK that has seen the service's Retry-After, and follows it
+	// itself.
 	IgnoresPause bool
 
 	// Now is an upper bound for the current time by the store's clock. If that clock was set back,
@@ -81,7 +82,8 @@ type Step struct {
 	// ProvenAbsent reports, for Send, that the earlier requests are proved to have had no effect.
 	// The claim records that.
 	ProvenAbsent bool
-	// AfterProof reports, for Pend, that the object comes from a request that followed such a proof.
+	// AfterProof reports, for Pend, that the object comes from a request that followed such a
+	// proof.
 	AfterProof bool
 	// Objects is what a Hold, Pend or Reject records about the action's objects.
 	Objects history.Objects
@@ -270,9 +272,9 @@ func Later(f Facts, cause *Result) Step {
 	return f.addFailures(later.untilNextResend(later.hold(reason)))
 }
 
-// Unclaimed returns the step for a program that first told Claim.Finish that its request had no effect,
-// and then that the outcome is unknown. The program has probably sent a second request under the same
-// claim, so the step counts one more request that may have arrived.
+// Unclaimed returns the step for a program that first told Claim.Finish that its request had no
+// effect, and then that the outcome is unknown. The program has probably sent a second request
+// under the same claim, so the step counts one more request that may have arrived.
 func Unclaimed(f Facts) Step {
 	var step Step
 	switch a := f.Action; {

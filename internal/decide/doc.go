@@ -3,12 +3,13 @@
 //
 // [Next] takes the [Facts] about an action and returns the next [Step]. The worker,
 // recovery.Recover and the console all call it, which is why they always agree.
-// testdata/decide.golden lists its answers as a table, and internal/test/explorer checks them in every
-// order of events.
+// testdata/decide.golden lists its answers as a table, and internal/test/explorer checks them in
+// every order of events.
 //
 // Three terms recur. An object is what a request creates at the service, such as a payment; it is
-// pending, has succeeded or has failed. A [Result] is what one response, lookup or report (a webhook)
-// proves. The caller is whoever asks for a decision, and may know results that aren't recorded yet.
+// pending, has succeeded or has failed. A [Result] is what one response, lookup or report (a
+// webhook) proves. The caller is whoever asks for a decision, and may know results that aren't
+// recorded yet.
 //
 // Start with decide.go, which chooses the step. It relies on:
 //

@@ -41,7 +41,8 @@ func (f Facts) weigh(r *Result) *Result {
 		return &Result{Reason: receipt.ReasonUnknownTarget, Err: errCannotJudge, Response: r.Response}
 
 	case r.MayBeBlind() && (f.Terms.Settles == 0 || f.hasSettled()):
-		// Until now it was worth waiting for the effect to appear. But the end of that wait proves nothing.
+		// Until now it was worth waiting for the effect to appear. But the end of that wait proves
+		// nothing.
 		return &Result{Reason: receipt.ReasonNoLookup, Err: r.Err}
 
 	case r.Is(Pending) && f.hasFailed(r.Receipt.Reference):
@@ -60,8 +61,8 @@ func (f Facts) hasFailed(reference string) bool {
 	return f.Action.HasFailed(reference) || (f.Response.Is(Rejected) && f.Response.Receipt.Reference == reference)
 }
 
-// receive returns the step that records a successful or pending object. It reports false if r is about
-// neither, or adds nothing to the log. r may be nil.
+// receive returns the step that records a successful or pending object. It reports false if r is
+// about neither, or adds nothing to the log. r may be nil.
 func (f Facts) receive(r *Result, from string) (_ Step, isNews bool) {
 	switch {
 	case r.Is(Confirmed):
@@ -89,8 +90,9 @@ func (f Facts) success(r *Result, from string) (_ Step, isNews bool) {
 		// An operator's confirmation still lacks the service's own receipt.
 		return confirmation, a.Receipt == "" || (a.Reference == "" && reference != "")
 
-	// The program may already have acted on a rejection, and a payout that was paid and then returned
-	// looks the same if its two webhooks are swapped. Only an operator can find out which is true.
+	// The program may already have acted on a rejection, and a payout that was paid and then
+	// returned looks the same if its two webhooks are swapped. Only an operator can find out which
+	// is true.
 	case f.hasFailed(reference):
 		message := fmt.Sprintf("the service said that %.80q has failed, and now says that it has succeeded", reference)
 		return f.contradiction(r, from, message), !isRepeated
@@ -117,8 +119,8 @@ func (f Facts) rivalOf(reference string) string {
 			continue
 		}
 
-		// If the contract made the retry safe, at most one object can succeed. The other has failed,
-		// and the news of that is still on its way.
+		// If the contract made the retry safe, at most one object can succeed. The other has
+		// failed, and the news of that is still on its way.
 		isVoid := a.Void > 0 && other != a.ObjectAfterProof
 		mustHaveFailed := a.Forced == 0 && !f.oneObject() && (f.Terms.Repeatable || isVoid)
 		if !mustHaveFailed {
@@ -225,8 +227,8 @@ func (f Facts) isOnlyObject(r *Result) bool {
 	return f.followsProof(r)
 }
 
-// endsWait reports whether r is the failure of the object that a pending action is waiting for, or of
-// the only one that matters. r may be nil.
+// endsWait reports whether r is the failure of the object that a pending action is waiting for, or
+// of the only one that matters. r may be nil.
 func (f Facts) endsWait(r *Result) bool {
 	return r.Is(Rejected) && (!f.Action.IsOther(r.Receipt.Reference) || f.isOnlyObject(r))
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file describes holds: which reason they show, who can resolve them, and when they are checked.
+// This file describes holds: which reason they show, who can resolve them, and when they are
+// checked.
 
 // whyUnsafe returns the reason to show if nothing makes a retry safe.
 func (f Facts) whyUnsafe() receipt.Reason {
@@ -90,8 +91,8 @@ func (f Facts) hold(reason receipt.Reason) Step {
 		step.Wait = f.holdWait(reason)
 	}
 
-	// Repeated checks must not grow the log. A lookup or a Target.Ready that fails in a new way is worth an
-	// event, up to a limit.
+	// Repeated checks must not grow the log. A lookup or a Target.Ready that fails in a new way is
+	// worth an event, up to a limit.
 	const maxHolds = 20
 	isAboutCheck := step.From == history.FromLookup || ready.IsFailure(reason, step.Message)
 	isNews := isAboutCheck && step.Message != "" && a.Holds < maxHolds && !sameKind(a.Hold.Message, step.Message)
@@ -127,8 +128,8 @@ func (f Facts) lookupMessage(reason receipt.Reason) string {
 	return f.Lookup.Message()
 }
 
-// IsMessageOutdated reports whether a hold's message describes an earlier lookup, and so must give way to the
-// result of a new one. A refusal that a lookup has found stays true. lookup may be nil.
+// IsMessageOutdated reports whether a hold's message describes an earlier lookup, and so must give
+// way to the result of a new one. A refusal that a lookup has found stays true. lookup may be nil.
 func IsMessageOutdated(h history.Hold, lookup *Result) bool {
 	return lookup != nil && h.From == history.FromLookup && !reasons[h.Reason].refusal
 }
@@ -152,8 +153,8 @@ func (f Facts) holdWait(reason receipt.Reason) time.Duration {
 	}
 	if reason == receipt.ReasonAuth && f.Response.Is(Unprocessed) {
 		// Renewed credentials should take effect within a minute, so check often. That costs few
-		// requests, because the circuit breaker admits one probe at a time. But each probe adds events,
-		// so an action that has been probing for hours slows down.
+		// requests, because the circuit breaker admits one probe at a time. But each probe adds
+		// events, so an action that has been probing for hours slows down.
 		const promptHolds = 300
 		wait = 20 * time.Second << min(max(a.Holds-promptHolds, 0)/10, 20)
 		longest = 15 * time.Minute

@@ -13,8 +13,8 @@ import (
 // askOperator is the default InDoubt, which holds the action for manual review.
 const askOperator intentlog.InDoubt = 0
 
-// resendWaits has the wait before each resend of AtLeastOnce. Together they span about a day. The first
-// is long enough for a restart of the service, or for a search index that lags.
+// resendWaits has the wait before each resend of AtLeastOnce. Together they span about a day. The
+// first is long enough for a restart of the service, or for a search index that lags.
 var resendWaits = [...]time.Duration{
 	10 * time.Second, 30 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute,
 	30 * time.Minute, time.Hour, 3 * time.Hour, 7 * time.Hour, 12 * time.Hour,
@@ -22,8 +22,8 @@ var resendWaits = [...]time.Duration{
 
 // If the contract has a lookup, a resend that is due is put off to give that lookup a chance.
 const (
-	// lateRequestWait gives a late request time to arrive. With maxDelayJitter, it stays below the minute
-	// after which OnHold reports a hold.
+	// lateRequestWait gives a late request time to arrive. With maxDelayJitter, it stays below the
+	// minute after which OnHold reports a hold.
 	lateRequestWait = 45 * time.Second
 	maxDelayJitter  = 5 * time.Second
 	// lookupOutageWait is how long after a request an outage of the lookup can delay its resend.
@@ -32,9 +32,9 @@ const (
 	lastChance = 10 * time.Minute
 )
 
-// setAsideFailedLookup keeps a lookup that has failed from ruling out a request under AtLeastOnce, which
-// prefers a duplicate to a loss. Such a failure can only delay a resend: see [Facts.delayForLookup]. A lookup
-// that has found an object in an unclear state still counts.
+// setAsideFailedLookup keeps a lookup that has failed from ruling out a request under AtLeastOnce,
+// which prefers a duplicate to a loss. Such a failure can only delay a resend: see
+// [Facts.delayForLookup]. A lookup that has found an object in an unclear state still counts.
 func (f Facts) setAsideFailedLookup() Facts {
 	if f.InDoubt == intentlog.AtLeastOnce && f.Lookup.Failed() && !f.Lookup.isUnclear() {
 		undecided := *f.Lookup
@@ -45,8 +45,8 @@ func (f Facts) setAsideFailedLookup() Facts {
 	return f
 }
 
-// stuck holds an action for which no retry is known to be safe. Only a lookup, InDoubt or an operator
-// can resolve such a hold.
+// stuck holds an action for which no retry is known to be safe. Only a lookup, InDoubt or an
+// operator can resolve such a hold.
 func (f Facts) stuck(reason receipt.Reason) Step {
 	switch {
 	case f.InDoubt == askOperator || f.Lookup.Failed() || f.Expired(): // For the last, see abandonIfExpired.
@@ -90,8 +90,9 @@ func (f Facts) resend() Step {
 	return step
 }
 
-// untilNextResend takes the hold for a request that has just failed. If that was a resend, the hold is checked in
-// time for the next one. Its own backoff can be an hour, after a long wait for a lookup that failed in many ways.
+// untilNextResend takes the hold for a request that has just failed. If that was a resend, the hold
+// is checked in time for the next one. Its own backoff can be an hour, after a long wait for a
+// lookup that failed in many ways.
 func (f Facts) untilNextResend(hold Step) Step {
 	resends := f.Action.SettingRetries
 	if f.mayBeSending() && resends > 0 && resends < len(resendWaits) {
@@ -100,8 +101,9 @@ func (f Facts) untilNextResend(hold Step) Step {
 	return hold
 }
 
-// requestAge returns how old the last request was when the lookup began, so a lookup that began too early is
-// repeated. It counts from the request's recorded end, so neither a restart nor a redelivery starts a wait over.
+// requestAge returns how old the last request was when the lookup began, so a lookup that began too
+// early is repeated. It counts from the request's recorded end, so neither a restart nor a
+// redelivery starts a wait over.
 func (f Facts) requestAge() time.Duration {
 	if f.mayBeSending() {
 		return 0
@@ -114,8 +116,9 @@ func (f Facts) scheduledWait() time.Duration {
 	interval := resendWaits[f.Action.SettingRetries]
 	wait := max(interval-f.requestAge(), 0)
 
-	// Delays for the lookup shift the schedule, and could push its last resend past the expiry. The time left
-	// counts from the request and not from now, because the check that ends the wait must come to the same result.
+	// Delays for the lookup shift the schedule, and could push its last resend past the expiry. The
+	// time left counts from the request and not from now, because the check that ends the wait must
+	// come to the same result.
 	left := f.Expires.Sub(f.AskedAt.Add(-f.requestAge()))
 	if left > 2*lastChance && interval >= left {
 		return f.untilLastChance(wait)
@@ -152,8 +155,8 @@ func (f Facts) review(reason receipt.Reason) Step {
 		step.Wait = 0
 		step.Recorded = f.heldFor(reason) && f.Action.Hold.Manual
 	default:
-		// A worker has to notice the expiry, so the hold can't be marked as manual. Only its reason can
-		// show that no retry is coming.
+		// A worker has to notice the expiry, so the hold can't be marked as manual. Only its reason
+		// can show that no retry is coming.
 		if reasons[reason].transient {
 			step = f.hold(receipt.ReasonNoLookup)
 		}
@@ -162,8 +165,8 @@ func (f Facts) review(reason receipt.Reason) Step {
 	return step
 }
 
-// abandonIfExpired takes the step for an action in doubt, and abandons the action instead of holding it
-// past its expiry. That is how a program without an operator gets rid of its holds.
+// abandonIfExpired takes the step for an action in doubt, and abandons the action instead of
+// holding it past its expiry. That is how a program without an operator gets rid of its holds.
 func (f Facts) abandonIfExpired(step Step) Step {
 	switch {
 	case step.Verb != Hold || f.InDoubt == askOperator || !f.Expired() || f.NoTarget != nil:

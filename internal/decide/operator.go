@@ -13,8 +13,8 @@ import (
 // This file contains the rules for manual operations: canceling an action, resolving its hold, and
 // auditing it.
 
-// Cancel returns the step that cancels an action. Like an expiry, that requires proof that no request
-// was processed.
+// Cancel returns the step that cancels an action. Like an expiry, that requires proof that no
+// request was processed.
 func Cancel(f Facts, by, why string) (Step, error) {
 	switch a := f.Action; {
 	case a.Disputed():
@@ -27,7 +27,8 @@ func Cancel(f Facts, by, why string) (Step, error) {
 	return Step{Verb: Reject, Reason: receipt.ReasonCanceled, Message: Clip(why), By: by}, nil
 }
 
-// CheckDecision returns an error if an operator may not resolve the action's hold with the decision.
+// CheckDecision returns an error if an operator may not resolve the action's hold with the
+// decision.
 func (f Facts) CheckDecision(decision string) error {
 	a := f.Action
 	switch {

@@ -7,8 +7,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// A service's Retry-After is recorded with the hold. It therefore outlasts a restart, and binds every
-// worker and package recovery alike.
+// A service's Retry-After is recorded with the hold. It therefore outlasts a restart, and binds
+// every worker and package recovery alike.
 
 // pauseLeft returns what is left of the pause that was recorded with the action's hold.
 func (f Facts) pauseLeft() time.Duration {

@@ -8,7 +8,8 @@ import (
 
 // policy says how holds with a given reason are treated.
 type policy struct {
-	// transient holds are expected to resolve without an operator, unless they are marked as manual.
+	// transient holds are expected to resolve without an operator, unless they are marked as
+	// manual.
 	transient bool
 	// refusal means that the service refused the request, so it is resent only after a decision.
 	// Otherwise a payment that is declined today could succeed days later, when nobody wants it.

@@ -65,7 +65,8 @@ func (f Facts) reportedFailure(report *Result) (Step, error) {
 	reference := report.Receipt.Reference
 
 	// If the action is confirmed, the object of an earlier request may well have failed. But if the
-	// successful object fails, that is a return or a chargeback, which the program must handle itself.
+	// successful object fails, that is a return or a chargeback, which the program must handle
+	// itself.
 	isEarlierObject := a.IsOther(reference) && !slices.Contains(a.ExtraSuccesses, reference) && !f.oneObject()
 	isRepeated := a.HasFailed(reference) || (reference == "" && f.heldFor(receipt.ReasonRetryRejected))
 

@@ -6,8 +6,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file works out what the log and the contract prove about the action's requests: whether one may
-// have arrived, whether another is safe, and how many objects they can have created.
+// This file works out what the log and the contract prove about the action's requests: whether one
+// may have arrived, whether another is safe, and how many objects they can have created.
 
 // requests returns how many requests the service may have processed.
 func (f Facts) requests() int {
@@ -61,8 +61,9 @@ func (f Facts) KeyLeft() time.Duration {
 // Allowed reports whether a decision allows a request, and nobody has used that yet.
 func (f Facts) Allowed() bool { return f.Action.Allowed && !f.hasLapsed() && !f.mayBeSending() }
 
-// hasLapsed reports whether an operator's retry is still unsent, and has outlived the key that made it safe. The
-// operator may not have checked with the service, and something such as a 401 can delay the retry for days.
+// hasLapsed reports whether an operator's retry is still unsent, and has outlived the key that made
+// it safe. The operator may not have checked with the service, and something such as a 401 can
+// delay the retry for days.
 func (f Facts) hasLapsed() bool {
 	return f.Action.AllowedUnderKey && f.KeyLeft() <= 0 && !f.mayBeSending()
 }
@@ -90,14 +91,15 @@ func (f Facts) oneObject() bool {
 	return f.requests() <= 1 || f.underOneKey()
 }
 
-// underOneKey reports whether the last request began while the key of the first one was still valid.
+// underOneKey reports whether the last request began while the key of the first one was still
+// valid.
 func (f Facts) underOneKey() bool {
 	a := f.Action
 	kept := f.Terms.Kept()
 
-	// The log records only the time at which a request was given up, which after a crash may be days
-	// after it began. But if nothing except the key can have allowed a retry, the key was valid.
-	// That depends on the recorded terms, by which the other workers may have decided.
+	// The log records only the time at which a request was given up, which after a crash may be
+	// days after it began. But if nothing except the key can have allowed a retry, the key was
+	// valid. That depends on the recorded terms, by which the other workers may have decided.
 	onlyKeyAllows := a.Forced == 0 && !a.Terms.Repeatable && a.Terms.Settles == 0 && a.Terms.Kept() == kept
 
 	switch {
@@ -117,7 +119,8 @@ func (f Facts) oneRequestAfterProof() bool {
 }
 
 // followsProof reports whether a result is about a request that was sent after the earlier ones had
-// been proved void. A late response to an earlier request isn't, and a report can't show that it is.
+// been proved void. A late response to an earlier request isn't, and a report can't show that it
+// is.
 func (f Facts) followsProof(r *Result) bool {
 	return f.Action.Void > 0 && r.Attempt >= f.Action.ProofAttempt
 }

@@ -50,7 +50,8 @@ type Result struct {
 
 	// SafeText is the part of Response whose links Message doesn't hide. It may be empty.
 	SafeText string
-	// KeyReplaced reports that the request may have been processed without its recorded idempotency key.
+	// KeyReplaced reports that the request may have been processed without its recorded idempotency
+	// key.
 	KeyReplaced bool
 	// IsObject reports, for Rejected, that the service has an object that has failed. Otherwise it
 	// may only have refused this one request.
@@ -71,8 +72,8 @@ func (r *Result) Message() string {
 	return ErrorText(r.Err, r.path, r.SafeText)
 }
 
-// ErrorText returns the text of an error from outside, in the form to record. See [headers.HideURLs] for
-// ownPath and safe.
+// ErrorText returns the text of an error from outside, in the form to record. See
+// [headers.HideURLs] for ownPath and safe.
 func ErrorText(err error, ownPath string, safe ...string) string {
 	text := err.Error()
 	if e, ok := errors.AsType[*url.Error](err); ok && !strings.Contains(e.URL, "://") { // as after a redirect
@@ -84,23 +85,25 @@ func ErrorText(err error, ownPath string, safe ...string) string {
 // Is reports whether r has the given proof. r may be nil.
 func (r *Result) Is(p Proof) bool { return r != nil && r.Proof == p }
 
-// Failed reports whether the result of a lookup is no answer, although the next may be one. r may be nil.
+// Failed reports whether the result of a lookup is no answer, although the next may be one. r may
+// be nil.
 func (r *Result) Failed() bool {
 	return r.Is(Unknown) && r.Reason != receipt.ReasonNoLookup && r.Reason != receipt.ReasonKeyExpired
 }
 
-// isUnclear reports whether the contract knows the state in r, but not whether it had an effect. r may
-// be nil.
+// isUnclear reports whether the contract knows the state in r, but not whether it had an effect. r
+// may be nil.
 func (r *Result) isUnclear() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonUnclearRefusal }
 
-// MayBeBlind reports whether a lookup has found nothing, but might not have seen the effect even if it
-// exists. Such an absence never becomes final. r may be nil.
+// MayBeBlind reports whether a lookup has found nothing, but might not have seen the effect even if
+// it exists. Such an absence never becomes final. r may be nil.
 func (r *Result) MayBeBlind() bool { return r.Is(Absent) && errors.Is(r.Err, receipt.ReasonNoLookup) }
 
 // isThrottled reports whether a lookup was turned away because of a rate limit. r may be nil.
 func (r *Result) isThrottled() bool { return r.Is(Unknown) && r.Reason == receipt.ReasonThrottled }
 
-// isOutage reports whether a lookup has failed in a way that passes without anybody's help. r may be nil.
+// isOutage reports whether a lookup has failed in a way that passes without anybody's help. r may
+// be nil.
 func (r *Result) isOutage() bool {
 	return r.Is(Unknown) && reasons[r.Reason].transient && r.Reason != receipt.ReasonAuth
 }
@@ -159,8 +162,8 @@ func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err e
 	return indirect(result)
 }
 
-// withoutID replaces a final verdict on a lookup's body that has neither an ID nor a key. Such a body ends no
-// action, because it may be an empty list, or an error of the lookup itself.
+// withoutID replaces a final verdict on a lookup's body that has neither an ID nor a key. Such a
+// body ends no action, because it may be an empty list, or an error of the lookup itself.
 func withoutID(c receipt.Contract, r receipt.Request, verdict *Result) *Result {
 	switch {
 	case verdict.Is(Confirmed) && c.Reference != "":
@@ -169,7 +172,8 @@ func withoutID(c receipt.Contract, r receipt.Request, verdict *Result) *Result {
 		return unexpected(errors.New("lookup returned a receipt without a reference or a key: set Contract.Reference, or the receipt's Reference"))
 	}
 
-	// A service that assigns IDs only on success may mean it, and the action would then stay pending in silence.
+	// A service that assigns IDs only on success may mean it, and the action would then stay
+	// pending in silence.
 	reason := receipt.ReasonUnexpectedResponse
 	if r.Pending != nil {
 		reason = receipt.ReasonUnclearRefusal
@@ -203,8 +207,8 @@ func interpret(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err 
 		got, err = c.JudgeObject(r, *got)
 		isObject = true
 	case proofOf(err) == Rejected && got != nil && len(got.Body) > 0:
-		// Contract.Judge has rejected the response, either because ParseObject found a failed object or
-		// because the request was refused. Ask ParseObject again to find out which.
+		// Contract.Judge has rejected the response, either because ParseObject found a failed
+		// object or because the request was refused. Ask ParseObject again to find out which.
 		_, verdict := c.JudgeObject(r, *got)
 		isObject = proofOf(verdict) == Rejected
 	}

@@ -9,43 +9,45 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Many services count lookups and writes against the same rate limit. These rules keep recovery from
-// spending all of that limit on lookups.
+// Many services count lookups and writes against the same rate limit. These rules keep recovery
+// from spending all of that limit on lookups.
 
 // resumesRetry reports whether the next request merely repeats a retry that ran into a rate limit,
-// and so needs no lookup of its own. That lookup would use up the quota again, and the retry would be
-// turned away again, until the key expired.
+// and so needs no lookup of its own. That lookup would use up the quota again, and the retry would
+// be turned away again, until the key expired.
 //
-// This only skips the lookup. The request must still be safe for one of the usual reasons. If it won't be
-// by the end of the pause, a lookup is the only way left to learn the outcome.
+// This only skips the lookup. The request must still be safe for one of the usual reasons. If it
+// won't be by the end of the pause, a lookup is the only way left to learn the outcome.
 func (f Facts) resumesRetry() bool {
 	staysSafe := f.Terms.Repeatable || f.KeyLeft() > f.pauseLeft()
 	return f.Action.Throttled && !f.mayBeSending() && !f.Expired() && staysSafe && !f.settledSinceHold() && !f.isLookupDue()
 }
 
-// isLookupDue reports whether a throttled request is followed by a lookup after all. If it may have arrived,
-// its status may be one that the service has stored after the effect, and replays until the key expires. So
-// lookups only become rarer: there is one after requests 1, 2, 4, 8 and so on.
+// isLookupDue reports whether a throttled request is followed by a lookup after all. If it may have
+// arrived, its status may be one that the service has stored after the effect, and replays until
+// the key expires. So lookups only become rarer: there is one after requests 1, 2, 4, 8 and so on.
 func (f Facts) isLookupDue() bool {
 	return !f.Action.Hold.Unsent && bits.OnesCount(uint(f.Action.Sent)) == 1
 }
 
-// settledSinceHold reports whether SettlesWithin has passed since the action's last hold was recorded. A
-// lookup can then prove what the previous one couldn't: that the earlier requests had no effect. Without
-// that proof, a retry that is declined would need manual review.
+// settledSinceHold reports whether SettlesWithin has passed since the action's last hold was
+// recorded. A lookup can then prove what the previous one couldn't: that the earlier requests had
+// no effect. Without that proof, a retry that is declined would need manual review.
 func (f Facts) settledSinceHold() bool {
 	a := f.Action
 	return f.hasSettled() && time.Duration(a.HeldMS-a.LastSendMS)*time.Millisecond <= f.Terms.Settles
 }
 
-// keepHoldIfThrottled takes the step for an action in doubt, and leaves an existing hold as it is if the
-// only news is a throttled lookup. Otherwise the hold would change with every other check: the log would
-// grow, alerts would come and go, and an operator's decision would name a hold that has been replaced.
+// keepHoldIfThrottled takes the step for an action in doubt, and leaves an existing hold as it is
+// if the only news is a throttled lookup. Otherwise the hold would change with every other check:
+// the log would grow, alerts would come and go, and an operator's decision would name a hold that
+// has been replaced.
 func (f Facts) keepHoldIfThrottled(step Step) Step {
 	replacesHold := step.Verb == Hold && step.Resolve == "" && f.Action.Status == history.Held
 	hasOtherNews := f.Response != nil && !f.Response.Is(Unprocessed)
 
-	// AtLeastOnce has its own limit on waiting for a lookup, and its resends must be able to run out.
+	// AtLeastOnce has its own limit on waiting for a lookup, and its resends must be able to run
+	// out.
 	isResending := f.InDoubt == intentlog.AtLeastOnce && (reasons[step.Reason].transient || reasons[f.Action.Hold.Reason].transient)
 
 	if replacesHold && f.Lookup.isThrottled() && !hasOtherNews && !isResending {

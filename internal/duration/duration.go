@@ -1,7 +1,8 @@
 // Package duration validates the durations that users set.
 //
-// A time.Duration counts nanoseconds, so a number of seconds without a unit compiles, and is a billion
-// times too short. With a short retention, lease or settling time, the library would repeat effects.
+// A time.Duration counts nanoseconds, so a number of seconds without a unit compiles, and is a
+// billion times too short. With a short retention, lease or settling time, the library would repeat
+// effects.
 package duration
 
 import (
@@ -9,8 +10,8 @@ import (
 	"time"
 )
 
-// Check returns an error unless d is zero, which selects the default, or at least least. name is that of
-// the setting.
+// Check returns an error unless d is zero, which selects the default, or at least least. name is
+// that of the setting.
 func Check(name string, d, least time.Duration) error {
 	if d == 0 || d >= least {
 		return nil

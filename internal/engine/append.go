@@ -27,9 +27,9 @@ import (
 //
 // After an error the journal has forgotten its state, so j.state is nil until the next read.
 
-// errStartOver means that the job has changed, or may have, so the call must decide again. The loops
-// that read a job act on it, and it never leaves the engine. It is distinct from [store.ErrConflict],
-// which the errors of user code may wrap.
+// errStartOver means that the job has changed, or may have, so the call must decide again. The
+// loops that read a job act on it, and it never leaves the engine. It is distinct from
+// [store.ErrConflict], which the errors of user code may wrap.
 var errStartOver = errors.New("the job has changed")
 
 // event is an event to append, without its position.
@@ -62,12 +62,12 @@ func (j *journal) workerClaim() history.Claim {
 }
 
 // append stores events for this call. It prepends claim if the call doesn't hold the job's claim.
-// Without events, it always appends claim. That is how a call gets a new grant for a retry, or gives
-// up the one that it has.
+// Without events, it always appends claim. That is how a call gets a new grant for a retry, or
+// gives up the one that it has.
 //
-// After errStartOver, the caller must read the job and decide again. append also returns errStartOver
-// if the store failed and the events aren't in the log, although they may still be stored later.
-// After a nil error, the state may already include later events from other calls.
+// After errStartOver, the caller must read the job and decide again. append also returns
+// errStartOver if the store failed and the events aren't in the log, although they may still be
+// stored later. After a nil error, the state may already include later events from other calls.
 func (j *journal) append(ctx context.Context, claim history.Claim, events ...event) error {
 	if !j.hasClaim() || len(events) == 0 {
 		return j.appendWithClaim(ctx, claim, events)
@@ -106,8 +106,8 @@ func (j *journal) appendAsIs(ctx context.Context, events []event) error {
 	return nil
 }
 
-// verify asks the store whether the job is unchanged, by making an empty append. It returns the same
-// errors as append.
+// verify asks the store whether the job is unchanged, by making an empty append. It returns the
+// same errors as append.
 func (j *journal) verify(ctx context.Context) error {
 	if err := j.write(ctx, j.state.Head, nil, store.Index{}); err != nil {
 		return j.checkFailedAppend(ctx, store.Event{}, err) // There is no event to find, so this never returns nil.
@@ -180,8 +180,8 @@ func (j *journal) write(ctx context.Context, after store.Head, batch []store.Eve
 // event.
 //
 // Unless the error is a conflict, the events may have been stored and only the acknowledgment lost,
-// so checkFailedAppend reads the job to see. It returns nil if they are there. If they aren't, it returns
-// errStartOver, which makes the caller decide again. Any other error means that the log is
+// so checkFailedAppend reads the job to see. It returns nil if they are there. If they aren't, it
+// returns errStartOver, which makes the caller decide again. Any other error means that the log is
 // unavailable.
 func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, failure error) error {
 	j.forget()
@@ -230,16 +230,16 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 // postponeDeletion keeps the job in the log for as long as a failed append could start it again.
 //
 // Suppose that a queue redelivers a job that ended yesterday. The call assumes that the job is new,
-// and its append times out. If the job were deleted now, that append could still be stored, and Run would
-// send the request a second time. So the call appends an empty claim, which restarts
+// and its append times out. If the job were deleted now, that append could still be stored, and Run
+// would send the request a second time. So the call appends an empty claim, which restarts
 // [history.MinRetention]. An open job needs none, because its last event is still to come.
 func (j *journal) postponeDeletion(ctx context.Context) error {
 	if !j.mayRestartJob {
 		return nil
 	}
 
-	// The claim has a journal of its own, because this call would take it for a sign that its append
-	// was stored.
+	// The claim has a journal of its own, because this call would take it for a sign that its
+	// append was stored.
 	other := j.engine.newJournal(j.job)
 	err := other.update(ctx, func() error {
 		if other.state.Index().State != store.Ended {
@@ -251,9 +251,9 @@ func (j *journal) postponeDeletion(ctx context.Context) error {
 	return err
 }
 
-// loadAfterFailure reads the job after an append has failed. The log is probably unavailable, so it keeps
-// trying for a while. If it gives up, or if the failure is permanent, it returns the failure of the
-// append.
+// loadAfterFailure reads the job after an append has failed. The log is probably unavailable, so it
+// keeps trying for a while. If it gives up, or if the failure is permanent, it returns the failure
+// of the append.
 func (j *journal) loadAfterFailure(ctx context.Context, failure error) (h store.History, asked time.Time, err error) {
 	for tries := 0; isTransient(failure) && !j.hasFailedTooLong(); tries++ {
 		h, asked, err = j.load(ctx)

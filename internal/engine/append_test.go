@@ -13,8 +13,8 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// Each row is something that an append can meet. The call then continues as the engine's callers do: it
-// appends again, unless it finds its claim in the log.
+// Each row is something that an append can meet. The call then continues as the engine's callers
+// do: it appends again, unless it finds its claim in the log.
 func TestAppend(t *testing.T) {
 	errLost := errors.New("no response")
 	for name, row := range map[string]struct {

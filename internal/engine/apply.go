@@ -14,8 +14,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file contains the two ways in which package recovery gets a [Claim]: by applying a [Plan], and
-// by recording a new action.
+// This file contains the two ways in which package recovery gets a [Claim]: by applying a [Plan],
+// and by recording a new action.
 
 // Apply records the decision, provided that the job hasn't changed since the plan was made. It
 // decides again first, because time has passed. If a request is to be sent, Apply returns the claim
@@ -37,12 +37,12 @@ func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 
 // applyRetry is applyPlan for a plan that sends a request.
 //
-// An append that is interrupted, as by a SIGTERM, may be stored anyway. Recovery would then assume that its
-// claim has sent a request, and might ask for a review. So the append gets time to finish, and if the caller
-// has left by then, the claim is given back.
+// An append that is interrupted, as by a SIGTERM, may be stored anyway. Recovery would then assume
+// that its claim has sent a request, and might ask for a review. So the append gets time to finish,
+// and if the caller has left by then, the claim is given back.
 //
-// [Engine.Record] must not do the same. Its append also records the request, so a call that has timed out on
-// a locked log would be sent later, when otherwise it leaves no trace.
+// [Engine.Record] must not do the same. Its append also records the request, so a call that has
+// timed out on a locked log would be sent later, when otherwise it leaves no trace.
 func (s *resolver) applyRetry(ctx context.Context) (*Claim, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, actionError(s.action, err)
@@ -64,12 +64,12 @@ func (s *resolver) applyRetry(ctx context.Context) (*Claim, error) {
 // errOutdated reports that a plan no longer fits its job.
 var errOutdated = fmt.Errorf("%w: the decision is out of date; call Recover again", store.ErrConflict)
 
-// applyPlan takes a step that was planned when the job ended at head. It returns a claim if a request
-// is to be sent, and otherwise the action's outcome as an error.
+// applyPlan takes a step that was planned when the job ended at head. It returns a claim if a
+// request is to be sent, and otherwise the action's outcome as an error.
 //
-// It works in two phases. claimPlanned appends the claim for a planned request, and recordPlanned then
-// either hands that claim out or records another step. Each phase starts over after a conflict, and
-// finds out with changedSince whether the plan still applies.
+// It works in two phases. claimPlanned appends the claim for a planned request, and recordPlanned
+// then either hands that claim out or records another step. Each phase starts over after a
+// conflict, and finds out with changedSince whether the plan still applies.
 func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head store.Head) (*Claim, error) {
 	var claim *Claim
 	var err error
@@ -94,8 +94,8 @@ func (s *resolver) applyPlan(ctx context.Context, planned decide.Verb, head stor
 	return nil, s.outcome().Err()
 }
 
-// claimPlanned appends the claim for a planned request, unless the call already has it or the request
-// is no longer to be sent.
+// claimPlanned appends the claim for a planned request, unless the call already has it or the
+// request is no longer to be sent.
 func (s *resolver) claimPlanned(ctx context.Context, head store.Head) error {
 	a := s.journal.state.Action(s.action)
 	next := decide.Next(s.facts(a))
@@ -139,9 +139,9 @@ func (s *resolver) changedSince(head store.Head) bool {
 }
 
 // Record records a new action, and returns the claim for its first request. If another call has
-// already recorded the action, Record returns its outcome instead. An error is the one that Do would
-// return: the outcome of an action that has expired, for example, or that of an earlier action
-// which is still open.
+// already recorded the action, Record returns its outcome instead. An error is the one that Do
+// would return: the outcome of an action that has expired, for example, or that of an earlier
+// action which is still open.
 func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
 	job, name := ids.Split(in.Action)
 	if err := checkNames(job, name); err != nil {
@@ -187,8 +187,8 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 		return nil, before, err
 	}
 
-	// Continue as if a plan had said Send. There is no earlier head to compare with, so the zero Head
-	// makes the plan apply only for as long as this call has the claim.
+	// Continue as if a plan had said Send. There is no earlier head to compare with, so the zero
+	// Head makes the plan apply only for as long as this call has the claim.
 	s := j.resolverOf(j.state.Action(in.Action))
 	s.svc = svc
 	claim, err := s.applyPlan(ctx, decide.Send, store.Head{})

@@ -32,11 +32,11 @@ type Claim struct {
 	isOwn  bool           // the result comes from Send or Do
 	cause  error          // see Outcome.Cause
 
-	// unclaimed reports that a doubt has followed a result which said that the request had no effect,
-	// and that the doubt isn't recorded yet.
+	// unclaimed reports that a doubt has followed a result which said that the request had no
+	// effect, and that the doubt isn't recorded yet.
 	unclaimed bool
-	// wasUnsent reports that a result has said that the request wasn't processed, so that the log may not
-	// count it.
+	// wasUnsent reports that a result has said that the request wasn't processed, so that the log
+	// may not count it.
 	wasUnsent bool
 }
 
@@ -55,14 +55,15 @@ func (c *Claim) Do(client *http.Client, req *http.Request) (Outcome, error) {
 	return c.use(req.Context(), func() *decide.Result { return c.sendWithClient(client, req) })
 }
 
-// use calls send and records its result. If the claim has been used before, it only records that earlier
-// result, in case the log failed.
+// use calls send and records its result. If the claim has been used before, it only records that
+// earlier result, in case the log failed.
 func (c *Claim) use(ctx context.Context, send func() *decide.Result) (Outcome, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if c.result == nil {
-		// The program's transport may end this goroutine, and the request may have been sent by then.
+		// The program's transport may end this goroutine, and the request may have been sent by
+		// then.
 		c.result = &decide.Result{Reason: receipt.ReasonTransport, Err: ErrGoexit}
 		c.isOwn = true
 		c.result = send()
@@ -71,7 +72,8 @@ func (c *Claim) use(ctx context.Context, send func() *decide.Result) (Outcome, e
 	return c.record(ctx)
 }
 
-// Finish records the result of a request that the program has sent, and returns the action's outcome.
+// Finish records the result of a request that the program has sent, and returns the action's
+// outcome.
 func (c *Claim) Finish(ctx context.Context, got *receipt.Receipt, sendErr error) (Outcome, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,8 +112,8 @@ func (c *Claim) interpret(got *receipt.Receipt, sendErr error) {
 // addResult combines a result with that of an earlier Finish, if there was one.
 //
 // A program may call Finish again because the log has failed. But it may also have sent a second
-// request, although it must not. So a later result never makes the action look safer than an earlier
-// one, unless it is a receipt.
+// request, although it must not. So a later result never makes the action look safer than an
+// earlier one, unless it is a receipt.
 func (c *Claim) addResult(result *decide.Result) {
 	hadNoEffect := func(r *decide.Result) bool { return r.Is(decide.Unprocessed) || r.Is(decide.Rejected) }
 	isReceipt := result.Is(decide.Confirmed) || (result.Is(decide.Pending) && !c.result.Is(decide.Confirmed))
@@ -145,7 +147,8 @@ func (c *Claim) sendWithTarget(ctx context.Context) *decide.Result {
 	if err := c.checkValid(ctx); err != nil {
 		return decide.NotSent(receipt.ReasonUnreachable, err)
 	}
-	// Many clients ignore their context and succeed anyway. If ctx ended the wait, that success would be lost.
+	// Many clients ignore their context and succeed anyway. If ctx ended the wait, that success
+	// would be lost.
 	return svc.callSend(context.WithoutCancel(ctx), c.Request)
 }
 
@@ -182,8 +185,8 @@ func (c *Claim) sendWithClient(client *http.Client, req *http.Request) *decide.R
 	return c.sendHTTP(req.Context(), svc, outgoing)
 }
 
-// sendHTTP sends one HTTP request. It follows the order of [resolver.send] and uses the same HTTP code, but
-// has no limiter to ask for a permit.
+// sendHTTP sends one HTTP request. It follows the order of [resolver.send] and uses the same HTTP
+// code, but has no limiter to ask for a permit.
 func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Outgoing) *decide.Result {
 	outgoing.BeginBy = c.s.beginBy()
 	prepared, notSent := svc.prepare(ctx, outgoing)
@@ -197,21 +200,24 @@ func (c *Claim) sendHTTP(ctx context.Context, svc *Service, outgoing httpcall.Ou
 
 	result, redirect := svc.send(ctx, prepared, c.Request)
 	if redirect != nil {
-		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it whatever the contract says.
+		// A claim follows no redirect. If this one counted as unsent, recovery would repeat it
+		// whatever the contract says.
 		result.Proof = decide.Unknown
 	}
 	return result
 }
 
-// hasUnrecordedKey reports whether the program has a key of its own for the action's first request, but
-// hasn't recorded it. It may have sent that key before it used this library. If the action merely stayed
-// unsent, recovery would send it with the default key, and the service would perform it again.
+// hasUnrecordedKey reports whether the program has a key of its own for the action's first request,
+// but hasn't recorded it. It may have sent that key before it used this library. If the action
+// merely stayed unsent, recovery would send it with the default key, and the service would perform
+// it again.
 func (c *Claim) hasUnrecordedKey(req *http.Request) bool {
 	r := c.Request
 	return r.Key == r.Intent.Action && !r.MayHaveArrived && httpcall.HasOtherKey(req, r, c.s.svc.Contract)
 }
 
-// serviceFor returns a service that sends the program's request, or an error if that must not be sent.
+// serviceFor returns a service that sends the program's request, or an error if that must not be
+// sent.
 func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, httpcall.Outgoing, error) {
 	contract := c.s.svc.Contract
 	if c.s.svc.TrustLog {
@@ -236,8 +242,8 @@ func (c *Claim) serviceFor(client *http.Client, req *http.Request) (*Service, ht
 // claim for a long time. Meanwhile the idempotency key may expire, or another program may take the
 // job over and send the request itself.
 //
-// It corresponds to secureClaim and the final check in [resolver.send], but never appends a new claim.
-// A claim that is used at once costs no round trip.
+// It corresponds to secureClaim and the final check in [resolver.send], but never appends a new
+// claim. A claim that is used at once costs no round trip.
 func (c *Claim) checkValid(ctx context.Context) error {
 	s := c.s
 	if elapsed(c.issued) > moment {
@@ -275,8 +281,8 @@ func (c *Claim) recordResult(ctx context.Context) error {
 	c.wasUnsent = c.wasUnsent || c.result.Is(decide.Unprocessed)
 	c.s.noteResponse(c.grant, c.result)
 
-	// A transaction gives up as soon as it can't read the job, which happens in any switchover. But only this
-	// process knows the result, so it keeps trying until the time limit.
+	// A transaction gives up as soon as it can't read the job, which happens in any switchover. But
+	// only this process knows the result, so it keeps trying until the time limit.
 	for tries := 0; ; tries++ {
 		err := c.appendResult(ctx)
 		if !isTransient(err) || backoff.Sleep(ctx, backoff.Exponential(minBackoff, maxBackoff, tries)) != nil {
@@ -299,7 +305,8 @@ func (c *Claim) appendResult(ctx context.Context) error {
 	})
 }
 
-// nextStep returns the step that records the request's result, or false if there is nothing to record.
+// nextStep returns the step that records the request's result, or false if there is nothing to
+// record.
 func (c *Claim) nextStep(a *history.Action) (_ decide.Step, ok bool) {
 	facts := c.s.facts(a)
 	next := decide.Next(facts)
@@ -312,8 +319,8 @@ func (c *Claim) nextStep(a *history.Action) (_ decide.Step, ok bool) {
 	case next.Verb == decide.Done:
 		return next, false
 	case next.Verb != decide.Reject:
-		// A Worker would continue with a lookup or a retry. Here that is left to Recover, which may be given
-		// a lookup that the contract doesn't have.
+		// A Worker would continue with a lookup or a retry. Here that is left to Recover, which may
+		// be given a lookup that the contract doesn't have.
 		next = decide.Later(facts, c.result)
 	}
 
@@ -321,8 +328,8 @@ func (c *Claim) nextStep(a *history.Action) (_ decide.Step, ok bool) {
 		return next, c.s.journal.madeClaim() // Otherwise another call may be sending a request.
 	}
 
-	// The end of the request is already recorded, for example by a webhook that overtook the response.
-	// A failure is still news, but only if the log counts the request. If it doesn't, this failure would
-	// pass for that of another request.
+	// The end of the request is already recorded, for example by a webhook that overtook the
+	// response. A failure is still news, but only if the log counts the request. If it doesn't,
+	// this failure would pass for that of another request.
 	return next, next.HasFailure() && !c.wasUnsent
 }

@@ -27,8 +27,8 @@ func (c *clock) latest() time.Time { return c.bound.Add(elapsed(c.boundAt)) }
 // earliest returns a lower bound on the store's time. Use it to check that a wait is over.
 func (c *clock) earliest() time.Time { return c.reading.Add(time.Since(c.got)) }
 
-// localTimeOf returns an upper bound for the local time at which an event was committed. The event must have
-// been in the log at the last reading.
+// localTimeOf returns an upper bound for the local time at which an event was committed. The event
+// must have been in the log at the last reading.
 func (c *clock) localTimeOf(commitMS int64) time.Time {
 	committed := time.UnixMilli(commitMS).Add(time.Second) // A store may report a time that is this early.
 	return c.got.Add(-max(c.reading.Sub(committed), 0))
@@ -37,8 +37,8 @@ func (c *clock) localTimeOf(commitMS int64) time.Time {
 // elapsed returns the time since t. See [between].
 func elapsed(t time.Time) time.Duration { return between(t, time.Now()) }
 
-// between returns the time from start to end by the monotonic clock or the wall clock, whichever is longer.
-// The monotonic clock may stop while the machine is suspended.
+// between returns the time from start to end by the monotonic clock or the wall clock, whichever is
+// longer. The monotonic clock may stop while the machine is suspended.
 func between(start, end time.Time) time.Duration {
 	return max(end.Sub(start), end.Round(0).Sub(start.Round(0)), 0)
 }

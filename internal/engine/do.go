@@ -25,16 +25,16 @@ type Request struct {
 	// IsSDKRetry reports that the service has already responded to the SDK within this Worker.Call.
 	// The SDK follows its own backoff then, so the target's pause and breaker don't apply.
 	IsSDKRetry bool
-	// WasRecorded reports that an earlier attempt of this Worker.Call saw the action in the log. If it
-	// is missing now, its job was deleted while the SDK was backing off.
+	// WasRecorded reports that an earlier attempt of this Worker.Call saw the action in the log. If
+	// it is missing now, its job was deleted while the SDK was backing off.
 	WasRecorded bool
 
 	asked *askedActions // of the run that makes the request; nil outside of a Worker.Job
 }
 
 // Do performs one action of a job and returns its outcome. If the outcome is already recorded, Do
-// returns it and sends nothing. An error means that the outcome could not be determined or recorded;
-// the Outcome may then still describe a hold that the call recorded.
+// returns it and sends nothing. An error means that the outcome could not be determined or
+// recorded; the Outcome may then still describe a hold that the call recorded.
 //
 // After ctx ends, Do starts no new request, but it waits for one in flight and records its outcome.
 // Callers that must return promptly run Do in a separate goroutine.
@@ -104,9 +104,9 @@ func checkNames(job, name string) error {
 
 // do records an action if it is new, and then resolves it.
 //
-// If the job isn't as the journal assumed, the append fails with a conflict, and the transaction starts
-// over with the job as it is. That is how a repeated call finds the recorded outcome, unless the
-// job is still cached.
+// If the job isn't as the journal assumed, the append fails with a conflict, and the transaction
+// starts over with the job as it is. That is how a repeated call finds the recorded outcome, unless
+// the job is still cached.
 func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	want.Action = ids.Action(j.job, want.Name)
 	svc, noTarget := j.engine.Service(ctx, want.Target)
@@ -149,8 +149,8 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 	})
 }
 
-// doRecorded continues with an action that is recorded, by this call or an earlier one. It returns the
-// action's outcome if it has one, and otherwise resolves it.
+// doRecorded continues with an action that is recorded, by this call or an earlier one. It returns
+// the action's outcome if it has one, and otherwise resolves it.
 func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
 	a := j.state.Action(want.Action)
 	if err := svc.checkSame(a, want); err != nil {
@@ -179,12 +179,14 @@ func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (
 	return out, actionError(want.Action, err)
 }
 
-// needsRead reports whether a call must read its job instead of starting from a guess. There are two
-// such cases:
+// needsRead reports whether a call must read its job instead of starting from a guess. There are
+// two such cases:
 //
-//   - The request is invalid. The caller will get ErrNoEffect, so the call must be sure that nothing is
-//     recorded under that name. An empty append might not notice that the job has lost events.
-//   - The intent expires. The call needs the store's clock, and an append may report too early a time.
+//   - The request is invalid. The caller will get ErrNoEffect, so the call must be sure that
+//     nothing is recorded under that name. An empty append might not notice that the job has lost
+//     events.
+//   - The intent expires. The call needs the store's clock, and an append may report too early a
+//     time.
 func needsRead(want *Request, invalid error) bool { return invalid != nil || !want.Expires.IsZero() }
 
 func actionError(action string, err error) error {
@@ -221,9 +223,9 @@ func (j *journal) isBlocked() bool {
 	return j.state.Open() != nil || j.state.Blocker() != nil || !j.free()
 }
 
-// unblock tries to remove what blocks the job, by resolving its open action or waiting for the other
-// worker. If it makes progress, it returns errStartOver. Otherwise it returns the outcome that the wanted
-// action has to wait for.
+// unblock tries to remove what blocks the job, by resolving its open action or waiting for the
+// other worker. If it makes progress, it returns errStartOver. Otherwise it returns the outcome
+// that the wanted action has to wait for.
 func (j *journal) unblock(ctx context.Context, wanted string) (blocker Outcome, err error) {
 	switch open := j.state.Open(); {
 	case j.state.Blocker() != nil:
@@ -244,9 +246,9 @@ func (j *journal) unblock(ctx context.Context, wanted string) (blocker Outcome, 
 }
 
 // Enqueue records an action for any worker to perform. It never ends another call's grant, so it
-// doesn't need to wait for that call. If there is no grant, it appends a claim that names no worker, and a
-// Worker.Job that is running claims the job again with its next event. If the action is already recorded
-// with the same request, Enqueue returns nil.
+// doesn't need to wait for that call. If there is no grant, it appends a claim that names no
+// worker, and a Worker.Job that is running claims the job again with its next event. If the action
+// is already recorded with the same request, Enqueue returns nil.
 func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent) error {
 	if err := checkNames(job, name); err != nil {
 		return err
@@ -277,8 +279,8 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 			return invalidError(in.Action, err)
 		}
 
-		// If a worker may be sending a request, append under its claim. A new claim would revoke its
-		// grant.
+		// If a worker may be sending a request, append under its claim. A new claim would revoke
+		// its grant.
 		events := []event{request}
 		if a := j.state.Open(); a == nil || a.Grant == 0 {
 			events = []event{{typ: store.Started, detail: encode(history.Claim{})}, request}

@@ -5,28 +5,30 @@
 // accepts its append only if that history hasn't changed. A call therefore needs no state from
 // earlier calls, and no locks between processes.
 //
-// A claim is the STARTED event with which a call takes a job. If it names a worker, and the job's open
-// action is ready to be sent, it carries a grant: permission to send one request. Package history
-// explains how grants are counted. An action's terms are the promises of its contract, as recorded
-// with the request.
+// A claim is the STARTED event with which a call takes a job. If it names a worker, and the job's
+// open action is ready to be sent, it carries a grant: permission to send one request. Package
+// history explains how grants are counted. An action's terms are the promises of its contract, as
+// recorded with the request.
 //
-// State lives at three levels. The [Engine] (e) is shared by all calls, a journal (j) is one call's view of
-// one job, and a resolver (s) is that call's work on one action.
+// State lives at three levels. The [Engine] (e) is shared by all calls, a journal (j) is one call's
+// view of one job, and a resolver (s) is that call's work on one action.
 //
 // To follow a call, read these files in order:
 //
 //   - do.go records the request of an action.
 //   - resolver.go is the loop that takes an open action to its outcome. Do, the requests of an SDK,
 //     recovery and takeovers all run it.
-//   - send.go sends one request: permit, Target.Ready (ready.go), credentials, claim, final check, send.
-//   - wait.go decides how long to wait between attempts, and when to leave the rest to a later call.
+//   - send.go sends one request: permit, Target.Ready (ready.go), credentials, claim, final check,
+//     send.
+//   - wait.go decides how long to wait between attempts, and when to leave the rest to a later
+//     call.
 //   - record.go turns a decision into events.
 //   - journal.go reads the events of one job, and append.go appends to them.
 //
 // A worker's recovery enters the resolver from recover.go. For package recovery, plan.go, apply.go
 // and claim.go take the same steps one at a time, and retrywait.go spaces out its retries.
-// operator.go and report.go record what operators and webhooks say, and program.go runs the steps of
-// a Worker.Job. docs/design.md walks through a call and a recovery.
+// operator.go and report.go record what operators and webhooks say, and program.go runs the steps
+// of a Worker.Job. docs/design.md walks through a call and a recovery.
 package engine
 
 import (
@@ -126,8 +128,8 @@ func New(log store.Store, opts Options) *Engine {
 	return e
 }
 
-// ExplainDelay takes the error of a call that has stopped waiting. If appends are failing, it adds their
-// error, because the log is then the likely cause.
+// ExplainDelay takes the error of a call that has stopped waiting. If appends are failing, it adds
+// their error, because the log is then the likely cause.
 func (e *Engine) ExplainDelay(err error) error {
 	if cause := e.appendErr.Load(); cause != nil {
 		return fmt.Errorf("%w: %w", err, *cause)
@@ -142,9 +144,9 @@ func (e *Engine) Busy(job string) bool { return e.locks.Held(job) }
 func (e *Engine) Running(job string) bool { return e.locks.Held(runLock(job)) }
 
 // Release releases the claims that calls couldn't release themselves, because the log was
-// unavailable. Otherwise other workers would leave those jobs alone for as long as this worker runs.
-// It also does what those calls left undone of [journal.postponeDeletion].
-// Release stops at the first transient error, and the next call continues from there.
+// unavailable. Otherwise other workers would leave those jobs alone for as long as this worker
+// runs. It also does what those calls left undone of [journal.postponeDeletion]. Release stops at
+// the first transient error, and the next call continues from there.
 func (e *Engine) Release(ctx context.Context) {
 	for range len(e.unreleased) {
 		j := <-e.unreleased

@@ -44,8 +44,8 @@ func newActionError(action string, end history.End) error {
 	return fmt.Errorf("action %q: %w; %s", action, finishedError(end), advice)
 }
 
-// GiveUp ends a job for good, so that it accepts no new action, except from Enqueue. It returns nil if the
-// job is given up afterward, whoever did that.
+// GiveUp ends a job for good, so that it accepts no new action, except from Enqueue. It returns nil
+// if the job is given up afterward, whoever did that.
 //
 // GiveUp doesn't wait for a function that is still running, because a function that hangs or
 // loops would then have no way out. That is safe: no request is in flight while no action is open,

@@ -14,8 +14,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// longOutage is how much longer than Expiry a process must have been silent before one that has only just
-// started takes over its jobs. See [Heartbeat.hasExpired].
+// longOutage is how much longer than Expiry a process must have been silent before one that has
+// only just started takes over its jobs. See [Heartbeat.hasExpired].
 const longOutage = 10 * time.Minute
 
 // Heartbeat reports to the log that a worker is alive, and tracks the other workers. Workers use
@@ -53,7 +53,8 @@ func (b *Heartbeat) Open(ctx context.Context) error {
 	return b.beat(ctx)
 }
 
-// Close records that this worker has ended. No heartbeat follows, because that would bring it back to life.
+// Close records that this worker has ended. No heartbeat follows, because that would bring it back
+// to life.
 func (b *Heartbeat) Close(ctx context.Context) error {
 	b.closed.Store(true)
 	if err := b.beating.Acquire(ctx, 1); err != nil {
@@ -151,8 +152,8 @@ func (b *Heartbeat) mayBeRunning(other store.Incarnation) bool {
 
 // Run sends heartbeats until stop is closed. It calls onSuccess after each successful one.
 //
-// A new note is published at once. A second heartbeat follows shortly, because other workers may have had the
-// same news at about the same time, as when they all start on a batch.
+// A new note is published at once. A second heartbeat follows shortly, because other workers may
+// have had the same news at about the same time, as when they all start on a batch.
 func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess func(context.Context)) {
 	interval := b.Expiry / 4
 	followUp := min(2*time.Second, interval)
@@ -182,8 +183,8 @@ func (b *Heartbeat) Run(ctx context.Context, stop <-chan struct{}, onSuccess fun
 	}
 }
 
-// Refresh sends a heartbeat now, which publishes the note and updates [Heartbeat.Others]. It reports whether
-// that has succeeded. If not, the last result still applies.
+// Refresh sends a heartbeat now, which publishes the note and updates [Heartbeat.Others]. It
+// reports whether that has succeeded. If not, the last result still applies.
 func (b *Heartbeat) Refresh(ctx context.Context) bool {
 	b.refreshIf(ctx, func() bool { return true })
 
@@ -194,8 +195,8 @@ func (b *Heartbeat) Refresh(ctx context.Context) bool {
 
 // refreshIf sends a heartbeat if one is needed, and waits for it. It calls isNeeded with mu held.
 //
-// Concurrent callers share a heartbeat. One that is in flight may meet their need, and one that begins
-// while they wait is as good as their own, even if it fails.
+// Concurrent callers share a heartbeat. One that is in flight may meet their need, and one that
+// begins while they wait is as good as their own, even if it fails.
 func (b *Heartbeat) refreshIf(ctx context.Context, isNeeded func() bool) {
 	begun := b.begun.Load()
 	mustSend := func() bool {
@@ -230,11 +231,12 @@ func (b *Heartbeat) Wake(ctx context.Context) {
 }
 
 // Ended reports whether the worker process that made a claim has ended. A process whose heartbeat
-// has expired counts as ended even if it holds its lock, or a frozen one would keep its jobs forever.
+// has expired counts as ended even if it holds its lock, or a frozen one would keep its jobs
+// forever.
 //
-// activeAt is the time of the last event that the claim's own call has written, and lastEvent that of the job's
-// last event. Both are upper bounds, by the local clock. A silence that was seen before lastEvent doesn't count: the
-// process may be a function that has since thawed.
+// activeAt is the time of the last event that the claim's own call has written, and lastEvent that
+// of the job's last event. Both are upper bounds, by the local clock. A silence that was seen
+// before lastEvent doesn't count: the process may be a function that has since thawed.
 func (b *Heartbeat) Ended(claim history.Claim, activeAt, lastEvent time.Time) bool {
 	id := claim.Incarnation
 	if id == b.Me.ID {
@@ -263,7 +265,8 @@ func (b *Heartbeat) Ended(claim history.Claim, activeAt, lastEvent time.Time) bo
 	return b.wasSilent(id, activeAt) && (isRefreshed || isAfter(b.sentAt, lastEvent))
 }
 
-// wasSilent reports whether the last heartbeat found an incarnation expired or removed. The caller holds mu.
+// wasSilent reports whether the last heartbeat found an incarnation expired or removed. The caller
+// holds mu.
 func (b *Heartbeat) wasSilent(incarnation string, activeAt time.Time) bool {
 	if other, known := b.others[incarnation]; known {
 		return b.hasExpired(other, activeAt)
@@ -273,11 +276,11 @@ func (b *Heartbeat) wasSilent(incarnation string, activeAt time.Time) bool {
 
 // hasExpired reports whether another process has been silent for too long. The caller holds mu.
 //
-// After an outage of the log, every worker's heartbeat is old, so this process first watches the log work for
-// long enough that the others can send a new one. But a cron job or a function may never run for that
-// long. Unless it has seen the log fail, it accepts a silence that few outages would explain. A recent event
-// of the claimant outweighs that silence, because the first heartbeat of a thawed function can fail on a stale
-// connection.
+// After an outage of the log, every worker's heartbeat is old, so this process first watches the
+// log work for long enough that the others can send a new one. But a cron job or a function may
+// never run for that long. Unless it has seen the log fail, it accepts a silence that few outages
+// would explain. A recent event of the claimant outweighs that silence, because the first heartbeat
+// of a thawed function can fail on a stale connection.
 func (b *Heartbeat) hasExpired(other store.Incarnation, activeAt time.Time) bool {
 	switch {
 	case b.steadySince.IsZero():
@@ -290,8 +293,8 @@ func (b *Heartbeat) hasExpired(other store.Incarnation, activeAt time.Time) bool
 	return other.Silent-longOutage > b.Expiry && !followsFailure && time.Since(activeAt) > b.Expiry
 }
 
-// isOutdated reports whether an incarnation may have started or expired since the last heartbeat. The caller
-// holds mu.
+// isOutdated reports whether an incarnation may have started or expired since the last heartbeat.
+// The caller holds mu.
 func (b *Heartbeat) isOutdated(incarnation string) bool {
 	other, known := b.others[incarnation]
 	if !known {
@@ -300,9 +303,10 @@ func (b *Heartbeat) isOutdated(incarnation string) bool {
 	return other.Silent <= b.Expiry && !b.mayBeRunning(other)
 }
 
-// Alive reports whether another process made a claim, and may still be running. Unlike [Heartbeat.Ended],
-// it doesn't wait to be sure of a silent process, because a worker that has just started must be able to
-// list the unfinished jobs. A listing takes nothing over, so it also accepts a silence that was seen earlier.
+// Alive reports whether another process made a claim, and may still be running. Unlike
+// [Heartbeat.Ended], it doesn't wait to be sure of a silent process, because a worker that has just
+// started must be able to list the unfinished jobs. A listing takes nothing over, so it also
+// accepts a silence that was seen earlier.
 func (b *Heartbeat) Alive(claim history.Claim) bool {
 	if claim.Incarnation == b.Me.ID || b.Ended(claim, time.Time{}, time.Time{}) {
 		return false

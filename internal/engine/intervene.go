@@ -9,8 +9,8 @@ import (
 	"github.com/intentlog/intentlog/internal/ids"
 )
 
-// isOtherSending reports whether another action of the job may have a request in flight. Recording a
-// decision or a report takes the job's claim, which would make that request look abandoned.
+// isOtherSending reports whether another action of the job may have a request in flight. Recording
+// a decision or a report takes the job's claim, which would make that request look abandoned.
 func (j *journal) isOtherSending(a *history.Action) bool {
 	open := j.state.Open()
 	return open != nil && open != a && open.Grant != 0

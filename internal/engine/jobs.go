@@ -13,13 +13,13 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// ErrTooRecent reports that a job has ended, but can't be deleted yet. Errors that match it also match
-// [store.ErrJobOpen].
+// ErrTooRecent reports that a job has ended, but can't be deleted yet. Errors that match it also
+// match [store.ErrJobOpen].
 var ErrTooRecent = errors.New("job was written too recently")
 
 // PrepareDelete checks that a job may be deleted, and drops the engine's copies of it. It returns
-// [store.ErrJobOpen] for a job that is still open, whose function is running in this process, or that is too
-// recent. The caller must delete the job only if exists is true.
+// [store.ErrJobOpen] for a job that is still open, whose function is running in this process, or
+// that is too recent. The caller must delete the job only if exists is true.
 func (e *Engine) PrepareDelete(ctx context.Context, job string) (exists bool, err error) {
 	if e.Running(job) {
 		return false, fmt.Errorf("job %q: %w", job, store.ErrJobOpen)
@@ -45,8 +45,8 @@ func (e *Engine) PrepareDelete(ctx context.Context, job string) (exists bool, er
 	return true, nil
 }
 
-// CheckDeletable returns [store.ErrJobOpen] if a history shows that its job is open, or that its last
-// event is younger than [history.MinRetention]. The history must not be empty.
+// CheckDeletable returns [store.ErrJobOpen] if a history shows that its job is open, or that its
+// last event is younger than [history.MinRetention]. The history must not be empty.
 func CheckDeletable(h *store.History) error {
 	if index, err := history.IndexOf(h); err == nil && index.State != store.Ended {
 		return fmt.Errorf("job %q: %w", h.Job, store.ErrJobOpen)
@@ -94,8 +94,8 @@ type Lister interface {
 	List(ctx context.Context, f store.Filter) ([]store.Entry, error)
 }
 
-// List calls fn for every index entry that matches the filter. A job that changes during the listing
-// may appear twice.
+// List calls fn for every index entry that matches the filter. A job that changes during the
+// listing may appear twice.
 func List(ctx context.Context, log Lister, f store.Filter, fn func(store.Entry)) error {
 	f.Limit = 10_000 // A store may go through its whole index for each page.
 	for {

@@ -18,8 +18,8 @@ import (
 // journal reads and appends the events of one job on behalf of one call. It is not safe for
 // concurrent use.
 //
-// A journal only ever holds a complete history, never the result of [store.WorkerStore.View]. That history
-// can be out of date, and each of its three uses is protected in one place:
+// A journal only ever holds a complete history, never the result of [store.WorkerStore.View]. That
+// history can be out of date, and each of its three uses is protected in one place:
 //
 //   - Before events are stored, the store checks that the job is unchanged.
 //   - Before a request is sent, [resolver.secureClaim] has the store make the same check.
@@ -51,11 +51,12 @@ type journal struct {
 	appendedAt time.Time // when the store acknowledged the call's last append
 	failures   failedAppends
 
-	// hasStrayAppend reports that a failed append may be stored without the call noticing. Only a later
-	// append that adds events rules that out, because it takes the same position or follows it.
+	// hasStrayAppend reports that a failed append may be stored without the call noticing. Only a
+	// later append that adds events rules that out, because it takes the same position or follows
+	// it.
 	hasStrayAppend bool
-	// mayRestartJob reports that such an append would be the job's first, and that nothing keeps the job
-	// from being deleted before it arrives. See [journal.postponeDeletion].
+	// mayRestartJob reports that such an append would be the job's first, and that nothing keeps
+	// the job from being deleted before it arrives. See [journal.postponeDeletion].
 	mayRestartJob bool
 }
 
@@ -65,7 +66,8 @@ func (e *Engine) newJournal(job string) *journal {
 }
 
 // assume starts a call from a guess about its job, so that the common case needs no read. The guess
-// is an empty job, or the state that an earlier call left behind. If it is nil, the job will be read.
+// is an empty job, or the state that an earlier call left behind. If it is nil, the job will be
+// read.
 func (j *journal) assume(state *history.Job, c clock) {
 	j.state = state
 	j.clock = c
@@ -73,7 +75,8 @@ func (j *journal) assume(state *history.Job, c clock) {
 }
 
 // resume prepares the journal for reuse. A [Program] or a [Claim] keeps one journal across several
-// calls, and the job may change between them, so the state from the last call counts only as a guess.
+// calls, and the job may change between them, so the state from the last call counts only as a
+// guess.
 func (j *journal) resume() {
 	j.assume(j.state, j.clock)
 	j.failures.reset()
@@ -118,10 +121,10 @@ func (j *journal) free() bool {
 // transact runs an optimistic transaction on the job. It calls try, which examines j.state and may
 // append to it, and calls it again with the new state for as long as it returns errStartOver.
 //
-// A result never rests on an assumed state. If try has appended or read, the store has confirmed the
-// state along the way. If it hasn't, transact asks the store before it lets the result stand. Otherwise
-// a call could report a rejection that an operator overturned before the call began, and the program
-// would charge a second card.
+// A result never rests on an assumed state. If try has appended or read, the store has confirmed
+// the state along the way. If it hasn't, transact asks the store before it lets the result stand.
+// Otherwise a call could report a rejection that an operator overturned before the call began, and
+// the program would charge a second card.
 func transact[T any](ctx context.Context, j *journal, try func() (T, error)) (T, error) {
 	var none T
 	for {
@@ -246,7 +249,8 @@ func (j *journal) busyError() error {
 	return fmt.Errorf("%w: %s is processing %q; try again later", intentlog.ErrJobBusy, j.claimant(), j.job)
 }
 
-// claimant names the holder of the job's claim, for a message. Only a Worker has a name worth showing.
+// claimant names the holder of the job's claim, for a message. Only a Worker has a name worth
+// showing.
 func (j *journal) claimant() string {
 	if j.state.Claim.Incarnation == "" {
 		return "another call"

@@ -43,8 +43,8 @@ func EndWith(ctx, stage context.Context) (_ context.Context, cancel context.Canc
 	}
 }
 
-// outlast returns a copy of ctx that ends only when grace has passed since ctx did. If ctx has already
-// ended, that time counts from now. The caller must call cancel.
+// outlast returns a copy of ctx that ends only when grace has passed since ctx did. If ctx has
+// already ended, that time counts from now. The caller must call cancel.
 func outlast(ctx context.Context, grace time.Duration) (_ context.Context, cancel context.CancelFunc) {
 	extended, cancelExtended := context.WithCancel(context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)))
 	stop := context.AfterFunc(ctx, func() {
@@ -66,7 +66,8 @@ func (e *Engine) interruption(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// isInterruption reports whether err only says that a call stopped early, and nothing about its job.
+// isInterruption reports whether err only says that a call stopped early, and nothing about its
+// job.
 func isInterruption(err error) bool {
 	return errors.Is(err, intentlog.ErrClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// maxUnanswered is how many lookups in a row a target may leave unanswered. At eight lookups at a time and
-// the default timeout, a dead service delays the others by less than a minute.
+// maxUnanswered is how many lookups in a row a target may leave unanswered. At eight lookups at a
+// time and the default timeout, a dead service delays the others by less than a minute.
 const maxUnanswered = 24
 
 var errNotAsked = errors.New("skipped, because the target's other lookups keep timing out or being throttled")
 
-// Lookups makes the lookups for one call of recovery.Recover, and stops asking a target that has stopped
-// answering. It is safe for concurrent use.
+// Lookups makes the lookups for one call of recovery.Recover, and stops asking a target that has
+// stopped answering. It is safe for concurrent use.
 type Lookups struct {
 	timeout time.Duration
 
@@ -32,9 +32,11 @@ func NewLookups(timeout time.Duration) *Lookups {
 	return &Lookups{timeout: cmp.Or(timeout, maxLookup), unanswered: map[string]int{}}
 }
 
-// ask looks up an open action, or counts its lookup as throttled if the target has stopped answering.
+// ask looks up an open action, or counts its lookup as throttled if the target has stopped
+// answering.
 func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
-	// An operator's resend goes out even if the lookup fails, so this is the last chance to find the effect.
+	// An operator's resend goes out even if the lookup fails, so this is the last chance to find
+	// the effect.
 	if l.hasStopped(s.req.Target) && !s.facts(a).Allowed() {
 		s.lookup = &decide.Result{Reason: receipt.ReasonThrottled, Err: errNotAsked}
 		return
@@ -64,7 +66,8 @@ func (l *Lookups) note(target string, isUnanswered bool) {
 	}
 }
 
-// isTimeout reports whether err comes from a time limit of the lookup's own, such as that of its client.
+// isTimeout reports whether err comes from a time limit of the lookup's own, such as that of its
+// client.
 func isTimeout(err error) bool {
 	var cause interface{ Timeout() bool }
 	return errors.As(err, &cause) && cause.Timeout()

@@ -61,11 +61,12 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	})
 }
 
-// Cancel rejects an action, provided that none of its requests can have arrived. If another call has claimed
-// the job, Cancel waits for it instead of taking its claim.
+// Cancel rejects an action, provided that none of its requests can have arrived. If another call
+// has claimed the job, Cancel waits for it instead of taking its claim.
 //
-// It doesn't wait for a call without a claim, such as one that stands in line for the target's limits, because that call
-// would then always send first. Both must append before they have any effect, and the store accepts only one.
+// It doesn't wait for a call without a claim, such as one that stands in line for the target's
+// limits, because that call would then always send first. Both must append before they have any
+// effect, and the store accepts only one.
 func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome, error) {
 	if err := checkNames(job, name); err != nil {
 		return Outcome{}, err
@@ -76,8 +77,8 @@ func (e *Engine) Cancel(ctx context.Context, job, name, by, why string) (Outcome
 		}
 	}
 
-	// The first try doesn't wait for the job's lock at all. Later ones wait only briefly, because the call that has the
-	// lock may give its claim back and then stand in line.
+	// The first try doesn't wait for the job's lock at all. Later ones wait only briefly, because
+	// the call that has the lock may give its claim back and then stand in line.
 	for patience := time.Duration(0); ; patience = min(2*patience+minBackoff, maxClaimedWait) {
 		out, err := e.tryCancel(ctx, job, name, by, why, patience)
 		if !errors.Is(err, errUsedLocally) {

@@ -47,10 +47,11 @@ type Outcome struct {
 	NoTarget error
 	// Decision is what the call did, or would do: Send, Confirm, Pend, Reject or Hold.
 	Decision decide.Verb
-	// Postponed is the refusal of the target's limits, if that kept the action waiting and nothing was recorded.
-	// Otherwise it is nil.
+	// Postponed is the refusal of the target's limits, if that kept the action waiting and nothing
+	// was recorded. Otherwise it is nil.
 	Postponed *limit.DelayError
-	// IsFirstSend reports that a [Recovery] found the action waiting for its first request, as after Enqueue.
+	// IsFirstSend reports that a [Recovery] found the action waiting for its first request, as
+	// after Enqueue.
 	IsFirstSend bool
 	// IsPlaceholder is the result of [history.Action.IsPlaceholder].
 	IsPlaceholder bool
@@ -59,8 +60,8 @@ type Outcome struct {
 	// Waiting is the ID of the action that the caller asked for, if it wasn't sent because this
 	// action or another worker blocks the job.
 	Waiting string
-	// Cause is why the call stopped working on an action that is still open, such as that the worker
-	// was closed. The action's HeldError wraps it. It may be nil.
+	// Cause is why the call stopped working on an action that is still open, such as that the
+	// worker was closed. The action's HeldError wraps it. It may be nil.
 	Cause error
 }
 
@@ -114,8 +115,8 @@ func recordedWith(j *history.Job, a *history.Action, req history.Request, own *r
 	return out
 }
 
-// explainContradiction adds the hold for evidence that contradicts the log. A confirmed action stays
-// confirmed. Any other outcome is in question now, so callers see only the hold.
+// explainContradiction adds the hold for evidence that contradicts the log. A confirmed action
+// stays confirmed. Any other outcome is in question now, so callers see only the hold.
 func (out *Outcome) explainContradiction(j *history.Job, a *history.Action) {
 	out.Decision = decide.Hold
 	out.Reason = a.Contradiction.Reason
@@ -158,8 +159,9 @@ func (out *Outcome) explain(a *history.Action) {
 	out.OthersMayHaveArrived = a.Sent > 1 || (h.Unsent && a.Sent > 0)
 }
 
-// holdMessage returns the message of a hold, brought up to date by the call's own lookup. The hold itself may not
-// show that lookup, because repeated checks and throttled lookups aren't recorded. lookup may be nil.
+// holdMessage returns the message of a hold, brought up to date by the call's own lookup. The hold
+// itself may not show that lookup, because repeated checks and throttled lookups aren't recorded.
+// lookup may be nil.
 func holdMessage(h history.Hold, lookup *decide.Result) string {
 	latest := lookup.Message()
 	if lookup.Failed() {
@@ -249,7 +251,8 @@ func (e *AbandonedError) Error() string {
 	return strings.TrimSuffix(fmt.Sprintf("action %q: %s: %s", e.Action, intentlog.ErrAbandoned, e.Message), ": ")
 }
 
-// LogValue returns the error's text without Message, in which the service may have quoted the payload.
+// LogValue returns the error's text without Message, in which the service may have quoted the
+// payload.
 func (e *AbandonedError) LogValue() slog.Value {
 	return slog.StringValue((&AbandonedError{Action: e.Action}).Error())
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/intentlog/intentlog/internal/limit"
 )
 
-// Place is a job's place in the scheduler of Worker.Run. Through it, the scheduler learns a target's limits, and
-// which of its jobs are only waiting for them.
+// Place is a job's place in the scheduler of Worker.Run. Through it, the scheduler learns a
+// target's limits, and which of its jobs are only waiting for them.
 type Place interface {
-	// Admit is called once for each action that needs its service, before anything is sent or recorded for it. If
-	// it returns false, the recovery ends with [ErrNoRoom]. actionsLeft counts this action and the job's later ones,
-	// and waited is the time since the job's last event.
+	// Admit is called once for each action that needs its service, before anything is sent or
+	// recorded for it. If it returns false, the recovery ends with [ErrNoRoom]. actionsLeft counts
+	// this action and the job's later ones, and waited is the time since the job's last event.
 	Admit(target string, window limit.Window, actionsLeft int, waited time.Duration) bool
 	// SetWaiting is called before and after each wait for the target's limits.
 	SetWaiting(isWaiting bool)

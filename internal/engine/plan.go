@@ -131,7 +131,8 @@ func (p *Plan) audit(ctx context.Context, a *history.Action, timeout time.Durati
 	return p.Reason != ""
 }
 
-// holdUnrecorded makes the plan a hold that is only reported to the caller, and leaves the log as it is.
+// holdUnrecorded makes the plan a hold that is only reported to the caller, and leaves the log as
+// it is.
 func (p *Plan) holdUnrecorded(reason receipt.Reason, message string) {
 	p.s = nil
 	p.Decision = decide.Hold

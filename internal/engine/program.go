@@ -48,8 +48,8 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 	j := e.newJournal(job) // This must precede any wait. See [journal.lostEvents].
 	j.program = true
 
-	// Another run can take any time, and the job may be deleted before it ends. This run notices that
-	// only if it has seen the job's events before it waits.
+	// Another run can take any time, and the job may be deleted before it ends. This run notices
+	// that only if it has seen the job's events before it waits.
 	if e.Running(job) {
 		if err := j.read(ctx); err != nil {
 			return ctx, nil, err
@@ -78,22 +78,23 @@ func (e *Engine) Begin(ctx context.Context, job string) (context.Context, *Progr
 	return locked, p, nil
 }
 
-// HadOutcome reports whether an action had an outcome when the run began, so that it is never sent again.
+// HadOutcome reports whether an action had an outcome when the run began, so that it is never sent
+// again.
 func (p *Program) HadOutcome(name string) bool { return p.outcomes[name] }
 
 // HadResult reports whether a computation had a result when the run began.
 func (p *Program) HadResult(name string) bool { return p.results[name] }
 
-// Claim marks the job as that of a function, before the function starts. Call it right after Begin. If
-// another worker keeps sending a request of the job, Claim returns an [OpenError].
+// Claim marks the job as that of a function, before the function starts. Call it right after Begin.
+// If another worker keeps sending a request of the job, Claim returns an [OpenError].
 //
-// The mark keeps the job open. Otherwise a job that Enqueue began would end with its action, and a function
-// that crashed before it recorded anything would never run again.
+// The mark keeps the job open. Otherwise a job that Enqueue began would end with its action, and a
+// function that crashed before it recorded anything would never run again.
 //
 // A new job needs the event for another reason too. Its function may take hours to get to its first
-// action. If the job stayed empty until then, another worker could run it to the end, it could be deleted,
-// and this run would find it empty again and repeat its effects. With one event to look for,
-// [journal.lostEvents] notices the deletion.
+// action. If the job stayed empty until then, another worker could run it to the end, it could be
+// deleted, and this run would find it empty again and repeat its effects. With one event to look
+// for, [journal.lostEvents] notices the deletion.
 func (p *Program) Claim(ctx context.Context) error {
 	j := p.j
 	if !p.needsClaim() {
@@ -116,12 +117,13 @@ func (p *Program) Claim(ctx context.Context) error {
 	return err
 }
 
-// needsClaim reports whether [Program.Claim] has anything to record. A job is marked only once, so that a
-// queue that keeps redelivering it neither grows the log nor takes the job from another run.
+// needsClaim reports whether [Program.Claim] has anything to record. A job is marked only once, so
+// that a queue that keeps redelivering it neither grows the log nor takes the job from another run.
 func (p *Program) needsClaim() bool { return !p.j.state.Finished && !p.j.state.Program }
 
-// appendClaim appends a claim for the run, followed by events, without disturbing the job's open action. If
-// another worker is processing the job, it waits instead, and returns errStartOver or [intentlog.ErrJobBusy].
+// appendClaim appends a claim for the run, followed by events, without disturbing the job's open
+// action. If another worker is processing the job, it waits instead, and returns errStartOver or
+// [intentlog.ErrJobBusy].
 func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	j := p.j
 	if err := j.engine.interruption(ctx); err != nil {
@@ -135,8 +137,8 @@ func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 		return j.append(context.WithoutCancel(ctx), j.workerClaim(), events...)
 	}
 
-	// A claim that named the worker would carry a grant for the open action. A crash of the function
-	// would then leave that action in doubt, although nothing was sent.
+	// A claim that named the worker would carry a grant for the open action. A crash of the
+	// function would then leave that action in doubt, although nothing was sent.
 	if err := j.appendWithClaim(context.WithoutCancel(ctx), history.Claim{Program: true}, events); err != nil {
 		return err
 	}
@@ -144,8 +146,8 @@ func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	return nil
 }
 
-// runLock returns the name of the lock that a run holds from Begin to End. It differs from the job's
-// own lock, which is held for one step at a time, and it isn't a valid job ID.
+// runLock returns the name of the lock that a run holds from Begin to End. It differs from the
+// job's own lock, which is held for one step at a time, and it isn't a valid job ID.
 func runLock(job string) string { return "code of " + job }
 
 // lockJob waits until no other call in this process is processing the job, and locks it.
@@ -155,8 +157,8 @@ func (p *Program) lockJob(ctx context.Context) (_ context.Context, unlock func()
 		return ctx, nil, err
 	}
 
-	// A goroutine of the function may get the lock only after End. If it claimed the job then, nothing
-	// would release that claim.
+	// A goroutine of the function may get the lock only after End. If it claimed the job then,
+	// nothing would release that claim.
 	if p.ended.Load() {
 		unlock()
 		return ctx, nil, ReturnedError(p.j.job)
@@ -237,9 +239,9 @@ func (p *Program) lockAndDo(ctx context.Context, want *Request) (Outcome, error)
 
 // Cancel is like [Engine.Cancel], but also withdraws an action that isn't recorded.
 //
-// The function will continue without the action, and may pay through another provider. So neither a later
-// run nor a delayed append may perform it. Cancel prevents both by recording an empty request under its
-// name, together with the cancellation. See [history.Action.IsPlaceholder].
+// The function will continue without the action, and may pay through another provider. So neither a
+// later run nor a delayed append may perform it. Cancel prevents both by recording an empty request
+// under its name, together with the cancellation. See [history.Action.IsPlaceholder].
 func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, error) {
 	j := p.j
 	out, err := j.engine.Cancel(ctx, j.job, name, by, why)
@@ -266,8 +268,8 @@ type OpenError struct{ Outcome Outcome }
 
 func (e *OpenError) Error() string { return fmt.Sprintf("job %q is blocked", e.Outcome.Request.Job) }
 
-// lockAndTransact locks the job, and runs a transaction that isn't about an action, such as a computation.
-// If ctx ends, it returns at once, and the transaction finishes in the background.
+// lockAndTransact locks the job, and runs a transaction that isn't about an action, such as a
+// computation. If ctx ends, it returns at once, and the transaction finishes in the background.
 func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Context) (T, error)) (T, error) {
 	var result, none T
 	ctx, unlock, err := p.lockJob(ctx)
@@ -296,8 +298,8 @@ func lockAndTransact[T any](ctx context.Context, p *Program, try func(context.Co
 // ErrGoexit reports that user code ended the goroutine with runtime.Goexit, as t.FailNow does.
 var ErrGoexit = errors.New("call ended without a result; a callback may have called runtime.Goexit, as t.FailNow does")
 
-// appendIfUnblocked appends an event for the run. If the job is blocked, it tries to unblock it instead,
-// and returns errStartOver if that made progress, or an [OpenError] if it didn't.
+// appendIfUnblocked appends an event for the run. If the job is blocked, it tries to unblock it
+// instead, and returns errStartOver if that made progress, or an [OpenError] if it didn't.
 func (p *Program) appendIfUnblocked(ctx context.Context, ev event) error {
 	j := p.j
 	if j.isBlocked() {
@@ -371,9 +373,9 @@ func (p *Program) compute(ctx context.Context, name string, ev event) ([]byte, b
 // Finish records that the job has finished, and returns the recorded ending. That differs from end
 // if another process finished the job or gave it up during the run.
 //
-// Finish first resolves any open action, unless that is already held or the function has given up. If one
-// remains, it returns an [OpenError] and leaves the job unfinished. If end names an action that the job doesn't
-// have, it returns [intentlog.ErrNotRecorded] instead.
+// Finish first resolves any open action, unless that is already held or the function has given up.
+// If one remains, it returns an [OpenError] and leaves the job unfinished. If end names an action
+// that the job doesn't have, it returns [intentlog.ErrNotRecorded] instead.
 func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 	return lockAndTransact(ctx, p, func(ctx context.Context) (Ending, error) {
 		if p.j.state.Open() != nil { // It may have been held since the run last saw it.
@@ -388,7 +390,8 @@ func (p *Program) Finish(ctx context.Context, end history.End) (Ending, error) {
 		case end.Action != "" && job.Action(end.Action) == nil:
 			return Ending{}, intentlog.ErrNotRecorded // Such an end would read as a success.
 		case job.Open() != nil && (end.GivenUp || job.Open().Status == history.Held):
-			// The function may take this action for a failure. Sending it now would make that ending false.
+			// The function may take this action for a failure. Sending it now would make that
+			// ending false.
 			return Ending{}, &OpenError{Recorded(job, cmp.Or(job.Blocker(), job.Open()))}
 		}
 
@@ -410,8 +413,8 @@ func completedEvent(end history.End) event {
 	return ev
 }
 
-// Open returns the open or disputed action that blocks the job, according to the last state that the
-// run read. It doesn't wait: if a call is still in progress, it reports none.
+// Open returns the open or disputed action that blocks the job, according to the last state that
+// the run read. It doesn't wait: if a call is still in progress, it reports none.
 func (p *Program) Open() (out Outcome, open bool) {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -431,8 +434,8 @@ func (p *Program) Open() (out Outcome, open bool) {
 	return out, false
 }
 
-// End ends the run. It waits for a call that is in progress, and all later calls are refused. If the
-// job hasn't finished, End releases its claim in the log.
+// End ends the run. It waits for a call that is in progress, and all later calls are refused. If
+// the job hasn't finished, End releases its claim in the log.
 func (p *Program) End(ctx context.Context) {
 	defer p.unlock()
 	p.ended.Store(true)

@@ -14,12 +14,14 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file calls Target.Ready. A check only delays a request, and has no bearing on whether it is safe.
+// This file calls Target.Ready. A check only delays a request, and has no bearing on whether it is
+// safe.
 
-// checkReady returns nil if a request may be sent now, and otherwise a result that says why it wasn't.
+// checkReady returns nil if a request may be sent now, and otherwise a result that says why it
+// wasn't.
 //
-// The check gets at most half of the time that ctx has left. Otherwise a slow one would pass just before the
-// deadline, and the request would be cut off and need a review.
+// The check gets at most half of the time that ctx has left. Otherwise a slow one would pass just
+// before the deadline, and the request would be cut off and need a review.
 func (s *Service) checkReady(ctx context.Context) (notSent *decide.Result) {
 	if s.Ready == nil {
 		return nil
@@ -40,9 +42,10 @@ func (s *Service) checkReady(ctx context.Context) (notSent *decide.Result) {
 	return nil
 }
 
-// callReady calls the user's function, and returns after timeout even if that ignores its context. Unlike
-// [callWithTimeout], it accepts no late success, which would leave the request less time. It keeps only the text of
-// an error, so that nothing in its chain can be taken for evidence about the action.
+// callReady calls the user's function, and returns after timeout even if that ignores its context.
+// Unlike [callWithTimeout], it accepts no late success, which would leave the request less time. It
+// keeps only the text of an error, so that nothing in its chain can be taken for evidence about the
+// action.
 func (s *Service) callReady(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -72,8 +75,9 @@ func (s *Service) callReady(ctx context.Context, timeout time.Duration) error {
 // isNotReady reports whether a result is that of a check that has failed. r may be nil.
 func isNotReady(r *decide.Result) bool { return r != nil && ready.IsFailure(r.Reason, r.Message()) }
 
-// HoldUnready checks each target for which the decided plans have a retry, and turns the retries into holds if that
-// check fails. Those record nothing, so an outage neither grows the log nor costs a check for each action.
+// HoldUnready checks each target for which the decided plans have a retry, and turns the retries
+// into holds if that check fails. Those record nothing, so an outage neither grows the log nor
+// costs a check for each action.
 func HoldUnready(ctx context.Context, plans []*Plan) {
 	retries := map[string][]*Plan{}
 	for _, p := range plans {

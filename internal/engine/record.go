@@ -68,7 +68,8 @@ type postponer interface {
 	Postpone(ctx context.Context, job string, events int32, wait time.Duration) error
 }
 
-// postpone schedules the next check. A plain [store.Store] has no schedule, and Recover checks all its jobs.
+// postpone schedules the next check. A plain [store.Store] has no schedule, and Recover checks all
+// its jobs.
 func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
 	log, hasSchedule := store.As[postponer](s.engine.store)
 	if step.Manual || !hasSchedule {

@@ -19,7 +19,8 @@ type Recovery struct {
 // returned context, and call End.
 //
 // If waits is true, the recovery waits for other calls, other workers and busy services. Otherwise
-// it returns [intentlog.ErrJobBusy] if the job is in use, and leaves an action that needs a backoff for later.
+// it returns [intentlog.ErrJobBusy] if the job is in use, and leaves an action that needs a backoff
+// for later.
 func (e *Engine) BeginRecovery(ctx context.Context, job string, waits bool) (context.Context, *Recovery, error) {
 	if !waits && e.Busy(job) {
 		return ctx, nil, intentlog.ErrJobBusy

@@ -52,7 +52,8 @@ func (s *askedActions) has(id string) bool {
 	return s.ids[id]
 }
 
-// skipped returns the recorded actions that may have taken effect, and that the run hasn't asked for.
+// skipped returns the recorded actions that may have taken effect, and that the run hasn't asked
+// for.
 func (s *askedActions) skipped(job *history.Job) (skipped []*history.Action) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,8 +69,8 @@ func (s *askedActions) skipped(job *history.Job) (skipped []*history.Action) {
 	return skipped
 }
 
-// checkRenamed returns [intentlog.ErrActionRenamed] if the new action want equals one that the run has
-// skipped. s is nil outside of a run, where equal requests are normal.
+// checkRenamed returns [intentlog.ErrActionRenamed] if the new action want equals one that the run
+// has skipped. s is nil outside of a run, where equal requests are normal.
 //
 // The job must have no open action. One that is still open might yet be rejected, and then the
 // refusal would not be permanent.
@@ -85,9 +86,9 @@ func (s *askedActions) checkRenamed(job *history.Job, svc *Service, want *Reques
 	return nil
 }
 
-// awaitOther returns nil if the run disproves a refusal within a few seconds, by asking for the other
-// action too. A function may make two equal requests in parallel, and its goroutines needn't get to them
-// in the same order as in the last run.
+// awaitOther returns nil if the run disproves a refusal within a few seconds, by asking for the
+// other action too. A function may make two equal requests in parallel, and its goroutines needn't
+// get to them in the same order as in the last run.
 func (p *Program) awaitOther(ctx context.Context, refusal *RenamedError) error {
 	const patience, interval = 3 * time.Second, 10 * time.Millisecond
 	for begun := time.Now(); !p.asked.has(refusal.Other); {

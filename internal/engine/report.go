@@ -29,8 +29,8 @@ func (e *Engine) Report(ctx context.Context, job, name string, object []byte) (O
 			return decide.Step{}, fmt.Errorf("can't interpret the report: set Contract.ParseObject for target %q", s.req.Target)
 		}
 
-		// Store the object as a response. If the contract allows it, an SDK that repeats the request
-		// will receive it.
+		// Store the object as a response. If the contract allows it, an SDK that repeats the
+		// request will receive it.
 		resp := receipt.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: object}
 		report := protectResult("ParseObject", func() *decide.Result { return decide.OfReport(s.svc.Contract, s.request(a), resp) })
 		return s.report(ctx, a, report)

@@ -16,8 +16,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// role says who started a resolver, which determines what its loop waits for. Resolvers that never run
-// the loop, such as those of plans and webhooks, use forRun.
+// role says who started a resolver, which determines what its loop waits for. Resolvers that never
+// run the loop, such as those of plans and webhooks, use forRun.
 type role uint8
 
 const (
@@ -26,8 +26,8 @@ const (
 	forCaller               // Do and the like: waits too, but returns a pending action at once
 )
 
-// resolver takes one open action as far as it can. It asks [decide.Next] what to do, does it, and asks
-// again.
+// resolver takes one open action as far as it can. It asks [decide.Next] what to do, does it, and
+// asks again.
 type resolver struct {
 	engine  *Engine
 	journal *journal
@@ -44,9 +44,9 @@ type resolver struct {
 	svc      *Service
 	noTarget error
 
-	// The evidence that this call has gathered, or nil: the result of its last request, and that of a
-	// lookup since the last request that may have been processed. Steps leave their results here, and the
-	// next decision gets them as [decide.Facts].
+	// The evidence that this call has gathered, or nil: the result of its last request, and that of
+	// a lookup since the last request that may have been processed. Steps leave their results here,
+	// and the next decision gets them as [decide.Facts].
 	response, lookup *decide.Result
 	askedAt          time.Time
 	keyReplaced      bool // by any of this call's requests; see [decide.Result]
@@ -71,11 +71,13 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 		done, err := s.step(ctx)
 		isLogUnavailable := s.journal.state == nil && isTransient(err) // After a failed append, there is no state until a read succeeds.
 
-		// The loop continues unless a case returns. After errStartOver it continues even if done is true.
+		// The loop continues unless a case returns. After errStartOver it continues even if done is
+		// true.
 		switch {
 		case errors.Is(err, errStartOver):
-			// The next step reads the job again. Another call may have sent a request since the lookup.
-			// An object that the lookup found still exists, but an absence proves nothing any more.
+			// The next step reads the job again. Another call may have sent a request since the
+			// lookup. An object that the lookup found still exists, but an absence proves nothing
+			// any more.
 			if s.lookup != nil && s.lookup.Receipt == nil {
 				s.lookup = nil
 			}
@@ -84,8 +86,9 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 			return s.recordOrphan(ctx), nil
 
 		case isLogUnavailable && ((s.response != nil && s.response.Receipt != nil) || s.keyReplaced):
-			// The log is unavailable, and only this process knows the service's verdict, or that the key
-			// can't make a retry safe. That is worth waiting for as long as the worker lives.
+			// The log is unavailable, and only this process knows the service's verdict, or that
+			// the key can't make a retry safe. That is worth waiting for as long as the worker
+			// lives.
 			_ = backoff.Sleep(s.engine.Options.Lifetime.Log, backoff.Exponential(minBackoff, maxBackoff, waitsForLog))
 			s.journal.failures.reset()
 			waitsForLog++
@@ -96,8 +99,8 @@ func (s *resolver) run(ctx context.Context) (Outcome, error) {
 	}
 }
 
-// step asks [decide.Next] what to do, does it, and reports whether the resolver is done. Send and LookUp
-// only gather evidence, and a later step records what follows from it.
+// step asks [decide.Next] what to do, does it, and reports whether the resolver is done. Send and
+// LookUp only gather evidence, and a later step records what follows from it.
 func (s *resolver) step(ctx context.Context) (done bool, err error) {
 	uncanceled := context.WithoutCancel(backoff.NoteDeadline(ctx, ctx)) // Results are recorded even if the caller has left.
 	if err := s.journal.read(uncanceled); err != nil {
@@ -109,8 +112,8 @@ func (s *resolver) step(ctx context.Context) (done bool, err error) {
 		s.attempts.wasThrottled = a.Status == history.Held && a.Hold.Unsent && a.Hold.Reason == receipt.ReasonThrottled && a.Hold.From == ""
 	}
 
-	// A caller doesn't poll a pending action, because Worker.Run does that at the contract's pace. It
-	// only deals with evidence that it has gathered itself.
+	// A caller doesn't poll a pending action, because Worker.Run does that at the contract's pace.
+	// It only deals with evidence that it has gathered itself.
 	leavesToRun := a.Status == history.Pending && s.role == forCaller
 	hasEvidence := s.response != nil || s.lookup != nil
 	if leavesToRun && !hasEvidence {
@@ -187,8 +190,8 @@ func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) err
 	return nil
 }
 
-// lookupTimeout limits a worker's lookup. One that hangs must not use up the time in which the request could still
-// be sent again.
+// lookupTimeout limits a worker's lookup. One that hangs must not use up the time in which the
+// request could still be sent again.
 func (s *resolver) lookupTimeout(a *history.Action) time.Duration {
 	return max(maxLookup, s.facts(a).LeaveTimeForRetry(s.svc.Timeout))
 }
@@ -198,8 +201,8 @@ func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.D
 	s.prepareLookup(a)(ctx, timeout)
 }
 
-// prepareLookup reads what a lookup needs from the journal. The function that it returns makes the lookup, and doesn't
-// use the journal.
+// prepareLookup reads what a lookup needs from the journal. The function that it returns makes the
+// lookup, and doesn't use the journal.
 func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, timeout time.Duration) {
 	r := s.request(a)
 	span := s.span("lookup")
@@ -211,8 +214,8 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 		s.askedAt = askedAt
 		s.lookup = s.svc.lookUp(ctx, r, s.req.Missing, timeout)
 		if s.lookup.Is(decide.Absent) && keyReplaced {
-			// The lookup may have asked for a key that the service never got. "No record" would invite an
-			// operator to retry.
+			// The lookup may have asked for a key that the service never got. "No record" would
+			// invite an operator to retry.
 			err := errors.New("the Transport may have changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")
 			s.lookup = &decide.Result{Reason: receipt.ReasonNoLookup, Err: err}
 		}
@@ -349,7 +352,8 @@ func (s *resolver) outcome() Outcome {
 	return out
 }
 
-// endedWithResponse reports whether the call sent a request, and no lookup has found a receipt since.
+// endedWithResponse reports whether the call sent a request, and no lookup has found a receipt
+// since.
 func (s *resolver) endedWithResponse() bool {
 	return s.response != nil && (s.lookup == nil || s.lookup.Receipt == nil)
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file makes recovery.Recover back off. A program calls it at its own pace, perhaps every few seconds, and each
-// retry adds events. Without a backoff, a revoked token would grow every action's history without end.
+// This file makes recovery.Recover back off. A program calls it at its own pace, perhaps every few
+// seconds, and each retry adds events. Without a backoff, a revoked token would grow every action's
+// history without end.
 //
-// The wait depends on the number of retries, and not on the action's age. An old action in a throttled backlog
-// has had few chances, and must not be slowed down further.
+// The wait depends on the number of retries, and not on the action's age. An old action in a
+// throttled backlog has had few chances, and must not be slowed down further.
 
 const (
 	retriesPerStep = 10 // The first step has no wait, and each later one doubles it.
@@ -22,8 +23,8 @@ const (
 	lastRetryWait  = 15 * time.Minute
 )
 
-// backOff turns a planned retry into a hold if it isn't due yet, and reports whether it did. That hold is the one
-// in the log, so there is nothing to record.
+// backOff turns a planned retry into a hold if it isn't due yet, and reports whether it did. That
+// hold is the one in the log, so there is nothing to record.
 func (p *Plan) backOff(a *history.Action) bool {
 	s := p.s
 	if s.engine.Options.Alone || s.journal.clock.setBack || a.Status != history.Held {
@@ -42,9 +43,9 @@ func (p *Plan) backOff(a *history.Action) bool {
 	return true
 }
 
-// retryDue returns when a held action may be retried, by the store's clock. It depends only on the log, so all
-// passes and all processes agree. It doesn't depend on the last hold, because a lookup that fails in a new way
-// records another one, which would restart the wait.
+// retryDue returns when a held action may be retried, by the store's clock. It depends only on the
+// log, so all passes and all processes agree. It doesn't depend on the last hold, because a lookup
+// that fails in a new way records another one, which would restart the wait.
 func retryDue(f decide.Facts) time.Time {
 	a := f.Action
 	retriedAt := time.UnixMilli(a.RetriedMS)

@@ -24,16 +24,17 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 	var permit *limit.Permit
 	var prepared *httpcall.Prepared
 	defer func() {
-		// A request that gets no further than Ready or Auth uses its turn too. Otherwise nothing would pace their calls
-		// to a service that is failing, or the callers who give up while Auth waits for a rate limiter of its own.
+		// A request that gets no further than Ready or Auth uses its turn too. Otherwise nothing
+		// would pace their calls to a service that is failing, or the callers who give up while
+		// Auth waits for a rate limiter of its own.
 		if feedback.Failure != "" || (prepared != nil && ctx.Err() != nil) {
 			permit.Use()
 		}
 		permit.Release(feedback)
 	}()
 
-	// First get a permit, check that the service is ready, and get the credentials. Each can take long, so they
-	// come before the claim.
+	// First get a permit, check that the service is ready, and get the credentials. Each can take
+	// long, so they come before the claim.
 	var notSent *decide.Result
 	admission := s.admission(a) // These four read the journal, which the function below must not do.
 	beginBy := s.beginBy()
@@ -67,8 +68,8 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 		return err
 	}
 
-	// Decide once more, because the idempotency key or the intent may have expired in the meantime, or a repeated
-	// lookup may have found the effect.
+	// Decide once more, because the idempotency key or the intent may have expired in the meantime,
+	// or a repeated lookup may have found the effect.
 	a = s.journal.state.Action(s.action)
 	if !s.mayBegin(a) || decide.Next(s.facts(a)).Verb != decide.Send || s.engine.interruption(ctx) != nil {
 		return nil
@@ -82,10 +83,11 @@ func (s *resolver) send(ctx context.Context, a *history.Action) error {
 
 // admission describes the next request to the target's limiter.
 func (s *resolver) admission(a *history.Action) limit.Request {
-	// A retry that an operator has forced can be made only once, so it must not be spent on a service
-	// that is known to be down.
+	// A retry that an operator has forced can be made only once, so it must not be spent on a
+	// service that is known to be down.
 	isForced := a.Allowed && !isResend(a)
-	// A resend has waited out its own backoff. If it is turned away, only the breaker limits its attempts.
+	// A resend has waited out its own backoff. If it is turned away, only the breaker limits its
+	// attempts.
 	wasTurnedAway := isResend(a) && a.Status == history.Held
 	isSafeRetry := a.Requests() > 0 && !isForced && !wasTurnedAway && s.facts(a).MayHaveArrived()
 	return limit.Request{
@@ -101,7 +103,8 @@ func (s *resolver) admission(a *history.Action) limit.Request {
 	}
 }
 
-// isResend reports whether the next request is one that AtLeastOnce has allowed, and not an operator.
+// isResend reports whether the next request is one that AtLeastOnce has allowed, and not an
+// operator.
 func isResend(a *history.Action) bool { return a.Allowed && a.OperatorRetries == 0 }
 
 // outgoing describes the next request to the HTTP code.
@@ -129,7 +132,8 @@ func (s *resolver) acquirePermit(ctx context.Context, req limit.Request, beginBy
 	ctx, cancel := EndWith(ctx, s.engine.Options.Lifetime.Open)
 	defer cancel()
 
-	// A request leaves the line when it expires, so that it delays neither its caller nor the requests behind it.
+	// A request leaves the line when it expires, so that it delays neither its caller nor the
+	// requests behind it.
 	if !beginBy.IsZero() {
 		ctx, cancel = context.WithDeadline(ctx, beginBy)
 		defer cancel()
@@ -153,7 +157,8 @@ func (s *resolver) checkReady(ctx context.Context, permit *limit.Permit) (notSen
 		return nil, limit.Result{}
 	}
 
-	// If the caller's deadline applied, a few impatient callers could open the breaker of a healthy service.
+	// If the caller's deadline applied, a few impatient callers could open the breaker of a healthy
+	// service.
 	ctx, cancel := EndWith(context.WithoutCancel(ctx), s.engine.Options.Lifetime.Open)
 	defer cancel()
 
@@ -165,7 +170,8 @@ func (s *resolver) checkReady(ctx context.Context, permit *limit.Permit) (notSen
 		return notSent, limit.Result{}
 	}
 
-	// An overloaded service passes its check slowly. Meanwhile, other requests may have opened the breaker.
+	// An overloaded service passes its check slowly. Meanwhile, other requests may have opened the
+	// breaker.
 	return renew(permit), limit.Result{}
 }
 
@@ -177,18 +183,21 @@ func renew(permit *limit.Permit) (notSent *decide.Result) {
 	return nil
 }
 
-// repeatedLookup returns a function that repeats a failed lookup before a resend, or nil if there is no need.
+// repeatedLookup returns a function that repeats a failed lookup before a resend, or nil if there
+// is no need.
 //
-// AtLeastOnce and operators allow a resend even if the lookup fails. But a resend that waits out an outage is sent
-// just when the lookup works again, and could find the effect. The lookup may also stay broken, so repeating it must
-// not cost the resend: the call keeps its permit, and the lookup gets at most half of the time that is left.
+// AtLeastOnce and operators allow a resend even if the lookup fails. But a resend that waits out an
+// outage is sent just when the lookup works again, and could find the effect. The lookup may also
+// stay broken, so repeating it must not cost the resend: the call keeps its permit, and the lookup
+// gets at most half of the time that is left.
 func (s *resolver) repeatedLookup(a *history.Action, beginBy time.Time) func(context.Context) {
 	hasWaited := s.attempts.backoffs > 0 || (a.Status == history.Held && s.svc.Ready != nil) // in this call, or in earlier ones
 	if !a.Allowed || !s.lookup.Failed() || !hasWaited {
 		return nil
 	}
 
-	// If the service's rate limit counts lookups, the repeat may use up the very call that the resend needs, every time.
+	// If the service's rate limit counts lookups, the repeat may use up the very call that the
+	// resend needs, every time.
 	if s.attempts.wasThrottled || s.attempts.throttled >= 2 {
 		return nil
 	}
@@ -216,7 +225,8 @@ func (s *resolver) repeatedLookup(a *history.Action, beginBy time.Time) func(con
 	}
 }
 
-// addCredentials builds the HTTP request and calls the target's Auth. If that fails, it returns why.
+// addCredentials builds the HTTP request and calls the target's Auth. If that fails, it returns
+// why.
 func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_ *httpcall.Prepared, notSent *decide.Result, _ limit.Result) {
 	if s.svc.HTTP == nil {
 		return nil, nil, limit.Result{}
@@ -226,7 +236,8 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 	ctx, cancel := EndWith(context.WithoutCancel(ctx), s.engine.Options.Lifetime.Open)
 	defer cancel()
 
-	// Auth may also wait for a rate limiter. In a long line, every turn would go to a request that has expired.
+	// Auth may also wait for a rate limiter. In a long line, every turn would go to a request that
+	// has expired.
 	if !out.BeginBy.IsZero() {
 		ctx, cancel = context.WithDeadline(ctx, out.BeginBy)
 		defer cancel()
@@ -242,12 +253,13 @@ func (s *resolver) addCredentials(ctx context.Context, out httpcall.Outgoing) (_
 // moment is how long the store's confirmation of a claim counts as fresh.
 const moment = 100 * time.Millisecond
 
-// secureClaim makes the store confirm that the call knows the job's whole history. If the call has no
-// unused grant, as before a retry, it does that with the append that grants one. However long the call has
-// waited before, this is its last use of the store before it sends.
+// secureClaim makes the store confirm that the call knows the job's whole history. If the call has
+// no unused grant, as before a retry, it does that with the append that grants one. However long
+// the call has waited before, this is its last use of the store before it sends.
 //
 // A nil error doesn't mean that the call may send. The request may no longer be due, or the job may
-// have changed while an acknowledgment was lost, so the caller must check mayBegin and decide again.
+// have changed while an acknowledgment was lost, so the caller must check mayBegin and decide
+// again.
 func (s *resolver) secureClaim(ctx context.Context) error {
 	// The append that recorded a new action is such a confirmation, so a call without trouble needs
 	// no further round trip.
@@ -269,7 +281,8 @@ func (s *resolver) secureClaim(ctx context.Context) error {
 }
 
 // appendClaim appends the events that give this call a grant for one request. Usually that is a new
-// claim. For a held action it is the resolution of the hold, preceded by a claim if the call lacks one.
+// claim. For a held action it is the resolution of the hold, preceded by a claim if the call lacks
+// one.
 func (s *resolver) appendClaim(ctx context.Context, a *history.Action, next decide.Step) error {
 	claim := s.journal.workerClaim()
 	claim.Absent = next.ProvenAbsent
@@ -349,8 +362,8 @@ func (s *resolver) feedbackOf(a *history.Action, result *decide.Result) limit.Re
 	}
 }
 
-// refusesCredentials reports whether a request was not processed because of its credentials, as with
-// status 401.
+// refusesCredentials reports whether a request was not processed because of its credentials, as
+// with status 401.
 func refusesCredentials(result *decide.Result) bool {
 	return result.Proof == decide.Unprocessed && result.Reason == receipt.ReasonAuth
 }

@@ -35,7 +35,8 @@ type Service struct {
 	// Timeout is the target's own, or zero. It limits Send, and can lengthen a worker's lookup.
 	Timeout time.Duration
 	Ready   func(context.Context) error // may be nil
-	// Lease is how long a request of package recovery can be in flight, or zero if Options.Lease applies.
+	// Lease is how long a request of package recovery can be in flight, or zero if Options.Lease
+	// applies.
 	Lease time.Duration
 
 	InDoubt    intentlog.InDoubt
@@ -44,9 +45,9 @@ type Service struct {
 	Limiter    *limit.Limiter                      // may be nil
 }
 
-// NewService validates a target and converts it, for both a Worker and package recovery. A Worker then adds
-// InDoubt and its limits. The caller checks the contract, because recovery.Record accepts one whose Lookup
-// is supplied later.
+// NewService validates a target and converts it, for both a Worker and package recovery. A Worker
+// then adds InDoubt and its limits. The caller checks the contract, because recovery.Record accepts
+// one whose Lookup is supplied later.
 func NewService(t intentlog.Target) (*Service, error) {
 	err := cmp.Or(duration.Check("Timeout", t.Timeout, time.Millisecond), duration.Check("MaxDuration", t.MaxDuration, time.Millisecond))
 	if err != nil {
@@ -65,8 +66,9 @@ func NewService(t intentlog.Target) (*Service, error) {
 	return svc, svc.HTTP.Check()
 }
 
-// leaseFor returns the lease for a claim, or zero for Options.Lease. If it can, it ends in time for a retry that
-// the contract makes safe. Otherwise the key or the intent would expire after a crash, and the action would need a review.
+// leaseFor returns the lease for a claim, or zero for Options.Lease. If it can, it ends in time for
+// a retry that the contract makes safe. Otherwise the key or the intent would expire after a crash,
+// and the action would need a review.
 func (s *Service) leaseFor(f decide.Facts) time.Duration {
 	f.Terms.Settles = 0 // Unlike the other guarantees, that one relies on the request having ended.
 	switch left := f.RetryableFor(); {
@@ -94,8 +96,9 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 	return svc, err
 }
 
-// setTerms sets the terms of an unsent request from the current contract. It returns an error if the
-// idempotency key is invalid or unsafe to send, or if the contract's HTTP.Check refuses the request.
+// setTerms sets the terms of an unsent request from the current contract. It returns an error if
+// the idempotency key is invalid or unsafe to send, or if the contract's HTTP.Check refuses the
+// request.
 func (s *Service) setTerms(req *history.Request) error {
 	req.Terms = history.TermsOf(s.Contract, *req)
 	return protect.Call("HTTP.Key or HTTP.Check", func() error {
@@ -118,9 +121,9 @@ func (s *Service) setTerms(req *history.Request) error {
 	})
 }
 
-// checkKeyUnused returns an error if an earlier action of the job has the idempotency key of req, whose
-// terms must be set, and the same target. The service would take req for a retry of that action, and
-// answer without performing it. s may be nil, in which case the key isn't known yet.
+// checkKeyUnused returns an error if an earlier action of the job has the idempotency key of req,
+// whose terms must be set, and the same target. The service would take req for a retry of that
+// action, and answer without performing it. s may be nil, in which case the key isn't known yet.
 func (s *Service) checkKeyUnused(job *history.Job, req history.Request) error {
 	if s == nil {
 		return nil
@@ -137,7 +140,8 @@ func (s *Service) checkKeyUnused(job *history.Job, req history.Request) error {
 	return nil
 }
 
-// hasKey reports whether key is an action's recorded key or, if it has none yet, the one in its header.
+// hasKey reports whether key is an action's recorded key or, if it has none yet, the one in its
+// header.
 func (s *Service) hasKey(a *history.Action, key string) bool {
 	if !a.NeedsTerms {
 		return cmp.Or(a.Terms.Key, a.ID) == key
@@ -213,8 +217,8 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 	return fmt.Errorf("action %q: %w: %s differs; %s; %s", a.ID, intentlog.ErrMismatch, difference, adviceFor(a), remedy)
 }
 
-// adviceFor says what to do after a mismatch with a recorded action. The caller may be trying to pay with
-// another card, so it suggests a new name only if that can't cause a second effect.
+// adviceFor says what to do after a mismatch with a recorded action. The caller may be trying to
+// pay with another card, so it suggests a new name only if that can't cause a second effect.
 func adviceFor(a *history.Action) string {
 	switch {
 	case a.Status == history.Confirmed:
@@ -338,8 +342,8 @@ func callWithTimeout(ctx context.Context, timeout time.Duration, who string, fn 
 	}
 }
 
-// protectResult is like [protect.Call], for a function that returns a result. After a panic, the result
-// is unknown.
+// protectResult is like [protect.Call], for a function that returns a result. After a panic, the
+// result is unknown.
 func protectResult(who string, fn func() *decide.Result) (result *decide.Result) {
 	err := protect.Call(who, func() error {
 		result = fn()

@@ -19,15 +19,15 @@ import (
 
 // maxClaimedWait is how long a call may wait while it has an unused grant. Recovery assumes that
 // each grant sent a request, unless a later event says that it didn't. A call that waits longer
-// therefore records that first. Otherwise a crash during an outage would leave every waiting call in
-// doubt.
+// therefore records that first. Otherwise a crash during an outage would leave every waiting call
+// in doubt.
 const maxClaimedWait = time.Second
 
-// attempts is what a call has tried so far for one action. It is unrelated to the Attempt of an event,
-// which is the number of a claim.
+// attempts is what a call has tried so far for one action. It is unrelated to the Attempt of an
+// event, which is the number of a claim.
 type attempts struct {
-	// backoffCause is why the call must back off before its next request or lookup. It is nil if the
-	// call can continue at once.
+	// backoffCause is why the call must back off before its next request or lookup. It is nil if
+	// the call can continue at once.
 	backoffCause *decide.Result
 	redirect     *url.URL // where the last response said to send the request
 
@@ -99,8 +99,8 @@ func (s *resolver) backOff(ctx context.Context, a *history.Action) (done bool, e
 		return true, s.leaveForLater(ctx, a)
 	}
 
-	// Before a long sleep, record a hold to give an unused grant back: see [maxClaimedWait]. After the
-	// sleep, appendClaim resolves that hold to get a new grant.
+	// Before a long sleep, record a hold to give an unused grant back: see [maxClaimedWait]. After
+	// the sleep, appendClaim resolves that hold to get a new grant.
 	delay := delayOf(s.attempts.backoffCause)
 	if s.journal.hasUnusedGrant(a) && (delay != nil || elapsed(s.journal.appendedAt)+wait > maxClaimedWait) {
 		if err := s.leaveForLater(ctx, a); err != nil {
@@ -176,8 +176,9 @@ func delayOf(result *decide.Result) *limit.DelayError {
 	return delay
 }
 
-// leaveForLater leaves an action that needs a request or a lookup to a later call, usually by recording
-// a hold with the time of its next check. If the call has a grant, that event says whether it was used.
+// leaveForLater leaves an action that needs a request or a lookup to a later call, usually by
+// recording a hold with the time of its next check. If the call has a grant, that event says
+// whether it was used.
 func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	ctx = context.WithoutCancel(ctx)
 	hasGrant := a.Grant != 0 && s.journal.madeClaim()
@@ -195,7 +196,8 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 		return s.record(ctx, a, decide.Later(s.facts(a), cause))
 	}
 
-	// If this call has had a response, that says more than the limiter's refusal does, and sets the wait.
+	// If this call has had a response, that says more than the limiter's refusal does, and sets the
+	// wait.
 	later := decide.Later(s.facts(a), cmp.Or(s.response, cause))
 	if s.response == nil {
 		later.Wait = delay.Wait
@@ -216,9 +218,10 @@ func (s *resolver) leaveForLater(ctx context.Context, a *history.Action) error {
 	return s.record(ctx, a, later)
 }
 
-// rereadInterval returns how soon to check again whether the action's circuit breaker has closed. It grows
-// with the action's age, so that the backlog of a dead service puts little load on the log. It shrinks
-// again before the expiry, so that the action doesn't sleep through its last chance.
+// rereadInterval returns how soon to check again whether the action's circuit breaker has closed.
+// It grows with the action's age, so that the backlog of a dead service puts little load on the
+// log. It shrinks again before the expiry, so that the action doesn't sleep through its last
+// chance.
 func (s *resolver) rereadInterval(a *history.Action) time.Duration {
 	now := s.journal.clock.latest()
 	interval := now.Sub(time.UnixMilli(a.RequestedMS)) / 10
@@ -228,8 +231,9 @@ func (s *resolver) rereadInterval(a *history.Action) time.Duration {
 	return max(interval, 5*time.Second)
 }
 
-// releasingGrantIfSlow calls wait, which may block for an unknown time. If the call has an unused grant
-// and the wait turns out to be long, the grant is given back in the meantime: see [maxClaimedWait].
+// releasingGrantIfSlow calls wait, which may block for an unknown time. If the call has an unused
+// grant and the wait turns out to be long, the grant is given back in the meantime: see
+// [maxClaimedWait].
 //
 // A timer does that on another goroutine, so wait must not use the journal. Both have finished when
 // releasingGrantIfSlow returns, and the error is that of giving the grant back.

@@ -84,7 +84,8 @@ func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
 		c.Clues.Fields = slices.Insert(c.Clues.Fields, 0, Field{"ID at " + c.Service, Line(reference, 100)})
 	}
 
-	// The program may have acted on the outcome that is now in question, such as by trying another card.
+	// The program may have acted on the outcome that is now in question, such as by trying another
+	// card.
 	var later []string
 	for _, next := range t.Job.After(a) {
 		later = append(later, Line(next.ID, 310)+" ("+strings.ToLower(string(StateOf(&next)))+")")
@@ -183,7 +184,8 @@ func (c *Case) describeCheck(f decide.Facts) {
 	c.Check = "The worker asks " + c.Service + " about the request, if it can, and records any result. Otherwise " + c.Check
 }
 
-// LoopKeepsSchedule qualifies the promise of a check. The log doesn't show whether a Worker is running.
+// LoopKeepsSchedule qualifies the promise of a check. The log doesn't show whether a Worker is
+// running.
 const LoopKeepsSchedule = "A program with its own recovery loop keeps to its schedule instead."
 
 // CheckNow can be used in place of a decision. It asks a worker to check the hold now.

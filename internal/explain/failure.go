@@ -96,9 +96,9 @@ func statusOf(h *history.Hold) string {
 // Failure returns the failure of the job's hold, or an empty string if the job isn't on hold.
 //
 // It covers every request that may have arrived, not just the last. Otherwise an email that was
-// delivered before its connection broke, and whose retry got a 503, would be selected along with those
-// that only ever got a 503. Nor is the last hold enough for a single request, because a later check can
-// replace it with one that says nothing about the response.
+// delivered before its connection broke, and whose retry got a 503, would be selected along with
+// those that only ever got a 503. Nor is the last hold enough for a single request, because a later
+// check can replace it with one that says nothing about the response.
 func (t *Timeline) Failure() string {
 	if t.State() != OnHold {
 		return ""

@@ -20,11 +20,12 @@ type Listing struct {
 	Mix     Mix         // of the holds that match apart from their failure
 }
 
-// List returns at most n jobs that match the query: the oldest after q.After, or if largest is true,
-// those with the largest absolute amounts.
+// List returns at most n jobs that match the query: the oldest after q.After, or if largest is
+// true, those with the largest absolute amounts.
 //
 // Neither failures nor amounts are indexed, so List reads every job that the index selects, and
-// periodically calls progress with the number read so far. If you need neither, use [Query.Entries].
+// periodically calls progress with the number read so far. If you need neither, use
+// [Query.Entries].
 func (q Query) List(ctx context.Context, log store.WorkerStore, n int, largest bool, progress func(int)) (*Listing, error) {
 	l := &Listing{}
 	page := store.Filter{After: q.After}

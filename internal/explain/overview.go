@@ -22,8 +22,8 @@ type Overview struct {
 	running int // jobs that counts has as waiting, but whose functions are running
 }
 
-// ReadOverview counts the open jobs. Apart from the index, it reads only the jobs whose functions may
-// be running.
+// ReadOverview counts the open jobs. Apart from the index, it reads only the jobs whose functions
+// may be running.
 func ReadOverview(ctx context.Context, log store.WorkerStore) (*Overview, error) {
 	return countJobs(ctx, log, store.Filter{})
 }
@@ -153,7 +153,8 @@ const late = 5 * time.Minute
 // breakers, requests that no worker is processing, and undelivered outcomes. Pending requests never
 // cause a warning.
 //
-// target filters the warnings as in a [Query]. Undelivered outcomes are only included if it is empty.
+// target filters the warnings as in a [Query]. Undelivered outcomes are only included if it is
+// empty.
 func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target string) ([]string, error) {
 	breakers, err := openBreakers(ctx, log, Query{Target: target})
 	warnings := o.describeBreakers(breakers)
@@ -208,7 +209,8 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 			"A loop also waits while its health check or its retries keep failing.")
 	}
 
-	// A worker can't record a hold in a job that it can't read, so only the events reveal such a job.
+	// A worker can't record a hold in a job that it can't read, so only the events reveal such a
+	// job.
 	timelines := ReadEntries(ctx, log, entries)
 	if err := ReadError(timelines); err != nil {
 		return nil, err

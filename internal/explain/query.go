@@ -32,8 +32,8 @@ type Query struct {
 	// failures, so [Query.Entries] and [Query.Count] ignore this field.
 	Failure string
 
-	// Seen is the time of a dry run, by the log's clock. If it is set, [Query.Select] and [Query.Unsent] omit
-	// whatever didn't match then, since the operator hasn't seen it.
+	// Seen is the time of a dry run, by the log's clock. If it is set, [Query.Select] and
+	// [Query.Unsent] omit whatever didn't match then, since the operator hasn't seen it.
 	Seen time.Time
 
 	onlyTarget string // if set, the one target that Target is known to select, so that the store can filter by it
@@ -83,8 +83,8 @@ func (q Query) filter() store.Filter {
 	return f
 }
 
-// matchesFunction reports whether the query selects jobs without an open action that count as being in
-// the given state: active if their function is running, and waiting if it isn't.
+// matchesFunction reports whether the query selects jobs without an open action that count as being
+// in the given state: active if their function is running, and waiting if it isn't.
 func (q Query) matchesFunction(state store.State) bool {
 	return q.matches(store.Group{State: state, Manual: true})
 }
@@ -149,8 +149,8 @@ func (q Query) eachBatch(ctx context.Context, log store.WorkerStore, fn func([]s
 	})
 }
 
-// eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough to
-// stop early.
+// eachPage calls fn with the index entries that match f, a page at a time. fn can return errEnough
+// to stop early.
 func eachPage(ctx context.Context, log store.WorkerStore, f store.Filter, fn func([]store.Entry) error) error {
 	// Most callers want only the first few entries. But a store may sort its whole index for each
 	// page, so the pages grow.
@@ -250,9 +250,9 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, decision strin
 
 // wasSeen reports whether a job's hold already matched the query at q.Seen.
 //
-// During an outage, workers keep retrying, and each failure renews the hold. That still counts as the
-// same hold, or no bulk decision could ever be made. One that follows an operator's retry doesn't, so
-// repeating a command never sends its requests once more.
+// During an outage, workers keep retrying, and each failure renews the hold. That still counts as
+// the same hold, or no bulk decision could ever be made. One that follows an operator's retry
+// doesn't, so repeating a command never sends its requests once more.
 func (q Query) wasSeen(t *Timeline) bool {
 	a := t.Subject()
 	seenMS := q.Seen.UnixMilli()

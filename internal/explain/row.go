@@ -59,7 +59,8 @@ func RowOf(t *Timeline, hide bool) Row {
 	return row
 }
 
-// ownWords returns the part of a hold's message that may be shown where payloads are hidden. It is usually empty.
+// ownWords returns the part of a hold's message that may be shown where payloads are hidden. It is
+// usually empty.
 func ownWords(h *history.Hold) string {
 	if ready.IsFailure(h.Reason, h.Message) {
 		return ready.Failed

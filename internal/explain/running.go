@@ -9,15 +9,15 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Between two of its actions, the index lists a Worker.Job as waiting, whether its function is running
-// or its process has died. This file tells the two apart as Worker.Unfinished does: the function is
-// running if the process that the job's claim names has a recent heartbeat.
+// Between two of its actions, the index lists a Worker.Job as waiting, whether its function is
+// running or its process has died. This file tells the two apart as Worker.Unfinished does: the
+// function is running if the process that the job's claim names has a recent heartbeat.
 
 // Heartbeats holds the time since the last heartbeat of each worker process, by its incarnation.
 type Heartbeats map[string]time.Duration
 
-// ReadHeartbeats returns the heartbeats of the log's workers. It returns nil if the store doesn't offer
-// them or they can't be read, which [Overview.Warnings] reports.
+// ReadHeartbeats returns the heartbeats of the log's workers. It returns nil if the store doesn't
+// offer them or they can't be read, which [Overview.Warnings] reports.
 func ReadHeartbeats(ctx context.Context, log store.WorkerStore) Heartbeats {
 	listWorkers := storeadmin.Of(log).Workers
 	if listWorkers == nil {
@@ -55,16 +55,17 @@ func addHeartbeats(ctx context.Context, log store.WorkerStore, timelines ...*Tim
 	}
 }
 
-// hasHeartbeat reports whether the process that has claimed the job is known to be alive. The claim's
-// lease is that worker's TakeoverAfter, which also determines how often it sends heartbeats.
+// hasHeartbeat reports whether the process that has claimed the job is known to be alive. The
+// claim's lease is that worker's TakeoverAfter, which also determines how often it sends
+// heartbeats.
 func (t *Timeline) hasHeartbeat() bool {
 	silent, known := t.heartbeats[t.Job.Claim.Incarnation]
 	return known && silent <= t.Job.Claim.Lease()
 }
 
 // runningJobs returns the jobs that match f and that the index lists as waiting, although their
-// functions are known to be running. It ignores f.States. A run that ends releases its claim, so only
-// the few jobs that are running or have crashed need to be read.
+// functions are known to be running. It ignores f.States. A run that ends releases its claim, so
+// only the few jobs that are running or have crashed need to be read.
 func runningJobs(ctx context.Context, log store.WorkerStore, f store.Filter) (map[string]bool, error) {
 	running := map[string]bool{}
 	f.States = []store.State{store.Waiting}

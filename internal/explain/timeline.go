@@ -78,8 +78,8 @@ type Timeline struct {
 	Job     *history.Job // derived from the valid events
 	Err     error        // why the remaining events can't be read
 
-	// HideMessages makes [CaseOf] and [StepsOf] omit the messages of services. They count as payload,
-	// because a service often quotes the part of a request that it refuses.
+	// HideMessages makes [CaseOf] and [StepsOf] omit the messages of services. They count as
+	// payload, because a service often quotes the part of a request that it refuses.
 	HideMessages bool
 
 	unread     bool            // Err is from the store, and says nothing about the job
@@ -205,7 +205,8 @@ func Find(ctx context.Context, log store.WorkerStore, id string) (*Timeline, err
 	case Unread:
 		return nil, t.Err
 	case Pending:
-		// A poll that finds nothing new writes no event, so only the index knows when the next is due.
+		// A poll that finds nothing new writes no event, so only the index knows when the next is
+		// due.
 		return t, Query{State: store.Pending.String(), Job: t.ID}.eachBatch(ctx, log, func(entries []store.Entry) error {
 			if i := slices.IndexFunc(entries, func(e store.Entry) bool { return e.Job == t.ID }); i >= 0 {
 				t.entry = entries[i]

@@ -19,9 +19,9 @@ type Unsent struct {
 	NewestMS int64      // when the newest of the requests was recorded
 }
 
-// Unsent returns the requests that match the query, and that may still be canceled. That includes one
-// that a worker has claimed, because it may yet be turned away. Unlike the other methods of a Query, it selects
-// actions in any state, even if they wait behind an action for another target.
+// Unsent returns the requests that match the query, and that may still be canceled. That includes
+// one that a worker has claimed, because it may yet be turned away. Unlike the other methods of a
+// Query, it selects actions in any state, even if they wait behind an action for another target.
 func (q Query) Unsent(ctx context.Context, log store.WorkerStore) (*Unsent, error) {
 	found := &Unsent{}
 	seen := map[string]bool{} // A job that moves on to its next action is listed again.
@@ -74,7 +74,8 @@ func (u *Unsent) add(q Query, t *Timeline) {
 	}
 }
 
-// matchesAction reports whether the query's target, age, reason and failure select an action of a job.
+// matchesAction reports whether the query's target, age, reason and failure select an action of a
+// job.
 func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 	if !q.matchesTarget(a.Target()) || (!q.Before.IsZero() && a.RequestedMS > q.Before.UnixMilli()) {
 		return false

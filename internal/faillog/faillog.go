@@ -1,8 +1,8 @@
 // Package faillog logs failures that can repeat, such as those of a loop that polls a database.
 //
 // A line for each failure would flood the program's logs during an outage, and would still not show
-// whether the trouble is a blip or needs an operator. So a failure is a warning at first and an error
-// once it has lasted, and each of the two is logged at most once an hour.
+// whether the trouble is a blip or needs an operator. So a failure is a warning at first and an
+// error once it has lasted, and each of the two is logged at most once an hour.
 package faillog
 
 import (
@@ -28,7 +28,8 @@ type Log struct {
 	// Subject is the key under which subjects are logged, such as "job". Leave it empty if there is
 	// only one subject.
 	Subject string
-	// Patience is how long a subject must keep failing before that is an error. Defaults to a minute.
+	// Patience is how long a subject must keep failing before that is an error. Defaults to a
+	// minute.
 	Patience time.Duration
 
 	mu         sync.Mutex
@@ -51,8 +52,8 @@ func (l *Log) Failed(ctx context.Context, subject string, attrs ...any) {
 	l.log(ctx, subject, false, attrs)
 }
 
-// FailedBadly is like Failed, for a failure that is already known to need an operator. It is an error
-// from the start.
+// FailedBadly is like Failed, for a failure that is already known to need an operator. It is an
+// error from the start.
 func (l *Log) FailedBadly(ctx context.Context, subject string, attrs ...any) {
 	l.log(ctx, subject, true, attrs)
 }

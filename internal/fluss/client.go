@@ -165,10 +165,11 @@ func (c *Client) describe(ctx context.Context, path Path) (info *TableInfo, err 
 // retryDuringCreation repeats an idempotent request about a table for a few seconds, as long as it
 // fails with UNKNOWN_SERVER_ERROR.
 //
-// Fluss registers a table's schema first and the table itself afterward. In between, it responds with
-// that code to anyone else who describes or creates the table, as happens when several processes
-// start together. On a busy coordinator, this outlasts the few quick retries that every request gets.
-// The code can also mean a permanent failure, so it isn't retried for the whole of Options.Timeout.
+// Fluss registers a table's schema first and the table itself afterward. In between, it responds
+// with that code to anyone else who describes or creates the table, as happens when several
+// processes start together. On a busy coordinator, this outlasts the few quick retries that every
+// request gets. The code can also mean a permanent failure, so it isn't retried for the whole of
+// Options.Timeout.
 func (c *Client) retryDuringCreation(ctx context.Context, request func() error) error {
 	giveUpAt := time.Now().Add(min(5*time.Second, c.opts.requestTimeout()))
 	for n := 0; ; n++ {
@@ -225,8 +226,8 @@ func (c *Client) query(ctx context.Context, api wire.API, req, resp proto.Messag
 	attempts := 0
 	return c.retry(ctx, func(ctx context.Context) error {
 		err := c.callAny(ctx, api, req, resp)
-		// Keep trying during an election, when the only known server may be a coordinator that is about
-		// to become the leader.
+		// Keep trying during an election, when the only known server may be a coordinator that is
+		// about to become the leader.
 		attempts++
 		if attempts > 3 && err != nil && CodeOf(err) != wire.Code_NOT_COORDINATOR_LEADER {
 			return finalError{err}

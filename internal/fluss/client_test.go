@@ -79,8 +79,8 @@ func TestConcurrentCreation(t *testing.T) {
 	}
 }
 
-// An open table is described again if it is missing from the metadata. That happens inside the retries
-// of a request, which must not repeat the wait for a concurrent creation.
+// An open table is described again if it is missing from the metadata. That happens inside the
+// retries of a request, which must not repeat the wait for a concurrent creation.
 func TestMissingTableCannotBeDescribed(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
 		table := logTable(t, c)

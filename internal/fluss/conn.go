@@ -114,8 +114,9 @@ func (c *conn) closeMisdirected() error {
 // redialAfter keeps an ordinary election from causing a new connection for every retry.
 const redialAfter = 10 * time.Second
 
-// closeIfNotLeader closes the connection if err says that its server isn't the leader. Servers don't
-// report their IDs, so this is the only sign that two of the same kind have swapped addresses.
+// closeIfNotLeader closes the connection if err says that its server isn't the leader. Servers
+// don't report their IDs, so this is the only sign that two of the same kind have swapped
+// addresses.
 func (c *conn) closeIfNotLeader(err error) {
 	switch CodeOf(err) {
 	case wire.Code_NOT_LEADER_OR_FOLLOWER, wire.Code_UNKNOWN_TABLE_OR_BUCKET, wire.Code_NOT_COORDINATOR_LEADER:

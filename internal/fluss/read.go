@@ -179,8 +179,8 @@ func (t *Table) readRemote(ctx context.Context, remote *wire.RemoteLog, offset i
 	path := fmt.Sprintf("%s/%s/%020d.log", remote.GetDir(), segment.GetId(), segment.GetStartOffset())
 	available := min(int64(segment.GetSize())-position, wire.MaxFrame)
 
-	// The server gives only an approximate position, and not the batch's size. So read more and more
-	// until the batch is complete.
+	// The server gives only an approximate position, and not the batch's size. So read more and
+	// more until the batch is complete.
 	for want, got := int64(max(size, bytesPerRecord)), 0; int64(got) < available; want *= 4 {
 		log := make([]byte, min(want, available))
 		var err error

@@ -167,15 +167,15 @@ func (t *Table) write(ctx context.Context, bucket int, sendBatch func(context.Co
 			if !forgotten || w.sequence == 0 {
 				return err
 			}
-			// A leader forgets a writer that has been idle for a long time. In that case its log has no
-			// copy of this batch, and it would refuse one that arrives late, so it is safe to send the
-			// batch again under a new ID.
+			// A leader forgets a writer that has been idle for a long time. In that case its log
+			// has no copy of this batch, and it would refuse one that arrives late, so it is safe
+			// to send the batch again under a new ID.
 			w.id = noWriter
 		}
 	})
 	if err != nil || w.sequence == math.MaxInt32 {
-		// The batch may still arrive, and the server would then mistake the next batch for a retry of
-		// it. So the next batch gets a new writer ID.
+		// The batch may still arrive, and the server would then mistake the next batch for a retry
+		// of it. So the next batch gets a new writer ID.
 		w.id = noWriter
 		return err
 	}

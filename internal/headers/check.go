@@ -14,8 +14,8 @@ import (
 // maxSize limits the total size of a request's method, path and headers, in bytes.
 const maxSize = 64 << 10
 
-// Check returns an error if a request can't be recorded and later sent exactly as it is. For example,
-// its path may escape the target's Base, or a header may contain a line break.
+// Check returns an error if a request can't be recorded and later sent exactly as it is. For
+// example, its path may escape the target's Base, or a header may contain a line break.
 func Check(method, path string, header http.Header) error {
 	switch {
 	case method == "" && path == "": // It isn't an HTTP request.
@@ -63,8 +63,8 @@ func checkPath(path string) error {
 	return nil
 }
 
-// HasDotSegment reports whether an escaped path contains a segment . or .. as any server might read it.
-// Some servers unescape a path first, and some end a segment at a backslash or a semicolon.
+// HasDotSegment reports whether an escaped path contains a segment . or .. as any server might read
+// it. Some servers unescape a path first, and some end a segment at a backslash or a semicolon.
 func HasDotSegment(path string) bool {
 	if plain, err := url.PathUnescape(path); err == nil {
 		path = plain
@@ -94,9 +94,9 @@ func checkField(name, value string) error {
 	return nil
 }
 
-// CheckSecrets returns an error for a header or query parameter that may carry a credential. Call it
-// before recording a request. Don't call it when reading one, because a later version may recognize
-// more names, and must still read old logs.
+// CheckSecrets returns an error for a header or query parameter that may carry a credential. Call
+// it before recording a request. Don't call it when reading one, because a later version may
+// recognize more names, and must still read old logs.
 func CheckSecrets(path string, header http.Header) error {
 	for name := range header {
 		if Secret(name) {
@@ -123,8 +123,8 @@ var (
 	nameByte   = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "-_.")      // in the name of a saved header
 	valueByte  = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "-._:/+;=") // a fast path for common header values
 
-	// net/http sends a path unchanged if it has only these bytes. Any other byte makes it escape the
-	// whole path again, which turns %2F into a slash. It never changes a query.
+	// net/http sends a path unchanged if it has only these bytes. Any other byte makes it escape
+	// the whole path again, which turns %2F into a slash. It never changes a query.
 	pathByte  = ids.BytesOf(inPath)
 	queryByte = ids.BytesOf(inPath + `?"<>\^{|}` + "`")
 )

@@ -29,9 +29,10 @@ var (
 	authors = strings.NewReplacer("authori", "authori", "author", "")
 )
 
-// Secret reports whether a header or query parameter with this name may carry a credential, ignoring
-// case. It errs toward true, because a false positive only costs a line in Target.Auth, while a recorded
-// secret stays in the log. Idempotency headers never count as secrets, because a retry needs them.
+// Secret reports whether a header or query parameter with this name may carry a credential,
+// ignoring case. It errs toward true, because a false positive only costs a line in Target.Auth,
+// while a recorded secret stays in the log. Idempotency headers never count as secrets, because a
+// retry needs them.
 func Secret(name string) bool {
 	switch name {
 	case "Accept", "Content-Length", "Content-Type", "User-Agent": // a fast path for the most common ones
@@ -66,8 +67,8 @@ var (
 	}
 )
 
-// Redact hides the credentials in any URLs that a text contains. Errors from net/http quote the whole
-// URL, and error pages often do too.
+// Redact hides the credentials in any URLs that a text contains. Errors from net/http quote the
+// whole URL, and error pages often do too.
 func Redact(text string) string { return RedactFunc(text, SecretParameter) }
 
 // RedactFunc is like [Redact], but secret selects the query parameters to hide.
@@ -92,15 +93,16 @@ func RedactFunc(text string, secret func(name, value string) bool) string {
 	})
 }
 
-// absoluteURL matches a URL in quotes, which may contain spaces, or a bare one without the punctuation after it.
+// absoluteURL matches a URL in quotes, which may contain spaces, or a bare one without the
+// punctuation after it.
 var absoluteURL = regexp.MustCompile(`"\w+://(?:[^"\\]|\\.)+|\w+://[^\s"]*[^\s"'>).,:;]`)
 
-// HideURLs reduces each absolute URL in the text of an error to its scheme, its host and, if it contains
-// that, the intent's own path. Any other part may be a credential, as in /bot<token>/sendMessage. ownPath may
-// be empty.
+// HideURLs reduces each absolute URL in the text of an error to its scheme, its host and, if it
+// contains that, the intent's own path. Any other part may be a credential, as in
+// /bot<token>/sendMessage. ownPath may be empty.
 //
-// A URL without a user name is kept whole if it also occurs in one of the safe texts, from which the
-// credentials were already removed. That is usually a service's link to the remedy.
+// A URL without a user name is kept whole if it also occurs in one of the safe texts, from which
+// the credentials were already removed. That is usually a service's link to the remedy.
 func HideURLs(text, ownPath string, safe ...string) string {
 	hide := func(part string) string {
 		secret := strings.TrimLeft(part, "/?&#")
@@ -127,8 +129,8 @@ func HideURLs(text, ownPath string, safe ...string) string {
 	})
 }
 
-// SecretParameter is like [Secret] for a query parameter, and also considers its value. A long "code"
-// is an access key, as in Azure Functions, but a short one is a coupon or a country.
+// SecretParameter is like [Secret] for a query parameter, and also considers its value. A long
+// "code" is an access key, as in Azure Functions, but a short one is a coupon or a country.
 func SecretParameter(name, value string) bool {
 	return Secret(name) || (strings.EqualFold(name, "code") && len(value) >= 40)
 }

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// RetryAfter returns how long the service asks the client to wait. It reads Retry-After, which holds
-// seconds or a date, and falls back to the time at which an exhausted rate limit resets. The result
-// is capped, so that one bad response can't stop a target for years. ok reports whether the headers
-// name a wait at all, even one that is already over. Zero seconds name none, because some services put that on
-// every response.
+// RetryAfter returns how long the service asks the client to wait. It reads Retry-After, which
+// holds seconds or a date, and falls back to the time at which an exhausted rate limit resets. The
+// result is capped, so that one bad response can't stop a target for years. ok reports whether the
+// headers name a wait at all, even one that is already over. Zero seconds name none, because some
+// services put that on every response.
 func RetryAfter(h http.Header) (wait time.Duration, ok bool) {
 	const longest = time.Hour
 	const year2001 = 1e9 // A smaller number isn't a Unix time, and its meaning varies by service.
@@ -34,9 +34,10 @@ func RetryAfter(h http.Header) (wait time.Duration, ok bool) {
 	return min(max(time.Until(until), 0), longest), true
 }
 
-// resetTime converts the Unix time in X-RateLimit-Reset, whose unit varies: GitHub sends seconds, but
-// Rocket.Chat and Upstash send milliseconds. A number that is too large for seconds is read as milliseconds,
-// microseconds or nanoseconds. It is rounded up to a second, so that the wait doesn't end before the reset.
+// resetTime converts the Unix time in X-RateLimit-Reset, whose unit varies: GitHub sends seconds,
+// but Rocket.Chat and Upstash send milliseconds. A number that is too large for seconds is read as
+// milliseconds, microseconds or nanoseconds. It is rounded up to a second, so that the wait doesn't
+// end before the reset.
 func resetTime(reset int64) time.Time {
 	const tooLarge = 1e12 // the year 33658 in seconds, and 2001 in milliseconds
 	for reset >= tooLarge {

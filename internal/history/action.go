@@ -43,12 +43,12 @@ type Action struct {
 	EmittedMS   int64 // time of the request by its writer's clock
 	SettledMS   int64 // time of the outcome
 
-	// Grant is the step of the event that allows the current claim to send a request, or 0 if there is
-	// none. Sent counts the earlier grants under which a request may have been processed.
+	// Grant is the step of the event that allows the current claim to send a request, or 0 if there
+	// is none. Sent counts the earlier grants under which a request may have been processed.
 	Grant int32
 	Sent  int
-	// FirstSendMS is a lower bound for the time of the first of those requests, including that of Grant,
-	// or 0 if there is none. LastSendMS is an upper bound for the last one that Sent counts.
+	// FirstSendMS is a lower bound for the time of the first of those requests, including that of
+	// Grant, or 0 if there is none. LastSendMS is an upper bound for the last one that Sent counts.
 	FirstSendMS, LastSendMS int64
 
 	// Void is how many of the requests that Sent counts are proved to have had no effect: a lookup
@@ -60,13 +60,14 @@ type Action struct {
 	// Allowed reports that an operator or the target's InDoubt has allowed a request without
 	// further evidence, and that Sent doesn't count that request yet.
 	Allowed bool
-	// AllowedUnderKey reports that an operator gave that permission while the idempotency key was valid, and
-	// so was told that the request is safe.
+	// AllowedUnderKey reports that an operator gave that permission while the idempotency key was
+	// valid, and so was told that the request is safe.
 	AllowedUnderKey bool
 	Forced          int // such decisions while a request may have arrived: each may add an effect
 	OperatorRetries int
 	SettingRetries  int
-	// LoopRetries counts the holds that package recovery has resolved with a retry, since an operator last did.
+	// LoopRetries counts the holds that package recovery has resolved with a retry, since an
+	// operator last did.
 	LoopRetries int
 	RetriedMS   int64 // when a hold was last resolved with a retry
 
@@ -82,12 +83,13 @@ type Action struct {
 	HoldID string // event ID of the last hold, including a Contradiction
 	HeldMS int64
 	Holds  int // number of holds
-	// ReasonMS is when Hold got its reason. Unlike HeldMS, it stays the same if the next hold repeats that reason.
+	// ReasonMS is when Hold got its reason. Unlike HeldMS, it stays the same if the next hold
+	// repeats that reason.
 	ReasonMS int64
 	// HadRetryAfter reports that one of the holds has recorded a pause that the service asked for.
 	HadRetryAfter bool
-	// Throttled reports that the last hold is for a request that got status 429, 503 or 403, and that
-	// Sent hasn't grown since.
+	// Throttled reports that the last hold is for a request that got status 429, 503 or 403, and
+	// that Sent hasn't grown since.
 	Throttled bool
 
 	// Accepted is the detail of ACTION_PENDING; empty if the action was never pending.
@@ -138,8 +140,8 @@ func ReadAction(events []store.Record) (*Action, error) {
 	return a, nil
 }
 
-// Recorded returns when the action was recorded. The commit time alone won't do, because the events of a log
-// that was moved to another store were committed again.
+// Recorded returns when the action was recorded. The commit time alone won't do, because the events
+// of a log that was moved to another store were committed again.
 func (a *Action) Recorded() time.Time {
 	if a.EmittedMS <= 0 { // Another program wrote the event, and left its own time out.
 		return time.UnixMilli(a.RequestedMS)
@@ -160,8 +162,8 @@ func (a *Action) MayHaveArrived() bool {
 	return a.Requests() > 0 || a.Accepted != "" || a.Status == Confirmed
 }
 
-// IsPlaceholder reports whether the action was canceled before its request was recorded. Its empty request
-// then stands for any request with that name.
+// IsPlaceholder reports whether the action was canceled before its request was recorded. Its empty
+// request then stands for any request with that name.
 func (a *Action) IsPlaceholder() bool { return a.Status == Rejected && a.Detail == "" }
 
 // Overdue returns the time at which a pending action is held.

@@ -25,9 +25,9 @@ const DefaultLease = time.Minute
 
 // Claim is the detail of STARTED.
 type Claim struct {
-	// Worker is the ID of the worker that processes the job. It is empty if the claim only
-	// releases the job, or precedes an event such as an operator's decision or a webhook. No request
-	// is sent under such a claim.
+	// Worker is the ID of the worker that processes the job. It is empty if the claim only releases
+	// the job, or precedes an event such as an operator's decision or a webhook. No request is sent
+	// under such a claim.
 	Worker string `json:"worker,omitempty"`
 	// Incarnation identifies the worker's process. It is empty for a program without a
 	// heartbeat, whose claim others respect for its lease.
@@ -40,8 +40,8 @@ type Claim struct {
 	// Unsent reports that the same call made the previous claim, and that no request under
 	// that claim was processed.
 	Unsent bool `json:"unsent,omitempty"`
-	// Absent reports that a lookup has proved that the earlier requests of the job's open action had
-	// no effect, and never will.
+	// Absent reports that a lookup has proved that the earlier requests of the job's open action
+	// had no effect, and never will.
 	Absent bool `json:"absent,omitempty"`
 	// Terms are the service's promises for the job's open action, if Enqueue recorded the
 	// action without them.
@@ -88,9 +88,9 @@ type Hold struct {
 	WaitMS int64 `json:"wait_ms,omitempty"`
 	// RetryAfterMS is the pause that the service asked for, counted from this event.
 	RetryAfterMS int64 `json:"retry_after_ms,omitempty"`
-	// Terms are the terms that the worker applied, if its contract was weaker than the recorded one.
-	// Readers without a contract use them. Their KeyHeader differs from the recorded one only if the
-	// transport has replaced the key: see [Terms.WithoutKey].
+	// Terms are the terms that the worker applied, if its contract was weaker than the recorded
+	// one. Readers without a contract use them. Their KeyHeader differs from the recorded one only
+	// if the transport has replaced the key: see [Terms.WithoutKey].
 	Terms *Terms `json:"terms,omitempty"`
 	// Where is the result of [receipt.Contract].Where. KeyHeader is the request header with the
 	// idempotency key; empty if there is none.
@@ -98,8 +98,8 @@ type Hold struct {
 	KeyHeader string `json:"key_header,omitempty"`
 
 	By string `json:"by,omitempty"` // who canceled the action, or reported the evidence
-	// Reference is the service's ID for the object that the event is about. For a contradiction, that
-	// object has succeeded, unless Pending is set.
+	// Reference is the service's ID for the object that the event is about. For a contradiction,
+	// that object has succeeded, unless Pending is set.
 	Reference string `json:"reference,omitempty"`
 	Pending   bool   `json:"pending,omitempty"`
 	Objects

@@ -82,7 +82,8 @@ func TestFrozenRequests(t *testing.T) {
 	frozen.CheckFields(t, reflect.TypeFor[Request](), requests, nil, "PayloadOmitted")
 }
 
-// Reflection can't list a package's types, so this test reads the source to notice a new kind of detail.
+// Reflection can't list a package's types, so this test reads the source to notice a new kind of
+// detail.
 func TestFrozenCoversEveryDetail(t *testing.T) {
 	covered := map[string]bool{}
 	for typ := range detailTypes {

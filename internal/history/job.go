@@ -85,8 +85,8 @@ func (j *Job) Action(id string) *Action {
 // ActionsFrom counts a recorded action and those after it.
 func (j *Job) ActionsFrom(id string) int { return len(j.Actions) - j.byID[id] }
 
-// MayHaveKey returns the actions that may have an idempotency key, and that were recorded before the one with
-// the given ID. That action doesn't have to exist yet.
+// MayHaveKey returns the actions that may have an idempotency key, and that were recorded before
+// the one with the given ID. That action doesn't have to exist yet.
 //
 // Only the contract says which header of an enqueued request is its key, so any header counts here.
 func (j *Job) MayHaveKey(key, before string) (all []*Action) {
@@ -117,10 +117,10 @@ func (j *Job) indexKeys(action string, keys ...string) {
 	}
 }
 
-// ToHoldAfterRestore returns the open actions that must be held in a log that has lost events. A worker
-// would send some of them without asking the service: no request was processed, or a decision allows
-// another one. The others appear to be in flight, so that without a hold, an operator couldn't end their
-// jobs before starting a worker.
+// ToHoldAfterRestore returns the open actions that must be held in a log that has lost events. A
+// worker would send some of them without asking the service: no request was processed, or a
+// decision allows another one. The others appear to be in flight, so that without a hold, an
+// operator couldn't end their jobs before starting a worker.
 func (j *Job) ToHoldAfterRestore() (all []*Action) {
 	for i := range j.Actions {
 		if a := &j.Actions[i]; a.Status.Open() && (a.Status == Requested || !a.MayHaveArrived() || a.Allowed) {
@@ -202,9 +202,9 @@ func (j *Job) Over() bool {
 // MinRetention is how long a job must stay in the log after its last event.
 //
 // A call assumes that its job is new, so its first append expects an empty history. If that append
-// times out, it may still arrive within [store.MaxAppendDelay]. An existing job makes the store refuse
-// it, but a deleted one would be started again. The extra second allows for a commit time that is
-// early: see [store.Store.Append].
+// times out, it may still arrive within [store.MaxAppendDelay]. An existing job makes the store
+// refuse it, but a deleted one would be started again. The extra second allows for a commit time
+// that is early: see [store.Store.Append].
 const MinRetention = store.MaxAppendDelay + time.Second
 
 // SetBack reports whether now, by the store's clock, is more than a second before the last event.
@@ -228,8 +228,8 @@ func (j Job) String() string {
 // GoString omits payloads from %#v.
 func (j Job) GoString() string { return "history.Job{" + j.String() + "}" }
 
-// Unstamped is the commit time of an event that isn't stored yet. A writer applies its events before
-// it appends them, to validate them and to derive the index entry that is stored with them.
+// Unstamped is the commit time of an event that isn't stored yet. A writer applies its events
+// before it appends them, to validate them and to derive the index entry that is stored with them.
 const Unstamped = -1
 
 // Stamp sets the commit time of the events that were applied with [Unstamped].
@@ -322,7 +322,8 @@ var eventTypes = []string{
 	store.Reconciled, store.ActionRejected, store.HoldUnknown, store.HoldResolved, store.Completed,
 }
 
-// checkPosition checks that an event can follow the events before it, and returns the call in its ID.
+// checkPosition checks that an event can follow the events before it, and returns the call in its
+// ID.
 func (j *Job) checkPosition(e *store.Event) (call string, err error) {
 	j.ID = cmp.Or(j.ID, e.JobID)
 	call, ok := ids.Owner(e.EventID, e.JobID, e.Attempt, e.Step)
@@ -345,7 +346,8 @@ func (j *Job) checkPosition(e *store.Event) (call string, err error) {
 	return call, nil
 }
 
-// grant lets the current claim send a request of a, if it is a worker's claim and a is next in line.
+// grant lets the current claim send a request of a, if it is a worker's claim and a is next in
+// line.
 func (j *Job) grant(a *Action, r *store.Record) {
 	if j.Claim.Worker != "" && a == j.Open() && a.Status == Requested && j.Blocker() == nil {
 		a.grant(r)
@@ -524,8 +526,8 @@ func (j *Job) IndexAt(nowMS int64) store.Index {
 		x.Worker = ""
 		x.Wait = 0 // any worker may continue now
 		if a.Holds > 0 || a.Sent > 0 || !a.NeedsTerms {
-			// A worker has tried the action, if only in a call that gave up while it waited in line. The
-			// reason makes this a retry, which doesn't wait behind the enqueued jobs.
+			// A worker has tried the action, if only in a call that gave up while it waited in
+			// line. The reason makes this a retry, which doesn't wait behind the enqueued jobs.
 			x.Reason = string(cmp.Or(a.Hold.Reason, receipt.ReasonInFlight))
 		}
 	default:

@@ -183,7 +183,8 @@ func ParseRequest(action, detail string) (Request, error) {
 	r.Action = action
 	r.Payload = []byte(body)
 
-	// Check only the syntax. Intent.Check would apply today's rules for credentials to an old request.
+	// Check only the syntax. Intent.Check would apply today's rules for credentials to an old
+	// request.
 	for _, h := range []http.Header{r.Header, r.Also} {
 		if err == nil {
 			err = headers.Check(r.Method, r.Path, h)

@@ -160,8 +160,8 @@ func (t Terms) Weaker(now Terms) Terms {
 	return t
 }
 
-// WithoutKey returns the terms of a request that reached the service without its idempotency key. The
-// service can't deduplicate it, and a lookup by that key won't find its effect.
+// WithoutKey returns the terms of a request that reached the service without its idempotency key.
+// The service can't deduplicate it, and a lookup by that key won't find its effect.
 func (t Terms) WithoutKey() Terms {
 	return Terms{Key: t.Key, KeyHeader: "-", Repeatable: t.Repeatable, Judged: t.Judged}
 }

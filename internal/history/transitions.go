@@ -84,7 +84,8 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	a.endGrant(r, h.Unsent)
 	a.noteObjects(h.Objects)
 
-	// A weaker contract applies only while a worker has it, but a replaced key is a fact about the past.
+	// A weaker contract applies only while a worker has it, but a replaced key is a fact about the
+	// past.
 	if h.Terms != nil && h.Terms.KeyHeader == "-" && a.Terms.KeyHeader != "-" {
 		a.KeyReplaced = true
 		a.Terms = a.Terms.WithoutKey()
@@ -116,7 +117,8 @@ func (a *Action) holdOrReject(r *store.Record) error {
 	return nil
 }
 
-// mayBeRateLimit reports whether rate limiters answer with a status. By default, nginx uses 503 and HAProxy 403.
+// mayBeRateLimit reports whether rate limiters answer with a status. By default, nginx uses 503 and
+// HAProxy 403.
 func mayBeRateLimit(status int) bool {
 	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == http.StatusForbidden
 }
@@ -141,7 +143,8 @@ func (a *Action) noteObjects(o Objects) {
 	a.WasJudged = a.WasJudged || o.Judged
 }
 
-// with adds a reference to a set. It leaves the old array alone, which a copy of the action may share.
+// with adds a reference to a set. It leaves the old array alone, which a copy of the action may
+// share.
 func with(set []string, reference string) []string {
 	if slices.Contains(set, reference) {
 		return set
@@ -183,8 +186,8 @@ func (a *Action) pend(r *store.Record) error {
 		a.ObjectAfterProof = doc.Reference
 	}
 
-	// The action waits for the latest object, unless that belongs to a void request. More news about
-	// the same object doesn't extend its time limit.
+	// The action waits for the latest object, unless that belongs to a void request. More news
+	// about the same object doesn't extend its time limit.
 	isVoid := a.ObjectAfterProof != "" && doc.Reference != a.ObjectAfterProof
 	if a.Accepted == "" || (doc.Reference != a.Reference && !isVoid) {
 		a.Accepted = r.Detail
@@ -313,9 +316,9 @@ func (a *Action) retry(r *store.Record, by string) error {
 	return nil
 }
 
-// hasValidKey reports whether the idempotency key made a retry safe at the given time. It goes by the terms that
-// an operator sees. After a key_expired hold it reports false whatever the commit times say, because the store's clock
-// may have been set back.
+// hasValidKey reports whether the idempotency key made a retry safe at the given time. It goes by
+// the terms that an operator sees. After a key_expired hold it reports false whatever the commit
+// times say, because the store's clock may have been set back.
 func (a *Action) hasValidKey(atMS int64) bool {
 	return a.Sent > 0 && a.Hold.Reason != receipt.ReasonKeyExpired && millis(atMS-a.FirstSendMS) < a.KnownTerms().Kept()
 }

@@ -27,8 +27,8 @@ func IsForm(contentType string) bool {
 	return MediaType(contentType) == "application/x-www-form-urlencoded"
 }
 
-// IsPage reports whether a body is a web page. The type alone doesn't show that, because some services
-// label their JSON as HTML.
+// IsPage reports whether a body is a web page. The type alone doesn't show that, because some
+// services label their JSON as HTML.
 func IsPage(contentType string, body []byte) bool {
 	const blank = " \t\n\f\r" + "\xef\xbb\xbf" + "\xfe\xff\x00" // spaces and byte order marks, in UTF-8 or UTF-16
 	first := slices.IndexFunc(body, func(c byte) bool { return strings.IndexByte(blank, c) < 0 })

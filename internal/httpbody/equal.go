@@ -95,8 +95,8 @@ func parseMultipartForm(body []byte, boundary string) (form map[string][]formPar
 	}
 }
 
-// DifferentField returns the name of a field in which two JSON objects differ, or "". It is for error
-// messages, where the culprit is often a random value that an SDK generates for each call.
+// DifferentField returns the name of a field in which two JSON objects differ, or "". It is for
+// error messages, where the culprit is often a random value that an SDK generates for each call.
 func DifferentField(a, b []byte) string {
 	var objectA, objectB map[string]any
 	if json.Unmarshal(a, &objectA) != nil || json.Unmarshal(b, &objectB) != nil {
@@ -112,8 +112,9 @@ func DifferentField(a, b []byte) string {
 	return ""
 }
 
-// parseJSON decodes JSON without losing any difference that a service could notice. Numbers keep their
-// exact digits. It fails on duplicate keys and invalid Unicode, both of which json.Unmarshal would hide.
+// parseJSON decodes JSON without losing any difference that a service could notice. Numbers keep
+// their exact digits. It fails on duplicate keys and invalid Unicode, both of which json.Unmarshal
+// would hide.
 func parseJSON(text []byte) (value any, ok bool) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()

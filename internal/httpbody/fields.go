@@ -10,14 +10,15 @@ import (
 	"strings"
 )
 
-// A RawField is one name=value pair of a form, or one member of a JSON object, in its original encoding.
+// A RawField is one name=value pair of a form, or one member of a JSON object, in its original
+// encoding.
 type RawField struct {
 	Name string
 	text []byte
 }
 
-// Cut removes the named fields from a form, or from the top level of a JSON object, and returns them
-// separately. It returns any other kind of body unchanged.
+// Cut removes the named fields from a form, or from the top level of a JSON object, and returns
+// them separately. It returns any other kind of body unchanged.
 func Cut(contentType string, body []byte, names []string) (rest []byte, fields []RawField) {
 	switch {
 	case len(names) == 0 || len(body) == 0:
@@ -106,9 +107,9 @@ func Set(contentType string, body []byte, name, value string) ([]byte, error) {
 	return Put(body, []RawField{{name, text}}), nil
 }
 
-// MayHaveField reports whether a body may contain a field with the given name, at any depth and ignoring
-// case. It keeps credentials out of the log, so it errs toward true. In a format that it can't parse,
-// any mention of the name counts.
+// MayHaveField reports whether a body may contain a field with the given name, at any depth and
+// ignoring case. It keeps credentials out of the log, so it errs toward true. In a format that it
+// can't parse, any mention of the name counts.
 func MayHaveField(header http.Header, body []byte, name string) bool {
 	contentType := header.Get("Content-Type")
 	name = strings.ToLower(name)
@@ -134,7 +135,8 @@ func MayHaveField(header http.Header, body []byte, name string) bool {
 	return strings.Contains(text, name)
 }
 
-// jsonHasField reports whether valid JSON has the field. It also searches strings that contain JSON.
+// jsonHasField reports whether valid JSON has the field. It also searches strings that contain
+// JSON.
 func jsonHasField(text []byte, name string) bool {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
@@ -151,8 +153,8 @@ func jsonHasField(text []byte, name string) bool {
 	}
 }
 
-// formHasField reports whether a form has the field. It also finds nested names, as in card[number],
-// and searches values that contain JSON.
+// formHasField reports whether a form has the field. It also finds nested names, as in
+// card[number], and searches values that contain JSON.
 func formHasField(form url.Values, name string) bool {
 	for key, values := range form {
 		key = strings.ToLower(key)

@@ -26,9 +26,9 @@ func IsStream(contentType string) bool {
 	return IsFramed(media) || media == eventStream || slices.Contains(jsonLines, media)
 }
 
-// IsFramed reports whether a Content-Type is a stream of binary frames: gRPC, Connect or an AWS event
-// stream. Such a response has status 200 even if the call failed, and its last frame can only be found
-// by reading from the start.
+// IsFramed reports whether a Content-Type is a stream of binary frames: gRPC, Connect or an AWS
+// event stream. Such a response has status 200 even if the call failed, and its last frame can only
+// be found by reading from the start.
 func IsFramed(contentType string) bool {
 	media := MediaType(contentType)
 	return strings.HasPrefix(media, "application/grpc") || strings.HasPrefix(media, "application/connect+") || media == awsEventStream
@@ -53,9 +53,9 @@ var rpcCodes = map[string]string{
 
 var errNoStatus = errors.New("the stream ended without a status")
 
-// StreamError returns the error with which a stream ended. It returns nil if the stream ended normally,
-// or if the response isn't a stream. header must include the trailers. For a stream that isn't framed,
-// body may be just the tail.
+// StreamError returns the error with which a stream ended. It returns nil if the stream ended
+// normally, or if the response isn't a stream. header must include the trailers. For a stream that
+// isn't framed, body may be just the tail.
 func StreamError(header http.Header, body []byte) error {
 	switch media := MediaType(header.Get("Content-Type")); {
 	case strings.HasPrefix(media, "application/grpc"):
@@ -83,8 +83,8 @@ func grpcError(header http.Header) error {
 	return errNoStatus
 }
 
-// connectError returns the error in the final message of a Connect stream. Each message is preceded by
-// one byte of flags and four bytes of length.
+// connectError returns the error in the final message of a Connect stream. Each message is preceded
+// by one byte of flags and four bytes of length.
 func connectError(body []byte) error {
 	const (
 		headSize   = 5

@@ -14,12 +14,12 @@ import (
 // signingKey is the context key that marks a running Auth.
 type signingKey struct{}
 
-// Signing reports whether ctx is that of a running Target.Auth. Auth may fetch a token with the very
-// HTTP client that it serves, and that request must not wait for credentials in turn.
+// Signing reports whether ctx is that of a running Target.Auth. Auth may fetch a token with the
+// very HTTP client that it serves, and that request must not wait for credentials in turn.
 func Signing(ctx context.Context) bool { return ctx.Value(signingKey{}) != nil }
 
-// sign adds the credentials of Auth and of the base URL to a request. As with an http.Client, a user
-// in the URL counts only if there is no Authorization header.
+// sign adds the credentials of Auth and of the base URL to a request. As with an http.Client, a
+// user in the URL counts only if there is no Authorization header.
 func (s *Service) sign(req *http.Request) error {
 	err := s.callAuth(req)
 	if user := s.base.User; user != nil && req.Header.Get("Authorization") == "" {
@@ -46,9 +46,9 @@ func (s *Service) callAuth(req *http.Request) error {
 	return nil
 }
 
-// signAction is like sign, but returns an error if Auth changes which request the service gets. With a
-// new idempotency key, a retry would take effect again. With another value in a header such as
-// Stripe-Account, the request would go to an account that its caller didn't choose.
+// signAction is like sign, but returns an error if Auth changes which request the service gets.
+// With a new idempotency key, a retry would take effect again. With another value in a header such
+// as Stripe-Account, the request would go to an account that its caller didn't choose.
 func (s *Service) signAction(req *http.Request, out Outgoing) error {
 	before := http.Header{}
 	for name := range out.Significant {

@@ -43,7 +43,8 @@ func (c *Client) HasStream() bool { return c != nil && c.pipe != nil }
 func (c *Client) Response() *http.Response { return c.response }
 
 // End ends the SDK's stream with err, or with io.EOF if err is nil. Call it after the outcome is
-// recorded, so that a program that has read the whole stream is sure to find the outcome in the log.
+// recorded, so that a program that has read the whole stream is sure to find the outcome in the
+// log.
 func (c *Client) End(err error) {
 	if c.pipe != nil {
 		c.pipe.fail(cmp.Or(err, io.EOF))
@@ -65,8 +66,8 @@ func (c *Client) stream(resp *http.Response) *pipe {
 	return c.pipe
 }
 
-// complete adds the parts of the SDK's request that aren't recorded to req, which was built from the
-// record. These are credentials, trace headers, the host and the accepted encodings.
+// complete adds the parts of the SDK's request that aren't recorded to req, which was built from
+// the record. These are credentials, trace headers, the host and the accepted encodings.
 func (c *Client) complete(req *http.Request) {
 	if c.response != nil {
 		// This is a retry, so the SDK will never see the previous response.
@@ -126,9 +127,9 @@ func isSigned(h http.Header) bool {
 	return false
 }
 
-// A pipe is the body of a streamed response. Unlike an io.Pipe it is buffered, so that recording the
-// outcome doesn't depend on the SDK reading the body. The writer waits only if the buffer is full, and
-// only for as long as the reader keeps making progress.
+// A pipe is the body of a streamed response. Unlike an io.Pipe it is buffered, so that recording
+// the outcome doesn't depend on the SDK reading the body. The writer waits only if the buffer is
+// full, and only for as long as the reader keeps making progress.
 type pipe struct {
 	ctx     context.Context // the context of the SDK's request
 	written chan struct{}   // wakes the reader
@@ -191,7 +192,8 @@ func (p *pipe) drop(err error) {
 
 func (p *pipe) Read(to []byte) (int, error) {
 	for {
-		// After cancellation write discards data, so the rest of the buffer isn't the rest of the body.
+		// After cancellation write discards data, so the rest of the buffer isn't the rest of the
+		// body.
 		if p.ctx.Err() != nil {
 			return 0, ContextError(p.ctx)
 		}
@@ -224,9 +226,9 @@ func (p *pipe) Close() error {
 
 // ContextError returns the error to give an SDK whose context is done.
 //
-// It avoids the context's cause. In an errgroup, that may be the outcome of a different action, which
-// the caller would take for this one's. The exception is a deadline, which Worker.ClientFor can only
-// pass on as the cause.
+// It avoids the context's cause. In an errgroup, that may be the outcome of a different action,
+// which the caller would take for this one's. The exception is a deadline, which Worker.ClientFor
+// can only pass on as the cause.
 func ContextError(ctx context.Context) error {
 	if context.Cause(ctx) == context.DeadlineExceeded {
 		return context.DeadlineExceeded

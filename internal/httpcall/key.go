@@ -34,8 +34,8 @@ func KeysIn(c receipt.Contract, h http.Header) (keys []string) {
 	return keys
 }
 
-// KeyOf returns the key to record for a new action. If the intent has one in its header, that is the
-// key, because an earlier release of the program may already have sent it.
+// KeyOf returns the key to record for a new action. If the intent has one in its header, that is
+// the key, because an earlier release of the program may already have sent it.
 func KeyOf(c receipt.Contract, in intent.Intent) (string, error) {
 	own := KeysIn(c, in.Header)
 	switch {
@@ -56,11 +56,11 @@ func KeyOf(c receipt.Contract, in intent.Intent) (string, error) {
 }
 
 // CheckEmptyBody returns an error if adding the default key header could make a request take effect
-// twice. Proxies that are built on net/http, such as Caddy, resend a request without a body if it has
-// that header and their connection to the service breaks. The caller then sees only a success.
+// twice. Proxies that are built on net/http, such as Caddy, resend a request without a body if it
+// has that header and their connection to the service breaks. The caller then sees only a success.
 //
-// Omitting the header instead would be no safer, because a lookup by key would deny a real effect. So
-// the contract has to say which it is.
+// Omitting the header instead would be no safer, because a lookup by key would deny a real effect.
+// So the contract has to say which it is.
 func CheckEmptyBody(c receipt.Contract, in intent.Intent) error {
 	switch in.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPut, http.MethodDelete:
@@ -77,15 +77,16 @@ func CheckEmptyBody(c receipt.Contract, in intent.Intent) error {
 }
 
 // shouldHideKey reports whether to hide the key of a request without a body from net/http, so that
-// only the service sees it. That guards against a resend, but a transport that sets a key "if absent"
-// then adds a second one. So a key that matters, to the service or to the program, stays visible, and
-// stopping a resend is left to the trace hooks.
+// only the service sees it. That guards against a resend, but a transport that sets a key "if
+// absent" then adds a second one. So a key that matters, to the service or to the program, stays
+// visible, and stopping a resend is left to the trace hooks.
 func shouldHideKey(c receipt.Contract, in intent.Intent) bool {
 	return len(in.Payload) == 0 && KeysIn(c, in.Header) == nil && c.EndpointOf(in).KeyTTL == 0
 }
 
-// noteReplacedKey adds to the result of a request that the transport may have changed its key. All that
-// is known is that its last request lacked the key, which is also true of a failed request for a token.
+// noteReplacedKey adds to the result of a request that the transport may have changed its key. All
+// that is known is that its last request lacked the key, which is also true of a failed request for
+// a token.
 func (s *Service) noteReplacedKey(ctx context.Context, result *decide.Result) {
 	result.KeyReplaced = true
 	if result.Is(decide.Unknown) {

@@ -18,12 +18,13 @@ import (
 )
 
 const (
-	// maxKept is the largest body that is kept in memory to be judged. If a body is longer, only its
-	// last maxTail bytes are kept, which is enough to see how a stream ends.
+	// maxKept is the largest body that is kept in memory to be judged. If a body is longer, only
+	// its last maxTail bytes are kept, which is enough to see how a stream ends.
 	maxKept = 16 << 20
 	maxTail = 256 << 10
 
-	// maxUnread limits a stream that no SDK is reading, because a little gzip can expand to gigabytes.
+	// maxUnread limits a stream that no SDK is reading, because a little gzip can expand to
+	// gigabytes.
 	maxUnread = 256 << 20
 
 	// drainTime is how long to wait for a stream to close after its last event. If it closes by
@@ -120,8 +121,9 @@ func (r *responseReader) copyBody() error {
 	return err
 }
 
-// mayBeTruncated reports whether to distrust a body that was ended by closing the connection. A server
-// that crashed looks the same, so if the outcome depends on the body, it must be complete JSON.
+// mayBeTruncated reports whether to distrust a body that was ended by closing the connection. A
+// server that crashed looks the same, so if the outcome depends on the body, it must be complete
+// JSON.
 func (r *responseReader) mayBeTruncated() bool {
 	isJudged := r.needsBody || httpbody.IsFramed(r.own.Header.Get("Content-Type"))
 	return isJudged && !json.Valid(r.body)

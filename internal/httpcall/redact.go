@@ -60,7 +60,8 @@ func (r *Redactor) Send(ctx context.Context, p *Prepared, req receipt.Request) (
 	return r.Service.Send(ctx, p, req)
 }
 
-// Get is like [Service.Get]. It remembers the path, so that an object's ID in it isn't taken for a credential.
+// Get is like [Service.Get]. It remembers the path, so that an object's ID in it isn't taken for a
+// credential.
 func (r *Redactor) Get(ctx context.Context, req receipt.Request, missing []string, path string) (receipt.Response, error) {
 	r.mu.Lock()
 	r.paths = append(r.paths, path)
@@ -101,8 +102,9 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 
 // safeText returns the text of a redacted body whose links are safe to show in an error.
 //
-// A service may quote a secret URL in a spelling that redaction misses, such as %3a for a colon. So if a
-// request's URL has more than its record, the text omits its host, and no link that names that host is kept.
+// A service may quote a secret URL in a spelling that redaction misses, such as %3a for a colon. So
+// if a request's URL has more than its record, the text omits its host, and no link that names that
+// host is kept.
 func (r *Redactor) safeText(body []byte, recorded intent.Intent) string {
 	if len(r.sent) == 0 { // A lookup has used a client of its own, whose credentials are unknown.
 		return ""
@@ -182,7 +184,8 @@ type credentials struct {
 	ownPaths []string // those of the intent and its lookup, which stay readable within a longer path
 }
 
-// addPath adds a URL's path, escaped or not, if the base or Auth has contributed what may be a secret.
+// addPath adds a URL's path, escaped or not, if the base or Auth has contributed what may be a
+// secret.
 func (c *credentials) addPath(u *url.URL) {
 	own := strings.Join(c.ownPaths, "")
 	unescaped, _ := url.PathUnescape(own)
@@ -204,7 +207,8 @@ func (c *credentials) addPath(u *url.URL) {
 	}
 }
 
-// addQuery adds the parameters of a URL that weren't recorded, including any that are malformed or have no value.
+// addQuery adds the parameters of a URL that weren't recorded, including any that are malformed or
+// have no value.
 func (c *credentials) addQuery(u *url.URL, recorded string) {
 	unescape := func(text string) string {
 		unescaped, _ := url.QueryUnescape(text)

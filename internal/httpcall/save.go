@@ -23,13 +23,13 @@ const (
 	bodyPrefix  = "body:"
 )
 
-// Save converts an SDK's request to the form that the log records, leaving the target unset. path is
-// the result of [Service.Below].
+// Save converts an SDK's request to the form that the log records, leaving the target unset. path
+// is the result of [Service.Below].
 //
-// A request is identified by its method, path, body, Content-Type and significant headers, which are
-// the contract's plus those in significant. Other headers are recorded in Also, and may differ when
-// the SDK repeats the request. Anything that may be a credential is left out, and only its name is
-// recorded in Missing.
+// A request is identified by its method, path, body, Content-Type and significant headers, which
+// are the contract's plus those in significant. Other headers are recorded in Also, and may differ
+// when the SDK repeats the request. Anything that may be a credential is left out, and only its
+// name is recorded in Missing.
 func (s *Service) Save(req *http.Request, body []byte, path string, significant []string) history.Request {
 	var saved history.Request
 	saved.Method = cmp.Or(req.Method, http.MethodGet)
@@ -81,8 +81,8 @@ func (s *Service) Save(req *http.Request, body []byte, path string, significant 
 	return saved
 }
 
-// isPerRequest reports whether a header describes one transmission and not the action, as a trace ID,
-// the time of a signature and the accepted encodings do. Such headers aren't recorded.
+// isPerRequest reports whether a header describes one transmission and not the action, as a trace
+// ID, the time of a signature and the accepted encodings do. Such headers aren't recorded.
 func isPerRequest(name string) bool {
 	switch name {
 	case "Accept-Encoding", "Date", "Traceparent", "Tracestate", "Baggage", "B3", "Sentry-Trace", "Uber-Trace-Id",
@@ -98,8 +98,8 @@ var signatureParams = []string{
 	"st", "se", "skt", "ske", "expires", "timestamp", "nonce", "x-amz-date", "x-amz-expires", "x-goog-date", "x-goog-expires",
 }
 
-// cutQuery removes the parameters that may be credentials from a query, and returns them separately.
-// In a signed URL, that includes the signature's timestamps.
+// cutQuery removes the parameters that may be credentials from a query, and returns them
+// separately. In a signed URL, that includes the signature's timestamps.
 func cutQuery(query string) (rest string, secrets []string) {
 	lower := strings.ToLower("&" + query)
 	signed := strings.Contains(lower, "&sig=") || strings.Contains(lower, "signature=")
@@ -126,8 +126,8 @@ func parsePair(pair string) (name, value string) {
 
 // checkSecrets returns an error unless a request contains all the values that were left out of its
 // record. They were left out only because their names looked like credentials, and they may well
-// carry meaning. Without X-Tenant-Key, or without the query of DELETE /cache?key=a, the service would
-// get a different request.
+// carry meaning. Without X-Tenant-Key, or without the query of DELETE /cache?key=a, the service
+// would get a different request.
 func checkSecrets(req *http.Request, missing []string) error {
 	absent := slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return hasSecret(req, name) })
 	if len(absent) == 0 {

@@ -43,9 +43,9 @@ type Prepared struct {
 	hideKey bool // see [wire.Sending.HideKeys]
 }
 
-// Prepare builds a request from its record, and calls Auth to add the credentials. It is separate from
-// Send because Auth can be slow, and the caller must check the log again afterward. Every error wraps
-// a [receipt.Reason].
+// Prepare builds a request from its record, and calls Auth to add the credentials. It is separate
+// from Send because Auth can be slow, and the caller must check the log again afterward. Every
+// error wraps a [receipt.Reason].
 func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) {
 	in := out.Request.Intent
 	if in.Method == "" {
@@ -103,8 +103,8 @@ func (s *Service) Prepare(ctx context.Context, out Outgoing) (*Prepared, error) 
 	return &Prepared{req: req, body: body, client: out.Client, beginBy: out.BeginBy, hideKey: shouldHideKey(s.Contract, in)}, nil
 }
 
-// fillBearerField copies a request's bearer token into the contract's BearerField, if that field was
-// left out of the record.
+// fillBearerField copies a request's bearer token into the contract's BearerField, if that field
+// was left out of the record.
 func (s *Service) fillBearerField(req *http.Request, missing []string) error {
 	name := s.Contract.HTTP.BearerField
 	token, hasToken := strings.CutPrefix(req.Header.Get("Authorization"), "Bearer ")
@@ -130,15 +130,15 @@ func (s *Service) payload(recorded []byte, client *Client) ([]byte, error) {
 	case bytes.Equal(rest, recorded):
 		return client.body, nil
 	case s.Auth == nil && isSigned(client.req.Header):
-		// The SDK's signature doesn't fit the recorded body, so the service would refuse the request
-		// with a status that proves nothing.
+		// The SDK's signature doesn't fit the recorded body, so the service would refuse the
+		// request with a status that proves nothing.
 		return nil, errors.New("the SDK signed a different body than the recorded one; set Target.Auth to sign the request")
 	}
 	return httpbody.Put(recorded, secrets), nil
 }
 
-// limitCodings removes the encodings that this package can't decompress from Accept-Encoding, since a
-// response in one of them couldn't be judged.
+// limitCodings removes the encodings that this package can't decompress from Accept-Encoding, since
+// a response in one of them couldn't be judged.
 func limitCodings(h http.Header) {
 	offered := strings.Split(strings.Join(h.Values("Accept-Encoding"), ","), ",")
 	known := slices.DeleteFunc(slices.Clone(offered), func(offer string) bool {
@@ -150,8 +150,8 @@ func limitCodings(h http.Header) {
 	}
 }
 
-// Send sends a request once, and returns what its response proves. If the response is a redirect that
-// should be followed, Send also returns its location, and the request counts as not processed.
+// Send sends a request once, and returns what its response proves. If the response is a redirect
+// that should be followed, Send also returns its location, and the request counts as not processed.
 func (s *Service) Send(ctx context.Context, p *Prepared, r receipt.Request) (result *decide.Result, location *url.URL) {
 	sending, err := wire.Begin(p.req.WithContext(ctx))
 	if err != nil {
@@ -214,7 +214,8 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 	result := s.judge(r, got, err)
 
 	if sending.Times() > 1 && result.Proof != decide.Confirmed && result.Proof != decide.Pending {
-		// The transport may have sent the request twice. A failure of one says nothing about the other.
+		// The transport may have sent the request twice. A failure of one says nothing about the
+		// other.
 		return lost(fmt.Errorf("status %d, after the transport sent more than one request; turn off its retries, or fetch tokens in Target.Auth or before Claim.Do", resp.StatusCode)), nil
 	}
 
@@ -225,11 +226,12 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 	return result, location
 }
 
-// headersSuffice is the HTTP.StreamEnd of a service whose effect exists as soon as the stream begins.
+// headersSuffice is the HTTP.StreamEnd of a service whose effect exists as soon as the stream
+// begins.
 const headersSuffice = "-"
 
-// openStream judges a stream by its headers alone, and leaves the body to the SDK. It calls end when
-// the SDK closes the body or cancels the request.
+// openStream judges a stream by its headers alone, and leaves the body to the SDK. It calls end
+// when the SDK closes the body or cancels the request.
 func (s *Service) openStream(r receipt.Request, resp *http.Response, client *Client, end func()) *decide.Result {
 	head := receipt.Response{StatusCode: resp.StatusCode, Header: resp.Header.Clone()}
 	if head.Header.Get("Grpc-Status") == "" && httpbody.IsFramed(head.Header.Get("Content-Type")) {
@@ -277,8 +279,8 @@ func (s *Service) judge(r receipt.Request, resp receipt.Response, readErr error)
 	return result
 }
 
-// lost returns the result of a request that may have arrived, but got no usable response. It keeps only
-// the text of err, so that no error in its chain can be taken for evidence.
+// lost returns the result of a request that may have arrived, but got no usable response. It keeps
+// only the text of err, so that no error in its chain can be taken for evidence.
 func lost(err error) *decide.Result {
 	return &decide.Result{Reason: receipt.ReasonTransport, Err: decide.Mark(errors.New(err.Error()), receipt.ReasonTransport)}
 }

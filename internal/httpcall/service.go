@@ -32,7 +32,8 @@ type Service struct {
 	// OnReplacedCredential is called if Auth overwrites an SDK's credential with a different static
 	// one. name is that of the header or the field. It may be nil.
 	OnReplacedCredential func(ctx context.Context, name string)
-	// OnReplacedKey is called if Transport has changed the idempotency key of a request. It may be nil.
+	// OnReplacedKey is called if Transport has changed the idempotency key of a request. It may be
+	// nil.
 	OnReplacedKey func(ctx context.Context)
 
 	base   *url.URL
@@ -72,8 +73,9 @@ func (s *Service) Check() error {
 	return s.checkGuarantees()
 }
 
-// checkGuarantees returns an error if the contract declares a guarantee that its HTTP settings can't
-// support. Contract.Check can't do this, because it doesn't know whether the target uses HTTP.
+// checkGuarantees returns an error if the contract declares a guarantee that its HTTP settings
+// can't support. Contract.Check can't do this, because it doesn't know whether the target uses
+// HTTP.
 func (s *Service) checkGuarantees() error {
 	c := s.Contract
 	for _, e := range append(slices.Clone(c.Endpoints), receipt.Endpoint{KeyTTL: c.KeyTTL, Replays: c.Replays}) {
@@ -87,16 +89,18 @@ func (s *Service) checkGuarantees() error {
 	return nil
 }
 
-// WithLongResponses returns a copy of the service whose receipts keep any body that fits in memory. For a
-// claim, the receipt is the program's only copy of the response. history.EncodeReceipt limits what is recorded.
+// WithLongResponses returns a copy of the service whose receipts keep any body that fits in memory.
+// For a claim, the receipt is the program's only copy of the response. history.EncodeReceipt limits
+// what is recorded.
 func (s *Service) WithLongResponses() *Service {
 	long := *s
 	long.MaxResponse = maxKept
 	return &long
 }
 
-// Below reports whether u is under the service's base URL. It returns the rest of the path and query,
-// and the length of the match. If several services match, the caller should prefer the longest.
+// Below reports whether u is under the service's base URL. It returns the rest of the path and
+// query, and the length of the match. If several services match, the caller should prefer the
+// longest.
 func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 	if s.base.Scheme != u.Scheme || !strings.EqualFold(hostPort(s.base), hostPort(u)) {
 		return "", 0, false
@@ -121,7 +125,8 @@ func (s *Service) Below(u *url.URL) (path string, length int, ok bool) {
 	return path, len(s.prefix) + len(s.base.RawQuery), true
 }
 
-// Host returns the host of the base URL, in a form that can be compared with those of other services.
+// Host returns the host of the base URL, in a form that can be compared with those of other
+// services.
 func (s *Service) Host() string { return strings.ToLower(hostPort(s.base)) }
 
 // hostPort returns the host without the scheme's default port.
@@ -137,8 +142,8 @@ func hostPort(u *url.URL) string {
 // to show in an error message.
 func (s *Service) Origin() string { return s.base.Scheme + "://" + s.base.Host }
 
-// URL joins the base and a path, without normalizing either. The base's user is sent as a header, and
-// its fragment not at all.
+// URL joins the base and a path, without normalizing either. The base's user is sent as a header,
+// and its fragment not at all.
 func (s *Service) URL(path string) string {
 	prefix := s.prefix
 	if !strings.HasPrefix(path, "/") {
@@ -186,10 +191,10 @@ func (s *Service) Pass(req *http.Request) (*http.Response, error) {
 
 // Get implements [receipt.Request.Get].
 //
-// The lookup must reach the same account and API version as the action did. So it carries the action's
-// recorded headers, except the idempotency key and those that describe the body or make the write
-// conditional. For the same reason it must have the action's unrecorded credentials, whose names are
-// in missing.
+// The lookup must reach the same account and API version as the action did. So it carries the
+// action's recorded headers, except the idempotency key and those that describe the body or make
+// the write conditional. For the same reason it must have the action's unrecorded credentials,
+// whose names are in missing.
 func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, path string) (receipt.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -227,8 +232,8 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 	return s.judgeLookup(got)
 }
 
-// lookupFailure returns the error of a Get without a complete response. Recover counts timeouts, so the
-// error shows whether it was one.
+// lookupFailure returns the error of a Get without a complete response. Recover counts timeouts, so
+// the error shows whether it was one.
 func lookupFailure(err error, timer *idleTimer) error {
 	if timer.expired.Load() != nil {
 		err = decide.Mark(err, os.ErrDeadlineExceeded)

@@ -56,8 +56,8 @@ func HasOtherKey(req *http.Request, r receipt.Request, c receipt.Contract) bool 
 	return keys != nil && !slices.Equal(keys, []string{r.Key})
 }
 
-// differentContent compares a program's body and headers with the recorded ones, as Worker.Call does
-// with an SDK's. The program may omit any header, and add those that aren't significant.
+// differentContent compares a program's body and headers with the recorded ones, as Worker.Call
+// does with an SDK's. The program may omit any header, and add those that aren't significant.
 func differentContent(header http.Header, body []byte, saved intent.Intent, c receipt.Contract) (part string) {
 	now := saved
 	now.Payload = body
@@ -91,7 +91,8 @@ func differentContent(header http.Header, body []byte, saved intent.Intent, c re
 }
 
 // respellsJSON reports whether a program's Content-Type means the same as the application/json that
-// intent.POST has added by itself. The program's spelling is then sent, because it may have signed that.
+// intent.POST has added by itself. The program's spelling is then sent, because it may have signed
+// that.
 func respellsJSON(header http.Header, saved intent.Intent) bool {
 	media, params, err := mime.ParseMediaType(header.Get("Content-Type"))
 	if strings.EqualFold(params["charset"], "utf-8") {
@@ -134,14 +135,15 @@ func differentURL(req *http.Request, in intent.Intent) (part string) {
 }
 
 // Own returns a Service that sends with the program's own client, and the Outgoing to pass to it.
-// The request that is sent combines the URL and the headers of req with the recorded headers, payload
-// and key of r.
+// The request that is sent combines the URL and the headers of req with the recorded headers,
+// payload and key of r.
 func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.Request) (*Service, Outgoing, error) {
 	if !isAbsolute(req.URL) {
 		return nil, Outgoing{}, errors.New(`the request's URL must be an absolute http or https URL, such as "https://api.example.com/charges"`)
 	}
 
-	// The program's own timeouts apply. Without any, these keep a silent service from blocking forever.
+	// The program's own timeouts apply. Without any, these keep a silent service from blocking
+	// forever.
 	timeout := max(client.Timeout, 10*time.Minute)
 	if deadline, ok := req.Context().Deadline(); ok {
 		timeout = max(timeout, time.Until(deadline))
@@ -157,8 +159,8 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 		MaxDuration: max(timeout, time.Hour),
 		isOwnClient: true,
 
-		// Auth is the last step of Prepare, so it can substitute the program's exact URL, whose query
-		// may hold credentials.
+		// Auth is the last step of Prepare, so it can substitute the program's exact URL, whose
+		// query may hold credentials.
 		Auth: func(sent *http.Request) error {
 			sent.URL = new(*req.URL)
 			sent.Host = req.Host
@@ -200,8 +202,9 @@ func Own(c receipt.Contract, client *http.Client, req *http.Request, r receipt.R
 	return s.WithLongResponses(), Outgoing{Request: r}, nil
 }
 
-// clientTransport sends a request with an http.Client, so that its Transport, Jar and Timeout apply.
-// It follows no redirects, because the page at the end of one says nothing about the request.
+// clientTransport sends a request with an http.Client, so that its Transport, Jar and Timeout
+// apply. It follows no redirects, because the page at the end of one says nothing about the
+// request.
 type clientTransport struct{ client *http.Client }
 
 func (t clientTransport) RoundTrip(req *http.Request) (*http.Response, error) {

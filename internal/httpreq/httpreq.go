@@ -1,4 +1,5 @@
-// Package httpreq edits an HTTP request before it is sent: it adds static credentials, and buffers the body.
+// Package httpreq edits an HTTP request before it is sent: it adds static credentials, and buffers
+// the body.
 package httpreq
 
 import (
@@ -48,8 +49,8 @@ func SetField(req *http.Request, name, value string) error {
 
 type replacedKey struct{}
 
-// OnReplaced returns a context for a request, with which [SetHeader] and [SetField] call report when they
-// replace a different credential. report may be nil.
+// OnReplaced returns a context for a request, with which [SetHeader] and [SetField] call report
+// when they replace a different credential. report may be nil.
 func OnReplaced(ctx context.Context, report func(ctx context.Context, name string)) context.Context {
 	return context.WithValue(ctx, replacedKey{}, report)
 }
@@ -60,8 +61,8 @@ func reportReplaced(req *http.Request, name string) {
 	}
 }
 
-// ReadBody reads and closes the body of a request, and replaces it with one that can be read again. It
-// ignores the request's context, so the body must be in memory or interruptible. Its errors wrap
+// ReadBody reads and closes the body of a request, and replaces it with one that can be read again.
+// It ignores the request's context, so the body must be in memory or interruptible. Its errors wrap
 // [intent.ErrInvalid].
 func ReadBody(req *http.Request) ([]byte, error) {
 	if req.Body == nil || req.Body == http.NoBody {

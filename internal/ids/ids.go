@@ -16,8 +16,8 @@ const (
 	MaxKey    = MaxAction         // idempotency key
 )
 
-// Check returns an error unless s has 1 to limit bytes, each of them an ASCII letter, a digit or one of
-// the characters . _ : / -. what names s in the error, as in "job ID".
+// Check returns an error unless s has 1 to limit bytes, each of them an ASCII letter, a digit or
+// one of the characters . _ : / -. what names s in the error, as in "job ID".
 func Check(what, s string, limit int) error {
 	switch {
 	case s == "":
@@ -51,7 +51,8 @@ func CheckAction(job, name string) error {
 	return CheckName(name)
 }
 
-// CheckSame returns an error if the Action of an intent is set, and isn't the one that a call names.
+// CheckSame returns an error if the Action of an intent is set, and isn't the one that a call
+// names.
 func CheckSame(action, job, name string) error {
 	if id := Action(job, name); action != "" && action != id {
 		return fmt.Errorf("Intent.Action is %q, but the call is for %q; leave it empty, or change it with Intent.WithAction", action, id)
@@ -118,8 +119,8 @@ func Owner(event, job string, attempt, step int32) (owner string, ok bool) {
 	return rest[:slash], true
 }
 
-// Job returns the job that an event ID belongs to. A job ID may contain slashes, so it is everything
-// before the second slash from the end.
+// Job returns the job that an event ID belongs to. A job ID may contain slashes, so it is
+// everything before the second slash from the end.
 func Job(event string) (job string, ok bool) {
 	withoutStep, _ := Split(event)
 	job, _ = Split(withoutStep)

@@ -13,8 +13,8 @@ import (
 )
 
 // A circuit breaker keeps an outage from using up the backlog. For a service without idempotency
-// keys, every request that fails with a 5xx needs manual review, while a request that was never sent
-// needs nothing but patience.
+// keys, every request that fails with a 5xx needs manual review, while a request that was never
+// sent needs nothing but patience.
 //
 // This breaker differs from the textbook one in that any answer closes it, even the answer to a
 // request that was already in flight. A breaker that ignores answers while it is open slows a
@@ -31,12 +31,12 @@ const (
 	otherEndpoints = "other endpoints"
 )
 
-// ReadyEndpoint is the Endpoint of a [Breaker] whose last failure was that of the target's Ready. No request was
-// sent then, so naming the real endpoint would send an operator to the wrong place.
+// ReadyEndpoint is the Endpoint of a [Breaker] whose last failure was that of the target's Ready.
+// No request was sent then, so naming the real endpoint would send an operator to the wrong place.
 const ReadyEndpoint = "Target.Ready"
 
-// Breaker describes an open circuit breaker. If several targets share it, Target is the common prefix
-// of their names, followed by "*".
+// Breaker describes an open circuit breaker. If several targets share it, Target is the common
+// prefix of their names, followed by "*".
 type Breaker struct {
 	Worker, Target, Endpoint string
 	Since                    time.Time // when it opened
@@ -173,8 +173,8 @@ func (b *breaker) label() string {
 	return b.endpoint
 }
 
-// delay returns why a request must wait for the open breaker, or nil if the next probe is due. For this
-// request, it is due at most longest after the last one.
+// delay returns why a request must wait for the open breaker, or nil if the next probe is due. For
+// this request, it is due at most longest after the last one.
 func (b *breaker) delay(longest time.Duration) *DelayError {
 	b.used = time.Now()
 	wait := min(time.Until(b.nextProbe()), longest-time.Since(b.lastProbe))

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// A program may have a target for each of hundreds of tenants. If their service is down, none of them
-// sends enough requests to open its own breaker, and the whole backlog ends up in manual review. So
-// targets on the same host share a second breaker for each endpoint.
+// A program may have a target for each of hundreds of tenants. If their service is down, none of
+// them sends enough requests to open its own breaker, and the whole backlog ends up in manual
+// review. So targets on the same host share a second breaker for each endpoint.
 //
-// A few broken tenants must not stop the healthy ones, so the shared breaker is limited in three ways.
-// It delays only the backlog. It counts only one failure of each target, until that target gets an
-// answer. And a target that hasn't failed doesn't have to wait long for a probe.
+// A few broken tenants must not stop the healthy ones, so the shared breaker is limited in three
+// ways. It delays only the backlog. It counts only one failure of each target, until that target
+// gets an answer. And a target that hasn't failed doesn't have to wait long for a probe.
 
 // healthyProbeWait is the longest time between the probes of a shared breaker, for targets that
 // haven't failed lately.
@@ -41,6 +41,6 @@ func (s *Set) host(l *Limiter) *host {
 	return h
 }
 
-// name returns a pattern for the host's targets, such as "bank/tenant-*". Operators see that instead of
-// the host, because the name goes into the log, which records no part of a URL.
+// name returns a pattern for the host's targets, such as "bank/tenant-*". Operators see that
+// instead of the host, because the name goes into the log, which records no part of a URL.
 func (h *host) name() string { return h.prefix + "*" }

@@ -13,9 +13,9 @@
 // Workers tell each other about all three in the notes of their heartbeats (note.go). A note also
 // says whether its worker alerts operators to holds.
 //
-// Nothing here decides whether a request is safe, so this package may act on any signal. But a delay isn't
-// harmless. If a retry waits until its idempotency key has expired, the action needs manual review, or
-// AtLeastOnce sends a duplicate.
+// Nothing here decides whether a request is safe, so this package may act on any signal. But a
+// delay isn't harmless. If a retry waits until its idempotency key has expired, the action needs
+// manual review, or AtLeastOnce sends a duplicate.
 package limit
 
 import (
@@ -97,8 +97,8 @@ func (s *Set) target(l *Limiter) *target {
 	return t
 }
 
-// forgetUnused drops the targets, hosts and breakers that nobody has needed for a while. The caller holds
-// s.mu.
+// forgetUnused drops the targets, hosts and breakers that nobody has needed for a while. The caller
+// holds s.mu.
 func (s *Set) forgetUnused() {
 	maps.DeleteFunc(s.targets, func(_ string, t *target) bool {
 		t.breakers.forgetUnused()

@@ -33,22 +33,26 @@ type target struct {
 type Request struct {
 	Method, Path string
 
-	// SafeRetry marks the retry of an action that is already in doubt, which its contract or AtLeastOnce
-	// allows. Sending it costs no further manual review, so it ignores the breaker, and its failure
-	// doesn't count. A few requests that always fail therefore can't block healthy ones.
+	// SafeRetry marks the retry of an action that is already in doubt, which its contract or
+	// AtLeastOnce allows. Sending it costs no further manual review, so it ignores the breaker, and
+	// its failure doesn't count. A few requests that always fail therefore can't block healthy
+	// ones.
 	SafeRetry bool
 	// SDKRetry marks the retry of an SDK that has seen the service's response and follows its own
 	// backoff. It ignores both the breaker and the pause.
 	SDKRetry bool
 	// Backlog marks a request of Run, for which no caller is waiting.
 	Backlog bool
-	// Scheduled marks such a request if its job is within the target's [Window]. Those of RunOnce aren't.
+	// Scheduled marks such a request if its job is within the target's [Window]. Those of RunOnce
+	// aren't.
 	Scheduled bool
-	// FirstOfCall marks the first request that a waiting caller makes. It ignores a breaker whose last
-	// failure was a rate limit, which may well apply to just one recipient, and costs no manual review.
+	// FirstOfCall marks the first request that a waiting caller makes. It ignores a breaker whose
+	// last failure was a rate limit, which may well apply to just one recipient, and costs no
+	// manual review.
 	FirstOfCall bool
 	// HadRetryAfter marks a request whose action was asked to wait before. Another Retry-After is
-	// probably about that action alone, so it doesn't pause the target unless the request is a probe.
+	// probably about that action alone, so it doesn't pause the target unless the request is a
+	// probe.
 	HadRetryAfter bool
 }
 
@@ -65,8 +69,8 @@ type DelayError struct {
 
 func (e *DelayError) Error() string { return e.text }
 
-// Acquire waits for the target's quota and returns a permit for one request. If the target is paused
-// or a breaker of the endpoint is open, Acquire doesn't wait, and returns a [DelayError].
+// Acquire waits for the target's quota and returns a permit for one request. If the target is
+// paused or a breaker of the endpoint is open, Acquire doesn't wait, and returns a [DelayError].
 func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 	if l == nil {
 		return nil, nil
@@ -88,7 +92,8 @@ func (l *Limiter) Acquire(ctx context.Context, req Request) (*Permit, error) {
 	return p, nil
 }
 
-// AwaitLookup waits until the target's rate limit allows a lookup, however long that takes. It fails only if ctx ends.
+// AwaitLookup waits until the target's rate limit allows a lookup, however long that takes. It
+// fails only if ctx ends.
 func (l *Limiter) AwaitLookup(ctx context.Context) error {
 	if l == nil || l.config.PerSecond <= 0 {
 		return nil
@@ -100,8 +105,8 @@ func (l *Limiter) AwaitLookup(ctx context.Context) error {
 	return lookups.wait(ctx, receipt.Forever)
 }
 
-// Permit is the right to send one request. Its holder must call [Permit.Use] if it sends the request, and
-// [Permit.Release] once in any case.
+// Permit is the right to send one request. Its holder must call [Permit.Use] if it sends the
+// request, and [Permit.Release] once in any case.
 type Permit struct {
 	limiter  *Limiter
 	target   *target
@@ -150,8 +155,8 @@ func (p *Permit) admit() error {
 	return nil
 }
 
-// Renew admits the request again after a delay, in which the service may have failed or asked for a pause. It
-// returns a [DelayError] if so. A probe keeps its turn. p may be nil.
+// Renew admits the request again after a delay, in which the service may have failed or asked for a
+// pause. It returns a [DelayError] if so. A probe keeps its turn. p may be nil.
 func (p *Permit) Renew() error {
 	if p == nil || len(p.probes) > 0 {
 		return nil
@@ -159,8 +164,8 @@ func (p *Permit) Renew() error {
 	return p.admit()
 }
 
-// Use notes that the request is being sent. Otherwise its turn of PerSecond goes to the next request when the permit
-// is released. p may be nil.
+// Use notes that the request is being sent. Otherwise its turn of PerSecond goes to the next
+// request when the permit is released. p may be nil.
 func (p *Permit) Use() {
 	if p != nil {
 		p.allotment.unusedTurn = false
@@ -193,7 +198,8 @@ func (p *Permit) delay() *DelayError {
 	return shared.delay(receipt.Forever)
 }
 
-// ownBreaker returns the target's breaker if it is open and the request must obey it, and otherwise nil.
+// ownBreaker returns the target's breaker if it is open and the request must obey it, and otherwise
+// nil.
 func (p *Permit) ownBreaker() *breaker {
 	b := p.target.breakers.findOpen(p.endpoint)
 	if b == nil || !p.obeysBreaker() || (p.request.FirstOfCall && b.lastFailure.IsRateLimit) {
@@ -221,10 +227,11 @@ type Result struct {
 	Answered bool
 	// Failure is why the request failed. It is empty if the request didn't fail.
 	Failure receipt.Reason
-	// IsOutage reports that the failure was a 5xx or a missing response, and IsRateLimit that the service
-	// declined to process the request because it gets too many, usually with a 429.
+	// IsOutage reports that the failure was a 5xx or a missing response, and IsRateLimit that the
+	// service declined to process the request because it gets too many, usually with a 429.
 	IsOutage, IsRateLimit bool
-	// NotReady is the message of a Target.Ready that has failed, and is otherwise empty. It must not be logged.
+	// NotReady is the message of a Target.Ready that has failed, and is otherwise empty. It must
+	// not be logged.
 	NotReady string
 	// RetryableFor is how long the failed request can be sent again without manual review.
 	RetryableFor time.Duration
@@ -259,8 +266,8 @@ func (p *Permit) Release(result Result) {
 	}
 }
 
-// note applies a result to the target and its host. It returns the breakers that a failure has opened,
-// or that an answer has closed.
+// note applies a result to the target and its host. It returns the breakers that a failure has
+// opened, or that an answer has closed.
 func (p *Permit) note(result Result) (changed []Breaker) {
 	p.limiter.set.mu.Lock()
 	defer p.limiter.set.mu.Unlock()

@@ -11,14 +11,15 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// maxSaved is how much unused time a line makes up for. A service that enforces its limit counts every
-// second by itself, so a line that saved up a whole one would exceed the limit twofold after each lull.
+// maxSaved is how much unused time a line makes up for. A service that enforces its limit counts
+// every second by itself, so a line that saved up a whole one would exceed the limit twofold after
+// each lull.
 const maxSaved = 100 * time.Millisecond
 
 // line hands out the turns of a rate limit in order of arrival. It is safe for concurrent use.
 //
-// Only the first in line waits for a particular turn, so a request that gives up uses none, and those behind it
-// move up. Package rate can't do that, nor take back a turn that has gone unused.
+// Only the first in line waits for a particular turn, so a request that gives up uses none, and
+// those behind it move up. Package rate can't do that, nor take back a turn that has gone unused.
 type line struct {
 	front *semaphore.Weighted // held by the first in line; a semaphore serves its waiters in order
 	moved chan struct{}       // tells the first in line that next has changed
@@ -55,8 +56,8 @@ func (l *line) pace() (interval, untilNext time.Duration) {
 	return l.interval, max(time.Until(l.next), 0)
 }
 
-// wait waits for a turn until ctx ends. If that is more than longest away, it returns a [DelayError] at once.
-// After any error, no turn has been used.
+// wait waits for a turn until ctx ends. If that is more than longest away, it returns a
+// [DelayError] at once. After any error, no turn has been used.
 func (l *line) wait(ctx context.Context, longest time.Duration) error {
 	if err := l.join(longest); err != nil {
 		return err
@@ -90,7 +91,8 @@ func (l *line) join(longest time.Duration) error {
 
 	wait := float64(time.Until(l.next)) + float64(l.waiting)*float64(l.interval)
 	if longest != receipt.Forever && wait > float64(longest) {
-		// The request should return while there is still a place in line, and before a job of Run may take it.
+		// The request should return while there is still a place in line, and before a job of Run
+		// may take it.
 		return &DelayError{
 			Reason: receipt.ReasonThrottled,
 			Wait:   time.Duration(wait) - (longestRateWait+nearTurn)/2,

@@ -13,8 +13,8 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// The test runs in real time, where refusals overlap as they do in a Worker with a large backlog. The rate is too low
-// to earn a token meanwhile, so it only counts.
+// The test runs in real time, where refusals overlap as they do in a Worker with a large backlog.
+// The rate is too low to earn a token meanwhile, so it only counts.
 func TestRefusalsUseNoTokens(t *testing.T) {
 	const day = 24 * time.Hour
 	l := newTestSet().Limiter("bank", Config{PerSecond: 1 / day.Seconds()})

@@ -54,7 +54,8 @@ func (f fleet) usageOf(target string) usage {
 	return u
 }
 
-// targetHash stands for a target's name. A collision only makes a worker use less of a limit than it could.
+// targetHash stands for a target's name. A collision only makes a worker use less of a limit than
+// it could.
 type targetHash [4]byte
 
 func hashOf(target string) targetHash {
@@ -104,7 +105,8 @@ func (s *Set) Note() string {
 	return string(text)
 }
 
-// AnnounceAlerts makes this worker's note say that it alerts operators to holds, until stop is called.
+// AnnounceAlerts makes this worker's note say that it alerts operators to holds, until stop is
+// called.
 func (s *Set) AnnounceAlerts() (stop func()) {
 	count := func(change int) {
 		s.mu.Lock()

@@ -11,15 +11,15 @@ import (
 const (
 	defaultParallel = 64
 
-	// maxScheduled is how many slots the jobs of Run's scheduler may fill. If those hang, callers still have
-	// an eighth of the default.
+	// maxScheduled is how many slots the jobs of Run's scheduler may fill. If those hang, callers
+	// still have an eighth of the default.
 	maxScheduled = defaultParallel - defaultParallel/8
 
 	// longestRateWait is the longest that a request waits for the rate limit. One that would wait
 	// longer is refused, so that another worker may send it.
 	longestRateWait = 10 * time.Second
-	// longestScheduledWait replaces that for a job within its [Window], which callers must not crowd out. Only a
-	// target that allows a few requests a minute has so long a line.
+	// longestScheduledWait replaces that for a job within its [Window], which callers must not
+	// crowd out. Only a target that allows a few requests a minute has so long a line.
 	longestScheduledWait = time.Minute
 )
 
@@ -28,8 +28,8 @@ const (
 type quota struct {
 	config Config
 	slots  *slots
-	// A job of Run's scheduler needs one of these before it may wait for one of slots. So however many
-	// jobs are ready to send, a caller waits for at most one round of them.
+	// A job of Run's scheduler needs one of these before it may wait for one of slots. So however
+	// many jobs are ready to send, a caller waits for at most one round of them.
 	scheduled *slots
 	requests  *line // nil if there is no rate limit
 	lookups   *line // likewise

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// slots is a semaphore that can shrink and grow again. It serves its waiters in order, and is safe for
-// concurrent use.
+// slots is a semaphore that can shrink and grow again. It serves its waiters in order, and is safe
+// for concurrent use.
 //
 // A [semaphore.Weighted] can't shrink, so the slots that shouldn't be used are acquired and kept.
 type slots struct {
@@ -43,7 +43,8 @@ func (s *slots) usable() int {
 	return s.size - s.toWithhold
 }
 
-// limit lets at most n of the slots be used. Those that are in use now are withheld when they are released.
+// limit lets at most n of the slots be used. Those that are in use now are withheld when they are
+// released.
 func (s *slots) limit(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,7 +23,8 @@ type Form struct {
 	Encoded string
 
 	// Unreadable reports that the request has a form whose fields are unknown, for example because
-	// it is compressed. Such a request matches no ?name=value, since the form may hold another value.
+	// it is compressed. Such a request matches no ?name=value, since the form may hold another
+	// value.
 	Unreadable bool
 }
 

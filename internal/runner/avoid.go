@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// avoided holds the targets whose jobs all three schedulers leave to other workers for a while. The zero value
-// is ready to use, and it is safe for concurrent use.
+// avoided holds the targets whose jobs all three schedulers leave to other workers for a while. The
+// zero value is ready to use, and it is safe for concurrent use.
 type avoided struct {
 	mu      sync.Mutex
 	unknown map[string]period // targets that aren't configured in this worker
@@ -38,8 +38,8 @@ func (a *avoided) targets() (names []string) {
 	return names
 }
 
-// leaveUnknown avoids a target that this worker doesn't know. Each period is twice as long as the last, between
-// one and ten minutes.
+// leaveUnknown avoids a target that this worker doesn't know. Each period is twice as long as the
+// last, between one and ten minutes.
 func (a *avoided) leaveUnknown(target string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -52,7 +52,8 @@ func (a *avoided) leaveUnknown(target string) {
 	}
 }
 
-// yield leaves a job that a newer version wrote to the workers that can read it, and returns when to make it due.
+// yield leaves a job that a newer version wrote to the workers that can read it, and returns when
+// to make it due.
 //
 // During a rolling upgrade, a busy old worker would otherwise win the job's lease every time it is
 // due. So the job falls due at the start of a minute, and every worker that couldn't read it

@@ -54,8 +54,8 @@ func (all *contradictions) jobs() map[string]contradictionNotice {
 	return copies
 }
 
-// forget removes the notices of jobs whose holds have been resolved, except those that were added to
-// after the resolved snapshot was taken.
+// forget removes the notices of jobs whose holds have been resolved, except those that were added
+// to after the resolved snapshot was taken.
 func (all *contradictions) forget(resolved map[string]contradictionNotice) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -14,7 +14,8 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 )
 
-// failures logs the failures of background work that cause no hold, and that nothing else would report.
+// failures logs the failures of background work that cause no hold, and that nothing else would
+// report.
 type failures struct {
 	logger     *slog.Logger
 	recoveries faillog.Log // by job
@@ -54,8 +55,9 @@ func (f *failures) noteRecovery(ctx context.Context, job string, out engine.Outc
 
 // notePoll notes the result of a lookup for an action that the service has accepted.
 //
-// A failed poll leaves the action pending, because a hold would turn one outage into an alert for each
-// payout. Without these lines, a revoked API key would go unnoticed until the actions are overdue.
+// A failed poll leaves the action pending, because a hold would turn one outage into an alert for
+// each payout. Without these lines, a revoked API key would go unnoticed until the actions are
+// overdue.
 func (f *failures) notePoll(ctx context.Context, out engine.Outcome) {
 	in := out.Request.Intent
 	poll := out.Lookup
@@ -84,9 +86,9 @@ func (f *failures) notePoll(ctx context.Context, out engine.Outcome) {
 		"hint", "check the target's credentials and the object at the service; intentctl report records a result by hand")
 }
 
-// noteTarget notes whether this worker has the target of a pending action, without which it can't poll. If
-// other workers are running, one of them may have it, and this worker would never learn of its polls. So the
-// failure becomes an error only while this worker is alone.
+// noteTarget notes whether this worker has the target of a pending action, without which it can't
+// poll. If other workers are running, one of them may have it, and this worker would never learn of
+// its polls. So the failure becomes an error only while this worker is alone.
 func (f *failures) noteTarget(ctx context.Context, out engine.Outcome, isAlone bool) {
 	in := out.Request.Intent
 	if out.NoTarget == nil {

@@ -162,7 +162,8 @@ func (f *fleet) sentDuring(period time.Duration, prefix string) int {
 	return len(f.sent(prefix)) - before
 }
 
-// callsDuring returns how often a method of the store is called in the next period. An empty name counts all.
+// callsDuring returns how often a method of the store is called in the next period. An empty name
+// counts all.
 func (f *fleet) callsDuring(period time.Duration, method string) (n int) {
 	f.mu.Lock()
 	clear(f.calls)

@@ -12,8 +12,9 @@ const (
 
 	quickJob = 2 * time.Second // see pressure.sparesQuick
 
-	// While its limits refuse requests, a lane rests for outageRest after every perTarget jobs. That is often enough
-	// for actions to expire and for probes to vary, and it keeps the load on the log low.
+	// While its limits refuse requests, a lane rests for outageRest after every perTarget jobs.
+	// That is often enough for actions to expire and for probes to vary, and it keeps the load on
+	// the log low.
 	outageRest = 5 * time.Second
 	// longestRest is short enough to notice a limit that has been raised.
 	longestRest = 30 * time.Second
@@ -34,8 +35,9 @@ type lane struct {
 	window  limit.Window     // as the last job has found it
 	hadTurn bool             // it has got a job since a page last came back short
 	isQuick bool             // its last job took less than quickJob
-	// hasBacklog reports that a job hasn't fit in the window. Only then does Due hear of the window, because
-	// that makes it look at every target, and thousands of them may have just a job or two.
+	// hasBacklog reports that a job hasn't fit in the window. Only then does Due hear of the
+	// window, because that makes it look at every target, and thousands of them may have just a job
+	// or two.
 	hasBacklog bool
 	lastWait   time.Duration // how long the last job was in the queue
 	sawFailure bool          // a request or a poll has failed since the lane was last idle
@@ -78,7 +80,8 @@ func (l *lane) rest(d time.Duration, ends <-chan struct{}) {
 	l.restEnds = ends
 }
 
-// countRefusal counts a job whose request the target's limits have refused, and rests the lane after a whole batch.
+// countRefusal counts a job whose request the target's limits have refused, and rests the lane
+// after a whole batch.
 func (l *lane) countRefusal(delay *limit.DelayError) {
 	l.batch++
 	if l.batch >= perTarget {
@@ -91,16 +94,18 @@ type pressure struct {
 	share int // a lane that has this many jobs gets no more
 	page  int // how many jobs to ask for
 
-	// inReserve reports that only the last quarter of the places is left. That goes in turn to the lanes that
-	// have no job, so that a dozen services that hang, or a great many busy ones, don't shut out a healthy one.
+	// inReserve reports that only the last quarter of the places is left. That goes in turn to the
+	// lanes that have no job, so that a dozen services that hang, or a great many busy ones, don't
+	// shut out a healthy one.
 	inReserve bool
-	// sparesQuick reports that over half of the reserve is free. A lane whose jobs end quickly then needn't be empty
-	// to get more, which would have it wait for the slowest job of each page.
+	// sparesQuick reports that over half of the reserve is free. A lane whose jobs end quickly then
+	// needn't be empty to get more, which would have it wait for the slowest job of each page.
 	sparesQuick bool
 }
 
 func pressureOf(lanes map[string]*lane) pressure {
-	// The first two jobs in a line cost almost nothing, and there may be hundreds of slowly paced targets.
+	// The first two jobs in a line cost almost nothing, and there may be hundreds of slowly paced
+	// targets.
 	const idlePerPlace = 32
 	var taken, idle int
 	for _, l := range lanes {
@@ -113,7 +118,8 @@ func pressureOf(lanes map[string]*lane) pressure {
 	}
 	taken += idle / idlePerPlace
 
-	// The share falls in one step. If it shrank with the free places, a few hanging targets would take them all.
+	// The share falls in one step. If it shrank with the free places, a few hanging targets would
+	// take them all.
 	const unreserved = maxPlaces - maxPlaces/4
 	switch {
 	case taken < maxPlaces/2:

@@ -40,9 +40,9 @@ func urgencyOf(reason receipt.Reason, autoResolves bool) urgency {
 	return needsDecision
 }
 
-// notice tracks the alerts about the held action of a job. Successive holds of the action share a notice
-// even if their reasons differ, so that operators aren't alerted repeatedly. An operator's retry starts a
-// new one.
+// notice tracks the alerts about the held action of a job. Successive holds of the action share a
+// notice even if their reasons differ, so that operators aren't alerted repeatedly. An operator's
+// retry starts a new one.
 type notice struct {
 	job     string
 	subject subject // zero until the hold was read
@@ -66,8 +66,8 @@ type subject struct {
 	operatorRetries int
 }
 
-// replaces reports whether s needs a notice of its own. An action that was requested much later belongs
-// to a new job with the ID of a deleted one.
+// replaces reports whether s needs a notice of its own. An action that was requested much later
+// belongs to a new job with the ID of a deleted one.
 func (s subject) replaces(old subject) bool {
 	return s.action != old.action || s.operatorRetries > old.operatorRetries || s.requested.Sub(old.requested) >= store.MaxAppendDelay
 }
@@ -100,8 +100,9 @@ func (n *notice) update(h engine.Outcome) {
 	urgency := urgencyOf(h.Reason, h.AutoResolves)
 	switch {
 	case urgency == lacksTarget && h.ReasonSince.After(n.lackedSince):
-		// The grace period starts over whenever the reason changes to unknown_target. Only the log shows
-		// that: between two holds of this worker, one that knows the target may have tried the action.
+		// The grace period starts over whenever the reason changes to unknown_target. Only the log
+		// shows that: between two holds of this worker, one that knows the target may have tried
+		// the action.
 		n.lackedSince = h.ReasonSince
 		n.since = notAfterNow(h.Since)
 	case n.since.IsZero():
@@ -141,8 +142,8 @@ func (all *notices) of(job string) *notice {
 }
 
 // add tracks a hold that a call has returned, and reports whether it is new. Unless Run is calling
-// OnHold, the notices only serve to log each hold once and nothing prunes them, so the caller sets limit
-// to bound their number.
+// OnHold, the notices only serve to log each hold once and nothing prunes them, so the caller sets
+// limit to bound their number.
 func (all *notices) add(h engine.Outcome, limit bool) (isNew bool) {
 	const maxLogged = 10_000
 	all.mu.Lock()
@@ -245,15 +246,16 @@ func (r *Runner) levelOf(ctx context.Context, out engine.Outcome) slog.Level {
 		return slog.LevelWarn
 	}
 
-	// A graceful shutdown leaves the requests that it hasn't sent to the next process, which is routine. A
-	// signal usually cancels the context before the program closes its worker.
+	// A graceful shutdown leaves the requests that it hasn't sent to the next process, which is
+	// routine. A signal usually cancels the context before the program closes its worker.
 	isStopping := r.Engine.Options.Lifetime.Open.Err() != nil || errors.Is(ctx.Err(), context.Canceled)
 	if isStopping && !out.Request.MayHaveArrived {
 		return slog.LevelInfo
 	}
 
-	// A batch that meets a rate limit causes thousands of holds, and one warning says as much as all of them.
-	// Each reason has its own minute, so that the batch can't hide another target's revoked token.
+	// A batch that meets a rate limit causes thousands of holds, and one warning says as much as
+	// all of them. Each reason has its own minute, so that the batch can't hide another target's
+	// revoked token.
 	r.notices.mu.Lock()
 	defer r.notices.mu.Unlock()
 	if time.Since(r.notices.warnedAt[out.Reason]) < time.Minute {
@@ -293,9 +295,9 @@ func (r *Runner) Holds(ctx context.Context) (all []engine.Outcome, err error) {
 	return all, cmp.Or(err, unread)
 }
 
-// holdsOf returns a job's actions with a contradiction, followed by its open action if that is held, and
-// the job itself. A job that a newer version wrote looks empty, and so does a damaged job, which holdsOf
-// adds to the notices.
+// holdsOf returns a job's actions with a contradiction, followed by its open action if that is
+// held, and the job itself. A job that a newer version wrote looks empty, and so does a damaged
+// job, which holdsOf adds to the notices.
 func (r *Runner) holdsOf(ctx context.Context, job string) (holds []engine.Outcome, _ *history.Job, _ error) {
 	j, err := r.view(ctx, job)
 	if err != nil {
@@ -370,9 +372,9 @@ func (r *Runner) dueHolds(ctx context.Context) (holds []engine.Outcome, markRepo
 	}
 }
 
-// toRead returns a group of notices that are due or stale. It prefers those that need a decision, so that
-// they don't wait behind the holds of an outage, and then the newest, because a restart may report
-// thousands again.
+// toRead returns a group of notices that are due or stale. It prefers those that need a decision,
+// so that they don't wait behind the holds of an outage, and then the newest, because a restart may
+// report thousands again.
 func (all *notices) toRead() (group []*notice) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -386,8 +388,8 @@ func (all *notices) toRead() (group []*notice) {
 	return group[:min(len(group), maxGroup)]
 }
 
-// reread updates a notice from the log. If the hold is due, it returns the hold and a function that marks
-// it as reported, which must be called with the lock of the notices held.
+// reread updates a notice from the log. If the hold is due, it returns the hold and a function that
+// marks it as reported, which must be called with the lock of the notices held.
 func (r *Runner) reread(ctx context.Context, n *notice) (h engine.Outcome, mark func()) {
 	all := &r.notices
 	all.mu.Lock()

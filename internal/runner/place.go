@@ -9,15 +9,16 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// A job keeps its place in a full lane from one action to the next if it has only a few left, because they would otherwise
-// be sent a whole backlog apart. A longer job gets a time slice, which saves reading it again after each action.
+// A job keeps its place in a full lane from one action to the next if it has only a few left,
+// because they would otherwise be sent a whole backlog apart. A longer job gets a time slice, which
+// saves reading it again after each action.
 const (
 	fewActions = 8
 	timeSlice  = time.Second
 )
 
-// place counts one job in progress in the lane of its current action's target. It implements [engine.Place].
-// Only the job's goroutine uses it.
+// place counts one job in progress in the lane of its current action's target. It implements
+// [engine.Place]. Only the job's goroutine uses it.
 type place struct {
 	s       *scheduler
 	begun   time.Time
@@ -64,8 +65,8 @@ func (p *place) setPhaseLocked(to phase) {
 	p.lane.jobs[p.phase]++
 }
 
-// Admit implements [engine.Place]. The scheduler learns a target's window only from its jobs, so the first
-// page may contain more than fit.
+// Admit implements [engine.Place]. The scheduler learns a target's window only from its jobs, so
+// the first page may contain more than fit.
 func (p *place) Admit(target string, window limit.Window, actionsLeft int, waited time.Duration) bool {
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()

@@ -7,15 +7,17 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Many services count lookups and requests against one limit. A batch of payouts creates a poll for each, and at
-// full speed those would take half of that limit, or get the batch's requests turned away. So polls give way to
-// their target's requests in two cases: while a backlog is being sent, and while both get 429s.
+// Many services count lookups and requests against one limit. A batch of payouts creates a poll for
+// each, and at full speed those would take half of that limit, or get the batch's requests turned
+// away. So polls give way to their target's requests in two cases: while a backlog is being sent,
+// and while both get 429s.
 //
-// The second case alone isn't enough. It may be only the requests that get a 429, and nginx answers 503, after which a
-// request can need manual review. But neither case may last under a steady load, or polls would fall ever further behind.
+// The second case alone isn't enough. It may be only the requests that get a 429, and nginx answers
+// 503, after which a request can need manual review. But neither case may last under a steady load,
+// or polls would fall ever further behind.
 
-// admitPollLocked reports whether a job may begin, if s serves the polls. While they give way, there is
-// one poll a second, and they add at most a fifth to PerSecond.
+// admitPollLocked reports whether a job may begin, if s serves the polls. While they give way,
+// there is one poll a second, and they add at most a fifth to PerSecond.
 func (s *scheduler) admitPollLocked(l *lane, target string) bool {
 	givesWay := s.givesWayTo != nil && (s.givesWayTo.backlogComesFirst(target) || l.bothAreThrottled())
 	if !givesWay {
@@ -43,12 +45,14 @@ func (s *scheduler) backlogComesFirst(target string) bool {
 
 	// The ups and downs of a steady load explain a wait of up to the time that a whole lane takes.
 	isBacklog := l.lastWait > max(perTarget*l.window.Interval, 3*pollInterval)
-	// A fifth of a slow rate delays results for very long, which isn't worth it while the service copes.
+	// A fifth of a slow rate delays results for very long, which isn't worth it while the service
+	// copes.
 	isSlow := l.window.Interval >= time.Second/3
 	return isBacklog && (l.sawFailure || !isSlow)
 }
 
-// noteFailedPoll tells the scheduler of the enqueued jobs that a target's service may be overloaded.
+// noteFailedPoll tells the scheduler of the enqueued jobs that a target's service may be
+// overloaded.
 func (s *scheduler) noteFailedPoll(target string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,8 +61,9 @@ func (s *scheduler) noteFailedPoll(target string) {
 	}
 }
 
-// bothAreThrottled reports whether polls and requests have recently got 429s. It looks back far enough to cover a
-// limit that is renewed every minute, which the polls would otherwise use up each time before a request is retried.
+// bothAreThrottled reports whether polls and requests have recently got 429s. It looks back far
+// enough to cover a limit that is renewed every minute, which the polls would otherwise use up each
+// time before a request is retried.
 func (l *lane) bothAreThrottled() bool {
 	return l.window.Throttled && time.Since(l.throttledAt) < 2*time.Minute
 }
@@ -69,8 +74,8 @@ func (l *lane) notePoll(out engine.Outcome) {
 	case out.Lookup.Failed() && out.Lookup.Reason == receipt.ReasonThrottled:
 		l.throttled++
 	case !out.Status.Open() && l.window.Answered:
-		// Requests get through again, and results are waiting. If the polls stayed slow, they would fall behind, and
-		// each attempt to catch up would cause the 429s that slow them again.
+		// Requests get through again, and results are waiting. If the polls stayed slow, they would
+		// fall behind, and each attempt to catch up would cause the 429s that slow them again.
 		l.throttledAt = time.Time{}
 	}
 

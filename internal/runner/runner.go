@@ -1,8 +1,9 @@
 // Package runner implements Worker.Run. It finds the jobs that are due and hands them to the engine
-// (scheduler.go, lane.go and place.go), alerts operators to holds (notices.go and sweep.go), and deletes old jobs.
+// (scheduler.go, lane.go and place.go), alerts operators to holds (notices.go and sweep.go), and
+// deletes old jobs.
 //
-// Nothing here decides whether a request is safe to send. But a retry that is delayed until its idempotency
-// key has expired needs manual review, or becomes a duplicate under AtLeastOnce.
+// Nothing here decides whether a request is safe to send. But a retry that is delayed until its
+// idempotency key has expired needs manual review, or becomes a duplicate under AtLeastOnce.
 package runner
 
 import (
@@ -70,8 +71,8 @@ func wake(c chan<- struct{}) {
 	}
 }
 
-// Run recovers jobs until ctx ends or shutdown begins. It returns after all the work that it started
-// has finished.
+// Run recovers jobs until ctx ends or shutdown begins. It returns after all the work that it
+// started has finished.
 func (r *Runner) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -102,8 +103,8 @@ func (r *Runner) Run(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// resume recovers the jobs that the worker's previous process left active, without waiting for their
-// leases to expire.
+// resume recovers the jobs that the worker's previous process left active, without waiting for
+// their leases to expire.
 func (r *Runner) resume(ctx context.Context) {
 	var jobs errgroup.Group
 	jobs.SetLimit(perTarget)
@@ -189,11 +190,11 @@ func (r *Runner) each(ctx context.Context, jobs []string, fn func(job string)) e
 	return nil
 }
 
-// recoverJob resolves the job's open actions in order, until one stays open. It calls found with the result
-// of each. place is nil unless a scheduler has leased the job.
+// recoverJob resolves the job's open actions in order, until one stays open. It calls found with
+// the result of each. place is nil unless a scheduler has leased the job.
 //
-// It returns an error only if it has skipped an action: [intentlog.ErrJobBusy] if waits is false and the job
-// is in use, or [engine.ErrNoRoom].
+// It returns an error only if it has skipped an action: [intentlog.ErrJobBusy] if waits is false
+// and the job is in use, or [engine.ErrNoRoom].
 func (r *Runner) recoverJob(ctx context.Context, job string, waits bool, place engine.Place, found func(Result)) (skipped error) {
 	ctx, recovery, err := r.Engine.BeginRecovery(ctx, job, waits)
 	if errors.Is(err, intentlog.ErrJobBusy) {
@@ -327,8 +328,8 @@ func (r *Runner) isUnfinished(ctx context.Context, e store.Entry) (bool, error) 
 		return true, nil
 	}
 
-	// The worker's name doesn't show whether the run is alive: a pod restarts under the same name, and
-	// processes on one host share theirs. Only the claim names the process.
+	// The worker's name doesn't show whether the run is alive: a pod restarts under the same name,
+	// and processes on one host share theirs. Only the claim names the process.
 	_, j, err := r.holdsOf(ctx, e.Job) // That reports a damaged job as a hold, and it then looks empty.
 	if err != nil || j.Events == 0 || j.Open() != nil || j.Over() {
 		return false, err

@@ -20,13 +20,14 @@ const (
 	stopGrace    = 3 * time.Second // how long a stop waits for the log to lease or release a job
 )
 
-// scheduler leases the due jobs of one queue, as many of each target as its [lane] has room for, and
-// recovers them. The section "The scheduler" in docs/design.md explains the rules.
+// scheduler leases the due jobs of one queue, as many of each target as its [lane] has room for,
+// and recovers them. The section "The scheduler" in docs/design.md explains the rules.
 type scheduler struct {
 	*Runner
 	queue store.Queue
 	jobs  sync.WaitGroup
-	// givesWayTo is set for the polls, which may lock that scheduler while they hold mu. See polls.go.
+	// givesWayTo is set for the polls, which may lock that scheduler while they hold mu. See
+	// polls.go.
 	givesWayTo *scheduler
 
 	mu        sync.Mutex
@@ -46,7 +47,8 @@ func (s *scheduler) run(ctx context.Context) {
 	defer s.timer.Stop()
 	defer s.jobs.Wait()
 
-	// If a stop interrupted Due, it might lease jobs without returning them, and nobody could release those.
+	// If a stop interrupted Due, it might lease jobs without returning them, and nobody could
+	// release those.
 	graceful, cancel := s.withGrace(ctx)
 	defer cancel()
 
@@ -83,7 +85,8 @@ func (s *scheduler) round(ctx, graceful context.Context) (more bool) {
 		s.jobs.Go(func() { s.process(ctx, entry, p) })
 	}
 
-	// The reserve is there for fairness, and must not take up the time in which the other places could be refilled.
+	// The reserve is there for fairness, and must not take up the time in which the other places
+	// could be refilled.
 	if s.pressure.inReserve {
 		s.reserveAt = time.Now().Add(2 * time.Since(begun))
 	}
@@ -95,7 +98,8 @@ func (s *scheduler) round(ctx, graceful context.Context) (more bool) {
 	return more
 }
 
-// plan begins a round. It returns how many jobs to ask for, and the targets that have room for fewer.
+// plan begins a round. It returns how many jobs to ask for, and the targets that have room for
+// fewer.
 func (s *scheduler) plan() (size int, room map[string]int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,8 +129,8 @@ func (s *scheduler) plan() (size int, room map[string]int) {
 	return s.pressure.page, room
 }
 
-// catchUpLocked is called when a page comes back short, which shows that the targets with room have no more
-// jobs due. It reports whether that gives other targets another turn.
+// catchUpLocked is called when a page comes back short, which shows that the targets with room have
+// no more jobs due. It reports whether that gives other targets another turn.
 func (s *scheduler) catchUpLocked(room map[string]int) (more bool) {
 	hadRoom := func(target string) bool {
 		n, isLimited := room[target]
@@ -156,8 +160,8 @@ func (s *scheduler) catchUpLocked(room map[string]int) (more bool) {
 
 // refillLocked starts a round for a lane that may have room again.
 func (s *scheduler) refillLocked(l *lane) {
-	// While the jobs in line last, one round can serve many turns and many lanes. But if places are scarce, another
-	// lane may be waiting for this one.
+	// While the jobs in line last, one round can serve many turns and many lanes. But if places are
+	// scarce, another lane may be waiting for this one.
 	var lasts time.Duration
 	if !s.pressure.inReserve {
 		lasts = time.Duration(l.jobs[waiting]) * min(l.window.Interval, time.Second)
@@ -201,12 +205,14 @@ func (s *scheduler) process(ctx context.Context, entry store.Entry, p *place) {
 		age := entry.Due.Sub(entry.Since) - lease // when it was leased, by the store's clock
 		s.release(ctx, entry, -(age + time.Since(p.begun)))
 	case skipped != nil:
-		// A local call that holds no claim may finish without an append, which would make the job due.
+		// A local call that holds no claim may finish without an append, which would make the job
+		// due.
 		s.release(ctx, entry, pollInterval)
 	}
 }
 
-// noteUnknown has the scheduler leave the jobs of a target to other workers, if this worker doesn't know the target.
+// noteUnknown has the scheduler leave the jobs of a target to other workers, if this worker doesn't
+// know the target.
 func (s *scheduler) noteUnknown(ctx context.Context, target string) {
 	if _, err := s.Engine.Service(ctx, target); err == nil {
 		return // The target exists, and only this request is unusable.
@@ -217,15 +223,16 @@ func (s *scheduler) noteUnknown(ctx context.Context, target string) {
 	s.unknown[target] = true
 }
 
-// release makes a job due after wait, so that it doesn't sit out the whole lease of WorkerStore.Due. It does
-// nothing if an append has already replaced that lease.
+// release makes a job due after wait, so that it doesn't sit out the whole lease of
+// WorkerStore.Due. It does nothing if an append has already replaced that lease.
 func (s *scheduler) release(ctx context.Context, entry store.Entry, wait time.Duration) {
 	ctx, cancel := s.withGrace(ctx)
 	defer cancel()
 	_ = s.Log.Postpone(ctx, entry.Job, entry.Events, wait) // On an error, the lease expires instead.
 }
 
-// withGrace returns a context that outlasts ctx by stopGrace, unless the worker's shutdown ends first.
+// withGrace returns a context that outlasts ctx by stopGrace, unless the worker's shutdown ends
+// first.
 func (s *scheduler) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	graceful, cancel := engine.EndWith(context.WithoutCancel(ctx), s.Engine.Options.Lifetime.Log)
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })

@@ -519,7 +519,8 @@ func TestBusyTenantsTakeTurns(t *testing.T) {
 				f.start(1)
 				time.Sleep(5 * time.Second)
 
-				// Each tenant has one turn of four jobs first. Sending all their jobs would take over a minute.
+				// Each tenant has one turn of four jobs first. Sending all their jobs would take
+				// over a minute.
 				f.requireOtherServiceWithin(25 * time.Second)
 				require.Greater(t, f.sentDuring(10*time.Second, "tenant"), 10*96/2)
 			})
@@ -686,7 +687,8 @@ func TestLoserOfClaimKeepsItsTurn(t *testing.T) {
 
 var errTooMany = &receipt.ResponseError{Response: receipt.Response{StatusCode: http.StatusTooManyRequests}, Err: receipt.ErrUnprocessed}
 
-// sharedLimit returns a target whose payouts stay pending, and whose service counts lookups toward its limit.
+// sharedLimit returns a target whose payouts stay pending, and whose service counts lookups toward
+// its limit.
 func sharedLimit(allow func() bool) (target intentlog.Target, lookups, refused *atomic.Int32) {
 	lookups = new(atomic.Int32)
 	refused = new(atomic.Int32)
@@ -732,7 +734,8 @@ func TestPollsGiveWayToBacklog(t *testing.T) {
 	})
 }
 
-// The target has no limit, so its requests are soon all on hold, and only the 429s show that they are waiting.
+// The target has no limit, so its requests are soon all on hold, and only the 429s show that they
+// are waiting.
 func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fleet) {
 		var mu sync.Mutex
@@ -754,7 +757,8 @@ func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
 	})
 }
 
-// The polls that a batch leaves behind run into the service's limit, and so get some new requests turned away.
+// The polls that a batch leaves behind run into the service's limit, and so get some new requests
+// turned away.
 func TestPollsCatchUpAfterBatch(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fleet) {
 		limiter := rate.NewLimiter(10, 10)
@@ -915,7 +919,8 @@ func (s *dying) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.In
 	return s.WorkerStore.Heartbeat(ctx, me)
 }
 
-// The worker's last heartbeat follows its claim, so the claim's lease ends before the worker counts as dead.
+// The worker's last heartbeat follows its claim, so the claim's lease ends before the worker counts
+// as dead.
 func TestTakeoverFollowsSilencePromptly(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("mail", intentlog.Target{PerSecond: 5, Contract: receipt.Contract{Repeatable: true}})

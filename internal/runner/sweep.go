@@ -14,20 +14,21 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file finds the holds that other processes have recorded, and that nobody else will report. A hold
-// that needs a decision may never be due again, so Run wouldn't come across it.
+// This file finds the holds that other processes have recorded, and that nobody else will report. A
+// hold that needs a decision may never be due again, so Run wouldn't come across it.
 //
-// Each process that runs with an OnHold says so in its heartbeat. It looks after the holds under its own
-// worker ID, and the one with the lowest incarnation ID also looks after those of all workers that don't
-// alert, such as web servers that never call Run. If two processes disagree about who is running, a hold
-// is reported twice, or by a later sweep.
+// Each process that runs with an OnHold says so in its heartbeat. It looks after the holds under
+// its own worker ID, and the one with the lowest incarnation ID also looks after those of all
+// workers that don't alert, such as web servers that never call Run. If two processes disagree
+// about who is running, a hold is reported twice, or by a later sweep.
 
 const (
 	sweepInterval = 30 * time.Second
 	pruneInterval = 5 * time.Minute
 )
 
-// alerters are the processes that run with an OnHold, including this one, ordered by incarnation ID.
+// alerters are the processes that run with an OnHold, including this one, ordered by incarnation
+// ID.
 type alerters []store.Incarnation
 
 func (r *Runner) alerters() alerters {
@@ -51,8 +52,8 @@ func (all alerters) first(worker string) string {
 	return ""
 }
 
-// ownerOf returns the incarnation that reports a hold under the given claim, or "" if its worker doesn't
-// alert. Processes on one host share their worker ID, so the ID alone doesn't decide.
+// ownerOf returns the incarnation that reports a hold under the given claim, or "" if its worker
+// doesn't alert. Processes on one host share their worker ID, so the ID alone doesn't decide.
 func (all alerters) ownerOf(claim history.Claim) string {
 	if all.has(claim.Incarnation) {
 		return claim.Incarnation
@@ -60,7 +61,8 @@ func (all alerters) ownerOf(claim history.Claim) string {
 	return all.first(claim.Worker)
 }
 
-// sweep queues the holds that this process has to report, at once and then at intervals, until ctx ends.
+// sweep queues the holds that this process has to report, at once and then at intervals, until ctx
+// ends.
 func (r *Runner) sweep(ctx context.Context) {
 	r.adoptHolds(ctx, true)
 
@@ -90,8 +92,8 @@ func (r *Runner) adoptHolds(ctx context.Context, isStartup bool) {
 			return
 		}
 
-		// The index has the time of the request, and not that of the hold. After startup, a hold that is
-		// new to this process has usually just begun.
+		// The index has the time of the request, and not that of the hold. After startup, a hold
+		// that is new to this process has usually just begun.
 		since := time.Now()
 		if isStartup {
 			since = e.Since
@@ -100,8 +102,9 @@ func (r *Runner) adoptHolds(ctx context.Context, isStartup bool) {
 	})
 }
 
-// pruneNotices removes the notices of jobs that operators or other workers have resolved. A job that is
-// active again keeps its notice, because a failed retry shouldn't alert anyone a second time.
+// pruneNotices removes the notices of jobs that operators or other workers have resolved. A job
+// that is active again keeps its notice, because a failed retry shouldn't alert anyone a second
+// time.
 func (r *Runner) pruneNotices(ctx context.Context) {
 	r.notices.mu.Lock()
 	ended := maps.Clone(r.notices.byJob)

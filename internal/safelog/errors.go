@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Error returns the text of err for a log. Each error in its tree that has a LogValue method, such as one
-// that quotes a service's message, appears as that value. slog itself asks only the outermost error.
+// Error returns the text of err for a log. Each error in its tree that has a LogValue method, such
+// as one that quotes a service's message, appears as that value. slog itself asks only the
+// outermost error.
 func Error(err error) slog.Value {
 	return slog.StringValue(shorten(err.Error(), err))
 }

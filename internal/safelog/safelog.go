@@ -1,5 +1,5 @@
-// Package safelog protects the library from the program's log handler, and keeps the services' messages
-// out of the errors that are logged.
+// Package safelog protects the library from the program's log handler, and keeps the services'
+// messages out of the errors that are logged.
 //
 // The library logs from its own goroutines, where no caller could recover from a panic, and
 // sometimes while it holds a receipt that isn't recorded yet.
@@ -10,8 +10,8 @@ import (
 	"log/slog"
 )
 
-// New returns a logger that writes to logger, and drops a record if the handler panics on it.
-// There is nowhere to report such a panic. If logger is nil, warnings and errors go to [slog.Default].
+// New returns a logger that writes to logger, and drops a record if the handler panics on it. There
+// is nowhere to report such a panic. If logger is nil, warnings and errors go to [slog.Default].
 func New(logger *slog.Logger) *slog.Logger {
 	if logger == nil {
 		return slog.New(handler{defaultHandler(func() slog.Handler { return slog.Default().Handler() })})
@@ -45,8 +45,8 @@ func (h handler) WithGroup(name string) (derived slog.Handler) {
 	return handler{h.next.WithGroup(name)}
 }
 
-// defaultHandler passes warnings and errors to the handler that it returns. It asks again for each record, because
-// a program may call [slog.SetDefault] after it has opened its log.
+// defaultHandler passes warnings and errors to the handler that it returns. It asks again for each
+// record, because a program may call [slog.SetDefault] after it has opened its log.
 type defaultHandler func() slog.Handler
 
 func (h defaultHandler) Enabled(ctx context.Context, level slog.Level) bool {

@@ -1,12 +1,12 @@
-// Package sdkcall implements Worker.Call and Worker.Client. It classifies each HTTP request that an SDK
-// makes before the request is sent. One request is the action, which is recorded. Requests that have no
-// effect are forwarded, and all others are refused.
+// Package sdkcall implements Worker.Call and Worker.Client. It classifies each HTTP request that an
+// SDK makes before the request is sent. One request is the action, which is recorded. Requests that
+// have no effect are forwarded, and all others are refused.
 //
 // The classification relies only on what the caller and the contract have declared, and on two
 // standards: safe methods (RFC 9110) and token requests (RFC 6749). It never depends on a response.
 //
-// transport.go classifies requests, call.go performs the action, and replay.go builds a response from
-// the log when the action is already recorded.
+// transport.go classifies requests, call.go performs the action, and replay.go builds a response
+// from the log when the action is already recorded.
 package sdkcall
 
 import (
@@ -27,8 +27,8 @@ import (
 	"github.com/intentlog/intentlog/internal/pattern"
 )
 
-// A Call is one run of the function that was passed to Worker.Call. Set the exported fields, and then
-// call [Call.Run].
+// A Call is one run of the function that was passed to Worker.Call. Set the exported fields, and
+// then call [Call.Run].
 type Call struct {
 	Action  string
 	Target  string
@@ -36,17 +36,18 @@ type Call struct {
 	Pattern pattern.Pattern
 	Expires time.Time
 
-	// Perform performs the action as Worker.Do does, and returns the same error. Unlike Do, it waits
-	// for the engine to finish even if its context is canceled.
+	// Perform performs the action as Worker.Do does, and returns the same error. Unlike Do, it
+	// waits for the engine to finish even if its context is canceled.
 	Perform func(context.Context, engine.Request) (engine.Outcome, error)
 
-	// lock lets one request of the action proceed at a time, and is held until that request's outcome
-	// is recorded. It guards attempts. It is a channel so that waiting for it can be canceled.
+	// lock lets one request of the action proceed at a time, and is held until that request's
+	// outcome is recorded. It guards attempts. It is a channel so that waiting for it can be
+	// canceled.
 	lock     chan struct{}
 	attempts attempts
 
-	// refused is canceled when a request is first refused, with that error as its cause. returned is
-	// canceled when the function returns. mu decides which of the two happened first.
+	// refused is canceled when a request is first refused, with that error as its cause. returned
+	// is canceled when the function returns. mu decides which of the two happened first.
 	refused, returned context.Context
 	refuse            context.CancelCauseFunc
 	mu                sync.Mutex
@@ -102,8 +103,8 @@ func (c *Call) Run(ctx context.Context, fn func(context.Context) error) (_ Resul
 	return Result{Made: c.attempts.made, Err: c.attempts.err, Refusal: context.Cause(c.refused), NoBody: c.attempts.noBody}, fnErr
 }
 
-// reject records that a request was refused with err, and returns err. From then on the action isn't
-// sent. A refusal after the function has returned doesn't affect the result.
+// reject records that a request was refused with err, and returns err. From then on the action
+// isn't sent. A refusal after the function has returned doesn't affect the result.
 func (c *Call) reject(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,8 +114,8 @@ func (c *Call) reject(err error) error {
 	return err
 }
 
-// acquire takes the lock for a request of the action. If that request must not be sent, it returns an
-// error and doesn't hold the lock.
+// acquire takes the lock for a request of the action. If that request must not be sent, it returns
+// an error and doesn't hold the lock.
 func (c *Call) acquire(ctx context.Context) error {
 	late := fmt.Errorf("%w: the function of action %q has returned; wait for the SDK inside that function", intentlog.ErrUnexpectedRequest, c.Action)
 	select {
@@ -141,13 +142,14 @@ func (c *Call) acquire(ctx context.Context) error {
 }
 
 // Perform sends a request as the action of the [Call] in its context, without classifying it. The
-// proxy uses it, because its clients mark the action themselves. path is relative to the target's Base.
+// proxy uses it, because its clients mark the action themselves. path is relative to the target's
+// Base.
 func Perform(req *http.Request, path string) (*http.Response, error) {
 	return req.Context().Value(callKey{}).(*Call).perform(req, path)
 }
 
-// perform sends a request as the action, and returns the response for the SDK. path is relative to the
-// target's Base.
+// perform sends a request as the action, and returns the response for the SDK. path is relative to
+// the target's Base.
 func (c *Call) perform(req *http.Request, path string) (*http.Response, error) {
 	body, invalid := httpcall.BufferBody(req)
 	if invalid != nil && !errors.Is(invalid, intent.ErrInvalid) {
@@ -193,8 +195,8 @@ func (c *Call) perform(req *http.Request, path string) (*http.Response, error) {
 	}
 }
 
-// try passes one of the SDK's attempts to the engine, and returns the response or the error that the
-// SDK should see. The caller holds the lock.
+// try passes one of the SDK's attempts to the engine, and returns the response or the error that
+// the SDK should see. The caller holds the lock.
 func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, error) {
 	ctx, stop := context.WithCancel(req.Context())
 	defer stop()
@@ -226,8 +228,8 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	sdkSeesIt := req.Context().Err() == nil && (out.IsOwnResponse || !want.Client.HasStream())
 	c.attempts.succeeded = isSuccess && sdkSeesIt
 
-	// The SDK gets the service's own response if that is what decided the outcome. Otherwise it gets
-	// one built from the log, or just the error if any response would be misleading.
+	// The SDK gets the service's own response if that is what decided the outcome. Otherwise it
+	// gets one built from the log, or just the error if any response would be misleading.
 	own := want.Client.Response()
 	c.attempts.responded = before.responded || own != nil
 	resp := own
@@ -252,8 +254,8 @@ func (c *Call) try(req *http.Request, want engine.Request) (*http.Response, erro
 	return resp, nil
 }
 
-// isReplaced reports whether the contract has turned an error response, such as "already exists", into
-// a successful receipt.
+// isReplaced reports whether the contract has turned an error response, such as "already exists",
+// into a successful receipt.
 func isReplaced(own *http.Response, out engine.Outcome) bool {
 	return own.StatusCode/100 != 2 && out.Receipt != nil && out.Receipt.StatusCode/100 == 2
 }
@@ -261,10 +263,11 @@ func isReplaced(own *http.Response, out engine.Outcome) bool {
 // mayShowFailure reports whether the SDK should get the service's response to an action that hasn't
 // succeeded, and counts the failure. If not, the SDK gets the action's error.
 //
-// An SDK takes a 4xx to mean that nothing happened. That would be wrong if, for example, the response
-// answers a retry and the first request may have succeeded.
+// An SDK takes a 4xx to mean that nothing happened. That would be wrong if, for example, the
+// response answers a retry and the first request may have succeeded.
 func (c *Call) mayShowFailure(out engine.Outcome) bool {
-	// An SDK that retries without a limit would otherwise get the same response from the log forever.
+	// An SDK that retries without a limit would otherwise get the same response from the log
+	// forever.
 	const maxFailures = 12
 	c.attempts.failures++
 	if c.attempts.failures > maxFailures || out.Waiting != "" {

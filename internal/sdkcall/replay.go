@@ -87,7 +87,8 @@ func toHTTP(req *http.Request, recorded receipt.Response) *http.Response {
 	}
 	maps.Copy(resp.Header, recorded.Header.Clone())
 
-	// The log merges trailers into the headers, but after a body, gRPC expects its status as a trailer.
+	// The log merges trailers into the headers, but after a body, gRPC expects its status as a
+	// trailer.
 	if len(recorded.Body) > 0 && strings.HasPrefix(resp.Header.Get("Content-Type"), "application/grpc") {
 		resp.Trailer = http.Header{}
 		for _, name := range []string{"Grpc-Status", "Grpc-Message", "Grpc-Status-Details-Bin"} {
@@ -106,8 +107,8 @@ type failingBody struct{ err error }
 func (b failingBody) Read([]byte) (int, error) { return 0, b.err }
 func (b failingBody) Close() error             { return nil }
 
-// CheckRecorded returns an error that wraps [intentlog.ErrMismatch] unless a recorded request matches
-// the call's target and pattern.
+// CheckRecorded returns an error that wraps [intentlog.ErrMismatch] unless a recorded request
+// matches the call's target and pattern.
 func (c *Call) CheckRecorded(in intent.Intent) error {
 	secretFields := c.Service.Contract.HTTP.SecretFields
 	recorded := pattern.Request{Method: in.Method, Path: in.Path, Header: in.Header, Form: formOf(in.Header, in.Payload)}

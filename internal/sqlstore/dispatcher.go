@@ -22,8 +22,8 @@ const (
 	lastRetry    = 5 * time.Minute
 	closeTimeout = 5 * time.Second
 
-	// newPerRetry is how many times longer a dispatcher that is behind works on new outcomes than on
-	// retries, if there are enough of both.
+	// newPerRetry is how many times longer a dispatcher that is behind works on new outcomes than
+	// on retries, if there are enough of both.
 	newPerRetry = 3
 
 	// maxLag is how many outcomes a process may be ahead of its dispatcher before Throttle waits.
@@ -86,8 +86,8 @@ type Batch interface {
 // receipt, or lose it by ending the process.
 type Dispatcher struct {
 	// Begin starts a transaction, and locks up to limit rows that are due and are the earliest of
-	// their jobs. It returns those with the fewest failures first, and a nil Batch if there are none.
-	// If onlyRetries is set, it considers only the rows that a failure has postponed.
+	// their jobs. It returns those with the fewest failures first, and a nil Batch if there are
+	// none. If onlyRetries is set, it considers only the rows that a failure has postponed.
 	Begin func(ctx context.Context, limit int, onlyRetries bool) (Batch, []Delivery, error)
 	// Postpone records a failure that has rolled back its batch.
 	Postpone func(ctx context.Context, f Failure) error
@@ -153,11 +153,12 @@ func (d *Dispatcher) run(ctx context.Context, poll <-chan time.Time) {
 	}
 }
 
-// retry delivers postponed outcomes that are due again, for about BatchTime. It returns when to call it
-// next.
+// retry delivers postponed outcomes that are due again, for about BatchTime. It returns when to
+// call it next.
 //
-// Batches take new outcomes first, so a backlog would keep the retries waiting until it is gone. But
-// retries can't simply go first either, because many that hang would keep everything else waiting.
+// Batches take new outcomes first, so a backlog would keep the retries waiting until it is gone.
+// But retries can't simply go first either, because many that hang would keep everything else
+// waiting.
 func (d *Dispatcher) retry(ctx context.Context) (next time.Time, err error) {
 	begun := time.Now()
 	for more := true; more && err == nil && time.Since(begun) < BatchTime; {
@@ -236,7 +237,8 @@ func (d *Dispatcher) deliverBatch(ctx context.Context, limit int, onlyRetries bo
 	}
 }
 
-// deliver calls OnOutcome for one row of a batch, if its event changed the outcome: see [OutcomeOf].
+// deliver calls OnOutcome for one row of a batch, if its event changed the outcome: see
+// [OutcomeOf].
 func (d *Dispatcher) deliver(ctx context.Context, batch Batch, delivery Delivery) error {
 	events, err := batch.Start(ctx, delivery)
 	if err != nil {
@@ -303,8 +305,8 @@ func hasOutcome(events []store.Event) bool {
 
 // Throttle applies backpressure to a caller that has just stored events. If they include an outcome
 // and the dispatcher is far behind, it waits until another outcome has been handled, or for at most
-// maxThrottle. The wait is shorter for a caller with a deadline, who would otherwise get a timeout in
-// place of the recorded outcome. Throttle does nothing if d is nil.
+// maxThrottle. The wait is shorter for a caller with a deadline, who would otherwise get a timeout
+// in place of the recorded outcome. Throttle does nothing if d is nil.
 //
 // Concurrent appends share a round trip to the server, while each call of OnOutcome needs its own.
 // Without backpressure, busy callers would record outcomes faster than they can ever be delivered.

@@ -26,9 +26,10 @@ func Request(job, action string, in intent.Intent) (string, error) {
 	return history.Request{Intent: in}.Encode()
 }
 
-// MinDueMS returns the parameter of the condition "(failures, due_ms) >= (0, ?)", with which a store
-// implements the onlyRetries of [Dispatcher.Begin]. A new row has zero in both columns. A failure
-// also sets due_ms in the later rows of its job, so the condition finds those too, by the index.
+// MinDueMS returns the parameter of the condition "(failures, due_ms) >= (0, ?)", with which a
+// store implements the onlyRetries of [Dispatcher.Begin]. A new row has zero in both columns. A
+// failure also sets due_ms in the later rows of its job, so the condition finds those too, by the
+// index.
 func MinDueMS(onlyRetries bool) int64 {
 	if onlyRetries {
 		return 1

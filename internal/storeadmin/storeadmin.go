@@ -1,6 +1,6 @@
-// Package storeadmin defines the reads and repairs that are needed only for the console, intentctl and
-// warnings. They are kept out of the stores' exported methods so that they can change whenever those
-// tools do.
+// Package storeadmin defines the reads and repairs that are needed only for the console, intentctl
+// and warnings. They are kept out of the stores' exported methods so that they can change whenever
+// those tools do.
 package storeadmin
 
 import (
@@ -10,15 +10,15 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Extras holds the additional operations that a store supports. Any of its fields may be unset. Only
-// the SQL stores set ViewAll and ScanResolved; without them, callers get the same results from View
-// and Scan, only more slowly.
+// Extras holds the additional operations that a store supports. Any of its fields may be unset.
+// Only the SQL stores set ViewAll and ScanResolved; without them, callers get the same results from
+// View and Scan, only more slowly.
 type Extras struct {
 	// ViewAll is like calling View for each job. It fails if one of those calls would fail.
 	ViewAll func(ctx context.Context, jobs []string) ([]store.History, error)
 
-	// ViewEach is to Scan what View is to Load: it never writes to the log, and may miss recent appends
-	// by other processes. Only a store whose Scan needs write permission sets it.
+	// ViewEach is to Scan what View is to Load: it never writes to the log, and may miss recent
+	// appends by other processes. Only a store whose Scan needs write permission sets it.
 	ViewEach func(ctx context.Context, all bool, fn func(store.History) error) error
 
 	// ScanResolved calls fn for each [store.HoldResolved] event that was committed at or after
@@ -32,12 +32,13 @@ type Extras struct {
 	// Retention is how long a log that deletes jobs by itself keeps them.
 	Retention time.Duration
 
-	// Reindex rebuilds the index of open jobs from the events. derive returns the index entry of the
-	// job with the given history. Reindex returns [store.ErrCorrupt] if it finds that events are missing.
+	// Reindex rebuilds the index of open jobs from the events. derive returns the index entry of
+	// the job with the given history. Reindex returns [store.ErrCorrupt] if it finds that events
+	// are missing.
 	Reindex func(ctx context.Context, derive func(store.History) (store.Index, error)) error
 
-	// AcceptLoss makes a log usable again after a process has recorded that it lost events. First put
-	// the requests on hold that may have been sent already, or a worker would send them again.
+	// AcceptLoss makes a log usable again after a process has recorded that it lost events. First
+	// put the requests on hold that may have been sent already, or a worker would send them again.
 	AcceptLoss func(ctx context.Context) error
 }
 

@@ -52,7 +52,8 @@ func TestCloseDuplicatesInBulk(t *testing.T) {
 	require.NoError(t, w.Log().Delete(t.Context(), "twice"))
 }
 
-// An action with a duplicate took effect at least once, so the advice to do it by hand doesn't apply.
+// An action with a duplicate took effect at least once, so the advice to do it by hand doesn't
+// apply.
 func TestAdviceAfterClosingDuplicates(t *testing.T) {
 	w, _ := losing(t)
 	for _, job := range []string{"twice-1", "twice-2", "twice-3", "twice-4"} {

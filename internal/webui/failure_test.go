@@ -52,7 +52,8 @@ func TestDecideByFailure(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, status)
 }
 
-// A decision about requests that failed in different ways is saved only once the operator has seen that.
+// A decision about requests that failed in different ways is saved only once the operator has seen
+// that.
 func TestDecideMixedFailures(t *testing.T) {
 	// One page shows all of them.
 	d := emails(t, 31)

@@ -129,9 +129,9 @@ func (f *form) validateScope() {
 
 // checkSelection refuses a decision if the holds differ from what the operator saw. It also refuses
 // a retry with a risk that the operator wasn't warned about, which happens if the risky request is
-// on another page of the list, or if its idempotency key expired while the page was open. Likewise, it
-// refuses a decision for holds that failed in different ways until the operator has seen how many of
-// each there are.
+// on another page of the list, or if its idempotency key expired while the page was open. Likewise,
+// it refuses a decision for holds that failed in different ways until the operator has seen how
+// many of each there are.
 func (f *form) checkSelection(s *explain.Selection) {
 	switch current := len(s.Holds) + s.Skipped; {
 	case f.Decision == explain.CheckNow: // A check is harmless.

@@ -181,8 +181,8 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 	v.offerChoices(l.Jobs, rows)
 }
 
-// offerChoices sets the decisions that the bulk form offers. The form warns about every risk of a retry
-// on this page. It never calls a retry safe, because other pages may differ.
+// offerChoices sets the decisions that the bulk form offers. The form warns about every risk of a
+// retry on this page. It never calls a retry safe, because other pages may differ.
 func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
 	risks := v.Form.Risks
 	var sample *explain.Case

@@ -1,6 +1,6 @@
 // Package webui implements the console. Programs mount it with package worker/console, which takes
-// a worker. "intentctl serve" uses it directly, because it has no worker and may only be able to read
-// the log.
+// a worker. "intentctl serve" uses it directly, because it has no worker and may only be able to
+// read the log.
 package webui
 
 import (
@@ -25,9 +25,9 @@ type Options struct {
 	Logger       *slog.Logger
 }
 
-// Handler returns the console for a log. w is a worker on that log, which runs checks and retries as
-// soon as an operator asks for them. If w is nil, the console only writes to the log, and a worker in
-// another process picks up the changes.
+// Handler returns the console for a log. w is a worker on that log, which runs checks and retries
+// as soon as an operator asks for them. If w is nil, the console only writes to the log, and a
+// worker in another process picks up the changes.
 func Handler(log store.WorkerStore, w *worker.Worker, opts Options) http.Handler {
 	srv := &server{Options: opts, log: log, longReads: make(chan struct{}, 2)}
 	srv.Name = cmp.Or(srv.Name, "Requests")

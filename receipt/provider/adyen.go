@@ -13,25 +13,28 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Adyen returns the contract for Adyen's Checkout API. Set Target.Base
-// to your endpoint including its version, such as https://checkout-test.adyen.com/v71, so that paths
-// look like /payments. Send your API key in the X-API-Key header.
+// Adyen returns the contract for Adyen's Checkout API. Set Target.Base to your endpoint including
+// its version, such as https://checkout-test.adyen.com/v71, so that paths look like /payments. Send
+// your API key in the X-API-Key header.
 //
 // Adyen keeps the idempotency key of a POST for at least 7 days, per company account and region,
-// and replays its response. The keys come from [receipt.UUIDKey], so job IDs must be unique across all
-// programs that use the account. A response with another reference than the request's is held as a conflict.
+// and replays its response. The keys come from [receipt.UUIDKey], so job IDs must be unique across
+// all programs that use the account. A response with another reference than the request's is held
+// as a conflict.
 //
 // A payment that is Refused or Cancelled is rejected, even though its status is 200, and so is a
-// request that fails with the errorType "validation". An Authorised or PartiallyAuthorised payment has taken effect, so check the amount if you allow partial authorizations.
+// request that fails with the errorType "validation". An Authorised or PartiallyAuthorised payment
+// has taken effect, so check the amount if you allow partial authorizations.
 //
-// A payment is pending while it waits for the shopper or the bank. Send /payments/details in a separate job, because the pending payment blocks its own.
-// Captures, refunds, reversals, amount updates and cancellations of payments or orders are always
-// pending at first.
+// A payment is pending while it waits for the shopper or the bank. Send /payments/details in a
+// separate job, because the pending payment blocks its own. Captures, refunds, reversals, amount
+// updates and cancellations of payments or orders are always pending at first.
 //
-// Adyen has no lookup, so a pending action is completed only by recovery.Report or Worker.Report, and is held after 14
-// days otherwise. Report one element of a webhook's notificationItems, or the NotificationRequestItem
-// inside it. For /orders/cancel, report ORDER_CLOSED. Give every payment and every modification a
-// unique reference: until Adyen has returned a pspReference, nothing else identifies its events.
+// Adyen has no lookup, so a pending action is completed only by recovery.Report or Worker.Report,
+// and is held after 14 days otherwise. Report one element of a webhook's notificationItems, or the
+// NotificationRequestItem inside it. For /orders/cancel, report ORDER_CLOSED. Give every payment
+// and every modification a unique reference: until Adyen has returned a pspReference, nothing else
+// identifies its events.
 //
 // Sources: https://docs.adyen.com/development-resources/api-idempotency/,
 // https://docs.adyen.com/online-payments/payment-result-codes and
@@ -69,7 +72,8 @@ func isFromAdyen(resp receipt.Response) bool {
 }
 
 func parseAdyenResponse(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
-	// Adyen doesn't mark a replay, so only the reference can show that the response is another request's.
+	// Adyen doesn't mark a replay, so only the reference can show that the response is another
+	// request's.
 	sent := field(r.Intent.Payload, "reference")
 	echoed := cmp.Or(field(resp.Body, "merchantReference"), field(resp.Body, "reference"))
 	if knownToDiffer(sent, echoed) {
@@ -142,7 +146,8 @@ func parseAdyenObject(r receipt.Request, object []byte) (string, error) {
 	case operation == "donations":
 		return parseAdyenPayment(outer.Payment)
 	case cancelsAdyenOrder(r):
-		// The response has the pspReference of the cancellation, but the webhook has that of the order.
+		// The response has the pspReference of the cancellation, but the webhook has that of the
+		// order.
 		_, err := receipt.ByField("resultCode", map[string]error{"Received": receipt.ErrPending})(r, object)
 		return field(r.Intent.Payload, "order.pspReference"), err
 	case hasEvents:

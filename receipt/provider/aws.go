@@ -19,10 +19,10 @@ import (
 
 // SQS returns the contract for standard queues in Amazon SQS, which don't support idempotency keys.
 // It has no default base URL: set Target.Base to your region's endpoint, such as
-// https://sqs.eu-west-1.amazonaws.com, and Target.Auth to a function that
-// [signs requests]. Requests must use the JSON protocol, as current SDKs do. Without an SDK, set
-// the intent's Content-Type to application/x-amz-json-1.0, and its X-Amz-Target header to the operation,
-// such as AmazonSQS.SendMessage.
+// https://sqs.eu-west-1.amazonaws.com, and Target.Auth to a function that [signs requests].
+// Requests must use the JSON protocol, as current SDKs do. Without an SDK, set the intent's
+// Content-Type to application/x-amz-json-1.0, and its X-Amz-Target header to the operation, such as
+// AmazonSQS.SendMessage.
 //
 // Requests that get or list queues and their attributes have no effect and are not recorded.
 // ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate client.
@@ -91,13 +91,14 @@ func parseSQSResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 	return nil, unclear("%d of %d entries in the batch failed: %s", len(batch.Failed), total, batch.Failed[0].Code)
 }
 
-// SQSFIFO returns the contract for FIFO queues in Amazon SQS. Set Target.Base and Target.Auth as for
-// [SQS], whose other rules apply too.
+// SQSFIFO returns the contract for FIFO queues in Amazon SQS. Set Target.Base and Target.Auth as
+// for [SQS], whose other rules apply too.
 //
 // The MessageDeduplicationId of a SendMessage request must be the action's ID, JOB/NAME. SQS keeps
 // it for 5 minutes, during which recovery can safely retry. SendMessageBatch is not retried.
 //
-// Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/FIFO-key-terms.html.
+// Source:
+// https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/FIFO-key-terms.html.
 func SQSFIFO() receipt.Contract {
 	const send = sqsRequest + "SendMessage"
 
@@ -265,7 +266,8 @@ func lookUpS3(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) 
 		// The object may have been written and then deleted.
 		return nil, receipt.ReasonNoLookup
 	case resp.StatusCode == http.StatusBadRequest && !errors.Is(judgeAWSError(resp, s3Errors), receipt.ErrUnprocessed):
-		// Get sends the recorded headers, and S3 refuses some of them on a GET, such as those for encryption.
+		// Get sends the recorded headers, and S3 refuses some of them on a GET, such as those for
+		// encryption.
 		return nil, receipt.ReasonNoLookup
 	case err != nil:
 		return nil, err

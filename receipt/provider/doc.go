@@ -1,7 +1,7 @@
-// Package provider contains built-in contracts for well-known services, none of which has been tested
-// against the live service. They are written from each service's documentation, and tested against
-// sample responses. Before you rely on one, try your requests with it in the service's sandbox or a
-// test account.
+// Package provider contains built-in contracts for well-known services, none of which has been
+// tested against the live service. They are written from each service's documentation, and tested
+// against sample responses. Before you rely on one, try your requests with it in the service's
+// sandbox or a test account.
 //
 // A contract describes what a service guarantees and how to interpret its responses. Use one in a
 // target:
@@ -14,8 +14,8 @@
 //
 // Most services don't support idempotency keys. If a response from one of them is lost, the action
 // is held for manual review, unless a lookup finds the effect or Target.InDoubt decides. Keys
-// belong to an account, so a retry with another account's credentials is a new request. The guide to
-// contracts lists the [failures that need manual review] with each service.
+// belong to an account, so a retry with another account's credentials is a new request. The guide
+// to contracts lists the [failures that need manual review] with each service.
 //
 // Every contract distinguishes the service's own responses from a gateway's, by a header or by the
 // shape of the body. A proxy in between must forward both, and a fake in a test must provide them.
@@ -31,7 +31,8 @@
 //     account for example, recovery retries later.
 //   - If a payment service answers that the work is already done, as for an order that is already
 //     captured, the action is held as a conflict.
-//   - Otherwise a 403, 408, 409 or 425 is retried if the contract allows that, possibly hours later.
+//   - Otherwise a 403, 408, 409 or 425 is retried if the contract allows that, possibly hours
+//     later.
 //   - Most other 4xx responses hold the action for manual review. To reject on every response
 //     with a certain status, add the status to the contract's HTTP.FinalStatuses.
 //
@@ -44,8 +45,8 @@
 // # Payments
 //
 // With [Stripe], [PayPal] and [Adyen], a payment that has been accepted but not completed is
-// pending. Recovery polls it if the service allows that, and you can pass the object from a
-// webhook to recovery.Report or Worker.Report. Your program must know which action an event belongs to.
+// pending. Recovery polls it if the service allows that, and you can pass the object from a webhook
+// to recovery.Report or Worker.Report. Your program must know which action an event belongs to.
 //
 // After a successful report, the receipt's Body is the reported object, whose shape may differ from
 // a response's. If the contract can't attribute the object to the action's request, as with the

@@ -54,12 +54,12 @@ func needsAuthentication(err error) bool {
 	return body.Error.Code == "authentication_required" || body.Error.DeclineCode == "authentication_required"
 }
 
-// chargeWithCustomer starts a new payment once the customer is back. If they have to authenticate, it
-// returns the client secret for Stripe.js together with the PendingError.
+// chargeWithCustomer starts a new payment once the customer is back. If they have to authenticate,
+// it returns the client secret for Stripe.js together with the PendingError.
 //
-// It makes only one attempt, so that reloading the page can't restart a payment that was withdrawn. Once
-// charge-2 is declined or withdrawn, it always returns ErrNoEffect, even after another action has paid
-// for the order, so continue with charge-3 instead.
+// It makes only one attempt, so that reloading the page can't restart a payment that was withdrawn.
+// Once charge-2 is declined or withdrawn, it always returns ErrNoEffect, even after another action
+// has paid for the order, so continue with charge-3 instead.
 func chargeWithCustomer(ctx context.Context, w *worker.Worker, order string) (clientSecret string, err error) {
 	// Only a rejection makes a second payment safe.
 	if _, err := w.Receipt(ctx, order, "charge"); !errors.Is(err, intentlog.ErrNoEffect) {
@@ -82,9 +82,9 @@ func chargeWithCustomer(ctx context.Context, w *worker.Worker, order string) (cl
 	return payment.ClientSecret, pending
 }
 
-// A saved card is declined with authentication_required, and the customer completes the payment later.
-// That is a new action with a new PaymentIntent. Completing the declined one would contradict its
-// rejection, and need manual review.
+// A saved card is declined with authentication_required, and the customer completes the payment
+// later. That is a new action with a new PaymentIntent. Completing the declined one would
+// contradict its rejection, and need manual review.
 func ExampleStripe_authenticationRequired() {
 	ctx := context.Background()
 	stripe := httptest.NewServer(http.HandlerFunc(demandAuthentication))

@@ -67,7 +67,8 @@ func withdrawPayment(ctx context.Context, w *worker.Worker, order, name string) 
 }
 
 // A customer is asked to pass 3-D Secure, leaves the page, and later returns with another card. The
-// first payment could still be completed, so it has to be canceled before the second card is charged.
+// first payment could still be completed, so it has to be canceled before the second card is
+// charged.
 func ExampleStripe_abandonedPayment() {
 	ctx := context.Background()
 	stripe := httptest.NewServer(fakeStripe())

@@ -15,22 +15,23 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// GitHub returns the contract for GitHub's REST API, which doesn't support idempotency keys. Its base
-// URL is https://api.github.com, so paths look like /repos/OWNER/REPO/issues. For GitHub Enterprise
-// Server, set Target.Base to https://HOST/api/v3. Set Target.Auth to intentlog.Bearer with a token.
+// GitHub returns the contract for GitHub's REST API, which doesn't support idempotency keys. Its
+// base URL is https://api.github.com, so paths look like /repos/OWNER/REPO/issues. For GitHub
+// Enterprise Server, set Target.Base to https://HOST/api/v3. Set Target.Auth to intentlog.Bearer
+// with a token.
 //
-// A 404, a 410 and a failed validation reject the action. GitHub also answers 404 if the
-// token has no access to a private repository. Recovery retries after a rate limit, and when
-// GitHub asks it to.
+// A 404, a 410 and a failed validation reject the action. GitHub also answers 404 if the token has
+// no access to a private repository. Recovery retries after a rate limit, and when GitHub asks it
+// to.
 //
 // The receipt's Reference is the object's id, not its number. A 202, as for a fork, confirms the
-// action, but means only that GitHub has started the work. For a deployment, a 202 means that GitHub has merged the default branch instead of deploying, so the action is held.
+// action, but means only that GitHub has started the work. For a deployment, a 202 means that
+// GitHub has merged the default branch instead of deploying, so the action is held.
 //
 // The lookup finds a new issue or pull request among the latest 1,000, and a comment among the
 // first 3,000 of its issue. The request's title or body must contain the action's ID as a separate
 // word, for example in an HTML comment. The object must have the same title and body, and the
-// token's user as its author. With an installation token,
-// any app counts as the author.
+// token's user as its author. With an installation token, any app counts as the author.
 //
 // Sources: https://docs.github.com/en/rest/using-the-rest-api/troubleshooting-the-rest-api,
 // https://docs.github.com/en/rest/using-the-rest-api/rate-limits-for-the-rest-api and

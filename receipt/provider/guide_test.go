@@ -22,7 +22,8 @@ import (
 	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
-// This file checks the claims in docs/contracts.md and docs/clients.md, and contains their examples.
+// This file checks the claims in docs/contracts.md and docs/clients.md, and contains their
+// examples.
 
 var payments = receipt.Contract{
 	KeyTTL:    24 * time.Hour,

@@ -8,8 +8,8 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Resend returns the contract for Resend's API. Its base URL is https://api.resend.com, so paths look
-// like /emails. Set Target.Auth to intentlog.Bearer with your API key.
+// Resend returns the contract for Resend's API. Its base URL is https://api.resend.com, so paths
+// look like /emails. Set Target.Auth to intentlog.Bearer with your API key.
 //
 // Resend keeps the idempotency key of POST /emails and POST /emails/batch for 24 hours. Its other
 // requests, such as those for broadcasts, are not deduplicated.
@@ -79,10 +79,10 @@ func parseResendResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 	return nil, resendErrors.judge(resp, body.Name)
 }
 
-// SendGrid returns the contract for SendGrid's POST /v3/mail/send, which supports neither idempotency
-// keys nor a lookup. It refuses all other requests. Its base URL is https://api.sendgrid.com; for the
-// EU region, set Target.Base to https://api.eu.sendgrid.com. Set Target.Auth to intentlog.Bearer with
-// your API key.
+// SendGrid returns the contract for SendGrid's POST /v3/mail/send, which supports neither
+// idempotency keys nor a lookup. It refuses all other requests. Its base URL is
+// https://api.sendgrid.com; for the EU region, set Target.Base to https://api.eu.sendgrid.com. Set
+// Target.Auth to intentlog.Bearer with your API key.
 //
 // A receipt means that SendGrid has accepted the email, not that it was delivered. Its Reference is
 // the X-Message-Id header.
@@ -121,16 +121,19 @@ func isFromSendGrid(resp receipt.Response) bool {
 	return len(failures) > 0 && failures[0]["field"] != nil
 }
 
-// Twilio returns the contract for Twilio's REST API, which doesn't support idempotency keys. Its base
-// URL is https://api.twilio.com, so paths look like /2010-04-01/Accounts/SID/Messages.json. For a
-// product with its own host, such as https://verify.twilio.com, use a separate target with that Base.
-// Set Target.Auth to intentlog.BasicAuth with your account SID or API key and its secret.
+// Twilio returns the contract for Twilio's REST API, which doesn't support idempotency keys. Its
+// base URL is https://api.twilio.com, so paths look like /2010-04-01/Accounts/SID/Messages.json.
+// For a product with its own host, such as https://verify.twilio.com, use a separate target with
+// that Base. Set Target.Auth to intentlog.BasicAuth with your account SID or API key and its
+// secret.
 //
 // A receipt means that Twilio has queued the message or call, not that it was delivered. Its
-// Reference is the sid. Common errors about a message or its recipient reject the action, such as an
-// invalid or unsubscribed number. There is no lookup, because a message has no field for the action's ID.
+// Reference is the sid. Common errors about a message or its recipient reject the action, such as
+// an invalid or unsubscribed number. There is no lookup, because a message has no field for the
+// action's ID.
 //
-// Sources: https://www.twilio.com/docs/usage/twilios-response and https://www.twilio.com/docs/api/errors.
+// Sources: https://www.twilio.com/docs/usage/twilios-response and
+// https://www.twilio.com/docs/api/errors.
 func Twilio() receipt.Contract {
 	return receipt.Contract{
 		Reference: "sid",
@@ -158,12 +161,12 @@ var twilioErrors = errorCodes{
 }
 
 // PagerDuty returns the contract for PagerDuty's Events API v2, which supports neither idempotency
-// keys nor a lookup. Its base URL is https://events.pagerduty.com, so paths look like /v2/enqueue. For
-// the EU region, set Target.Base to https://events.eu.pagerduty.com.
+// keys nor a lookup. Its base URL is https://events.pagerduty.com, so paths look like /v2/enqueue.
+// For the EU region, set Target.Base to https://events.eu.pagerduty.com.
 //
 // The routing_key is a credential and is never recorded, so set Target.Auth to
-// intentlog.BodyField("routing_key", key). Claim.Do doesn't call Auth, so use Claim.Send or a Worker.
-// The receipt's Reference is the dedup_key.
+// intentlog.BodyField("routing_key", key). Claim.Do doesn't call Auth, so use Claim.Send or a
+// Worker. The receipt's Reference is the dedup_key.
 //
 // PagerDuty merges events with the same dedup_key only while their alert is open, so a retry isn't
 // always harmless. A duplicate alert is usually better than a missing one, though: with a Worker,

@@ -7,9 +7,9 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// OpenAI returns the contract for OpenAI's API, which documents neither idempotency keys nor a lookup.
-// Its base URL is https://api.openai.com/v1, so paths look like /responses, without the version. Set
-// Target.Auth to intentlog.Bearer with your API key.
+// OpenAI returns the contract for OpenAI's API, which documents neither idempotency keys nor a
+// lookup. Its base URL is https://api.openai.com/v1, so paths look like /responses, without the
+// version. Set Target.Auth to intentlog.Bearer with your API key.
 //
 // The effect of a request is its cost, together with the response that your program acts on. For a
 // batch or a background response, the effect is that the work has started. Invalid requests are
@@ -77,14 +77,14 @@ func parseOpenAIResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 	return nil, nil
 }
 
-// Anthropic returns the contract for Anthropic's API, which documents neither idempotency keys nor a
-// lookup. Its base URL is https://api.anthropic.com, so paths look like /v1/messages. Send your API
-// key in the X-Api-Key header.
+// Anthropic returns the contract for Anthropic's API, which documents neither idempotency keys nor
+// a lookup. Its base URL is https://api.anthropic.com, so paths look like /v1/messages. Send your
+// API key in the X-Api-Key header.
 //
-// The effect of a request is its cost, together with the response that your program acts on. Invalid
-// requests are rejected. Recovery keeps retrying while the API is overloaded (529), and while the
-// account is out of credit or over its spending limit. A stream has taken effect only if it includes
-// the message_stop event.
+// The effect of a request is its cost, together with the response that your program acts on.
+// Invalid requests are rejected. Recovery keeps retrying while the API is overloaded (529), and
+// while the account is out of credit or over its spending limit. A stream has taken effect only if
+// it includes the message_stop event.
 //
 // Sources: https://platform.claude.com/docs/en/api/errors and
 // https://platform.claude.com/docs/en/build-with-claude/streaming.

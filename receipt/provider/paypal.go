@@ -16,10 +16,10 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// PayPal returns the contract for PayPal's REST APIs for orders (v2), payments (v2) and payouts (v1).
-// Its base URL is https://api-m.paypal.com, so paths look like /v2/checkout/orders. For the sandbox,
-// set Target.Base to https://api-m.sandbox.paypal.com. Target.Auth must send an OAuth access token;
-// see intentlog.TokenSource.
+// PayPal returns the contract for PayPal's REST APIs for orders (v2), payments (v2) and payouts
+// (v1). Its base URL is https://api-m.paypal.com, so paths look like /v2/checkout/orders. For the
+// sandbox, set Target.Base to https://api-m.sandbox.paypal.com. Target.Auth must send an OAuth
+// access token; see intentlog.TokenSource.
 //
 // PayPal keeps the PayPal-Request-Id for 6 hours if the request creates, authorizes or captures an
 // order, and for 45 days if it captures, reauthorizes or refunds a payment. The keys come from
@@ -27,20 +27,21 @@ import (
 // Contract.Key returns for the action; PayPal keeps that for 30 days. Other requests are not
 // deduplicated, and have taken effect once PayPal accepts them.
 //
-// Declines and validation errors reject the action. An error such as ORDER_ALREADY_CAPTURED, which says that the work is already done, holds it as a conflict. A payout is
-// rejected for good if your own balance is too low, so after a top-up, send it again under a new name.
+// Declines and validation errors reject the action. An error such as ORDER_ALREADY_CAPTURED, which
+// says that the work is already done, holds it as a conflict. A payout is rejected for good if your
+// own balance is too low, so after a top-up, send it again under a new name.
 //
-// Creating an order takes effect even though the order is not paid yet. Once an order has a payment,
-// the contract judges that payment rather than the order, and it judges a payout by its item rather than its batch.
-// An action is pending while its object is PENDING, or its payout is UNCLAIMED or ONHOLD. It is
-// held for manual review if its payout is BLOCKED or REVERSED, its capture has FAILED, or its
-// authorization is VOIDED. The receipt's Reference is the ID of the order, payout batch, capture,
-// authorization or refund.
+// Creating an order takes effect even though the order is not paid yet. Once an order has a
+// payment, the contract judges that payment rather than the order, and it judges a payout by its
+// item rather than its batch. An action is pending while its object is PENDING, or its payout is
+// UNCLAIMED or ONHOLD. It is held for manual review if its payout is BLOCKED or REVERSED, its
+// capture has FAILED, or its authorization is VOIDED. The receipt's Reference is the ID of the
+// order, payout batch, capture, authorization or refund.
 //
 // The lookup polls a pending object for up to 35 days. You can also pass the resource of a webhook
-// event to recovery.Report or Worker.Report, but only for the requests that PayPal deduplicates. For a request about an
-// order, the resource may be its capture or authorization. If the order has several purchase units,
-// fetch the order and report that instead.
+// event to recovery.Report or Worker.Report, but only for the requests that PayPal deduplicates.
+// For a request about an order, the resource may be its capture or authorization. If the order has
+// several purchase units, fetch the order and report that instead.
 //
 // Sources: https://developer.paypal.com/api/rest/reference/idempotency/ and
 // https://github.com/paypal/paypal-rest-api-specifications.
@@ -93,7 +94,8 @@ const (
 	payouts        = "/v1/payments/payouts"
 )
 
-// payPalOutcomes maps each status to its meaning, by kind. For payouts it is the status of the item.
+// payPalOutcomes maps each status to its meaning, by kind. For payouts it is the status of the
+// item.
 var payPalOutcomes = map[string]map[string]error{
 	authorizations: {
 		"CREATED": nil, "CAPTURED": nil, "PARTIALLY_CAPTURED": nil, "PENDING": receipt.ErrPending, "DENIED": receipt.ErrRejected,
@@ -272,8 +274,8 @@ func parsePayPalObject(r receipt.Request, object []byte) (string, error) {
 		return parsePayout(r, object)
 	}
 
-	// The request acts on an authorization or a capture. A minimal response may have no links, but the
-	// resource of an event always does.
+	// The request acts on an authorization or a capture. A minimal response may have no links, but
+	// the resource of an event always does.
 	kind, _ := payPalLink(object, "self")
 	parentKind, parent := payPalLink(object, "up")
 	switch {
@@ -288,8 +290,8 @@ func parsePayPalObject(r receipt.Request, object []byte) (string, error) {
 }
 
 // isPayPalResponse reports whether an object can stand in for the response. A webhook may report an
-// order by its capture or authorization, and a payout by its item, and an SDK would decode either of
-// those into a wrong result without an error.
+// order by its capture or authorization, and a payout by its item, and an SDK would decode either
+// of those into a wrong result without an error.
 func isPayPalResponse(r receipt.Request, object []byte) bool {
 	switch want := payPalKindMadeBy(r); want {
 	case "":

@@ -19,7 +19,8 @@ import (
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
 
-// The next three functions are values for receipttest.Options.Request. docs/contracts.md quotes them.
+// The next three functions are values for receipttest.Options.Request. docs/contracts.md quotes
+// them.
 
 func gitHubRequest(int) intent.Intent {
 	job := "probe-" + rand.Text()
@@ -39,8 +40,8 @@ func s3Request(int) intent.Intent {
 	return intent.PUT("s3", "/"+job, []byte(job)).WithHeader("X-Amz-Meta-Action", job+"/put").WithAction(job, "put")
 }
 
-// These lookups look for the action's ID in the request, so the probe can confirm them only if the caller
-// chooses that ID.
+// These lookups look for the action's ID in the request, so the probe can confirm them only if the
+// caller chooses that ID.
 func TestProbeLookups(t *testing.T) {
 	for name, row := range map[string]struct {
 		contract receipt.Contract

@@ -49,7 +49,8 @@ func pathOf(r receipt.Request) string {
 	return path.Clean("/" + withoutQuery)
 }
 
-// parentID returns the ID of the object that a request acts on, such as "O1" for /orders/O1/capture.
+// parentID returns the ID of the object that a request acts on, such as "O1" for
+// /orders/O1/capture.
 func parentID(r receipt.Request) string { return path.Base(path.Dir(pathOf(r))) }
 
 // pendingObject returns the object with which the service accepted the request, or nil if the

@@ -133,9 +133,9 @@ func TestEndpointWithoutKeys(t *testing.T) {
 	}
 }
 
-// The search finds a PaymentIntent whose attempt has failed. A decline is as final as the 402 that was
-// lost. But the action is pending if the customer may have been asked to authenticate, and so can still
-// pay, or if an update has erased the failure.
+// The search finds a PaymentIntent whose attempt has failed. A decline is as final as the 402 that
+// was lost. But the action is pending if the customer may have been asked to authenticate, and so
+// can still pay, or if an update has erased the failure.
 func TestStripeSearchFindsFailedPayment(t *testing.T) {
 	for failure, want := range map[string]string{
 		`{"message":"Declined"}`: "rejected",

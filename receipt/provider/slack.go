@@ -12,18 +12,20 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// Slack returns the contract for Slack's Web API, which doesn't support idempotency keys. Its base URL
-// is https://slack.com/api, so paths look like /chat.postMessage. Set Target.Auth to intentlog.Bearer
-// with your token. That also works for SDKs that send the token in the body, where it is not recorded.
+// Slack returns the contract for Slack's Web API, which doesn't support idempotency keys. Its base
+// URL is https://slack.com/api, so paths look like /chat.postMessage. Set Target.Auth to
+// intentlog.Bearer with your token. That also works for SDKs that send the token in the body, where
+// it is not recorded.
 //
 // Slack reports errors in the body, with the status 200. The common errors of the messaging methods
 // reject the action, and errors that the contract doesn't know need manual review. The receipt's
 // Reference is the message's ts.
 //
 // The lookup finds a message from chat.postMessage among the latest 1,000 in its channel or thread.
-// The request must name the channel by its ID, and one of the values in its metadata's event_payload
-// must be the action's ID. The message must have the same metadata, and come from the token's user
-// or bot. The token needs the scope to read the channel's history, such as channels:history.
+// The request must name the channel by its ID, and one of the values in its metadata's
+// event_payload must be the action's ID. The message must have the same metadata, and come from the
+// token's user or bot. The token needs the scope to read the channel's history, such as
+// channels:history.
 //
 // Sources: https://docs.slack.dev/apis/web-api/ and
 // https://docs.slack.dev/reference/methods/chat.postMessage.

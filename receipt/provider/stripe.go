@@ -20,13 +20,15 @@ import (
 // paths must begin with /v1/. Set Target.Auth to intentlog.Bearer with your secret key.
 //
 // Stripe keeps the idempotency key of a POST for 24 hours and replays its response, even a decline.
-// DELETE requests have no key. If an action's first request gets a replayed response, something else has used its key, and the action is held as a conflict.
+// DELETE requests have no key. If an action's first request gets a replayed response, something
+// else has used its key, and the action is held as a conflict.
 //
-// Stripe replays a 500 too. Such an action stays on hold, without asking for a review, until its key is about
-// to expire. To settle it sooner, report the payment's webhook, or check with Stripe and resolve the hold.
+// Stripe replays a 500 too. Such an action stays on hold, without asking for a review, until its
+// key is about to expire. To settle it sooner, report the payment's webhook, or check with Stripe
+// and resolve the hold.
 //
-// Pass url.Values as the intent's body. A response counts as Stripe's only if its
-// Request-Id header begins with req_, which a fake in a test must imitate.
+// Pass url.Values as the intent's body. A response counts as Stripe's only if its Request-Id header
+// begins with req_, which a fake in a test must imitate.
 //
 // A 402 rejects the action, as do common validation errors. Trying to capture or confirm a payment
 // that has already succeeded, or to refund one that is already refunded, is a conflict.
@@ -42,39 +44,47 @@ import (
 // Any other request has taken effect once Stripe accepts it.
 //
 // A payment is pending while it waits for the customer (requires_action) or the bank (processing).
-// Once a PaymentIntent created with confirm=true has required action, it stays pending until it succeeds or is canceled, even if the customer fails 3-D Secure, because they can still pass on a second try. Cancel such an [abandoned payment] before you charge another card.
+// Once a PaymentIntent created with confirm=true has required action, it stays pending until it
+// succeeds or is canceled, even if the customer fails 3-D Secure, because they can still pass on a
+// second try. Cancel such an [abandoned payment] before you charge another card.
 //
-// A decline without such a step rejects the action, even for a [card that needs authentication], so don't give that PaymentIntent's client secret to the customer.
+// A decline without such a step rejects the action, even for a [card that needs authentication], so
+// don't give that PaymentIntent's client secret to the customer.
 //
-// Each request to /confirm or /v1/invoices/{id}/pay is one attempt to pay. The action is rejected when that attempt fails or
-// is replaced by another. If another attempt succeeds first, the action is held as a conflict.
-// Attempts are told apart by their payment method, so name it in the request when you pay an
-// invoice.
+// Each request to /confirm or /v1/invoices/{id}/pay is one attempt to pay. The action is rejected
+// when that attempt fails or is replaced by another. If another attempt succeeds first, the action
+// is held as a conflict. Attempts are told apart by their payment method, so name it in the request
+// when you pay an invoice.
 //
 // # A nil error doesn't always mean "paid"
 //
-// In these states the money hasn't been fully collected, so check the object's status before you ship:
+// In these states the money hasn't been fully collected, so check the object's status before you
+// ship:
 //
 //   - a PaymentIntent that was created without confirm=true, whatever its status
 //   - a PaymentIntent in requires_capture, and a charge with capture=false
-//   - a PaymentIntent in requires_confirmation with confirmation_method=manual, which you must confirm again in a new action
+//   - a PaymentIntent in requires_confirmation with confirmation_method=manual, which you must
+//     confirm again in a new action
 //   - a new invoice, Checkout Session or subscription, which may be a draft, open or incomplete
 //
 // # Lookups and webhooks
 //
-// The lookup polls a pending object for up to 21 days. If a response was lost and the key or the intent
-// has expired, it searches for a charge, customer, invoice, PaymentIntent, price, product or
+// The lookup polls a pending object for up to 21 days. If a response was lost and the key or the
+// intent has expired, it searches for a charge, customer, invoice, PaymentIntent, price, product or
 // subscription, provided that one of the request's metadata values is the action's ID. If the
 // search finds a PaymentIntent that was declined, the action is rejected. After a failed or missing
 // authentication, it is pending.
 //
-// Pass an event's data.object to recovery.Report or Worker.Report. Reports are accepted for the requests listed above
-// and for those that create a searchable object. Report returns an error for an event that can't be
-// attributed to the request, such as payment_intent.created, invoice.paid or some payment_intent.payment_failed events. The response, a retry or polling then determines the outcome.
+// Pass an event's data.object to recovery.Report or Worker.Report. Reports are accepted for the
+// requests listed above and for those that create a searchable object. Report returns an error for
+// an event that can't be attributed to the request, such as payment_intent.created, invoice.paid or
+// some payment_intent.payment_failed events. The response, a retry or polling then determines the
+// outcome.
 //
-// Sources: https://docs.stripe.com/api/idempotent_requests, https://docs.stripe.com/error-low-level,
-// https://docs.stripe.com/error-codes, https://docs.stripe.com/payments/paymentintents/lifecycle,
-// https://docs.stripe.com/search and https://github.com/stripe/openapi.
+// Sources: https://docs.stripe.com/api/idempotent_requests,
+// https://docs.stripe.com/error-low-level, https://docs.stripe.com/error-codes,
+// https://docs.stripe.com/payments/paymentintents/lifecycle, https://docs.stripe.com/search and
+// https://github.com/stripe/openapi.
 //
 // [abandoned payment]: https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#an-abandoned-card-payment
 // [card that needs authentication]: https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#a-saved-card-that-needs-authentication
@@ -167,7 +177,8 @@ func parseStripeResponse(r receipt.Request, resp receipt.Response) (*receipt.Rec
 	case errorType == "idempotency_error", isAlreadyPaid(r, resp):
 		return nil, outcomef(receipt.ErrConflict, "%s", cmp.Or(field(resp.Body, "error.message"), code))
 	case code == "invoice_payment_intent_requires_action" && matches(r, payInvoice):
-		// Unlike a PaymentIntent, an invoice uses an error to say that it is waiting for the customer.
+		// Unlike a PaymentIntent, an invoice uses an error to say that it is waiting for the
+		// customer.
 		return &receipt.Receipt{Reference: parentID(r)}, receipt.ErrPending
 	case code == "" && errorType == "invalid_request_error" && field(resp.Body, "error.param") != "":
 		code = stripeInvalidParameter
@@ -350,7 +361,8 @@ func lookUpStripe(ctx context.Context, r receipt.Request) (*receipt.Receipt, err
 	case listed && r.Pending != nil:
 		return pollStripe(ctx, r, kind)
 	case time.Now().Before(r.Deadline) && !isExpired:
-		// While a retry is possible, it is better evidence, because it returns the original response.
+		// While a retry is possible, it is better evidence, because it returns the original
+		// response.
 		return nil, receipt.ReasonNoLookup
 	case kind.searchable && pathOf(r) == kind.path():
 		return searchStripe(ctx, r)
@@ -395,7 +407,8 @@ func searchStripe(ctx context.Context, r receipt.Request) (*receipt.Receipt, err
 		return nil, err
 	}
 
-	// The search ignores case, and programs may copy metadata to other objects, so check each result.
+	// The search ignores case, and programs may copy metadata to other objects, so check each
+	// result.
 	ours := slices.DeleteFunc(result.Data, func(object json.RawMessage) bool {
 		metadata := decode[struct{ Metadata map[string]string }](object).Metadata
 		differs := func(param string) bool {

@@ -12,10 +12,10 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file judges PaymentIntents and SetupIntents. Unlike Stripe's other objects, one intent serves
-// several requests in turn: it is created, confirmed with one card, confirmed again with another,
-// and captured. The same status means something different for each of those requests, and a late
-// webhook may show the state that an earlier one left behind.
+// This file judges PaymentIntents and SetupIntents. Unlike Stripe's other objects, one intent
+// serves several requests in turn: it is created, confirmed with one card, confirmed again with
+// another, and captured. The same status means something different for each of those requests, and
+// a late webhook may show the state that an earlier one left behind.
 
 const (
 	confirmIntent = "POST /v1/{kind}_intents/{id}/confirm"
@@ -71,20 +71,21 @@ func judgeStripeIntent(r receipt.Request, intent []byte) error {
 		return err
 	}
 
-	// An attempt has failed. If the request created the intent, then sending it again would create a
-	// second one, so the failure is final only if the customer can't pay the first.
+	// An attempt has failed. If the request created the intent, then sending it again would create
+	// a second one, so the failure is final only if the customer can't pay the first.
 	if isCreate && customerCanRetry(r, intent) {
 		return outcomef(receipt.ErrPending, "an attempt has failed, but the customer can try again until the intent is canceled")
 	}
 	return outcomef(receipt.ErrRejected, "%s", cmp.Or(failureOf(intent), "status is "+status))
 }
 
-// customerCanRetry reports whether the customer may still pay an intent that the request has created,
-// and whose attempt has failed.
+// customerCanRetry reports whether the customer may still pay an intent that the request has
+// created, and whose attempt has failed.
 //
-// They need its client secret for that, which the program gives them when they have to authenticate. If
-// the action was never pending, the program got no such response or report, so a decline is as final as a
-// 402. So is the failure of a payment that went straight to processing, as a bank debit does.
+// They need its client secret for that, which the program gives them when they have to
+// authenticate. If the action was never pending, the program got no such response or report, so a
+// decline is as final as a 402. So is the failure of a payment that went straight to processing, as
+// a bank debit does.
 func customerCanRetry(r receipt.Request, intent []byte) bool {
 	if r.Pending != nil {
 		return field(r.Pending.Body, "status") != "processing"
@@ -186,8 +187,8 @@ func checkReportedAttempt(own stripeAttempt, intent []byte) error {
 	return errors.New("the object may show another attempt on the same intent; recovery determines the result")
 }
 
-// judgeCurrentAttempt judges the current state of an intent for a pending attempt. It returns nil if
-// the state is that attempt's own, which leaves the outcome to the status.
+// judgeCurrentAttempt judges the current state of an intent for a pending attempt. It returns nil
+// if the state is that attempt's own, which leaves the outcome to the status.
 //
 // Unlike a webhook, a poll can't be out of date, and an intent runs one attempt at a time. If it
 // shows a different attempt, or none, then ours has ended without paying.

@@ -73,7 +73,8 @@ func readTable(t *testing.T, contract string) (rows []row) {
 
 var headerWord = regexp.MustCompile(`^([A-Z][\w-]*):(\S*) ?`)
 
-// cutMessage splits "Name:value Other:value body". Without a Content-Type, it is guessed from the body.
+// cutMessage splits "Name:value Other:value body". Without a Content-Type, it is guessed from the
+// body.
 func cutMessage(text string) (http.Header, string) {
 	header := http.Header{}
 	for m := headerWord.FindStringSubmatch(text); m != nil; m = headerWord.FindStringSubmatch(text) {

@@ -39,8 +39,8 @@ func (r requirement) isMetBy(result result) bool {
 	return r == unrelated || result == passed || (r == mustNotFail && result == skipped)
 }
 
-// checks lists the checks in the order in which they run. Those that crash the service or change its
-// clock come last, so that they can't affect the others.
+// checks lists the checks in the order in which they run. Those that crash the service or change
+// its clock come last, so that they can't affect the others.
 var checks = []check{
 	{name: "repeated request", run: checkRepeated, keys: mustPass},
 	{name: "same key, different payload", run: checkDifferentPayload, keys: mustPass},
@@ -111,7 +111,8 @@ func checkDifferentPayload(p *probe) (result, string) {
 	return p.judgeRetry(retry, "the result is "+describe(other))
 }
 
-// checkConcurrent checks that only one of several concurrent requests with the same key takes effect.
+// checkConcurrent checks that only one of several concurrent requests with the same key takes
+// effect.
 func checkConcurrent(p *probe) (result result, detail string) {
 	const concurrency = 8
 
@@ -149,8 +150,8 @@ func checkConcurrent(p *probe) (result result, detail string) {
 	return result, detail
 }
 
-// checkDelayed checks that a request has no effect if its own retry has overtaken it. That catches a
-// service that looks at the key only when a request arrives, and not when it performs the effect.
+// checkDelayed checks that a request has no effect if its own retry has overtaken it. That catches
+// a service that looks at the key only when a request arrives, and not when it performs the effect.
 func checkDelayed(p *probe) (result, string) {
 	if p.opts.Delay == nil {
 		return skipped, "set Options.Delay"
@@ -243,8 +244,9 @@ func checkLookupInFlight(p *probe) (result, string) {
 	return passed, "the result is " + describe(found)
 }
 
-// raceLookup is the weaker form of checkLookupInFlight, for a service that can't delay a request. It
-// calls the lookup in a loop during the request, and checks that a found effect doesn't disappear.
+// raceLookup is the weaker form of checkLookupInFlight, for a service that can't delay a request.
+// It calls the lookup in a loop during the request, and checks that a found effect doesn't
+// disappear.
 func raceLookup(p *probe, r receipt.Request) (result, string) {
 	done := make(chan *decide.Result, 1)
 	go func() { done <- p.send(r) }()
@@ -291,8 +293,9 @@ func checkLookupFinds(p *probe) (result, string) {
 	return passed, fmt.Sprintf("found the effect %d times", rounds*lookupsPerRound)
 }
 
-// checkLookupUnknownKey checks that the lookup returns ErrAbsent or ReasonNoLookup for a request that
-// was never sent. After any other error, recovery won't retry a lost request, even with a valid key.
+// checkLookupUnknownKey checks that the lookup returns ErrAbsent or ReasonNoLookup for a request
+// that was never sent. After any other error, recovery won't retry a lost request, even with a
+// valid key.
 func checkLookupUnknownKey(p *probe) (result, string) {
 	found := p.lookUp(p.newRequest())
 	if !found.Is(decide.Absent) && found.Reason != receipt.ReasonNoLookup {

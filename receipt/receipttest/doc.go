@@ -1,8 +1,10 @@
 // Package receipttest checks whether a service keeps the promises in its [receipt.Contract]. The
-// library relies on the contract without verifying it, so a wrong one can lead to duplicate effects.
+// library relies on the contract without verifying it, so a wrong one can lead to duplicate
+// effects.
 //
 // [Probe] sends repeated, concurrent and delayed requests, calls the contract's lookup, and reports
-// what it observed. Pass it the same target that your program uses, with your lookup in its contract:
+// what it observed. Pass it the same target that your program uses, with your lookup in its
+// contract:
 //
 //	target.Contract.Lookup = lookup
 //	report, err := receipttest.Probe(t.Context(), target, &receipttest.Options{Effects: countTickets})

@@ -13,8 +13,8 @@ import (
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
 
-// The contract says that this service keeps idempotency keys for a day, but the service ignores them.
-// The probe finds that out by repeating requests and counting the tickets.
+// The contract says that this service keeps idempotency keys for a day, but the service ignores
+// them. The probe finds that out by repeating requests and counting the tickets.
 func ExampleProbe() {
 	var tickets atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -25,24 +25,24 @@ type Options struct {
 	// {"receipttest":n} to the target's Base.
 	//
 	// The probe gives each request a random action ID, unless it already has one. Set your own with
-	// [intent.Intent.WithAction] if the lookup needs to find that ID in the request, as those of the built-in
-	// GitHub, Slack and S3 contracts do. Each ID must be new to the service, so include both n and something
-	// that differs between runs.
+	// [intent.Intent.WithAction] if the lookup needs to find that ID in the request, as those of
+	// the built-in GitHub, Slack and S3 contracts do. Each ID must be new to the service, so
+	// include both n and something that differs between runs.
 	Request func(n int) intent.Intent
 
-	// Effects returns the total number of effects in the service, including pending ones. Count them
-	// without relying on idempotency keys, for example by counting the rows of a table. It is called
-	// only while no request is in flight.
+	// Effects returns the total number of effects in the service, including pending ones. Count
+	// them without relying on idempotency keys, for example by counting the rows of a table. It is
+	// called only while no request is in flight.
 	Effects func(ctx context.Context) (int, error)
 
-	// Delay makes the service pause one request after receiving it and before processing it. It must
-	// call start, which begins sending the request and returns immediately, and then wait until the
-	// service has paused that request. The probe calls resume to let it continue.
+	// Delay makes the service pause one request after receiving it and before processing it. It
+	// must call start, which begins sending the request and returns immediately, and then wait
+	// until the service has paused that request. The probe calls resume to let it continue.
 	Delay func(ctx context.Context, start func()) (resume func(), err error)
 
-	// Crash calls send, which sends one request and waits for the result, and kills the service while
-	// it is processing that request. The best moment is between performing the effect and storing the
-	// idempotency key. Crash returns once the service is running again.
+	// Crash calls send, which sends one request and waits for the result, and kills the service
+	// while it is processing that request. The best moment is between performing the effect and
+	// storing the idempotency key. Crash returns once the service is running again.
 	Crash func(ctx context.Context, send func()) error
 
 	// Expire advances the service's clock by d, so that its idempotency keys age.
@@ -52,9 +52,10 @@ type Options struct {
 // Probe checks a target's service against the target's Contract. It uses the target's Base, Auth,
 // Transport, Send and Timeout, and ignores its other fields. opts may be nil.
 //
-// A broken promise is not an error; it is listed in Report.Failed. Probe returns an error if it can't
-// test the service: the target is invalid, the service refuses a valid request, one of the functions
-// in opts fails, or ctx ends. The report then lists the checks completed so far, and confirms nothing.
+// A broken promise is not an error; it is listed in Report.Failed. Probe returns an error if it
+// can't test the service: the target is invalid, the service refuses a valid request, one of the
+// functions in opts fails, or ctx ends. The report then lists the checks completed so far, and
+// confirms nothing.
 func Probe(ctx context.Context, target intentlog.Target, opts *Options) (Report, error) {
 	var report Report
 	p, err := newProbe(ctx, target, opts)
@@ -163,8 +164,8 @@ func (p *probe) newRequest() receipt.Request {
 		Intent:   in,
 		Recorded: time.Now(),
 		Attempt:  1,
-		// This is always set because most requests are sent several times, and a contract may treat a
-		// replayed response to a first request as a conflict.
+		// This is always set because most requests are sent several times, and a contract may treat
+		// a replayed response to a first request as a conflict.
 		MayHaveArrived: true,
 	}
 }

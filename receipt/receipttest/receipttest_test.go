@@ -20,8 +20,8 @@ import (
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
 
-// probe runs the probe in simulated time, which skips its waits and makes concurrent requests overlap
-// however slow the machine is. change may modify the arguments first, and may be nil.
+// probe runs the probe in simulated time, which skips its waits and makes concurrent requests
+// overlap however slow the machine is. change may modify the arguments first, and may be nil.
 func probe(t *testing.T, v violation, change func(*intentlog.Target, *receipttest.Options)) (report receipttest.Report, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newService(v)
@@ -95,7 +95,8 @@ func TestProbeOnlyWhatIsPromised(t *testing.T) {
 	require.True(t, report.Lookup)
 }
 
-// Keys are also checked for a service that is called through Target.Send, and whose effects are pending.
+// Keys are also checked for a service that is called through Target.Send, and whose effects are
+// pending.
 func TestProbePendingBySend(t *testing.T) {
 	for _, keepsKeys := range []bool{true, false} {
 		var mu sync.Mutex

@@ -10,13 +10,14 @@ import (
 
 // A Report is the result of [Probe].
 type Report struct {
-	// Passed, Failed and Skipped list the checks by result. Each entry is the name of a check, followed
-	// by a colon and what the probe observed, or what it needs in order to run the check. The text is
-	// meant for people, and may change between releases.
+	// Passed, Failed and Skipped list the checks by result. Each entry is the name of a check,
+	// followed by a colon and what the probe observed, or what it needs in order to run the check.
+	// The text is meant for people, and may change between releases.
 	Passed, Failed, Skipped []string
 
-	// KeyTTL is the contract's KeyTTL for the probe's requests, if the probe was able to confirm it.
-	// That requires Options.Effects, Options.Crash and Options.Expire. Otherwise KeyTTL is zero.
+	// KeyTTL is the contract's KeyTTL for the probe's requests, if the probe was able to confirm
+	// it. That requires Options.Effects, Options.Crash and Options.Expire. Otherwise KeyTTL is
+	// zero.
 	KeyTTL time.Duration
 
 	// Lookup reports whether the probe confirmed the contract's Lookup: it found every effect right

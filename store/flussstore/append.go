@@ -260,7 +260,8 @@ func (s *Store) mayBeBehindLocked(b *bucket) bool {
 	return otherWrote || s.hasOtherWorkerLocked(b) || !b.readBackIsFresh()
 }
 
-// hasOtherWorkerLocked reports whether a recent heartbeat shows another worker that may use a bucket.
+// hasOtherWorkerLocked reports whether a recent heartbeat shows another worker that may use a
+// bucket.
 func (s *Store) hasOtherWorkerLocked(b *bucket) bool {
 	return time.Since(b.namedAt) < sharedFor || time.Since(s.heartbeats.unassignedAt) < sharedFor
 }

@@ -90,8 +90,8 @@ func (s *Store) read(ctx context.Context, b *bucket, from, to int64, fn func([]l
 		for i, r := range rows {
 			batch[i].offset = r.Offset
 			batch[i].CommitMS = r.CommitMS
-			// Any client can write to the table. Every reader treats a row that can't be an event as
-			// void.
+			// Any client can write to the table. Every reader treats a row that can't be an event
+			// as void.
 			if !r.Row.HasNull() && r.Row.Size() <= maxEventSize {
 				batch[i].Event = eventOf(r.Row)
 			}
@@ -215,7 +215,8 @@ const maxUnindexed = 512 << 10
 //
 // An update parses a job's whole history. A store that is catching up on long histories would parse
 // all of them again for every maxUnindexed bytes, which takes minutes. So it also waits for as many
-// bytes as it parsed the last time, which at most doubles the memory that those histories take anyway.
+// bytes as it parsed the last time, which at most doubles the memory that those histories take
+// anyway.
 func (m *jobs) needsReindex() bool {
 	return m.staleSize > max(maxUnindexed, m.parsedSize)
 }
@@ -323,8 +324,9 @@ func (s *Store) poll(ctx context.Context, b *bucket) error {
 	return ctx.Err()
 }
 
-// pollStrictly is like poll, but always fails if the bucket is unreachable. It also reads the leader's
-// clock, because the records of an idle log only show what time it was when they were written.
+// pollStrictly is like poll, but always fails if the bucket is unreachable. It also reads the
+// leader's clock, because the records of an idle log only show what time it was when they were
+// written.
 func (s *Store) pollStrictly(ctx context.Context, b *bucket) error {
 	end, err := s.endOf(ctx, b, s.timeout)
 	if err != nil {

@@ -237,7 +237,8 @@ func TestDueOutdatedEntry(t *testing.T) {
 
 var queues = []store.Queue{store.Enqueued, store.Retries, store.Polls}
 
-// The read of a bucket that is left to others must not serve only the queue that happens to ask first.
+// The read of a bucket that is left to others must not serve only the queue that happens to ask
+// first.
 func TestDueNamedBucketServesAllQueues(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, owner *flussstore.Store) {
 		st := another(t, fake)

@@ -129,9 +129,9 @@ func (s *Store) keepRecords(b *bucket, records []store.Record, firstOffset int64
 // the log's volume.
 //
 // A checkpoint copies every event of the open jobs, and an action that is retried for days has
-// thousands. At a fixed interval, the total size of the checkpoints would grow with the square of the
-// time. So the bucket must also have grown by half of its open events, which limits the copies to two
-// for each new record. The checkpoints that protect against the TTL don't wait for this; see
+// thousands. At a fixed interval, the total size of the checkpoints would grow with the square of
+// the time. So the bucket must also have grown by half of its open events, which limits the copies
+// to two for each new record. The checkpoints that protect against the TTL don't wait for this; see
 // [Store.renewCheckpoint].
 func (s *Store) saveIfGrownLocked(b *bucket) {
 	size := int64(summarySize*len(b.ended) + 1000*len(b.open))
@@ -337,7 +337,8 @@ func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
 		state.addOpen(keyOf(last.JobID), j)
 		state.markStale(j)
 
-		// The checkpoint's writer has just parsed this history, so doing that again now would free nothing.
+		// The checkpoint's writer has just parsed this history, so doing that again now would free
+		// nothing.
 		state.parsedSize += sizeOf(j.records...)
 	}
 

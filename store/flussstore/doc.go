@@ -2,8 +2,8 @@
 //
 //	st, err := flussstore.Open(ctx, "fluss:9123", &flussstore.Options{Create: true})
 //
-// Pass the store to package recovery or worker. The next two paragraphs describe how it works, which most
-// programs don't need to know.
+// Pass the store to package recovery or worker. The next two paragraphs describe how it works,
+// which most programs don't need to know.
 //
 // Fluss has no conditional append, so conflicts between workers are resolved by the order of the
 // log. An event counts if it has the next step number of its job, and either is a STARTED event or

@@ -10,15 +10,15 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Due implements [store.WorkerStore]. Leases are local to the process, so several workers may get the
-// same job, and each of them polls every pending action. To make that rarer, a store that has heard of other workers
-// returns jobs that fell due at about the same time in an order of its own. Another worker's job
-// becomes due at most lease after its last event.
+// Due implements [store.WorkerStore]. Leases are local to the process, so several workers may get
+// the same job, and each of them polls every pending action. To make that rarer, a store that has
+// heard of other workers returns jobs that fell due at about the same time in an order of its own.
+// Another worker's job becomes due at most lease after its last event.
 //
 // At startup, Due returns none of a bucket's jobs until it has read that bucket in the background.
 // An unreachable bucket doesn't block the others. A bucket that only other workers use is read once
-// per lease for each queue, and Due returns its jobs only right after that read, since most of them will have
-// ended before the next.
+// per lease for each queue, and Due returns its jobs only right after that read, since most of them
+// will have ended before the next.
 func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
 	if err := s.usable(ctx); err != nil {
 		return nil, fmt.Errorf("due: %w", err)
@@ -107,8 +107,8 @@ func (s *Store) startForDue(ctx context.Context, b *bucket) (isReady bool, err e
 	return b.readyForDue, cmp.Or(s.usable(ctx), b.unreachable.err)
 }
 
-// readForDue reads and indexes a bucket. It appends a barrier, because Due needs the bucket's current
-// time, and older records give only a lower bound.
+// readForDue reads and indexes a bucket. It appends a barrier, because Due needs the bucket's
+// current time, and older records give only a lower bound.
 func (s *Store) readForDue(ctx context.Context, b *bucket) {
 	_, err := s.barrier(ctx, b)
 	s.note(ctx, &s.failures.barriers, b, err)

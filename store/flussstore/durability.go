@@ -76,7 +76,8 @@ func (s *Store) Durability() Durability {
 	return d
 }
 
-// warnOfSingleReplica warns if the log is lost in part whenever one server is killed, which is a cluster's default.
+// warnOfSingleReplica warns if the log is lost in part whenever one server is killed, which is a
+// cluster's default.
 func (s *Store) warnOfSingleReplica(ctx context.Context, require Durability) {
 	if s.Durability().Replicas != 1 || require.Replicas == 1 {
 		return

@@ -362,7 +362,8 @@ func (s *Store) addRun(b *bucket, r *run, list []endedJob) bool {
 	r.Valid = len(list)
 	r.OldestMS = math.MaxInt64
 	for i, j := range list {
-		// Compare the last offsets too, because a job's own writer may have only estimated its times.
+		// Compare the last offsets too, because a job's own writer may have only estimated its
+		// times.
 		if known := b.ended[j.key]; known != j.summary && known.job().lastOffset() != j.summary.job().lastOffset() {
 			r.invalidate(i)
 		}

@@ -38,9 +38,9 @@ func fillRuns(t *testing.T, st *flussstore.Store, runs int) {
 	require.Equal(t, [2]int{0, runs}, st.Summaries())
 }
 
-// The frozen logs are too small to have a run, so this test pins the bytes of one, and the others check that
-// the store reads what it writes. If a hash or the layout changed, the ended jobs of a released log would
-// look new, and a redelivery would send their requests again.
+// The frozen logs are too small to have a run, so this test pins the bytes of one, and the others
+// check that the store reads what it writes. If a hash or the layout changed, the ended jobs of a
+// released log would look new, and a redelivery would send their requests again.
 func TestFrozenRun(t *testing.T) {
 	onFake(t, func(t *testing.T, _ *flusstest.Fake, st *flussstore.Store) {
 		var records []store.Record
@@ -146,7 +146,8 @@ func TestRunLost(t *testing.T) {
 	})
 }
 
-// A store can't read past an event of a job in a lost run. It must not hide the later jobs silently.
+// A store can't read past an event of a job in a lost run. It must not hide the later jobs
+// silently.
 func TestRunLostStopsBucket(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, other *flussstore.Store) {
 		var logged strings.Builder

@@ -65,8 +65,8 @@ func (s *Store) RecheckProperties(ctx context.Context) { s.recheckProperties(ctx
 // it before the first append.
 func (s *Store) WatchDaily() { s.watchEvery = 24 * time.Hour }
 
-// RunBlocks writes a run of the jobs in records, as if those were the whole log of bucket 0. It returns the
-// rows of the table of ended jobs, each as its kind followed by its data.
+// RunBlocks writes a run of the jobs in records, as if those were the whole log of bucket 0. It
+// returns the rows of the table of ended jobs, each as its kind followed by its data.
 func (s *Store) RunBlocks(ctx context.Context, records []store.Record) (blocks []string, err error) {
 	all := newJobs(0)
 	for offset, r := range records {

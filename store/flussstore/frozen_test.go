@@ -25,7 +25,8 @@ func gobFields(typ reflect.Type, prefix string) (paths []string) {
 }
 
 // A checkpoint stores Go field names, including those of store.Record, and gob silently skips a
-// name that it doesn't know. After a rename, a released checkpoint would load with that field empty.
+// name that it doesn't know. After a rename, a released checkpoint would load with that field
+// empty.
 func TestFrozenCheckpointFields(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		".Version", ".Last.Next", ".Last.ID", ".Last.CommitMS", ".DeletedMS", ".Ended", ".OpenJobs",

@@ -48,8 +48,8 @@ type beat struct {
 	buckets []int
 }
 
-// Heartbeat implements [store.WorkerStore]. Heartbeats are kept in a separate table whose rows have no
-// commit time, and workers' clocks can differ. So Silent is measured from when this store first
+// Heartbeat implements [store.WorkerStore]. Heartbeats are kept in a separate table whose rows have
+// no commit time, and workers' clocks can differ. So Silent is measured from when this store first
 // read a heartbeat, which means that a new store considers all incarnations alive. If a heartbeat
 // already looked old then, its Note is omitted, so that a new worker doesn't act on the notes of
 // workers that died long ago.

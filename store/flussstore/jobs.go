@@ -114,7 +114,8 @@ func (m *jobs) find(k key) job {
 	return m.ended[k].job()
 }
 
-// add applies the next event of the log to its job. It returns the job, or nil if the event is void.
+// add applies the next event of the log to its job. It returns the job, or nil if the event is
+// void.
 func (m *jobs) add(k key, r *logRecord) *job {
 	j := m.open[k]
 	if j == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/intentlog/intentlog/internal/faillog"
 )
 
-// failureLogs has a log for each kind of work that the store keeps retrying, and whose errors no caller
-// receives.
+// failureLogs has a log for each kind of work that the store keeps retrying, and whose errors no
+// caller receives.
 type failureLogs struct {
 	polls, barriers, indexing, checkpoints, spills faillog.Log // by bucket
 	maintenance, properties                        faillog.Log

@@ -14,8 +14,8 @@ import (
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// Due succeeds as long as one bucket can be read, so only the store knows that the jobs of another aren't
-// being recovered.
+// Due succeeds as long as one bucket can be read, so only the store knows that the jobs of another
+// aren't being recovered.
 func TestOutageGetsLouder(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Tablets: 2}, func(t *testing.T, fake *flusstest.Fake) {
 		var logged strings.Builder

@@ -60,7 +60,8 @@ func TestLongHistoryCheckpoints(t *testing.T) {
 	})
 }
 
-// Once a long history is gone, the checkpoint that contains it is replaced after the usual interval.
+// Once a long history is gone, the checkpoint that contains it is replaced after the usual
+// interval.
 func TestLongHistoryGone(t *testing.T) {
 	for _, how := range []string{"ended", "purged"} {
 		t.Run(how, func(t *testing.T) {
@@ -132,7 +133,8 @@ func TestLongHistoryRestart(t *testing.T) {
 	})
 }
 
-// A program that only scans, as the recovery loop does, frees a history that another process has ended.
+// A program that only scans, as the recovery loop does, frees a history that another process has
+// ended.
 func TestLongHistoryEndedElsewhere(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		other := another(t, fake)

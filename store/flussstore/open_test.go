@@ -240,7 +240,8 @@ func TestOpenRequire(t *testing.T) {
 	})
 }
 
-// A cluster with the default settings can keep three copies, but may acknowledge an append that has only one.
+// A cluster with the default settings can keep three copies, but may acknowledge an append that has
+// only one.
 func TestOpenRequireOnDefaultCluster(t *testing.T) {
 	fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 3, TCP: true})
 	require.NoError(t, err)

@@ -52,8 +52,8 @@ type Options struct {
 	// retention; a new table then keeps all jobs forever, and also the row that each [Store.Load]
 	// appends. Any other value must be at least 61 seconds.
 	//
-	// A new table records the value, and gets a TTL three times as long. Open refuses a table with a
-	// different retention or a shorter TTL, and worker.Open refuses a worker with a different
+	// A new table records the value, and gets a TTL three times as long. Open refuses a table with
+	// a different retention or a shorter TTL, and worker.Open refuses a worker with a different
 	// Retention.
 	Retention time.Duration
 
@@ -72,13 +72,13 @@ type Options struct {
 	// The library never reads these tables. See also [Store.FillSQLTables].
 	SQLTables bool
 
-	// Require is the minimum durability that the cluster must offer. Zero fields require nothing, and
-	// a setting that can't be read counts as not met. Open checks it, and heartbeats check it again
-	// once a minute. While it isn't met, appends return store.ErrNotDurableEnough.
+	// Require is the minimum durability that the cluster must offer. Zero fields require nothing,
+	// and a setting that can't be read counts as not met. Open checks it, and heartbeats check it
+	// again once a minute. While it isn't met, appends return store.ErrNotDurableEnough.
 	Require Durability
 
-	// User and Password are the credentials for SASL/PLAIN. Without TLS, the password is sent only to
-	// loopback addresses, unless AllowPlaintextCredentials is set.
+	// User and Password are the credentials for SASL/PLAIN. Without TLS, the password is sent only
+	// to loopback addresses, unless AllowPlaintextCredentials is set.
 	//
 	// A server can announce any address as another member of the cluster. So the password is also
 	// restricted to hosts in the bootstrap list, addresses that AllowAddr accepts, and hosts with a
@@ -86,8 +86,8 @@ type Options struct {
 	User                      string
 	Password                  Password
 	AllowPlaintextCredentials bool
-	// TLS enables TLS on all connections. Fluss itself doesn't support TLS, so this requires a proxy
-	// in front of each server.
+	// TLS enables TLS on all connections. Fluss itself doesn't support TLS, so this requires a
+	// proxy in front of each server.
 	TLS *tls.Config
 	// Dial opens connections. Defaults to a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -99,8 +99,8 @@ type Options struct {
 	// the maximum, because an append must arrive within [store.MaxAppendDelay].
 	Timeout time.Duration
 
-	// Logger receives the failures of work in the background, such as checkpoints. If nil, warnings and errors go to
-	// [slog.Default]. To silence them, pass slog.New(slog.DiscardHandler).
+	// Logger receives the failures of work in the background, such as checkpoints. If nil, warnings
+	// and errors go to [slog.Default]. To silence them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger
 }
 

@@ -27,9 +27,9 @@ func (s *Store) checkProperties(ctx context.Context, log *fluss.TableInfo) error
 	return errors.Join(s.checkpoints.checkTTL(ctx, s.retention), s.ended.checkTTL(ctx, 0))
 }
 
-// watchProperties checks the tables once a minute until the store is closed, because ALTER TABLE can
-// change them at any time. Fluss 1.0 even lets an operator set a TTL, which then removes the events
-// of open jobs like any others.
+// watchProperties checks the tables once a minute until the store is closed, because ALTER TABLE
+// can change them at any time. Fluss 1.0 even lets an operator set a TTL, which then removes the
+// events of open jobs like any others.
 func (s *Store) watchProperties() {
 	for backoff.Sleep(s.background, s.watchEvery) == nil {
 		s.recheckProperties(s.background)

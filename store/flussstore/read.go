@@ -149,8 +149,8 @@ func appendRecord(records []store.Record, r store.Record) []store.Record {
 }
 
 // Scan implements [store.Store]. Like [Store.Load], it appends a barrier, one to each bucket, and
-// so needs write permission. If all is true, it reads the log from the first event of the oldest job,
-// and needs about 100 bytes of memory per job in a bucket.
+// so needs write permission. If all is true, it reads the log from the first event of the oldest
+// job, and needs about 100 bytes of memory per job in a bucket.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	return s.scanHistories(ctx, s.barrier, all, fn)
 }
@@ -196,8 +196,9 @@ func (s *Store) scan(ctx context.Context, update bucketReader, all bool, fn func
 		return err
 	}
 
-	// Index what earlier calls have read. Otherwise a program that only scans would keep holding and parsing the long
-	// histories that another process has ended. That can take seconds, so it must not separate a snapshot from its time.
+	// Index what earlier calls have read. Otherwise a program that only scans would keep holding
+	// and parsing the long histories that another process has ended. That can take seconds, so it
+	// must not separate a snapshot from its time.
 	if !all {
 		_ = s.eachBucket(func(b *bucket) error { return s.reindex(ctx, b) }) // the jobs that stay stale are read again below
 	}

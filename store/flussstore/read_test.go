@@ -187,8 +187,8 @@ func TestLoadRegressedLog(t *testing.T) {
 	}
 }
 
-// A new store knows nothing of a loss, so recovery would repeat a request that looks unsent. The runbook
-// therefore puts such requests on hold first, with "intentctl restored".
+// A new store knows nothing of a loss, so recovery would repeat a request that looks unsent. The
+// runbook therefore puts such requests on hold first, with "intentctl restored".
 func TestOpenAfterRegression(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		ctx := t.Context()
@@ -219,7 +219,8 @@ func TestOpenAfterRegression(t *testing.T) {
 	})
 }
 
-// A search sees the same jobs as a scan without appending, and doesn't pass off an old state as the log.
+// A search sees the same jobs as a scan without appending, and doesn't pass off an old state as the
+// log.
 func TestViewEach(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		viewEach := storeadmin.Of(another(t, fake)).ViewEach

@@ -428,7 +428,8 @@ func TestOpenRefusesShortDurations(t *testing.T) {
 	})
 }
 
-// A table that was created with SQL can have any retention. It can be inspected, but not written to.
+// A table that was created with SQL can have any retention. It can be inspected, but not written
+// to.
 func TestTableWithShortRetention(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		st := mustOpen(t, fake.Bootstrap(), newTable(t, fake.Bootstrap(), flussstore.Options{Retention: 30 * time.Second, Dial: fake.Dial}))

@@ -97,8 +97,8 @@ func (m *jobs) setWait(j *job, start time.Time, wait time.Duration) {
 	m.setEntry(j, e, false)
 }
 
-// scheduleOf returns the schedule that a job belongs in. It returns nil if the job will never be due,
-// or if that schedule hasn't been built.
+// scheduleOf returns the schedule that a job belongs in. It returns nil if the job will never be
+// due, or if that schedule hasn't been built.
 func (m *jobs) scheduleOf(j *job) *schedule {
 	if j.entry.Due.IsZero() {
 		return nil
@@ -187,8 +187,8 @@ func (s *schedule) changeDue(target string, change func(*slots)) {
 	}
 }
 
-// first returns the first due jobs for which the query has room. It doesn't look at the backlog of a
-// target that has none.
+// first returns the first due jobs for which the query has room. It doesn't look at the backlog of
+// a target that has none.
 func (s *schedule) first(q dueQuery) (page []slot) {
 	fits := func(next slot) bool {
 		return len(page) < q.limit || (len(page) > 0 && next.compare(page[len(page)-1]) < 0)

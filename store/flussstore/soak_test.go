@@ -127,9 +127,10 @@ func consume(ctx context.Context, id, bootstrap, serviceURL, remoteDir string) {
 	wg.Wait()
 }
 
-// Six workers are killed and frozen while checkpoints are written. Meanwhile, either the three servers
-// are killed and frozen too, or segments move to remote storage. Fluss 0.9.1 can't survive both: after
-// a change of leader its list of remote segments may have a gap; see "Remote storage" in docs/fluss.md.
+// Six workers are killed and frozen while checkpoints are written. Meanwhile, either the three
+// servers are killed and frozen too, or segments move to remote storage. Fluss 0.9.1 can't survive
+// both: after a change of leader its list of remote segments may have a gap; see "Remote storage"
+// in docs/fluss.md.
 func TestSoak(t *testing.T) {
 	if args := flag.Args(); len(args) == 5 && args[0] == "worker" {
 		consume(t.Context(), args[1], args[2], args[3], args[4])

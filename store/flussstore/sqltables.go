@@ -64,8 +64,8 @@ func (rows *sqlRows) add(records []store.Record, afterStep int32, lastOffset int
 	action := ""
 	for i := range records {
 		e := &records[i].Event
-		// Another writer could give its event the ID of another job's event. Skip it, or it would take
-		// that event's place in the table.
+		// Another writer could give its event the ID of another job's event. Skip it, or it would
+		// take that event's place in the table.
 		if owner, _ := ids.Job(e.EventID); e.Step > afterStep && owner == e.JobID {
 			row := rowOf(e)
 			rows.events = append(rows.events, row)

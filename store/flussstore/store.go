@@ -67,18 +67,18 @@ var (
 	_ store.RetentionChecker = (*Store)(nil)
 )
 
-// Open opens a log. bootstrap is a comma-separated list of host:port addresses of the cluster.
-// Open returns as soon as one bucket has a leader. While the cluster fails over to another server,
-// Open waits for about twice Options.Timeout, unless ctx ends first. With Fluss's default settings, a failover takes about
-// as long, so Open may give up just before it ends. opts may be nil.
+// Open opens a log. bootstrap is a comma-separated list of host:port addresses of the cluster. Open
+// returns as soon as one bucket has a leader. While the cluster fails over to another server, Open
+// waits for about twice Options.Timeout, unless ctx ends first. With Fluss's default settings, a
+// failover takes about as long, so Open may give up just before it ends. opts may be nil.
 //
 // Open returns store.ErrNotFound if the table doesn't exist and Options.Create is false, [ErrUnfit]
 // if the table could lose or hide events, store.ErrCorrupt if its first events are gone and no
 // checkpoint covers them, store.ErrNotDurableEnough if the cluster doesn't meet Options.Require,
 // and [ErrNoLeader] if the table will never get a leader.
 //
-// If the table has a single replica, killing its server loses the latest events, and workers send their
-// requests again. Open warns of that. To accept the risk without a warning, set
+// If the table has a single replica, killing its server loses the latest events, and workers send
+// their requests again. Open warns of that. To accept the risk without a warning, set
 // Options.Require.Replicas to 1.
 //
 // If a bucket loses acknowledged events while the store is open, all later calls for that
@@ -175,8 +175,8 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 // outlastFailover calls fn again each time that it runs out of time, for up to twice the store's
 // timeout. It is for the steps of startup, which nobody else retries.
 //
-// When a server dies or freezes, Fluss replaces it only once its ZooKeeper session has expired. By default
-// that takes a minute, which is twice the longest timeout of a single request.
+// When a server dies or freezes, Fluss replaces it only once its ZooKeeper session has expired. By
+// default that takes a minute, which is twice the longest timeout of a single request.
 func (s *Store) outlastFailover(ctx context.Context, fn func(context.Context) error) error {
 	giveUpAt := time.Now().Add(2 * s.timeout)
 	for {

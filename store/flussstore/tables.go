@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	// ErrUnfit reports a table that could lose, hide or misplace events. The error message names the
-	// table, the property that is wrong, and the value that it needs.
+	// ErrUnfit reports a table that could lose, hide or misplace events. The error message names
+	// the table, the property that is wrong, and the value that it needs.
 	ErrUnfit = errors.New("table is unfit for an intent log")
 
 	// ErrNoLeader reports that the coordinator missed the creation of a table, which occasionally
@@ -219,7 +219,8 @@ func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descripto
 	return t, nil
 }
 
-// suggestCreate adds advice to the error for a table that the caller has named and that doesn't exist.
+// suggestCreate adds advice to the error for a table that the caller has named and that doesn't
+// exist.
 func suggestCreate(err error) error {
 	if errors.Is(err, store.ErrNotFound) {
 		return fmt.Errorf("%w; check the name, or set flussstore.Options.Create to create the table", err)
@@ -309,8 +310,8 @@ func parseDuration(text string) (d time.Duration, ok bool) {
 	return time.Duration(min(n, int64(store.Never/size))) * size, true
 }
 
-// sideTable is a table that accompanies the log. Options.Create creates it. If it is missing anyway,
-// for example because an operator dropped it, the next write tries to create it.
+// sideTable is a table that accompanies the log. Options.Create creates it. If it is missing
+// anyway, for example because an operator dropped it, the next write tries to create it.
 type sideTable struct {
 	client     client
 	log        *fluss.TableInfo
@@ -350,9 +351,9 @@ func (s *sideTable) use(ctx context.Context, create bool, fn func(table) error) 
 			return err
 		}
 		err = fn(t)
-		// Once a handle has seen its table lose records or disappear, it never works again. For the log
-		// that is essential, but data from a side table is verified when it is used, so it is safe to
-		// retry with a new handle.
+		// Once a handle has seen its table lose records or disappear, it never works again. For the
+		// log that is essential, but data from a side table is verified when it is used, so it is
+		// safe to retry with a new handle.
 		if !isAny(err, fluss.ErrRegressed, fluss.ErrDropped, fluss.ErrRemote) {
 			return storeError(err)
 		}

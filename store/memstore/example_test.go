@@ -11,8 +11,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// This example simulates a restart. The second worker finds the email in the log, and doesn't send it
-// again.
+// This example simulates a restart. The second worker finds the email in the log, and doesn't send
+// it again.
 func Example() {
 	ctx := context.Background()
 	send := func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {

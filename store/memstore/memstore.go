@@ -29,9 +29,9 @@ type Options struct {
 	// Fault, if set, injects errors. It is called at the start of each method with the method's
 	// name, such as "Append", and with its job and events, if any. It may call the store.
 	//
-	// If the first result, before, is non-nil, the method fails without taking effect (but see [Late]).
-	// If the second result, after, is non-nil, the method takes effect and then fails, as if the
-	// response had been lost.
+	// If the first result, before, is non-nil, the method fails without taking effect (but see
+	// [Late]). If the second result, after, is non-nil, the method takes effect and then fails, as
+	// if the response had been lost.
 	Fault func(op, job string, events []store.Event) (before, after error)
 }
 

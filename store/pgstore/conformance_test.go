@@ -41,7 +41,8 @@ func TestConformanceThroughPgBouncer(t *testing.T) {
 	})
 }
 
-// TestConformanceOnYourServer uses the database at INTENTLOG_POSTGRES_URL, in schemas that it drops afterward.
+// TestConformanceOnYourServer uses the database at INTENTLOG_POSTGRES_URL, in schemas that it drops
+// afterward.
 func TestConformanceOnYourServer(t *testing.T) {
 	url := os.Getenv("INTENTLOG_POSTGRES_URL")
 	if url == "" {

@@ -107,7 +107,8 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case version < lastMigration:
 		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run pgstore.Migrate", store.ErrVersion, version, lastMigration)
 	case standby && s.identity.Load() != nil:
-		// A standby answers during a switchover. Calls wait out an outage, but would give up on ErrReadOnly.
+		// A standby answers during a switchover. Calls wait out an outage, but would give up on
+		// ErrReadOnly.
 		return errors.New("the server is a standby now; promote it, or with several hosts add target_session_attrs=read-write")
 	case standby:
 		return fmt.Errorf("%w: the server is a standby; with several hosts add target_session_attrs=read-write", store.ErrReadOnly)

@@ -49,7 +49,8 @@ o AS (DELETE FROM {schema}.undelivered_outcomes WHERE job_id = $1)
 UPDATE {schema}.log SET deleted_ms = greatest(deleted_ms, (SELECT max(ms) FROM d)) RETURNING {server}`
 )
 
-// Delete implements [store.WorkerStore]. It needs the privileges granted by [MigrateOptions.Delete].
+// Delete implements [store.WorkerStore]. It needs the privileges granted by
+// [MigrateOptions.Delete].
 func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	var active []string
 	var err error
@@ -67,7 +68,8 @@ func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	return nil
 }
 
-// Expire implements [store.WorkerStore]. It needs the privileges granted by [MigrateOptions.Delete].
+// Expire implements [store.WorkerStore]. It needs the privileges granted by
+// [MigrateOptions.Delete].
 func (s *Store) Expire(ctx context.Context, age time.Duration) (int, error) {
 	n, err := s.expire(ctx, age.Milliseconds())
 	if err != nil {

@@ -38,9 +38,9 @@
 // A restore, or a failover to a lagging standby, can lose the record of requests that were already
 // sent. To detect this, each process remembers the last events that it wrote and read, and looks
 // for them on every new connection. If one is missing, the process returns [store.ErrLogRegressed]
-// and records the loss in the log. From then on, [Open] returns the same error, and processes that are
-// already running get it at their next use of the log, until an operator has run intentctl restored.
-// They can't claim another request, or record the results of those that are in flight.
+// and records the loss in the log. From then on, [Open] returns the same error, and processes that
+// are already running get it at their next use of the log, until an operator has run intentctl
+// restored. They can't claim another request, or record the results of those that are in flight.
 //
 // The check has two blind spots. A loss goes unnoticed if every process that knew the lost events
 // has exited. And open connections don't notice a restore that empties and refills the same tables,
@@ -60,8 +60,9 @@
 // # PgBouncer
 //
 // Behind any pooler, use session or transaction mode, and set [Options.PgBouncer]. Without it, a
-// pooler either refuses the store's session settings, or passes them on to your own queries. With it,
-// the role's default_transaction_isolation must be read committed, which is PostgreSQL's default.
+// pooler either refuses the store's session settings, or passes them on to your own queries. With
+// it, the role's default_transaction_isolation must be read committed, which is PostgreSQL's
+// default.
 //
 // [other languages]: https://github.com/intentlog/intentlog/blob/main/docs/other-languages.md#by-sql
 package pgstore

@@ -119,7 +119,8 @@ func TestEnqueueSqlFunction(t *testing.T) {
 		require.ErrorContains(t, err, "an argument is NULL", args)
 	}
 
-	// A malformed request would make the job unreadable. Even the right to call all functions doesn't allow one.
+	// A malformed request would make the job unreadable. Even the right to call all functions
+	// doesn't allow one.
 	corrupt := fmt.Sprintf(`SELECT %q.enqueue_request('order-1', 'junk', 'payments', '', 'junk')`, schema)
 	_, err = c.Exec(t.Context(), corrupt)
 	require.ErrorContains(t, err, "permission denied for function")
@@ -142,8 +143,8 @@ func documentedGrants(t *testing.T, schema string) string {
 
 // pagesOf runs a statement, and returns the number of pages that the server has read for it.
 //
-// The test needs a server of its own. Whenever another test creates a schema, PostgreSQL discards the
-// session's plans, and the pages that it reads to plan again would be counted too.
+// The test needs a server of its own. Whenever another test creates a schema, PostgreSQL discards
+// the session's plans, and the pages that it reads to plan again would be counted too.
 func pagesOf(t *testing.T, c *pgx.Conn, sql string) int {
 	var plans []struct {
 		Plan struct {

@@ -70,8 +70,8 @@ var singleStatements = func() (all [3][3][2]string) {
 }()
 
 // singleSQL builds a statement for one append of n events; see [pending.params]. In its WITH list,
-// passed yields the commit time if the guard passes, first_event and second_event insert the events, and
-// new_entry writes the job's new row in open_jobs.
+// passed yields the commit time if the guard passes, first_event and second_event insert the
+// events, and new_entry writes the job's new row in open_jobs.
 func singleSQL(g guard, n int, ended bool) string {
 	with := `deleted AS (DELETE FROM {schema}.open_jobs WHERE job_id = $1 AND step = $2 AND tag = $3 RETURNING greatest(commit_ms, {now}) AS ms),
 passed AS (SELECT ms FROM deleted`
@@ -124,10 +124,10 @@ var groupStatements = func() (all [staysOpen << 1]string) {
 // groupSQL builds a statement that appends any number of events to many jobs. Its parameters are
 // arrays (see [groupParams]), which it reads by subscript because that is much cheaper than a join.
 //
-// In its WITH list, deleted is the guard for open jobs. first_event is the guard for new and ended jobs, and
-// inserts their first event. passed has a row for each append that passed, with its subscript job_pos, its
-// commit time, and the subscript of its next event. other_events inserts the remaining events, and new_entry
-// writes the new rows in open_jobs.
+// In its WITH list, deleted is the guard for open jobs. first_event is the guard for new and ended
+// jobs, and inserts their first event. passed has a row for each append that passed, with its
+// subscript job_pos, its commit time, and the subscript of its next event. other_events inserts the
+// remaining events, and new_entry writes the new rows in open_jobs.
 func groupSQL(s shape) string {
 	const (
 		jobPos = `array_position($1, job_id)`

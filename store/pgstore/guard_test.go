@@ -46,8 +46,8 @@ func appendOf(job string, g guard, after store.Head, n int, state store.State) *
 	return p
 }
 
-// groupOf returns a group of the given shape, and one that creates its jobs. Each guard meets
-// open, ended and missing jobs, and writers that have seen the last event, another or an earlier one.
+// groupOf returns a group of the given shape, and one that creates its jobs. Each guard meets open,
+// ended and missing jobs, and writers that have seen the last event, another or an earlier one.
 func groupOf(sh shape) (before, group []*pending) {
 	for g := newJob; g <= anyJob; g++ {
 		for i := 0; i < 9 && sh&(1<<g) != 0; i++ {

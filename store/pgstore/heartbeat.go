@@ -22,9 +22,9 @@ const heartbeatSQL = `WITH me AS (
 )
 SELECT {server}, incarnation, worker, {now} - seen_ms, note FROM {schema}.workers WHERE incarnation <> $1 AND seen_ms >= {now} - 604800000`
 
-// Heartbeat implements [store.WorkerStore]. Silence is measured by the server's clock, and includes any
-// time that the server was down. Heartbeat returns [store.ErrLogRegressed] if another process has
-// found that the log lost events.
+// Heartbeat implements [store.WorkerStore]. Silence is measured by the server's clock, and includes
+// any time that the server was down. Heartbeat returns [store.ErrLogRegressed] if another process
+// has found that the log lost events.
 func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) ([]store.Incarnation, error) {
 	// Without other workers, heartbeatSQL returns no row in which {server} could be checked.
 	if err := s.ping(ctx); err != nil {

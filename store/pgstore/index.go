@@ -18,9 +18,9 @@ WHERE (cardinality($1::text[]) = 0 OR state = ANY($1)) AND ($2 = '' OR target = 
   AND (NOT $5 OR due_ms IS NULL) AND ($6 = '' OR strpos(job_id, $6) > 0) AND (since_ms, job_id) > ($7, $8) AND since_ms <= $9`
 
 const (
-	// The two statements that lease due jobs skip the rows that another caller has locked. They don't
-	// check {server}, because discarding their result after a restart would leave the jobs leased to
-	// nobody. Each job is loaded, and the server checked, before anything is sent.
+	// The two statements that lease due jobs skip the rows that another caller has locked. They
+	// don't check {server}, because discarding their result after a restart would leave the jobs
+	// leased to nobody. Each job is loaded, and the server checked, before anything is sent.
 	leaseSQL  = `UPDATE {schema}.open_jobs SET due_ms = {now} + $3 WHERE job_id = ANY(ARRAY(`
 	leasedSQL = `)) RETURNING NULL, ` + entrySQL
 
@@ -32,9 +32,9 @@ const (
 	dueSQL = leaseSQL + `SELECT job_id` + fromQueueSQL + ` AND length(job_id) >= 0 AND due_ms <= {now}
   ORDER BY due_ms, job_id LIMIT $2::int FOR UPDATE SKIP LOCKED` + leasedSQL
 
-	// A target without room may have a long backlog ahead of all other jobs. So dueByTargetSQL steps
-	// through the index from one target to the next, picks the targets that have waited longest,
-	// and reads only their first jobs.
+	// A target without room may have a long backlog ahead of all other jobs. So dueByTargetSQL
+	// steps through the index from one target to the next, picks the targets that have waited
+	// longest, and reads only their first jobs.
 	byTargetSQL    = fromQueueSQL + ` AND length(target) >= 0 AND `
 	dueOfTargetSQL = byTargetSQL + `target = name AND due_ms <= {now} ORDER BY due_ms`
 	dueByTargetSQL = `WITH RECURSIVE targets (name) AS (

@@ -36,7 +36,8 @@ func TestMigrate(t *testing.T) {
 	open(t, asRole(url), "theirs")
 }
 
-// The log has the indexes from before the three queues, and a job that waits for an operator's retry.
+// The log has the indexes from before the three queues, and a job that waits for an operator's
+// retry.
 func TestMigrateUpgradesIndexes(t *testing.T) {
 	t.Parallel()
 	url := run(t).URL("postgres")

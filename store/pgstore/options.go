@@ -36,9 +36,10 @@ type Options struct {
 	// seconds, which is also the maximum.
 	Timeout time.Duration
 
-	// UnsafeNoFsync accepts a server that runs with fsync=off. Use it for a disposable test server, or
-	// for a hosted one whose storage makes commits durable without fsync, as Neon's is documented to. If
-	// any other such server crashes, acknowledged events are lost and requests may be sent again.
+	// UnsafeNoFsync accepts a server that runs with fsync=off. Use it for a disposable test server,
+	// or for a hosted one whose storage makes commits durable without fsync, as Neon's is
+	// documented to. If any other such server crashes, acknowledged events are lost and requests
+	// may be sent again.
 	UnsafeNoFsync bool
 
 	// AllowRegressed opens a log even though a process has found that it lost events, as after
@@ -72,18 +73,20 @@ type Options struct {
 	//
 	// A call fails if it returns any other error, panics, or takes longer than Timeout. On a
 	// timeout, ctx is canceled and tx is rolled back, even if the function hasn't returned. A
-	// failed call is retried with a backoff of up to 5 minutes, while other
-	// jobs' outcomes are still delivered. Failures are logged, as errors if they persist, and
-	// intentctl list then shows them. A job is never deleted while it has an undelivered outcome.
+	// failed call is retried with a backoff of up to 5 minutes, while other jobs' outcomes are
+	// still delivered. Failures are logged, as errors if they persist, and intentctl list then
+	// shows them. A job is never deleted while it has an undelivered outcome.
 	//
-	// If OnOutcome falls far behind, callers wait briefly after their outcomes are recorded, so that it can catch up.
+	// If OnOutcome falls far behind, callers wait briefly after their outcomes are recorded, so
+	// that it can catch up.
 	//
 	// Once a log has been opened with OnOutcome, it queues the outcomes recorded by every process,
-	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded before
-	// the log was first opened with OnOutcome are never delivered.
+	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded
+	// before the log was first opened with OnOutcome are never delivered.
 	//
-	// Don't set OnOutcome in a process that is frozen between requests, as a serverless function is. Set
-	// it in a timer that opens and closes its own store, because [Store.Close] delivers what is due.
+	// Don't set OnOutcome in a process that is frozen between requests, as a serverless function
+	// is. Set it in a timer that opens and closes its own store, because [Store.Close] delivers
+	// what is due.
 	OnOutcome func(ctx context.Context, tx pgx.Tx, o store.Outcome) error
 
 	// Logger receives warnings and errors from background work. If nil, they go to [slog.Default].

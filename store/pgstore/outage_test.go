@@ -84,7 +84,8 @@ func TestShutdownWhileServerIsSilent(t *testing.T) {
 	calls.Wait()
 	t.Logf("the log has closed after %s", time.Since(begun))
 
-	// This is no test of speed: it takes 8 s, and waiting for any timeout of the store takes over 30 s.
+	// This is no test of speed: it takes 8 s, and waiting for any timeout of the store takes over
+	// 30 s.
 	require.Less(t, time.Since(begun), 25*time.Second)
 }
 

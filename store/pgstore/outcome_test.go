@@ -21,8 +21,8 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
-// As docs/deployment.md advises for serverless functions, only a timer sets OnOutcome. Nothing runs between
-// its invocations.
+// As docs/deployment.md advises for serverless functions, only a timer sets OnOutcome. Nothing runs
+// between its invocations.
 func TestOnOutcomeOnlyInTimer(t *testing.T) {
 	t.Parallel()
 	s := share(t)

@@ -19,7 +19,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// openWorker opens a worker whose bank has no idempotency keys. Its only heartbeat is the one of Open.
+// openWorker opens a worker whose bank has no idempotency keys. Its only heartbeat is the one of
+// Open.
 func openWorker(t *testing.T, st store.WorkerStore, send func()) *worker.Worker {
 	t.Helper()
 	w, err := worker.Open(t.Context(), st, &worker.Options{TakeoverAfter: time.Hour, Targets: intentlog.Targets{"bank": {
@@ -35,8 +36,8 @@ func openWorker(t *testing.T, st store.WorkerStore, send func()) *worker.Worker 
 
 var payment = intent.POST("bank", "/charges", 1799)
 
-// A failover loses the events of one worker. Other processes knew none of them, and connect to the new
-// primary before the loss is recorded. A queue then delivers the same orders to them.
+// A failover loses the events of one worker. Other processes knew none of them, and connect to the
+// new primary before the loss is recorded. A queue then delivers the same orders to them.
 func TestRecordedLossStopsOtherProcesses(t *testing.T) {
 	for _, pooled := range []bool{false, true} {
 		t.Run(fmt.Sprint("PgBouncer=", pooled), func(t *testing.T) {
@@ -143,8 +144,9 @@ func TestAppendWhileLogHasNoRow(t *testing.T) {
 	require.ErrorIs(t, add(t.Context(), st, "another", store.Head{}), store.ErrNotFound)
 }
 
-// While three requests are in flight and six calls wait for a permit, the primary shuts down. Its name moves
-// to a standby, which is promoted three seconds later. No event is lost, so nothing needs a review.
+// While three requests are in flight and six calls wait for a permit, the primary shuts down. Its
+// name moves to a standby, which is promoted three seconds later. No event is lost, so nothing
+// needs a review.
 func TestSwitchoverKeepsReceipt(t *testing.T) {
 	t.Parallel()
 	primary := run(t)

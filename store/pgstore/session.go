@@ -42,8 +42,8 @@ func onNotice(c *pgconn.PgConn, n *pgconn.Notice) {
 var (
 	// errBroken reports that the connection ended before the response was complete.
 	errBroken = errors.New("the connection broke")
-	// errMoved reports that {server} has changed since the connection was checked. The next connection
-	// finds out whether events were lost.
+	// errMoved reports that {server} has changed since the connection was checked. The next
+	// connection finds out whether events were lost.
 	errMoved = errors.New("the server has restarted or changed, or the log was restored or has lost events")
 )
 
@@ -88,8 +88,8 @@ func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, fn func(row) error,
 	}
 }
 
-// ping checks {server} on a reading connection. If it has changed, ping replaces all connections, and
-// returns the error of checkServer, if any.
+// ping checks {server} on a reading connection. If it has changed, ping replaces all connections,
+// and returns the error of checkServer, if any.
 func (s *Store) ping(ctx context.Context) error {
 	return s.run(ctx, s.readers, ignore, step{sql: `SELECT {server}`})
 }
@@ -163,9 +163,9 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 	return nil
 }
 
-// isReadOnly reports whether the server refuses writes, as a former primary does after a failover or
-// a switchover. Its connections stay healthy, so a pool would keep them long after the database's
-// name has moved to the new primary.
+// isReadOnly reports whether the server refuses writes, as a former primary does after a failover
+// or a switchover. Its connections stay healthy, so a pool would keep them long after the
+// database's name has moved to the new primary.
 func isReadOnly(err error) bool {
 	return hasCode(err, "25006")
 }
@@ -206,8 +206,8 @@ func discard(c net.Conn) {
 	}
 }
 
-// shouldSplit reports whether a group was certainly rolled back, for a reason that may lie with just
-// one of its appends. It is then safe and useful to retry them separately.
+// shouldSplit reports whether a group was certainly rolled back, for a reason that may lie with
+// just one of its appends. It is then safe and useful to retry them separately.
 //
 // That is true for most errors of severity ERROR. The exceptions are class 08, which may come from
 // a pooler; 40003, which means that the outcome is unknown; and 57014, a timeout that each append

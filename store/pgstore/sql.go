@@ -16,9 +16,10 @@ var parts = map[string]string{
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,
 	"entry": `job_id, step, tag, commit_ms, state, worker, target, reason, since_ms, due_ms`,
 
-	// Changes after a failover, after a restore, and when any process records a loss. Results start with
-	// this column, so that an open connection notices all three, even behind a pooler. The WAL's timeline
-	// would survive a restart, but some hosted servers refuse the functions that return it.
+	// Changes after a failover, after a restore, and when any process records a loss. Results start
+	// with this column, so that an open connection notices all three, even behind a pooler. The
+	// WAL's timeline would survive a restart, but some hosted servers refuse the functions that
+	// return it.
 	"server": `(SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), {table}::regclass::oid, (SELECT lost_event FROM {schema}.log)))`,
 
 	// A read-only transaction commits immediately, even on the old primary of a split brain, so its

@@ -123,7 +123,8 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 		return nil, fmt.Errorf("open log %s: %w", s.opts.Schema, err)
 	}
 
-	// One server is a normal setup, which loses nothing when it is killed. So a program without a Logger hears nothing.
+	// One server is a normal setup, which loses nothing when it is killed. So a program without a
+	// Logger hears nothing.
 	if d := s.Durability(); d.Standbys == 0 && opts != nil && opts.Logger != nil {
 		s.opts.Logger.Warn("log is on one server", "schema", s.opts.Schema, "durability", d.String())
 	}

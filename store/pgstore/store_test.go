@@ -412,7 +412,8 @@ func TestLoadServerRestarted(t *testing.T) {
 	}
 }
 
-// The server counts in milliseconds, and would take zero to mean that statements have no time limit.
+// The server counts in milliseconds, and would take zero to mean that statements have no time
+// limit.
 func TestOpenRefusesShortTimeout(t *testing.T) {
 	_, err := pgstore.Open(t.Context(), "postgres://127.0.0.1:1/shop", &pgstore.Options{Timeout: 20})
 	require.ErrorContains(t, err, "Timeout is 20ns")

@@ -24,8 +24,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// patientStore finishes each append even if its caller times out. Otherwise the events could be stored
-// later, between two reads that a test compares.
+// patientStore finishes each append even if its caller times out. Otherwise the events could be
+// stored later, between two reads that a test compares.
 type patientStore struct{ *pgstore.Store }
 
 func (s patientStore) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {

@@ -36,8 +36,8 @@ ORDER BY commit_ms LIMIT ?`
 )
 
 // Delete implements [store.WorkerStore]. If the log was opened with [Open], the deleted data is
-// overwritten; with [New], set PRAGMA secure_delete to get the same effect. Copies can remain in both
-// the main file and the write-ahead log until the last connection is closed.
+// overwritten; with [New], set PRAGMA secure_delete to get the same effect. Copies can remain in
+// both the main file and the write-ahead log until the last connection is closed.
 func (s *Store) Delete(ctx context.Context, jobs ...string) (err error) {
 	defer wrap(&err, "delete jobs")
 	var kept []string

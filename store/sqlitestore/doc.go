@@ -40,8 +40,8 @@
 // store remains usable.
 //
 // If an fsync fails, nobody knows whether the commit reached the disk. Load, Append and Scan then
-// return [store.ErrPoisoned] until a new commit has succeeded and overwritten the doubtful one. Checkpoints are left to SQLite, which silently retries
-// one that fails.
+// return [store.ErrPoisoned] until a new commit has succeeded and overwritten the doubtful one.
+// Checkpoints are left to SQLite, which silently retries one that fails.
 //
 // # Detecting damage
 //
@@ -55,9 +55,9 @@
 //
 // Some losses leave no such trace, as when the disk acknowledges a write and then drops it, or
 // someone deletes rows. An ended job may then vanish, or revert to an earlier point at which it had
-// ended, and your program may repeat its requests. Only [Store.Verify] detects this, so run it after
-// any trouble with the disk. Don't use a driver that adds page checksums: if a SQLite shell without
-// them reads the file after a crash, the log can no longer be opened.
+// ended, and your program may repeat its requests. Only [Store.Verify] detects this, so run it
+// after any trouble with the disk. Don't use a driver that adds page checksums: if a SQLite shell
+// without them reads the file after a crash, the log can no longer be opened.
 //
 // A small file next to the database counts acknowledged commits. It lets Open and New refuse a
 // database that was replaced by an older copy, or that has lost part of its write-ahead log. After

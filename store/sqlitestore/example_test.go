@@ -11,7 +11,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// This example uses the store directly. Most programs pass it to package recovery or worker instead.
+// This example uses the store directly. Most programs pass it to package recovery or worker
+// instead.
 func Example() {
 	dir, err := os.MkdirTemp("", "intents")
 	if err != nil {

@@ -219,7 +219,8 @@ func TestAppendWALFileRemoved(t *testing.T) {
 	}
 }
 
-// Before it sends a request that was recorded a while ago, a worker only checks that the job is unchanged.
+// Before it sends a request that was recorded a while ago, a worker only checks that the job is
+// unchanged.
 func TestNothingIsSentAfterLoss(t *testing.T) {
 	t.Parallel()
 	for name, accident := range map[string]func(path string) error{

@@ -21,8 +21,8 @@ const (
 	// SQLite to a slow plan.
 	fromActiveSQL = ` FROM intentlog_open_jobs INDEXED BY intentlog_open_jobs_active WHERE state = 'active' AND `
 
-	// The queries for due jobs take the queue, the time and a limit. inQueueSQL must have the same expression as
-	// the indexes.
+	// The queries for due jobs take the queue, the time and a limit. inQueueSQL must have the same
+	// expression as the indexes.
 	inQueueSQL = `CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END = ?1`
 
 	// dueJobsSQL is used if all targets have room. It reads only the jobs that it returns.
@@ -80,8 +80,8 @@ func (s *Store) Due(ctx context.Context, queue store.Queue, limit int, lease tim
 	return due, nil
 }
 
-// dueByTarget is Due for a room that isn't empty. It leases the jobs of one target after another, because
-// SQLite can't give a subquery a different limit for each row.
+// dueByTarget is Due for a room that isn't empty. It leases the jobs of one target after another,
+// because SQLite can't give a subquery a different limit for each row.
 func (s *Store) dueByTarget(ctx context.Context, queue store.Queue, limit int, lease time.Duration, room map[string]int) ([]store.Entry, error) {
 	roomOf := func(target string) int {
 		if most, isLimited := room[target]; isLimited {
@@ -118,8 +118,8 @@ func (s *Store) dueByTarget(ctx context.Context, queue store.Queue, limit int, l
 	return due, nil
 }
 
-// addLeased returns a function for [eachRow] that adds an entry to due. It skips a damaged job, which must
-// not block the others.
+// addLeased returns a function for [eachRow] that adds an entry to due. It skips a damaged job,
+// which must not block the others.
 func (s *Store) addLeased(ctx context.Context, due *[]store.Entry) func(row) error {
 	return func(r row) error {
 		e, err := scanEntry(r)

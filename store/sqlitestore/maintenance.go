@@ -43,8 +43,8 @@ func checkCount(r row) error {
 	return fmt.Errorf("%w: the log has %d events, want %d", store.ErrCorrupt, got, want)
 }
 
-// reindex is the Reindex of [storeadmin.Extras]. It first rebuilds SQLite's own indexes, which blocks all
-// appends for a few seconds per million events, and then the index of open jobs.
+// reindex is the Reindex of [storeadmin.Extras]. It first rebuilds SQLite's own indexes, which
+// blocks all appends for a few seconds per million events, and then the index of open jobs.
 //
 // Damaged jobs are left unchanged and named in the returned error. If no job is visibly damaged but
 // the log's total shows that events are missing, reindex reports that once and then accepts the

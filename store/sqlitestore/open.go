@@ -34,8 +34,8 @@ import (
 //   - [store.ErrNotDurableEnough] if the file itself is a mount point, unless it is opened
 //     read-only. Mount its directory instead.
 //
-// By default, Open uses modernc.org/sqlite. If your process also opens the file with another driver,
-// use New, because two copies of SQLite in one process break each other's locks.
+// By default, Open uses modernc.org/sqlite. If your process also opens the file with another
+// driver, use New, because two copies of SQLite in one process break each other's locks.
 func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error) {
 	defer wrap(&err, "open log %s", path)
 	s := newStore(opts)
@@ -47,7 +47,8 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 
 // New opens a log inside your own database, using any driver for SQLite 3.38 or later. If the log's
 // tables are missing, it creates them with the prefix intentlog_. opts may be nil. Closing the
-// store doesn't close db. Prefer SQLite 3.51.3 or later, which fixes a rare corruption known as the WAL-reset bug.
+// store doesn't close db. Prefer SQLite 3.51.3 or later, which fixes a rare corruption known as the
+// WAL-reset bug.
 //
 // Every connection of db needs a busy timeout, WAL mode and synchronous=FULL. With
 // modernc.org/sqlite or github.com/ncruces/go-sqlite3, use this data source name:
@@ -238,8 +239,8 @@ func createTables(ctx context.Context, db *sql.DB) error {
 	return changeSchema(ctx, db, `SELECT count(*) = 0 FROM sqlite_schema WHERE name = 'intentlog_log'`, schema)
 }
 
-// upgrade converts a log from format 1, unless another process has just done so. That format differs only in
-// its indexes of due jobs.
+// upgrade converts a log from format 1, unless another process has just done so. That format
+// differs only in its indexes of due jobs.
 func upgrade(ctx context.Context, db *sql.DB) error {
 	statements := `UPDATE intentlog_log SET version = 2; DROP INDEX IF EXISTS intentlog_open_jobs_pending;`
 	for _, m := range regexp.MustCompile(`(?m)^CREATE INDEX (intentlog_open_jobs_(?:active|due|target)) .*$`).FindAllStringSubmatch(schema, -1) {

@@ -61,7 +61,8 @@ func (s *Store) startDispatcher(ctx context.Context) error {
 	return nil
 }
 
-// beginBatch is the Begin of [sqlstore.Dispatcher]. It takes the write lock only if an outcome is due.
+// beginBatch is the Begin of [sqlstore.Dispatcher]. It takes the write lock only if an outcome is
+// due.
 func (s *Store) beginBatch(ctx context.Context, limit int, onlyRetries bool) (sqlstore.Batch, []sqlstore.Delivery, error) {
 	minDueMS := sqlstore.MinDueMS(onlyRetries)
 	var anyDue bool

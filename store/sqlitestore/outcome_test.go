@@ -37,7 +37,8 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Nothing can interrupt a statement that runs without a context. It is still reported, and Close returns.
+// Nothing can interrupt a statement that runs without a context. It is still reported, and Close
+// returns.
 func TestOnOutcomeStatementHangs(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")

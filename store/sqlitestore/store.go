@@ -46,9 +46,9 @@ type Options struct {
 	// it back; return an error to undo your writes.
 	//
 	// A call fails if it returns an error, panics, or takes more than 2 seconds. It is retried with
-	// a backoff of up to 5 minutes, while other jobs' outcomes are still
-	// delivered. Failures are logged, as errors if they persist, and intentctl list then shows them.
-	// A job is never deleted while it has an undelivered outcome.
+	// a backoff of up to 5 minutes, while other jobs' outcomes are still delivered. Failures are
+	// logged, as errors if they persist, and intentctl list then shows them. A job is never deleted
+	// while it has an undelivered outcome.
 	//
 	// SQLite allows one writer at a time, so appends wait while OnOutcome runs. Use only tx, and
 	// don't call other services. After 2 seconds, ctx is canceled and tx is rolled back, even if
@@ -56,8 +56,8 @@ type Options struct {
 	// interrupted, and block all writes to the database until they finish.
 	//
 	// Once a log has been opened with OnOutcome, it queues the outcomes recorded by every process,
-	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded before
-	// the log was first opened with OnOutcome are never delivered.
+	// including intentctl. Any process that sets OnOutcome may deliver them. Outcomes recorded
+	// before the log was first opened with OnOutcome are never delivered.
 	OnOutcome func(ctx context.Context, tx *sql.Tx, o store.Outcome) error
 
 	// Logger receives warnings and errors from background work. If nil, they go to [slog.Default].

@@ -36,8 +36,8 @@ type walWatch struct {
 // check returns an error unless the files that conn is using are still in place. conn must have
 // read from the database.
 func (w *walWatch) check(conn *sql.Conn) error {
-	// Windows doesn't let anyone delete or replace a file that SQLite has open. The check could only
-	// raise false alarms there, because os.SameFile reports false if it can't open the file.
+	// Windows doesn't let anyone delete or replace a file that SQLite has open. The check could
+	// only raise false alarms there, because os.SameFile reports false if it can't open the file.
 	if runtime.GOOS == "windows" {
 		return nil
 	}

@@ -304,9 +304,9 @@ func (w *writer) begin(ctx context.Context) (_ *transaction, err error) {
 	return t, w.keepLoss(cmp.Or(w.wal.check(t.conn), t.position.checkReached(w.position)))
 }
 
-// keepLoss returns the first [store.ErrLogRegressed] that it was ever given, and otherwise err. A later
-// check could pass although the log is still unsound: other processes raise the count of commits again,
-// and new connections share this process's mapping of a deleted -shm file.
+// keepLoss returns the first [store.ErrLogRegressed] that it was ever given, and otherwise err. A
+// later check could pass although the log is still unsound: other processes raise the count of
+// commits again, and new connections share this process's mapping of a deleted -shm file.
 func (w *writer) keepLoss(err error) error {
 	if errors.Is(err, store.ErrLogRegressed) {
 		w.loss.CompareAndSwap(nil, new(err))
@@ -317,8 +317,9 @@ func (w *writer) keepLoss(err error) error {
 	return err
 }
 
-// checkIntact returns an error if a loss has been found, or if the database file is no longer in place.
-// SQLite commits to a deleted file without complaint, but the next process wouldn't see that.
+// checkIntact returns an error if a loss has been found, or if the database file is no longer in
+// place. SQLite commits to a deleted file without complaint, but the next process wouldn't see
+// that.
 func (w *writer) checkIntact() error {
 	if now, err := os.Stat(w.path); err != nil || !os.SameFile(w.file, now) {
 		return errors.Join(fmt.Errorf("%w: %s was deleted or replaced", store.ErrLogRegressed, w.path), err)

@@ -25,8 +25,8 @@ func (l *log) audit() {
 	l.auditIndex()
 }
 
-// resolveInDoubt makes sure that no earlier append to the job can still be stored. If one is in doubt,
-// it appends another event in its place.
+// resolveInDoubt makes sure that no earlier append to the job can still be stored. If one is in
+// doubt, it appends another event in its place.
 func (l *log) resolveInDoubt(name string) {
 	l.mu.Lock()
 	j := l.jobs[name]
@@ -179,8 +179,8 @@ func (l *log) expected(choose func(store.Entry) bool) (want []store.Entry) {
 	return want
 }
 
-// checkEntries compares entries of the index with the expected ones. It ignores the values of Due and
-// Wait, which change, except whether they mean [store.Never].
+// checkEntries compares entries of the index with the expected ones. It ignores the values of Due
+// and Wait, which change, except whether they mean [store.Never].
 func (l *log) checkEntries(got, want []store.Entry) {
 	if len(got) != len(want) {
 		l.fail("the index has %d jobs, want %d", len(got), len(want))

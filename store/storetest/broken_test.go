@@ -85,8 +85,8 @@ func (a *call) do() (time.Time, error) {
 	return a.to.Append(a.ctx, a.job, a.after, a.events, a.index)
 }
 
-// check runs the cases with a prefix on a broken store, in simulated time, and returns the names of the
-// failed ones.
+// check runs the cases with a prefix on a broken store, in simulated time, and returns the names of
+// the failed ones.
 func check(t *testing.T, prefix string, opts *memstore.Options, breakStore func(s *brokenStore)) (caught []string) {
 	synctest.Test(t, func(t *testing.T) {
 		caught = storetest.Failed(t, prefix, func() storetest.Harness {

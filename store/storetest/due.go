@@ -155,8 +155,8 @@ var dueCases = []testCase{
 // dueNow matches jobs that are due immediately.
 func dueNow(e store.Entry) bool { return e.Wait == 0 }
 
-// due calls Due until it has returned exactly the matching jobs, each of them once and from its own queue.
-// The targets in skip have no room.
+// due calls Due until it has returned exactly the matching jobs, each of them once and from its own
+// queue. The targets in skip have no room.
 func (l *log) due(limit int, choose func(store.Entry) bool, skip ...string) {
 	room := map[string]int{}
 	for _, target := range skip {

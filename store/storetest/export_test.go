@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Failed runs the cases whose names have a prefix, without failing t, and returns the names of those that
-// the store fails.
+// Failed runs the cases whose names have a prefix, without failing t, and returns the names of
+// those that the store fails.
 func Failed(t *testing.T, prefix string, open func() Harness) (names []string) {
 	for _, c := range cases() {
 		if !strings.HasPrefix(c.name, prefix) {

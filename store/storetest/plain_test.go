@@ -16,7 +16,8 @@ import (
 	"github.com/intentlog/intentlog/store/storetest"
 )
 
-// plainStore has only the methods of store.Store. It is correct, except for the mistake that it names.
+// plainStore has only the methods of store.Store. It is correct, except for the mistake that it
+// names.
 type plainStore struct {
 	mistake string
 

@@ -10,15 +10,16 @@
 //	}
 //
 // Nothing else may write to the log during the test. The suite tolerates slow calls, failed appends
-// and the delays that the interface permits. It skips the cases of a WorkerStore if the store isn't one,
-// the deletion cases if Delete returns errors.ErrUnsupported, and the purge case if the store isn't a
-// [store.Purger].
+// and the delays that the interface permits. It skips the cases of a WorkerStore if the store isn't
+// one, the deletion cases if Delete returns errors.ErrUnsupported, and the purge case if the store
+// isn't a [store.Purger].
 //
-// Some mistakes, such as an ignored error from a commit, show only if calls happen to overlap or to be
-// canceled at the right moment. So run the suite repeatedly, with -count, and on more than one CPU.
+// Some mistakes, such as an ignored error from a commit, show only if calls happen to overlap or to
+// be canceled at the right moment. So run the suite repeatedly, with -count, and on more than one
+// CPU.
 //
-// The suite can't crash your database or break its connections. Your store needs its own tests to show
-// that acknowledged events survive a crash, and that a read which breaks off returns an error.
+// The suite can't crash your database or break its connections. Your store needs its own tests to
+// show that acknowledged events survive a crash, and that a read which breaks off returns an error.
 package storetest
 
 import (
@@ -80,8 +81,8 @@ func workerCases() []testCase {
 
 func cases() []testCase { return slices.Concat(appendCases, readCases, lifecycleCases, workerCases()) }
 
-// check runs the case, and then compares the complete log with the ledger. If the case doesn't apply to the
-// store, skipped says why.
+// check runs the case, and then compares the complete log with the ledger. If the case doesn't
+// apply to the store, skipped says why.
 func (c *testCase) check(h Harness) (skipped string, err error) {
 	_, isWorkerStore := h.Store.(store.WorkerStore)
 	if !isWorkerStore && slices.ContainsFunc(workerCases(), func(other testCase) bool { return other.name == c.name }) {
@@ -149,7 +150,8 @@ func each(n int, part func(i int)) {
 	must(errors.Join(errs...))
 }
 
-// eachOfMany is like each, but uses few enough goroutines for a store that opens a connection for each.
+// eachOfMany is like each, but uses few enough goroutines for a store that opens a connection for
+// each.
 func eachOfMany(n int, part func(i int)) {
 	const goroutines = 32
 	each(goroutines, func(first int) {

@@ -37,9 +37,9 @@ type Options struct {
 	User func(*http.Request) string
 
 	// HidePayloads hides request and response bodies, error messages from services, and the values
-	// that jobs returned. Set it if operators must not see the customer data in them. Job IDs, paths,
-	// headers, status codes and kinds of failure, references (the services' IDs for effects) and
-	// operators' reasons are still shown.
+	// that jobs returned. Set it if operators must not see the customer data in them. Job IDs,
+	// paths, headers, status codes and kinds of failure, references (the services' IDs for effects)
+	// and operators' reasons are still shown.
 	HidePayloads bool
 
 	// Name is shown at the top of each page, for example "billing". Defaults to "Requests".

@@ -13,8 +13,8 @@
 // The service also works with package recovery. Pass [Service.Target] to Record and Recover, and
 // use memstore.New for the log. With Claim.Do, send your request to [Service.URL].
 //
-// Set the contract's Lookup before you call [NewService], and pass a nil lookup to Recover. The service
-// replaces that Lookup with its own, and can't answer one that you pass to Recover.
+// Set the contract's Lookup before you call [NewService], and pass a nil lookup to Recover. The
+// service replaces that Lookup with its own, and can't answer one that you pass to Recover.
 //
 // [Open], [Reopen] and [Crash] are only for a Worker. To test what your recovery loop does after a
 // crash, call Record and leave its claim unused. Then call Recover with Options.Alone, so that it

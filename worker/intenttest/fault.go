@@ -24,13 +24,14 @@ const (
 	// [LoseResponse] instead.
 	Crash Fault = "crash"
 
-	// Pending accepts the request, and leaves its result to [Service.Settle]. The response is always
-	// an object like {"id":"effect-1","status":"pending"}. The contract must have a ParseObject.
+	// Pending accepts the request, and leaves its result to [Service.Settle]. The response is
+	// always an object like {"id":"effect-1","status":"pending"}. The contract must have a
+	// ParseObject.
 	Pending Fault = "pending"
 )
 
-// Respond returns a fault that responds with the given status and body, without recording an effect.
-// A body that begins with <html is sent as a web page, like an error page from a gateway.
+// Respond returns a fault that responds with the given status and body, without recording an
+// effect. A body that begins with <html is sent as a web page, like an error page from a gateway.
 //
 // The real contract judges the response, and most built-in contracts reject an action only for the
 // error codes that they know. To simulate a rejection, use a body like the real service's:

@@ -79,8 +79,8 @@ func contentTypeOf(body string) string {
 	return "application/json"
 }
 
-// defaultRead answers a request that has no effect. The body passes for an OAuth token, for a success
-// from Slack, and for an empty object with most other SDKs.
+// defaultRead answers a request that has no effect. The body passes for an OAuth token, for a
+// success from Slack, and for an empty object with most other SDKs.
 func defaultRead(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	fmt.Fprint(w, `{"ok":true,"access_token":"intenttest","token_type":"Bearer","expires_in":3600}`)

@@ -37,8 +37,8 @@ type Effect struct {
 // Set the fields before calling [Service.Target].
 type Service struct {
 	// Base is the base URL of the service's target. Set it to the real service's URL to test an SDK
-	// that isn't configured with [Service.URL]. Whatever it is, every request that the worker or its
-	// client sends to the target arrives at this fake. Defaults to [Service.URL].
+	// that isn't configured with [Service.URL]. Whatever it is, every request that the worker or
+	// its client sends to the target arrives at this fake. Defaults to [Service.URL].
 	Base string
 
 	// Body returns the response body for the n-th effect, counting from 1. The contract judges it,
@@ -73,8 +73,8 @@ type Service struct {
 type object struct {
 	Effect
 
-	// actionKey is the value of the key header or of actionHeader. It is empty if the request didn't
-	// come from a worker.
+	// actionKey is the value of the key header or of actionHeader. It is empty if the request
+	// didn't come from a worker.
 	actionKey string
 	state     string // "pending", then "succeeded" or "failed"; empty if it was never pending
 }
@@ -149,8 +149,8 @@ func (s *Service) Target() intentlog.Target {
 	return intentlog.Target{Base: cmp.Or(s.Base, s.URL()), Contract: c, Transport: transport{s}, Timeout: 5 * time.Second}
 }
 
-// transport sends every request to a [Service], whatever its host. It also lets [Open] recognize the
-// service's targets, and register the worker's log for [Crash].
+// transport sends every request to a [Service], whatever its host. It also lets [Open] recognize
+// the service's targets, and register the worker's log for [Crash].
 type transport struct{ service *Service }
 
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -305,8 +305,8 @@ func (s *Service) perform(in intent.Intent) (_ receipt.Response, responds bool) 
 	return resp, fault.responds
 }
 
-// record creates an object for a request, unless the contract promises to deduplicate it. It returns
-// the object's index.
+// record creates an object for a request, unless the contract promises to deduplicate it. It
+// returns the object's index.
 func (s *Service) record(in intent.Intent, pending bool) int {
 	o := object{Effect: effectOf(in), actionKey: s.actionKeyOf(in)}
 	o.Key = s.keyOf(in)

@@ -189,8 +189,8 @@ func TestServiceWithoutKeys(t *testing.T) {
 	require.Equal(t, intenttest.Effect{Method: "POST", Path: "/things", Body: "a"}, s.Effects()[1])
 }
 
-// Two actions send the same message, and the second request is lost. The lookup must not mistake the
-// first action's effect for the second's.
+// Two actions send the same message, and the second request is lost. The lookup must not mistake
+// the first action's effect for the second's.
 func TestLookupTellsEqualRequestsApart(t *testing.T) {
 	s := intenttest.NewService(t, provider.Slack())
 	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"slack": s.Target()}})
@@ -261,8 +261,8 @@ func TestReadNamedInForm(t *testing.T) {
 	require.Equal(t, []intenttest.Effect{{Method: "POST", Path: "/", Body: "Action=Publish"}}, s.Effects())
 }
 
-// The default bodies don't look like Stripe's objects, but an SDK still receives one that the lookup
-// has found. With a contract that doesn't allow that, the fake fails like the real service.
+// The default bodies don't look like Stripe's objects, but an SDK still receives one that the
+// lookup has found. With a contract that doesn't allow that, the fake fails like the real service.
 func TestCallGetsFoundObject(t *testing.T) {
 	withoutShape := provider.Stripe()
 	withoutShape.HTTP.ObjectIsResponse = nil

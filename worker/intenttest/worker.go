@@ -21,8 +21,8 @@ func Open(tb testing.TB, opts *worker.Options) *worker.Worker {
 }
 
 // Reopen simulates a restart of the program. It opens a new worker on the same log, with the given
-// targets and the old worker's other options, and calls its RunOnce to recover the open actions. The
-// old worker can no longer use the log.
+// targets and the old worker's other options, and calls its RunOnce to recover the open actions.
+// The old worker can no longer use the log.
 func Reopen(tb testing.TB, w *worker.Worker, targets intentlog.Targets) *worker.Worker {
 	tb.Helper()
 

@@ -15,8 +15,8 @@ import (
 	"github.com/intentlog/intentlog/worker/otelintentlog"
 )
 
-// This example prints the spans of one action, in the order in which they end. If your program has set
-// OpenTelemetry's global providers, pass nil to New instead.
+// This example prints the spans of one action, in the order in which they end. If your program has
+// set OpenTelemetry's global providers, pass nil to New instead.
 func Example() {
 	ctx := context.Background()
 	spans := tracetest.NewInMemoryExporter()

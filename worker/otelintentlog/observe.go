@@ -12,8 +12,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// maxStatsTime is how long a collection waits for the log before it reports it as unreachable. It is
-// half of Prometheus's default scrape timeout.
+// maxStatsTime is how long a collection waits for the log before it reports it as unreachable. It
+// is half of Prometheus's default scrape timeout.
 const maxStatsTime = 5 * time.Second
 
 // Observe registers gauges that are read from [worker.Worker.Stats] at each collection. These
@@ -35,9 +35,12 @@ const maxStatsTime = 5 * time.Second
 //	intentlog.outcomes.undelivered    jobs with an outcome that OnOutcome hasn't accepted; at most 1,000
 //	intentlog.undelivered.oldest.age  age of the oldest undelivered outcome
 //
-// Ages are in seconds, and zero if there is nothing to measure. A gauge with attributes has values only for the targets that it applies to. All workers of a log report the same counts and breakers, so aggregate them with max, not sum.
+// Ages are in seconds, and zero if there is nothing to measure. A gauge with attributes has values
+// only for the targets that it applies to. All workers of a log report the same counts and
+// breakers, so aggregate them with max, not sum.
 //
-// Collection succeeds even if the log is down. The gauges stay registered until the meter provider shuts down.
+// Collection succeeds even if the log is down. The gauges stay registered until the meter provider
+// shuts down.
 func (t *Tracer) Observe(w *worker.Worker) error {
 	var errs error
 	var all []metric.Observable
@@ -66,8 +69,8 @@ func (t *Tracer) Observe(w *worker.Worker) error {
 		return fmt.Errorf("otelintentlog: create gauges: %w", errs)
 	}
 
-	// The callback never returns an error. If it did, OpenTelemetry's periodic reader would drop the
-	// whole collection, including the metrics of the rest of the program.
+	// The callback never returns an error. If it did, OpenTelemetry's periodic reader would drop
+	// the whole collection, including the metrics of the rest of the program.
 	_, err := t.meter.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
 		g.observe(ctx, o, w)
 		return nil
@@ -119,8 +122,8 @@ func (g *gauges) observe(ctx context.Context, o metric.Observer, w *worker.Worke
 	}
 }
 
-// observeBreakers reports the oldest breaker of each target. Endpoints are not an attribute, because
-// a path may contain a name or an email address.
+// observeBreakers reports the oldest breaker of each target. Endpoints are not an attribute,
+// because a path may contain a name or an email address.
 func (g *gauges) observeBreakers(o metric.Observer, breakers []worker.BreakerStats) {
 	ages := map[string]float64{}
 	for _, b := range breakers {

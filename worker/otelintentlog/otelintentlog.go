@@ -29,8 +29,9 @@
 //	intentlog.lookup.duration    lookups
 //	intentlog.append.duration    appends to the log
 //
-// Their attributes are intentlog.target (except for appends), intentlog.outcome and, if the operation
-// failed, error.type. Pending and canceled actions don't count as failures. The outcomes are:
+// Their attributes are intentlog.target (except for appends), intentlog.outcome and, if the
+// operation failed, error.type. Pending and canceled actions don't count as failures. The outcomes
+// are:
 //
 //	confirmed, pending, held, rejected,  the state of the action
 //	expired, canceled, abandoned

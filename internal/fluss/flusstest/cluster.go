@@ -137,8 +137,8 @@ func (c *Cluster) start(ctx context.Context, classPath string, o ClusterOptions)
 
 	c.release = append(c.release, release)
 	if o.Port != 0 {
-		// Fail if the port is taken. Otherwise the wait below could mistake another cluster for this
-		// one.
+		// Fail if the port is taken. Otherwise the wait below could mistake another cluster for
+		// this one.
 		probe, err := net.Listen("tcp", address(o.Port))
 		if err != nil {
 			return err

@@ -312,7 +312,8 @@ type stored struct {
 	base     int64
 }
 
-// admit applies the rules for writers. It returns the base offset of a batch, and whether it is new.
+// admit applies the rules for writers. It returns the base offset of a batch, and whether it is
+// new.
 func (b *fakeBucket) admit(writer int64, sequence int32) (base int64, isNew bool, code wire.Code) {
 	past := b.writers[writer]
 	next := int32(0)

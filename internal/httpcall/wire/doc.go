@@ -19,10 +19,10 @@
 //
 // Both are solved by watching the transport through [net/http/httptrace]. sending.go does the
 // watching, and is the file to read first. identity.go tells our request from others that the
-// transport makes and from dumps, unprocessed.go recognizes HTTP/2's guarantees, and response.go detects truncated
-// responses.
+// transport makes and from dumps, unprocessed.go recognizes HTTP/2's guarantees, and response.go
+// detects truncated responses.
 //
-// A RoundTripper that reports no trace events is assumed to have sent the request. The package can't
-// protect against one that also sends the request under an unrelated context, or after it has
+// A RoundTripper that reports no trace events is assumed to have sent the request. The package
+// can't protect against one that also sends the request under an unrelated context, or after it has
 // returned.
 package wire

@@ -18,8 +18,8 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// logging returns a transport that dumps each request before and after it is sent. It has trace hooks of
-// its own, as a tracing library does, so that ours are called indirectly.
+// logging returns a transport that dumps each request before and after it is sent. It has trace
+// hooks of its own, as a tracing library does, so that ours are called indirectly.
 func logging(next http.RoundTripper, withBody bool) roundTrip {
 	return func(r *http.Request) (*http.Response, error) {
 		r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GetConn: func(string) {}, GotConn: func(httptrace.GotConnInfo) {}}))

@@ -9,12 +9,12 @@ import (
 )
 
 // identity tells our request from others that the transport makes under the same context, such as
-// the token requests of Google's clients and of GitHub Apps. The trace hooks don't say which request
-// they are about, so it has to go by what was written.
+// the token requests of Google's clients and of GitHub Apps. The trace hooks don't say which
+// request they are about, so it has to go by what was written.
 //
-// A transport may change any header of our request, and its URL too. So the only proof that a request
-// wasn't ours is that our body is still unread: see [identity.isOtherRequest]. Anything else is a
-// guess: see [identity.seemsOtherRequest].
+// A transport may change any header of our request, and its URL too. So the only proof that a
+// request wasn't ours is that our body is still unread: see [identity.isOtherRequest]. Anything
+// else is a guess: see [identity.seemsOtherRequest].
 type identity struct {
 	// What our request looks like.
 	path           string
@@ -69,7 +69,8 @@ func (s *Sending) KeyReplaced() bool {
 	return s.identity.lacksKey()
 }
 
-// lacksKey reports whether the request that was written last may be ours, and doesn't have exactly our key.
+// lacksKey reports whether the request that was written last may be ours, and doesn't have exactly
+// our key.
 func (id *identity) lacksKey() bool {
 	switch {
 	case id.keyHeader == "" || id.isOtherRequest():
@@ -149,12 +150,12 @@ func (id *identity) seemsOtherRequest() bool {
 }
 
 // isCalledByDump reports whether httputil.DumpRequestOut is calling the GetConn or GotConn hook.
-// Logging transports use that function, which sends the request through an http.Transport of its own
-// to a buffer, and so triggers every hook.
+// Logging transports use that function, which sends the request through an http.Transport of its
+// own to a buffer, and so triggers every hook.
 //
-// The connection's type would show a dump too, but only in GotConn. By then GetConn would have stopped
-// the real request, or vouched for a transport that calls no hooks. If a Go release moves these calls
-// to another goroutine, dumps count as requests, and this package's tests fail.
+// The connection's type would show a dump too, but only in GotConn. By then GetConn would have
+// stopped the real request, or vouched for a transport that calls no hooks. If a Go release moves
+// these calls to another goroutine, dumps count as requests, and this package's tests fail.
 func isCalledByDump() bool {
 	var callers [48]uintptr // The hooks of each other tracer add several frames.
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])

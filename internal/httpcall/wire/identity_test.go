@@ -184,8 +184,8 @@ func TestSendingRewritten(t *testing.T) {
 				unsent, _ := s.Failed(errors.New("it failed"))
 				require.False(t, unsent)
 
-				// A second attempt is stopped, unless the first looked just like a token request. It then
-				// counts, so that its rejection can't pass for that of both.
+				// A second attempt is stopped, unless the first looked just like a token request.
+				// It then counts, so that its rejection can't pass for that of both.
 				attempt()
 				if name == "key_renamed" || body != "" || isLost {
 					require.EqualValues(t, 1, effects.Load())

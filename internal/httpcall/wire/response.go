@@ -10,7 +10,8 @@ import (
 )
 
 var (
-	// ErrNoEnd reports that only the closing of the connection ended the body, so it may be truncated.
+	// ErrNoEnd reports that only the closing of the connection ended the body, so it may be
+	// truncated.
 	ErrNoEnd = errors.New("response has no declared end")
 	// ErrNotFinal reports a status outside the range 200 to 599.
 	ErrNotFinal = errors.New("response status is not final")
@@ -36,8 +37,9 @@ func Copy(w io.Writer, resp *http.Response) (err error) {
 	return err
 }
 
-// hasExplicitEnd reports whether the protocol marked the end of a body of n bytes. RFC 9112, section
-// 8, also lets a server end a body by closing the connection, but that looks just like a crash.
+// hasExplicitEnd reports whether the protocol marked the end of a body of n bytes. RFC 9112,
+// section 8, also lets a server end a body by closing the connection, but that looks just like a
+// crash.
 func hasExplicitEnd(resp *http.Response, n int64) bool {
 	switch {
 	case resp.ProtoMajor != 1, resp.ContentLength >= 0:

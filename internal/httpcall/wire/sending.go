@@ -19,8 +19,8 @@ var ErrResend = errors.New("the transport was stopped from sending a second requ
 var ErrLate = errors.New("the request expired before it had a connection")
 
 // A Sending watches one request from [Begin] to [Sending.End]. Call [Sending.Identify],
-// [Sending.HideKeys], [Sending.BeginBy] and [Sending.ExpectNoDumps], if at all, before the transport gets
-// the request.
+// [Sending.HideKeys], [Sending.BeginBy] and [Sending.ExpectNoDumps], if at all, before the
+// transport gets the request.
 //
 // For each attempt to send a request, net/http calls these trace hooks, in this order:
 //
@@ -33,13 +33,15 @@ var ErrLate = errors.New("the request expired before it had a connection")
 //
 // A Sending records how far that sequence got, and draws two conclusions:
 //
-//   - If the request fails after GetConn but before GotConn, it was never sent. See [Sending.Failed].
+//   - If the request fails after GetConn but before GotConn, it was never sent. See
+//     [Sending.Failed].
 //   - If the sequence starts over after a header was written, the transport is about to resend the
 //     request, and must be stopped. See [Sending.stopIfNotAllowed].
 //
-// There are two complications. A transport may first make a request of its own under the same context,
-// usually for an access token, and the hooks report that one too: see [Sending.forgetOtherRequest]. And
-// it may dump the request for a log, which calls the hooks without sending anything: see [isCalledByDump].
+// There are two complications. A transport may first make a request of its own under the same
+// context, usually for an access token, and the hooks report that one too: see
+// [Sending.forgetOtherRequest]. And it may dump the request for a log, which calls the hooks
+// without sending anything: see [isCalledByDump].
 type Sending struct {
 	req     *http.Request // a copy whose context carries the hooks
 	cancel  context.CancelCauseFunc
@@ -104,12 +106,12 @@ func Begin(req *http.Request) (*Sending, error) {
 }
 
 // HideKeys keeps net/http from wanting to resend a request that has no body. It decides that by the
-// idempotency headers, but recognizes only their canonical spelling, so HideKeys puts their names in
-// lowercase. (An empty non-nil body would work too, but it causes chunked encoding, which some services
-// refuse.)
+// idempotency headers, but recognizes only their canonical spelling, so HideKeys puts their names
+// in lowercase. (An empty non-nil body would work too, but it causes chunked encoding, which some
+// services refuse.)
 //
-// A server treats both spellings the same. But a transport that calls Header.Get no longer finds the
-// key, and may add one of its own.
+// A server treats both spellings the same. But a transport that calls Header.Get no longer finds
+// the key, and may add one of its own.
 func (s *Sending) HideKeys() {
 	if s.req.Body != nil && s.req.Body != http.NoBody {
 		return
@@ -128,7 +130,8 @@ func (s *Sending) HideKeys() {
 // and fetching a token can each outlast an intent's expiry. The zero time sets no limit.
 func (s *Sending) BeginBy(t time.Time) { s.beginBy = t }
 
-// ExpectNoDumps declares that the transport never dumps a request. That saves two walks of the call stack.
+// ExpectNoDumps declares that the transport never dumps a request. That saves two walks of the call
+// stack.
 func (s *Sending) ExpectNoDumps() { s.noDumps = true }
 
 // Request returns the request to pass to the transport.
@@ -137,8 +140,8 @@ func (s *Sending) Request() *http.Request { return s.req }
 // End cancels the request's context, which also aborts a response that is still being read.
 func (s *Sending) End() { s.cancel(nil) }
 
-// Times returns how many times the transport may have begun to write the request. An attempt doesn't
-// count if its connection was closed before the first header.
+// Times returns how many times the transport may have begun to write the request. An attempt
+// doesn't count if its connection was closed before the first header.
 func (s *Sending) Times() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,8 +174,9 @@ func (s *Sending) Failed(err error) (unsent bool, _ error) {
 	}
 
 	// The request may have been sent even if no header was reported yet, because HTTP/2 can return
-	// from a canceled request while another goroutine is still writing it. The only proof left is an
-	// HTTP/2 server's statement that it didn't process the stream, which covers just one attempt.
+	// from a canceled request while another goroutine is still writing it. The only proof left is
+	// an HTTP/2 server's statement that it didn't process the stream, which covers just one
+	// attempt.
 	isOnlyAttempt := s.progress.writes == 1 && !s.stopped
 	return isOnlyAttempt && !s.progress.responded && notProcessed(err), err
 }
@@ -199,8 +203,8 @@ func (s *Sending) onGotConn(info httptrace.GotConnInfo) {
 	}
 }
 
-// noteAttempt records that the transport is starting an attempt or a dump. The caller holds mu, which
-// may be released briefly.
+// noteAttempt records that the transport is starting an attempt or a dump. The caller holds mu,
+// which may be released briefly.
 func (s *Sending) noteAttempt() {
 	if !s.noDumps && isCalledByDump() {
 		s.awaitWroteRequest() // Otherwise the last request's hook could pass for the dump's.
@@ -240,7 +244,8 @@ func (s *Sending) onHeaderField(name string, values []string) {
 	}
 
 	// Host is the first header of HTTP/1, so closing the connection now leaves the server without a
-	// complete request. HTTP/2 has no such header, and its connection is shared with other requests.
+	// complete request. HTTP/2 has no such header, and its connection is shared with other
+	// requests.
 	isHTTP1 := name == "Host"
 	if s.stopped && isHTTP1 && s.conn.Conn != nil {
 		_ = s.conn.Close()
@@ -276,8 +281,8 @@ func (s *Sending) onWroteRequest(info httptrace.WroteRequestInfo) {
 	}
 }
 
-// onResponse is also called for an informational response such as 100 Continue. Even that shows that
-// the server has started on the request.
+// onResponse is also called for an informational response such as 100 Continue. Even that shows
+// that the server has started on the request.
 func (s *Sending) onResponse() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -292,8 +297,8 @@ func (s *Sending) onResponse() {
 // transport failed before getting to it. The caller holds mu, which may be released briefly.
 //
 // For a request without a body there is no proof, and stopping it after every token request would
-// make such transports useless. So if the earlier request was answered and doesn't look like ours, the
-// transport may continue. That request still counts as one that may have taken effect.
+// make such transports useless. So if the earlier request was answered and doesn't look like ours,
+// the transport may continue. That request still counts as one that may have taken effect.
 func (s *Sending) forgetOtherRequest() {
 	s.awaitWroteRequest()
 

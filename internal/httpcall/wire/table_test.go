@@ -83,7 +83,8 @@ func TestSendingFaults(t *testing.T) {
 			require.EqualValues(t, row.seen, w.seen.Load(), "heads in the server's ledger: %s", row.why)
 			require.LessOrEqual(t, int(w.seen.Load()), res.times, "the server cannot see what was not begun")
 			if res.outcome == unsent {
-				// The ledger must agree: the server saw no complete headers, or refused each stream.
+				// The ledger must agree: the server saw no complete headers, or refused each
+				// stream.
 				require.Zero(t, w.processed.Load(), "unsent and yet processed: %s", row.why)
 				if !row.promised {
 					require.Zero(t, w.bytes.Load(), "unsent and yet bytes arrived: %s", row.why)

@@ -23,8 +23,9 @@ const (
 	streamIDDigits = "0123456789"
 )
 
-// notProcessed reports whether err proves that the HTTP/2 server didn't process the stream. It never
-// searches for a substring, because errors can quote a GOAWAY's debug data, which may contain anything.
+// notProcessed reports whether err proves that the HTTP/2 server didn't process the stream. It
+// never searches for a substring, because errors can quote a GOAWAY's debug data, which may contain
+// anything.
 func notProcessed(err error) bool {
 	for ; err != nil; err = errors.Unwrap(err) {
 		text := err.Error()

@@ -49,7 +49,8 @@ func newWorld(t *testing.T) *world {
 func (w *world) drain() {
 	w.cancel()
 	w.finish()
-	// A client may give up before the server has accepted its connection, which Close would discard.
+	// A client may give up before the server has accepted its connection, which Close would
+	// discard.
 	for begun := time.Now(); w.waiting.Load() > 0 && time.Since(begun) < 10*time.Second; {
 		<-time.After(time.Millisecond)
 	}

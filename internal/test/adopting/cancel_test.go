@@ -66,7 +66,8 @@ func stateOf(t *testing.T, db *sql.DB, id string) (state string) {
 	return state
 }
 
-// startPayments returns a service and a worker. The service answers with status until it is set to 200.
+// startPayments returns a service and a worker. The service answers with status until it is set
+// to 200.
 func startPayments(t *testing.T, log store.WorkerStore, status *atomic.Int32) (*service, *worker.Worker) {
 	payments := &service{hasKeys: true}
 	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {

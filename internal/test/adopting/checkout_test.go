@@ -169,7 +169,8 @@ func newShop(t *testing.T) *shop {
 }
 
 func (s *shop) start() *shop {
-	// SQLite stamps an enqueued action with the real time, so the bubble's clock must catch up first.
+	// SQLite stamps an enqueued action with the real time, so the bubble's clock must catch up
+	// first.
 	var now int64
 	require.NoError(s, s.db.QueryRow("SELECT unixepoch()").Scan(&now))
 	time.Sleep(time.Until(time.Unix(now, 0)))
@@ -212,8 +213,8 @@ func (s *shop) ordersIn(state string) (orders string) {
 	return orders
 }
 
-// requirePaid lets the worker finish. It then checks that exactly these orders are marked as paid, that
-// each was charged once, and that the others can be paid.
+// requirePaid lets the worker finish. It then checks that exactly these orders are marked as paid,
+// that each was charged once, and that the others can be paid.
 func (s *shop) requirePaid(orders string) {
 	s.Helper()
 	time.Sleep(6 * time.Minute)
@@ -300,7 +301,8 @@ func TestCheckoutStored500(t *testing.T) {
 	})
 }
 
-// Run keeps retrying a stored 500 for as long as the key is valid, and only then asks for a decision.
+// Run keeps retrying a stored 500 for as long as the key is valid, and only then asks for a
+// decision.
 func TestCheckoutStored500IsListedAsAutomaticAtFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()

@@ -121,7 +121,8 @@ var faults = map[string]fault{
 	},
 }
 
-// A setup is a kind of service, with the contract for it and the key that the program sends, if any.
+// A setup is a kind of service, with the contract for it and the key that the program sends, if
+// any.
 type setup struct {
 	contract receipt.Contract
 	key      string
@@ -211,7 +212,8 @@ func withClaim(t *testing.T, sc scenario, target intentlog.Target, send func(*re
 	return err
 }
 
-// run runs a program against a new service, and returns the number of effects and the program's error.
+// run runs a program against a new service, and returns the number of effects and the program's
+// error.
 func (sc scenario) run(t *testing.T, charge program) (effects int, err error) {
 	var protocols http.Protocols
 	protocols.SetHTTP1(sc.path != "http2")

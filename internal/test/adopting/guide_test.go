@@ -83,7 +83,8 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *worker.Worker, id string,
 	return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
 }
 
-// cancelPaymentOnSQLite is for a log that shares your SQLite database, where an open transaction would block it.
+// cancelPaymentOnSQLite is for a log that shares your SQLite database, where an open transaction
+// would block it.
 func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *worker.Worker, id string, charge intent.Intent) error {
 	// Check the row first. Canceling can't be undone, so it would make a draft unpayable.
 	err := db.QueryRowContext(ctx, "SELECT id FROM payments WHERE id = $1 AND state = 'ready'", id).Scan(&id)

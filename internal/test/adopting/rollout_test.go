@@ -21,8 +21,8 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
-// TestMain runs a child process if the first argument is "worker" or "shop". The other arguments are those
-// of work or runShop.
+// TestMain runs a child process if the first argument is "worker" or "shop". The other arguments
+// are those of work or runShop.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 5 && os.Args[1] == "worker" {
 		if err := work(context.Background(), os.Args[2], os.Args[3], os.Args[4]); err != nil {
@@ -38,8 +38,8 @@ func TestMain(m *testing.M) {
 	testenv.IOBound(m, 12) // Many tests wait for a backoff.
 }
 
-// work charges the orders in a queue, as the release "plain", "claims" or "worker" does. The queue is a directory
-// with a file for each order, and removing the file acknowledges the order.
+// work charges the orders in a queue, as the release "plain", "claims" or "worker" does. The queue
+// is a directory with a file for each order, and removing the file acknowledges the order.
 func work(ctx context.Context, release, dir, url string) error {
 	log, err := sqlitestore.Open(ctx, filepath.Join(dir, "log.db"), nil)
 	if err != nil {
@@ -78,8 +78,9 @@ func work(ctx context.Context, release, dir, url string) error {
 	return nil
 }
 
-// One release is killed while the service has its third request, and another takes over its queue. The
-// service has either performed that request already, or performs it after the other release is done.
+// One release is killed while the service has its third request, and another takes over its queue.
+// The service has either performed that request already, or performs it after the other release is
+// done.
 func TestRollout(t *testing.T) {
 	exe, err := os.Executable()
 	require.NoError(t, err)

@@ -83,8 +83,8 @@ func credit(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 	return err
 }
 
-// The balance runs low three times. Each time, several triggers fire at once, and keep doing so while the charge
-// is open and before it is credited.
+// The balance runs low three times. Each time, several triggers fire at once, and keep doing so
+// while the charge is open and before it is credited.
 func TestTopUp(t *testing.T) {
 	for name, fault := range firstChargeFaults {
 		t.Run(name, func(t *testing.T) {
@@ -135,7 +135,8 @@ func TestTopUp(t *testing.T) {
 	}
 }
 
-// The customer chooses another amount after the first try. The account gets what the card was charged.
+// The customer chooses another amount after the first try. The account gets what the card was
+// charged.
 func TestTopUpAmountChanges(t *testing.T) {
 	const newAmount = 5000
 	for name, want := range map[string]int{"throttled": topUpAmount, "request_lost": topUpAmount, "declined": newAmount} {
@@ -162,7 +163,8 @@ func TestTopUpAmountChanges(t *testing.T) {
 	}
 }
 
-// The table charges outlives the log's jobs, so a saved amount can belong to an action that isn't recorded.
+// The table charges outlives the log's jobs, so a saved amount can belong to an action that isn't
+// recorded.
 func TestTopUpSavedAmount(t *testing.T) {
 	for name, c := range map[string]struct {
 		declined bool
@@ -260,7 +262,8 @@ func (m *meeting) Load(ctx context.Context, job string) (store.History, error) {
 	return h, err
 }
 
-// Both triggers find that nothing is recorded, and the service has no keys to hide a second request.
+// Both triggers find that nothing is recorded, and the service has no keys to hide a second
+// request.
 func TestTopUpTwoTriggers(t *testing.T) {
 	db, shared := sharedSQLite(t)
 	_, err := db.Exec(topUpTables)

@@ -148,8 +148,8 @@ func (c backlogCase) describe(got backlogResult) string {
 	return text
 }
 
-// backlog measures how well workers use a target's limit. It runs in real time, because simulated time hides
-// what happens when requests compete for a limiter or for the CPU.
+// backlog measures how well workers use a target's limit. It runs in real time, because simulated
+// time hides what happens when requests compete for a limiter or for the CPU.
 func backlog(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	stores := fs.String("stores", "sqlite,postgres,fluss", "the stores to measure; fluss needs Java")
 	only := fs.String("run", "", "only the cases whose name matches this `pattern`")
@@ -194,7 +194,8 @@ func (c backlogCase) measure(ctx context.Context, kind string) (backlogResult, e
 	return got, err
 }
 
-// mailService is the busy service. It loses the response to a request for the path /lose, unless that is a retry.
+// mailService is the busy service. It loses the response to a request for the path /lose, unless
+// that is a retry.
 type mailService struct {
 	received atomic.Int64
 	lost     sync.Map // the idempotency key of each such request, and when it arrived
@@ -316,7 +317,8 @@ func (c backlogCase) measureRate(ctx context.Context, service *mailService, got 
 	return nil
 }
 
-// measureOther enqueues one request after another for the second target, and measures how long each waits.
+// measureOther enqueues one request after another for the second target, and measures how long each
+// waits.
 func measureOther(ctx context.Context, w *worker.Worker, sent <-chan struct{}, got *backlogResult, isOver func() bool) error {
 	var all []time.Duration
 	for ; !isOver(); time.Sleep(time.Second) {
@@ -338,8 +340,8 @@ func measureOther(ctx context.Context, w *worker.Worker, sent <-chan struct{}, g
 	return nil
 }
 
-// measureBusy makes one call after another on the busy target, and loses its response. It measures how long the
-// call takes, and then how long Run takes to retry it.
+// measureBusy makes one call after another on the busy target, and loses its response. It measures
+// how long the call takes, and then how long Run takes to retry it.
 func measureBusy(ctx context.Context, w *worker.Worker, service *mailService, got *backlogResult, isOver func() bool) error {
 	var calls, retries []time.Duration
 	for ; !isOver(); time.Sleep(time.Second) {

@@ -73,7 +73,8 @@ type comparison struct {
 	measurements measurements
 }
 
-// calls measures durable HTTP calls on each store, and compares them with DBOS and with a plain table.
+// calls measures durable HTTP calls on each store, and compares them with DBOS and with a plain
+// table.
 func calls(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	c := &comparison{measurements: measurements{}}
 	fs.IntVar(&c.runs, "runs", 5, "how often each figure is measured")

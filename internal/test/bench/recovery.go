@@ -32,7 +32,8 @@ type recoveryBench struct {
 	report  *report
 }
 
-// recoveryCommand measures package recovery on each store: its calls next to a Worker's, and Recover.
+// recoveryCommand measures package recovery on each store: its calls next to a Worker's, and
+// Recover.
 func recoveryCommand(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error {
 	b := &recoveryBench{report: r}
 	fs.IntVar(&b.runs, "runs", 5, "how often each figure is measured")
@@ -173,8 +174,8 @@ func (b *recoveryBench) passes(ctx context.Context, name string, log store.Store
 	return nil
 }
 
-// measureRecover returns the duration of one Recover whose lookups take no time, and the size of the heap that
-// its decisions keep alive.
+// measureRecover returns the duration of one Recover whose lookups take no time, and the size of
+// the heap that its decisions keep alive.
 func measureRecover(ctx context.Context, log store.Store, open int) (ms, mb float64, err error) {
 	absent := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
 	opts := &recovery.Options{Alone: true, Targets: intentlog.Targets{"service": {Contract: keysForever}}}

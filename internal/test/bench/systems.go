@@ -200,8 +200,8 @@ func measureSynced(ctx context.Context, path string, l load) (measurement, error
 	return measureBare(ctx, l, func(post func() error) error { return errors.Join(record(), post(), record()) })
 }
 
-// measureTable measures what a program would do without a library: insert a row, send the request, and
-// update the row. db must sync each commit.
+// measureTable measures what a program would do without a library: insert a row, send the request,
+// and update the row. db must sync each commit.
 func (b *library) measureTable(ctx context.Context, db *sql.DB, l load) (measurement, error) {
 	if _, err := db.ExecContext(ctx, `CREATE TABLE calls (id text PRIMARY KEY, state text NOT NULL, request text NOT NULL)`); err != nil {
 		return measurement{}, err

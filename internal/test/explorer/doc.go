@@ -8,18 +8,21 @@
 //	go test ./internal/test/explorer                       # the quick setups
 //	go test ./internal/test/explorer -long -timeout 30m    # all 48 contracts, and more options
 //
-// The contracts are tried through Do, Run and package recovery. Fifteen are large, because a retry can create a
-// second object. Plain go test covers only two of those, and the race detector only two contracts in all.
+// The contracts are tried through Do, Run and package recovery. Fifteen are large, because a retry
+// can create a second object. Plain go test covers only two of those, and the race detector only
+// two contracts in all.
 //
-// Five variants each add one possibility to a contract that isn't large: two calls overlap, an operator forces a
-// retry, the intent expires, some workers lack ParseObject, or the target is AtLeastOnce. Without -long, only a sample
-// is explored. To keep the search finite, logs that differ only in IDs, counters and exact times count as one state.
+// Five variants each add one possibility to a contract that isn't large: two calls overlap, an
+// operator forces a retry, the intent expires, some workers lack ParseObject, or the target is
+// AtLeastOnce. Without -long, only a sample is explored. To keep the search finite, logs that
+// differ only in IDs, counters and exact times count as one state.
 //
-// An action must not need manual review if the evidence determines its outcome, except in these cases:
+// An action must not need manual review if the evidence determines its outcome, except in these
+// cases:
 //
 //   - The service reports a success for an action that was already rejected.
-//   - A refusal arrives after another call has taken over the job. A refusal that only a webhook has
-//     overtaken must still be recorded.
+//   - A refusal arrives after another call has taken over the job. A refusal that only a webhook
+//     has overtaken must still be recorded.
 //   - A stale webhook or response says "pending", and the action may have created two objects.
 //   - Two requests were sent, and each failed separately.
 //   - An object is reported as returned, and only afterward as paid.

@@ -85,8 +85,8 @@ type waiter struct {
 	given    string // the reference that its lookup was given
 	waited   tick   // the longest of its earlier waits
 
-	// A call keeps only the result of its last lookup. Remembering all of them would make the search
-	// endless, because a call looks up again whenever another one has appended.
+	// A call keeps only the result of its last lookup. Remembering all of them would make the
+	// search endless, because a call looks up again whenever another one has appended.
 	responses  string
 	lastLookup answer
 }
@@ -258,7 +258,8 @@ func (x *explorer) moves(all []move, w *world) []move {
 			answers = append(buffer[:0], answer{kind: noAnswer})
 			answers = x.findings(answers, w, c.seen, waiter.given)
 			answers = x.findings(answers, w, w.objects, waiter.given)
-			// A worker's lookup would time out, but a program may take any time to apply a decision.
+			// A worker's lookup would time out, but a program may take any time to apply a
+			// decision.
 			timeMayPass = timeMayPass && x.api == viaRecover
 		}
 		for j, a := range answers {
@@ -332,7 +333,8 @@ func (x *explorer) try(n int32, from *world, m move) {
 	x.add(node{world: to, parent: n, move: m})
 }
 
-// advance applies a step to the model. It reports false if the step leaves the bounds of the search.
+// advance applies a step to the model. It reports false if the step leaves the bounds of the
+// search.
 func (x *explorer) advance(s *step) bool {
 	w := s.to
 	if s.effect.appended {
@@ -364,7 +366,8 @@ func (x *explorer) advance(s *step) bool {
 	case opAnswer:
 		inBounds = x.await(s, s.index, x.deliver(s))
 	case opWebhook:
-		// The log has no event for a failure that follows an abandonment. See "Late evidence" in docs/guarantees.md.
+		// The log has no event for a failure that follows an abandonment. See "Late evidence" in
+		// docs/guarantees.md.
 		isDropped := s.before.status == history.Abandoned && s.answer.kind == isFailed
 		if !s.effect.refused && !isDropped {
 			w.told.merge(toldBy(s.answer))

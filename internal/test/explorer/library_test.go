@@ -428,7 +428,8 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 
 	var limits [5]bool
 	if a.Status.Open() && !a.Disputed() {
-		// This matters even during a grant, which leaves LastSendMS as it is if its request is turned away.
+		// This matters even during a grant, which leaves LastSendMS as it is if its request is
+		// turned away.
 		earlierSettled := s.settles && a.Sent > 0 && since(a.LastSendMS) > settlesWithin
 		sum.settled = earlierSettled && a.Grant == 0
 		sum.rested = s.resends && a.Sent > 0 && since(a.LastSendMS) >= shortTick.duration()
@@ -442,7 +443,8 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 		}
 	}
 
-	// After the outcome, the age of the key only decides whether a report can be about a second object.
+	// After the outcome, the age of the key only decides whether a report can be about a second
+	// object.
 	if !a.Status.Open() || a.Disputed() {
 		limits[0] = s.key && a.Sent > 1 && since(a.FirstSendMS)-since(a.LastSendMS) > keyTTL
 	}
@@ -452,8 +454,8 @@ func (s setup) summarize(m moment, job *history.Job) (summary, error) {
 	return sum, err
 }
 
-// reduce clears what would make the number of states endless or needlessly large. It keeps all other
-// fields, so that one which is added later becomes part of the state by default.
+// reduce clears what would make the number of states endless or needlessly large. It keeps all
+// other fields, so that one which is added later becomes part of the state by default.
 func reduce(a history.Action) history.Action {
 	a.ID = ""
 	a.Digest = ""

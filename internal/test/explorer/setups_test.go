@@ -62,11 +62,13 @@ func contracts() []setup {
 	return all
 }
 
-// isLarge reports whether a contract allows a retry that creates a second object, which may be pending,
-// paid, failed or returned independently of the first. That multiplies the number of states.
+// isLarge reports whether a contract allows a retry that creates a second object, which may be
+// pending, paid, failed or returned independently of the first. That multiplies the number of
+// states.
 func (s setup) isLarge() bool { return s.judged && (s.repeatable || (s.settles && s.lookup)) }
 
-// quickSetups returns the 33 small contracts, the two simplest large ones, and a sample of the options.
+// quickSetups returns the 33 small contracts, the two simplest large ones, and a sample of the
+// options.
 func quickSetups() []setup {
 	return append(slices.DeleteFunc(contracts(), setup.isLarge),
 		setup{repeatable: true, judged: true},

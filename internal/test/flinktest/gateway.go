@@ -88,7 +88,8 @@ func (s *Session) Stream(ctx context.Context, statement string, more func(Row) b
 	defer func() {
 		ctx, cancel := closing(ctx)
 		defer cancel()
-		// The gateway closes a failed statement itself, so an error from closing it again is expected.
+		// The gateway closes a failed statement itself, so an error from closing it again is
+		// expected.
 		cerr := callJSON(ctx, s.cluster.http, http.MethodDelete, operation+"/close", nil, nil)
 		if err == nil && cerr != nil {
 			r = nil

@@ -70,8 +70,8 @@ func next(s string) (piece string, what token, err error) {
 	case s[0] == ';':
 		return s[:1], semicolon, nil
 	case s[0] == '\'', s[0] == '"', s[0] == '`':
-		// An escaped (doubled) quote is read as the end of one string and the start of another, which
-		// has the same effect.
+		// An escaped (doubled) quote is read as the end of one string and the start of another,
+		// which has the same effect.
 		end := strings.IndexByte(s[1:], s[0])
 		if end < 0 {
 			return "", 0, fmt.Errorf("%w quote %.40q", ErrUnterminated, s)

@@ -150,7 +150,8 @@ func dumpPostgres(t *testing.T) (dump string) {
 		UPDATE intentlog.log SET deleted_ms = %[1]d`, epoch.UnixMilli()))
 	require.NoError(t, err)
 
-	// In alphabetical order, the events come before the row in log that makes a trigger queue outcomes.
+	// In alphabetical order, the events come before the row in log that makes a trigger queue
+	// outcomes.
 	dump = "DELETE FROM intentlog.log;\n"
 	for _, table := range texts(t, db, "SELECT tablename FROM pg_tables WHERE schemaname = 'intentlog' ORDER BY 1") {
 		columns := texts(t, db, "SELECT column_name FROM information_schema.columns WHERE table_schema = 'intentlog' AND table_name = $1 ORDER BY ordinal_position", table)
@@ -163,7 +164,8 @@ func dumpPostgres(t *testing.T) (dump string) {
 func dumpFluss(t *testing.T) (dump string) {
 	fake, client := newFake(t)
 
-	// Close writes checkpoints only for a log with a retention. This one is too long to expire a job.
+	// Close writes checkpoints only for a log with a retention. This one is too long to expire a
+	// job.
 	const retention = 90 * 365 * 24 * time.Hour
 	log, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Buckets: 2, Retention: retention, Dial: fake.Dial})
 	require.NoError(t, err)

@@ -88,10 +88,10 @@ func (r Release) Events(tb testing.TB) (all []store.Event) {
 	return all
 }
 
-// CheckKeys compares the JSON encoding of the struct type typ with frozen documents. It fails the test
-// if a document loses anything when it is decoded and encoded again, as it does after a key was
-// renamed. It also fails if typ has a key that no document uses, or that docs/formats.md doesn't
-// mention. The test must run in a directory two levels below the module's root.
+// CheckKeys compares the JSON encoding of the struct type typ with frozen documents. It fails the
+// test if a document loses anything when it is decoded and encoded again, as it does after a key
+// was renamed. It also fails if typ has a key that no document uses, or that docs/formats.md
+// doesn't mention. The test must run in a directory two levels below the module's root.
 func CheckKeys(tb testing.TB, typ reflect.Type, documents []string) {
 	tb.Helper()
 	var values []reflect.Value

@@ -40,7 +40,8 @@ func checksumOf(t *testing.T, path string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-// A database that has applied a migration never applies it again, so an edit would only reach new ones.
+// A database that has applied a migration never applies it again, so an edit would only reach new
+// ones.
 func TestReleasedSchemas(t *testing.T) {
 	for _, r := range frozen.Releases(t) {
 		for line := range strings.Lines(r.File(t, "schemas.sha256")) {

@@ -118,8 +118,8 @@ func newFake(t *testing.T) (*flusstest.Fake, *fluss.Client) {
 	return fake, client
 }
 
-// restoreFluss loads a dump. With checkpoints, the store starts from those; without them, it replays
-// the whole table.
+// restoreFluss loads a dump. With checkpoints, the store starts from those; without them, it
+// replays the whole table.
 func restoreFluss(t *testing.T, dump string, checkpoints bool) *flussstore.Store {
 	fake, client := newFake(t)
 	var table *fluss.Table

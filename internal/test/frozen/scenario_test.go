@@ -240,7 +240,8 @@ func fill(t *testing.T, log store.WorkerStore) {
 	require.NoError(t, err)
 }
 
-// writeUndelivered adds a job to a SQL log that queues outcomes, but has no callback to deliver them.
+// writeUndelivered adds a job to a SQL log that queues outcomes, but has no callback to deliver
+// them.
 func writeUndelivered(t *testing.T, log store.WorkerStore) {
 	j := &job{t: t, History: store.History{Job: sqlOnly + "undelivered"}}
 	j.claim(billingClaim).request("charge", charge(history.Terms{})).receipt(store.ActionConfirmed, receipt.Receipt{Reference: "ch_1"}).write(log)

@@ -19,7 +19,8 @@ func Duplicate(ctx context.Context, log store.WorkerStore, job string) error {
 	return reportAfter(ctx, log, job, nil, "po_2")
 }
 
-// reportAfter ends an action with the given result for po_1, and then reports that a payout was paid.
+// reportAfter ends an action with the given result for po_1, and then reports that a payout was
+// paid.
 func reportAfter(ctx context.Context, log store.WorkerStore, job string, result error, paid string) error {
 	e := engine.New(log, engine.Options{Worker: "billing-0"})
 	in := intent.POST("bank", "/v2/payouts", 1).WithAction(job, "payout")

@@ -1,6 +1,6 @@
-// Package holds fills logs with held and pending actions, for tests of the console and intentctl. It
-// appends large numbers of them directly as events, which takes seconds where real calls would take
-// an hour.
+// Package holds fills logs with held and pending actions, for tests of the console and intentctl.
+// It appends large numbers of them directly as events, which takes seconds where real calls would
+// take an hour.
 package holds
 
 import (

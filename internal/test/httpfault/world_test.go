@@ -116,7 +116,8 @@ func (l *incarnation) Close() error {
 
 var followup = intent.POST("tickets", "/followups", []byte(payload))
 
-// do makes the call. A claim sends only once, so a few passes of recovery take the place of a Worker's retries.
+// do makes the call. A claim sends only once, so a few passes of recovery take the place of a
+// Worker's retries.
 func (l *incarnation) do() (*receipt.Receipt, error) {
 	ctx := l.w.t.Context()
 	if l.worker != nil {

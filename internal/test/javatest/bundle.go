@@ -21,8 +21,8 @@ type Bundle struct {
 	Name string
 	// POM is the contents of the project file.
 	POM []byte
-	// Properties are name=value definitions that the POM refers to as ${name}. Bundles with different
-	// properties are cached separately.
+	// Properties are name=value definitions that the POM refers to as ${name}. Bundles with
+	// different properties are cached separately.
 	Properties []string
 	// Standalone lists more jars, as group:artifact:version. Maven downloads them without reading
 	// their POMs, which may be broken.

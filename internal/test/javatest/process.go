@@ -24,8 +24,8 @@ type Command struct {
 	JVMArgs, Args []string
 	// Env lists additional environment variables, as name=value.
 	Env []string
-	// Log is the file that standard output and standard error are appended to, so a restarted server
-	// keeps its earlier output. Its directory must exist.
+	// Log is the file that standard output and standard error are appended to, so a restarted
+	// server keeps its earlier output. Its directory must exist.
 	Log string
 }
 

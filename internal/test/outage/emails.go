@@ -15,9 +15,9 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// Emails sends n plain-text emails to the target mail, as the jobs welcome-000, welcome-001 and so on.
-// All of them are held for the same reason. The last five were delivered, but their connections broke.
-// The others got a 503, whose message quotes the recipient.
+// Emails sends n plain-text emails to the target mail, as the jobs welcome-000, welcome-001 and so
+// on. All of them are held for the same reason. The last five were delivered, but their connections
+// broke. The others got a 503, whose message quotes the recipient.
 func Emails(ctx context.Context, log store.WorkerStore, n int) error {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

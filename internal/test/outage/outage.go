@@ -1,6 +1,5 @@
-// Package outage takes a program through an outage of its service or its log, on a real store and in
-// real time.
-// Package worker tests many more outages in simulated time.
+// Package outage takes a program through an outage of its service or its log, on a real store and
+// in real time. Package worker tests many more outages in simulated time.
 package outage
 
 import (

@@ -16,8 +16,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// Stop ends Worker.Run in the middle of a backlog in an empty log. It checks that the next worker sends the
-// rest, without waiting for the leases of the first.
+// Stop ends Worker.Run in the middle of a backlog in an empty log. It checks that the next worker
+// sends the rest, without waiting for the leases of the first.
 func Stop(t *testing.T, log store.WorkerStore) {
 	const backlog = 200
 

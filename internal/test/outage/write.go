@@ -23,8 +23,9 @@ func (l firstWriteFails) Append(ctx context.Context, job string, after store.Hea
 	return l.WorkerStore.Append(ctx, job, after, events, x)
 }
 
-// Redeliver repeats a job that has ended, in an empty log whose first write for it times out. It checks
-// that the store takes the event that postpones the job's deletion, and that the job stays ended.
+// Redeliver repeats a job that has ended, in an empty log whose first write for it times out. It
+// checks that the store takes the event that postpones the job's deletion, and that the job stays
+// ended.
 func Redeliver(t *testing.T, log store.WorkerStore) {
 	ctx := t.Context()
 	charge := intent.New("order", "charge", 1799)

@@ -24,7 +24,8 @@ func (s *Server) Bouncer(tb testing.TB, users ...string) string {
 	return s.BouncerWith(tb, "", users...)
 }
 
-// BouncerWith is like [Server.Bouncer], but adds lines to PgBouncer's settings. They override the others.
+// BouncerWith is like [Server.Bouncer], but adds lines to PgBouncer's settings. They override the
+// others.
 func (s *Server) BouncerWith(tb testing.TB, settings string, users ...string) string {
 	tb.Helper()
 	program := "pgbouncer"
@@ -43,8 +44,8 @@ func (s *Server) BouncerWith(tb testing.TB, settings string, users ...string) st
 	return strings.Replace(s.URL("postgres"), s.Address(), s.bouncer, 1)
 }
 
-// MoveBouncer points the server's PgBouncer at another server, while its clients stay connected. The
-// user postgres must be allowed to log in.
+// MoveBouncer points the server's PgBouncer at another server, while its clients stay connected.
+// The user postgres must be allowed to log in.
 func (s *Server) MoveBouncer(tb testing.TB, to *Server) {
 	tb.Helper()
 	config := filepath.Join(s.dir, "pgbouncer.ini")

@@ -96,7 +96,8 @@ var (
 	diffFence = regexp.MustCompile("(?s)```diff\n(.*?)```")
 )
 
-// goBlocks returns the Go code in a document. A diff counts as two blocks: the old code and the new.
+// goBlocks returns the Go code in a document. A diff counts as two blocks: the old code and the
+// new.
 func goBlocks(text string) (blocks []string) {
 	for _, m := range fence.FindAllStringSubmatch(text, -1) {
 		blocks = append(blocks, m[1])

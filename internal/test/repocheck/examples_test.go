@@ -20,8 +20,8 @@ var (
 	copySentence = regexp.MustCompile(`The files? to copy (?:is|are) (.*?\.go)\.`)
 )
 
-// demos are the examples that start servers and processes of this repository. Every other one is there
-// to be copied.
+// demos are the examples that start servers and processes of this repository. Every other one is
+// there to be copied.
 var demos = []string{"crash", "flink", "flusscluster"}
 
 // filesToCopy returns the files that examples/README.md lists for each example.
@@ -39,8 +39,8 @@ func filesToCopy(t *testing.T) map[string][]string {
 	return listed
 }
 
-// examples/README.md lists the files to copy from each example, and the example's package comment names
-// the same ones. TestGoGet checks that they are enough.
+// examples/README.md lists the files to copy from each example, and the example's package comment
+// names the same ones. TestGoGet checks that they are enough.
 func TestExamplesSayWhatToCopy(t *testing.T) {
 	listed := filesToCopy(t)
 	entries, err := os.ReadDir(filepath.Join(root, "examples"))

@@ -83,8 +83,8 @@ func TestGoGet(t *testing.T) {
 		}
 	}
 
-	// The examples that are separate modules get the dependencies that they were tested with, and not
-	// whatever is newest today.
+	// The examples that are separate modules get the dependencies that they were tested with, and
+	// not whatever is newest today.
 	separate, err := filepath.Glob(filepath.Join(root, "examples", "*", "go.mod"))
 	require.NoError(t, err)
 	for _, name := range separate {

@@ -173,7 +173,8 @@ func TestReferenceExamplesCanBeCopied(t *testing.T) {
 }
 
 // isWholeProgram reports whether an example's program declares or imports every name that it uses.
-// Usually go/doc makes no program otherwise, but it doesn't check an example that has a file to itself.
+// Usually go/doc makes no program otherwise, but it doesn't check an example that has a file to
+// itself.
 func isWholeProgram(program *ast.File) bool {
 	if program == nil {
 		return false
@@ -195,8 +196,8 @@ var (
 	barePath  = regexp.MustCompile(`(?:^|[\s(])((?:docs|examples)/[\w/.-]+|\w+\.md\b)`)
 )
 
-// Text in brackets is a link, a link to one of our names leads to a declaration, and no comment cites
-// a file of the repository by its path alone.
+// Text in brackets is a link, a link to one of our names leads to a declaration, and no comment
+// cites a file of the repository by its path alone.
 func TestReferenceLinks(t *testing.T) {
 	all := references(t)
 	for _, r := range all {
@@ -247,7 +248,8 @@ const repository = "https://" + module + "/blob/main/"
 
 var repositoryLink = regexp.MustCompile(`https://` + regexp.QuoteMeta(module) + `/(?:blob|tree)/main/([\w/.-]*\w)(?:#([\w-]+))?`)
 
-// Each URL of a file in this repository leads to a file, and to one of its headings if it names one.
+// Each URL of a file in this repository leads to a file, and to one of its headings if it names
+// one.
 func TestRepositoryLinks(t *testing.T) {
 	found := 0
 	for _, name := range files(t, ".go", ".md", ".yml", "llms.txt") {

@@ -180,8 +180,8 @@ func TestSQSFieldOrder(t *testing.T) {
 	require.NoError(t, s.count(2, 1))
 }
 
-// Claim.Do doesn't call Auth, and adds the recorded body and headers only after the program has signed
-// its request.
+// Claim.Do doesn't call Auth, and adds the recorded body and headers only after the program has
+// signed its request.
 func TestSigV4WithClaimDo(t *testing.T) {
 	for _, hasBody := range []bool{false, true} {
 		s := newWorld(t, sqsClient(false), false)

@@ -186,8 +186,8 @@ func setupGraphQL(w *worker.Worker) graphql.Client {
 	return graphql.NewClient("https://shop.example/graphql", w.Client())
 }
 
-// parseGraphQL is a ParseObject for a GraphQL server, which reports errors with status 200. Only the
-// server's documentation can say which of them prove that nothing was executed.
+// parseGraphQL is a ParseObject for a GraphQL server, which reports errors with status 200. Only
+// the server's documentation can say which of them prove that nothing was executed.
 func parseGraphQL(_ receipt.Request, object []byte) (string, error) {
 	var result struct{ Errors gqlerror.List }
 	switch err := json.Unmarshal(object, &result); {

@@ -143,8 +143,8 @@ func firebaseClient() client {
 	}
 }
 
-// notifyAll sends a message to several devices. SendEachForMulticast makes a request for each, so it
-// can't be one action.
+// notifyAll sends a message to several devices. SendEachForMulticast makes a request for each, so
+// it can't be one action.
 func notifyAll(ctx context.Context, w *worker.Worker, fcm *messaging.Client, event string, devices []string) (err error) {
 	request := intent.Match("service", "POST /v1/projects/{project}/messages:send")
 	for _, device := range devices {

@@ -15,8 +15,9 @@ import (
 	"github.com/intentlog/intentlog/worker/intenttest"
 )
 
-// A correct program passes its tests with package intenttest, whichever SDK with a built-in contract
-// it uses. The SDKs are configured as in production, and the service has its default responses.
+// A correct program passes its tests with package intenttest, whichever SDK with a built-in
+// contract it uses. The SDKs are configured as in production, and the service has its default
+// responses.
 func TestIntenttest(t *testing.T) {
 	// Each SDK comes with a response that its service uses to reject a request.
 	for _, sdk := range []struct {
@@ -38,7 +39,8 @@ func TestIntenttest(t *testing.T) {
 		{stripeClient(), intenttest.Respond(402, `{"error":{"type":"card_error"}}`)},
 		{twilioClient(), intenttest.Respond(400, `{"code":21211,"status":400}`)},
 	} {
-		// After a lost response, a key or a lookup resolves the action. After a lost request, only a key does.
+		// After a lost response, a key or a lookup resolves the action. After a lost request, only
+		// a key does.
 		afterLostResponse := "held"
 		afterLostRequest := "held"
 		if sdk.keys || sdk.found {

@@ -115,7 +115,8 @@ func setupInflux(w *worker.Worker) influxdb2.Client {
 func influxClient() client {
 	return client{
 		name: "influxdb-client-go", pattern: "POST /api/v2/write", keys: true, alwaysKeys: true,
-		// A point with a timestamp overwrites itself. No status is final: a 400 can be a partial write.
+		// A point with a timestamp overwrites itself. No status is final: a 400 can be a partial
+		// write.
 		target: intentlog.Target{Base: "https://influx.example", Contract: receipt.Contract{Repeatable: true}, Auth: intentlog.HeaderAuth("Authorization", "Token test")},
 		vendor: vendor{
 			key:  func(_ *http.Request, body []byte) string { return strings.TrimSpace(string(body)) },

@@ -137,8 +137,8 @@ func TestStripeMock(t *testing.T) {
 	})
 }
 
-// For each request with an effect in Stripe's OpenAPI file, the contract accepts the kinds of objects
-// that the file names as its response.
+// For each request with an effect in Stripe's OpenAPI file, the contract accepts the kinds of
+// objects that the file names as its response.
 func TestStripeKinds(t *testing.T) {
 	var spec struct {
 		Paths map[string]map[string]struct{ Responses map[string]json.RawMessage }

@@ -18,9 +18,9 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// TestFleet checks that no work ends or waits unnoticed (guarantees 19 and 20). Replicas run careless
-// jobs of several actions, and are shut down, killed and restarted under the same names. Only some of them
-// call Run, and no queue redelivers a job once the faults have ended.
+// TestFleet checks that no work ends or waits unnoticed (guarantees 19 and 20). Replicas run
+// careless jobs of several actions, and are shut down, killed and restarted under the same names.
+// Only some of them call Run, and no queue redelivers a job once the faults have ended.
 func TestFleet(t *testing.T) {
 	simulate(t, testenv.Sample(t, max(1, *runs/12)), func(w *world) {
 		f := &fleet{world: w, started: map[string]bool{}, dropped: map[string]bool{}, reported: map[report]bool{}}
@@ -177,7 +177,8 @@ func (f *fleet) order(ctx context.Context, p *incarnation, job string) {
 	}
 }
 
-// step performs one action of an order in one of three ways, and sometimes withdraws it after an error.
+// step performs one action of an order in one of three ways, and sometimes withdraws it after an
+// error.
 func (f *fleet) step(ctx context.Context, p *incarnation, j *worker.Job, name string) (err error) {
 	action := ids.Action(j.ID(), name)
 	in := f.request(name)
@@ -242,7 +243,8 @@ func (f *fleet) checkUnfinished(p *incarnation) {
 	require.Subset(f, listed, want)
 }
 
-// checkNothingLost checks that each job has ended, with every action recorded or dropped on purpose.
+// checkNothingLost checks that each job has ended, with every action recorded or dropped on
+// purpose.
 func (f *fleet) checkNothingLost() {
 	f.notes.Lock()
 	defer f.notes.Unlock()

@@ -60,8 +60,8 @@ func TestJobDeletedDuringPause(t *testing.T) {
 }
 
 // A call records that it sent nothing, and that append is in doubt. The call continues, sends the
-// request and crashes. Then the append is stored. The lookup lags, so only the log can keep the next
-// newEngine from sending.
+// request and crashes. Then the append is stored. The lookup lags, so only the log can keep the
+// next newEngine from sending.
 func TestLateUnsentAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lookupFails, late bool

@@ -186,7 +186,8 @@ func everyOutcome(t *testing.T, l Log) {
 	require.NoError(t, w.Report(ctx, "returned", "charge", []byte(`{"id": "ch_1", "status": "failed"}`)))
 	expect("returned", "failed", store.Outcome{State: store.OutcomeRejected, Reason: receipt.ReasonRejected, StatusCode: 200})
 
-	// A success after a rejection is a hold, and no outcome. Neither is letting the rejection stand.
+	// A success after a rejection is a hold, and no outcome. Neither is letting the rejection
+	// stand.
 	require.NoError(t, w.Report(ctx, "returned", "charge", []byte(`{"id": "ch_1", "status": "paid"}`)))
 	resolve(intentlog.Reject)
 	require.NoError(t, w.Report(ctx, "not-found", "charge", []byte(`{"id": "ch_1", "status": "paid"}`)))

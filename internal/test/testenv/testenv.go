@@ -98,8 +98,8 @@ func Long(tb testing.TB) {
 	}
 }
 
-// Sweep skips a test that takes minutes under the race detector. The Makefile's target sweeps must run
-// the test's package, which it does without the detector.
+// Sweep skips a test that takes minutes under the race detector. The Makefile's target sweeps must
+// run the test's package, which it does without the detector.
 func Sweep(tb testing.TB) {
 	tb.Helper()
 	if RaceDetector() {

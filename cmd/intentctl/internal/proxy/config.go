@@ -171,8 +171,8 @@ var builtInContracts = map[string]func() receipt.Contract{
 	"SQS": provider.SQS, "SendGrid": provider.SendGrid, "Slack": provider.Slack, "Stripe": provider.Stripe, "Twilio": provider.Twilio,
 }
 
-// parseContract parses the name of a built-in contract, or a contractJSON. If text is nil, it returns
-// the contract that guarantees nothing.
+// parseContract parses the name of a built-in contract, or a contractJSON. If text is nil, it
+// returns the contract that guarantees nothing.
 func parseContract(text json.RawMessage) (receipt.Contract, error) {
 	if text == nil {
 		return receipt.Contract{}, nil

@@ -21,8 +21,8 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// simulation is a proxy with one target, "bank", whose connections are all in memory, so that it can
-// run in the simulated time of synctest.
+// simulation is a proxy with one target, "bank", whose connections are all in memory, so that it
+// can run in the simulated time of synctest.
 type simulation struct {
 	t        *testing.T
 	log      store.WorkerStore
@@ -132,7 +132,8 @@ func TestBreakerOpen(t *testing.T) {
 			return http.StatusServiceUnavailable, http.Header{}
 		})
 
-		// The bank has no keys, so each request that fails needs an operator: there is no Retry-After.
+		// The bank has no keys, so each request that fails needs an operator: there is no
+		// Retry-After.
 		for i := range 5 {
 			require.Equal(t, "503 held transport", s.pay(fmt.Sprint("early-", i)))
 		}
@@ -164,7 +165,8 @@ func TestBreakerOpen(t *testing.T) {
 	})
 }
 
-// Worker.Close would cancel a request after 23 seconds, although the target's timeout hasn't passed.
+// Worker.Close would cancel a request after 23 seconds, although the target's timeout hasn't
+// passed.
 func TestStopWaitsForSlowRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := simulate(t, func(*http.Request) (int, http.Header) {

@@ -1,5 +1,5 @@
-// Package proxy implements intentctl proxy, which lets programs in other languages use a worker over
-// HTTP. The protocol and the configuration file are documented in docs/other-languages.md.
+// Package proxy implements intentctl proxy, which lets programs in other languages use a worker
+// over HTTP. The protocol and the configuration file are documented in docs/other-languages.md.
 package proxy
 
 import (
@@ -50,15 +50,15 @@ const (
 // doesn't occupy the proxy forever. It doesn't limit the time until the response.
 const readTimeout = time.Minute
 
-// shutdownTimeout is how long a stopping proxy waits for requests in flight. Worker.Close would wait
-// less than half as long, and every request that is canceled may need manual review.
+// shutdownTimeout is how long a stopping proxy waits for requests in flight. Worker.Close would
+// wait less than half as long, and every request that is canceled may need manual review.
 const shutdownTimeout = time.Minute
 
 // Serve runs the proxy and its worker until ctx ends. It then waits up to a minute for the requests
 // in flight to be recorded, and returns nil. It doesn't close the log.
 //
-// listenAddr defaults to 127.0.0.1:7777. logger may be nil. The address that the proxy listens on is
-// logged at level Info.
+// listenAddr defaults to 127.0.0.1:7777. logger may be nil. The address that the proxy listens on
+// is logged at level Info.
 func Serve(ctx context.Context, log store.WorkerStore, configFile, listenAddr string, logger *slog.Logger) error {
 	config, err := readConfig(configFile)
 	if err != nil {
@@ -96,7 +96,8 @@ func serve(ctx context.Context, log store.WorkerStore, config *config, listener 
 	group.Go(func() error { return server.Serve(listener) })
 	<-running.Done()
 
-	// Shut the worker down before the server, so that handlers that are only waiting return promptly.
+	// Shut the worker down before the server, so that handlers that are only waiting return
+	// promptly.
 	_ = listener.Close()
 	deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
@@ -143,7 +144,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	// Only the server may close the body. After a timeout, the library closes it in the background,
-	// and the server could then keep the connection and take the rest of the body for a new request.
+	// and the server could then keep the connection and take the rest of the body for a new
+	// request.
 	r = r.WithContext(r.Context()) // a copy, because the server still uses the original
 	if r.Body != http.NoBody {
 		r.Body = io.NopCloser(r.Body)
@@ -164,9 +166,9 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// takeToken reports whether a request carries the proxy's token, and removes the headers that contain
-// it so that the service never sees it. It looks in several places, because a client may give the
-// token to an SDK as its API key, and SDKs differ in where they put that.
+// takeToken reports whether a request carries the proxy's token, and removes the headers that
+// contain it so that the service never sees it. It looks in several places, because a client may
+// give the token to an SDK as its API key, and SDKs differ in where they put that.
 func (p *proxy) takeToken(h http.Header) (found bool) {
 	isToken := func(text string) bool { return subtle.ConstantTimeCompare([]byte(text), []byte(p.token)) == 1 }
 	user, password, _ := (&http.Request{Header: h}).BasicAuth()
@@ -243,8 +245,9 @@ func outgoing(r *http.Request, service *httpcall.Service, path string) (*http.Re
 // forward sends a request that isn't an action to the service, without recording it. It refuses
 // requests that may have an effect.
 func forward(w http.ResponseWriter, r *http.Request, service *httpcall.Service, path string) {
-	// The service may answer while the transport is still reading the body. If that read then fails on a malformed
-	// trailer, the server may not notice, and take the bytes after it for a new request.
+	// The service may answer while the transport is still reading the body. If that read then fails
+	// on a malformed trailer, the server may not notice, and take the bytes after it for a new
+	// request.
 	if r.ContentLength < 0 {
 		w.Header().Set("Connection", "close")
 	}
@@ -290,12 +293,14 @@ func (p *proxy) perform(w http.ResponseWriter, r *http.Request, target, path str
 			return nil // The response is complete, and its outcome is recorded.
 		}
 
-		// The service is streaming, so the outcome isn't known until the stream ends. The client must
-		// not see a complete body before the outcome is recorded, which a Content-Length would allow.
+		// The service is streaming, so the outcome isn't known until the stream ends. The client
+		// must not see a complete body before the outcome is recorded, which a Content-Length would
+		// allow.
 		resp.Header.Del("Content-Length")
 
-		// A failed stream is signaled by breaking the connection. HTTP/1.0 has no chunked encoding, so
-		// its clients would take that for the end of the body. They get the whole stream at once.
+		// A failed stream is signaled by breaking the connection. HTTP/1.0 has no chunked encoding,
+		// so its clients would take that for the end of the body. They get the whole stream at
+		// once.
 		if !r.ProtoAtLeast(1, 1) {
 			resp.Body = buffered(resp.Body)
 			return nil
@@ -328,7 +333,8 @@ func buffered(stream io.ReadCloser) io.ReadCloser {
 // writeOutcome responds with the result of Worker.Call. resp is the service's response, or nil.
 //
 // The status code is derived from the outcome, because the service's own can be misleading: it may
-// answer 200 for a payment that is pending or declined, and 400 for the retry of one that succeeded.
+// answer 200 for a payment that is pending or declined, and 400 for the retry of one that
+// succeeded.
 func writeOutcome(w http.ResponseWriter, resp *http.Response, err error) {
 	if resp != nil {
 		defer resp.Body.Close()

@@ -623,7 +623,8 @@ func TestBodyNeverEnds(t *testing.T) {
 	}
 }
 
-// The service may answer before the body has been read, so the server can't be trusted to notice a malformed trailer.
+// The service may answer before the body has been read, so the server can't be trusted to notice a
+// malformed trailer.
 func TestForwardedChunkedRequestEndsConnection(t *testing.T) {
 	url, _ := start(t, memstore.New(nil), `"bank": {"base": "`+newBank(t).url+`"}`)
 	for body, closes := range map[io.Reader]bool{http.NoBody: false, iotest.OneByteReader(strings.NewReader("{}")): true} {
@@ -649,7 +650,8 @@ func (b *watchedBody) Close() error {
 	return nil
 }
 
-// Closing the body races with the server, which TestBodyNeverEnds notices only once in about 100 runs.
+// Closing the body races with the server, which TestBodyNeverEnds notices only once in about 100
+// runs.
 func TestHandlerDoesNotCloseBody(t *testing.T) {
 	for name, row := range map[string]struct{ path, action string }{
 		"action":    {"/bank/charges", "1/a"},

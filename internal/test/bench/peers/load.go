@@ -64,12 +64,12 @@ func (l load) measure(call func() error) (result, error) {
 	}, nil
 }
 
-// warmUp applies the load for a moment, and then for as long as the write-ahead log keeps growing. It
-// returns the number of calls.
+// warmUp applies the load for a moment, and then for as long as the write-ahead log keeps growing.
+// It returns the number of calls.
 //
 // SQLite extends a new write-ahead log until its first checkpoint, and overwrites it from then on.
-// Syncing a file that has grown can take longer. After a warm-up of fixed length, a fast disk would be
-// measured in the steady state, and a slow one still in that first phase.
+// Syncing a file that has grown can take longer. After a warm-up of fixed length, a fast disk would
+// be measured in the steady state, and a slow one still in that first phase.
 func (l load) warmUp(call func() error) (calls int, err error) {
 	const limit = time.Minute
 
