@@ -24,12 +24,11 @@ import (
 // [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#reasons-for-a-hold
 type Hold struct {
 	receipt.Request
-	ID           string         `json:"id,omitempty"`          // identifies the hold, for Resolve
-	Reason       receipt.Reason `json:"reason"`                // why the action is held
-	Message      string         `json:"message,omitempty"`     // the error that caused the hold; at most 256 bytes
-	Since        time.Time      `json:"since,omitzero"`        // when this hold began; a retry resets it, but not Recorded
-	LastChecked  time.Time      `json:"last_checked,omitzero"` // when the call that returned it last ran a lookup; may be zero
-	AutoResolves bool           `json:"auto_resolves"`         // whether recovery may resolve it without an operator
+	ID           string         `json:"id,omitempty"`      // identifies the hold, for Resolve
+	Reason       receipt.Reason `json:"reason"`            // why the action is held
+	Message      string         `json:"message,omitempty"` // the error that caused the hold; at most 256 bytes
+	Since        time.Time      `json:"since,omitzero"`    // when this hold began; a retry resets it, but not Recorded
+	AutoResolves bool           `json:"auto_resolves"`     // whether recovery may resolve it without an operator
 
 	// LaterActions lists the IDs of the job's actions that were recorded after this one, if the
 	// reason is contradicted or duplicate_effect. They may have relied on the outcome that is now

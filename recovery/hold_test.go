@@ -65,26 +65,9 @@ func TestApplyDuplicateEffect(t *testing.T) {
 	require.Empty(t, decisions)
 }
 
-func TestApplyFailedAudit(t *testing.T) {
-	for reason, found := range map[receipt.Reason]error{
-		receipt.ReasonUnexpectedResponse: receipt.ErrAbsent,
-		receipt.ReasonRejected:           receipt.ErrRejected,
-		receipt.ReasonDuplicateEffect:    nil,
-		receipt.ReasonTransport:          errReset,
-	} {
-		t.Run(string(reason), func(t *testing.T) {
-			log := memstore.New(nil)
-			require.NoError(t, record(t, log, order, keys).Finish(t.Context(), &receipt.Receipt{Reference: "ch_0"}, nil))
-
-			requireHeld(t, log, decisionOf(t, log, finds(found, 0), &recovery.Options{Audit: true}), reason)
-			requireReceipt(t, log, "ch_0")
-		})
-	}
-}
-
 func TestRecoverUnlistedTarget(t *testing.T) {
 	intents := []intent.Intent{intent.POST("paymnets", "/charges", 1).WithAction("order", "charge"), intent.New("order", "charge", 1)}
-	results := map[string]error{"crashed": nil, "unsent": receipt.ErrUnprocessed, "lost": errReset, "pending": receipt.ErrPending, "audited": nil}
+	results := map[string]error{"crashed": nil, "unsent": receipt.ErrUnprocessed, "lost": errReset, "pending": receipt.ErrPending}
 	for _, in := range intents {
 		for state, result := range results {
 			t.Run(in.Target+"_"+state, func(t *testing.T) {
@@ -98,9 +81,7 @@ func TestRecoverUnlistedTarget(t *testing.T) {
 					t.Error("the lookup belongs to another service")
 					return nil, receipt.ErrAbsent
 				}
-				opts := withContract(keys)
-				opts.Audit = state == "audited"
-				hold := requireHeld(t, log, decisionOf(t, log, lookup, opts), receipt.ReasonUnknownTarget)
+				hold := requireHeld(t, log, decisionOf(t, log, lookup, withContract(keys)), receipt.ReasonUnknownTarget)
 				require.Contains(t, hold.Message, strconv.Quote(in.Target))
 			})
 		}

@@ -113,18 +113,6 @@ func TestSlashDelaysInDoubt(t *testing.T) {
 	}
 }
 
-func TestSlashInAudit(t *testing.T) {
-	s := newShop(t)
-	s.target.Contract = keyInPath
-	s.place("order", 1, nil)
-
-	opts := s.options()
-	opts.Audit = true
-	d := decisionOf(t, s.log, nil, opts)
-	require.Equal(t, receipt.ReasonNoLookup, d.Reason)
-	require.Contains(t, d.Message, "the key has a slash")
-}
-
 // answer gives all requests with one method the same response of status 200.
 func answer(method, body string) gateway {
 	return func(r *http.Request) *http.Response {

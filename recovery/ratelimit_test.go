@@ -445,28 +445,28 @@ func TestRecoverStopsAsking(t *testing.T) {
 				s := newShop(t)
 				row.setUp(s)
 				s.place("order", 100, errReset)
+
+				var asked atomic.Int32
+				lookup := s.target.Contract.Lookup
+				s.target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+					asked.Add(1)
+					return lookup(ctx, r)
+				}
 				decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
 				require.NoError(t, err)
+				require.Len(t, decisions, 100)
 
-				asked := 0
-				for _, d := range decisions {
-					_, err := d.Apply(t.Context())
-					if held, ok := err.(*intentlog.HeldError); !ok || !held.LastChecked.IsZero() {
-						asked++
-					}
-				}
 				if row.stops {
-					require.InDelta(t, 28, asked, 4, "24, and those that were in flight")
+					require.InDelta(t, 28, asked.Load(), 4, "24, and those that were in flight")
 				} else {
-					require.Equal(t, 100, asked)
+					require.EqualValues(t, 100, asked.Load())
 				}
 			})
 		})
 	}
 }
 
-// A skipped audit would be a false alarm, and a skipped lookup before a resend could cause a second
-// charge.
+// A skipped lookup before a resend could cause a second charge.
 func TestRecoverKeepsAskingForOperators(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
@@ -477,17 +477,12 @@ func TestRecoverKeepsAskingForOperators(t *testing.T) {
 			return nil
 		}
 		s.place("stuck", 1000, errReset)
-		for _, job := range s.place("audited", 10, nil) {
-			s.charges[job+"/charge"] = 1
-		}
 		for _, job := range s.place("resent", 10, errReset) {
 			s.charges[job+"/charge"] = 1
 			s.allowResend(job)
 		}
 
-		opts := s.options()
-		opts.Audit = true
-		decisions, err := recovery.Recover(t.Context(), s.log, nil, opts)
+		decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
 		require.NoError(t, err)
 		require.Less(t, len(s.received()), 1000)
 		require.Len(t, decisions, 1010)

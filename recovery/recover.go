@@ -38,10 +38,10 @@ type Options struct {
 	// if that leaves time for a safe retry before the idempotency key or the intent expires. The
 	// default is never under a minute. Lease doesn't affect whether a retry is considered safe.
 	//
-	// Timeout doesn't bound a streamed response, or a request that you send with [Claim.Do] or by
-	// yourself, so set Lease for those, wherever you pass Options. It must be at least a second.
-	// Unless it exceeds your longest request plus its Target.Ready, Recover may ask for a review of
-	// a request that is still running.
+	// The target's Timeout doesn't bound a streamed response, or a request that you send with
+	// [Claim.Do] or by yourself, so set Lease for those, wherever you pass Options. It must be at
+	// least a second. Unless it exceeds your longest request plus its Target.Ready, Recover may ask
+	// for a review of a request that is still running.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor
@@ -67,13 +67,10 @@ type Options struct {
 	// can't be decided that way, and gets HoldUnknown with [receipt.ReasonUnknownTarget].
 	Targets intentlog.Targets
 
-	// Audit makes Recover look up confirmed actions too, and return HoldUnknown for each one that
-	// the service doesn't confirm. It reads the whole log, so run it only occasionally.
-	Audit bool
-
-	// Timeout limits each lookup. Defaults to 10 seconds. A lookup's HTTP requests are also subject
-	// to the target's own Timeout.
-	Timeout time.Duration
+	// LookupTimeout limits each call of a lookup by Recover, including all the pages that it reads.
+	// It defaults to 10 seconds. Every HTTP request, whether a lookup's or an action's, is limited
+	// by the target's Timeout.
+	LookupTimeout time.Duration
 }
 
 // check returns an error if a duration is invalid. opts may be nil.
@@ -81,7 +78,7 @@ func (opts *Options) check() error {
 	if opts == nil {
 		return nil
 	}
-	return cmp.Or(duration.Check("Lease", opts.Lease, time.Second), duration.Check("Timeout", opts.Timeout, time.Millisecond))
+	return cmp.Or(duration.Check("Lease", opts.Lease, time.Second), duration.Check("LookupTimeout", opts.LookupTimeout, time.Millisecond))
 }
 
 // service converts a target for the engine. opts may be nil.
@@ -127,8 +124,8 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // Recover also returns HoldUnknown for each action that may have taken effect twice, and, with
 // [receipt.ReasonCorruptHistory], for each open job whose events are damaged. If the log can't be
 // read completely, or ctx is canceled, it returns an error and no decisions. A damaged job doesn't
-// keep the others from being decided, but Recover can fail with [store.ErrCorrupt] if Options.Audit
-// is set or the store has no List method.
+// keep the others from being decided, but Recover can fail with [store.ErrCorrupt] if the store has
+// no List method.
 //
 // # Outages and rate limits
 //
@@ -155,12 +152,12 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
-	found, err := readLog(ctx, log, opts.engine(log, services), opts)
+	found, err := readLog(ctx, log, opts.engine(log, services))
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
-	decisions, err := decideAll(ctx, found.plans, opts.Timeout)
+	decisions, err := decideAll(ctx, found.plans, opts.LookupTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
@@ -178,20 +175,20 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 }
 
 // readLog finds the actions that need a decision.
-func readLog(ctx context.Context, log store.Store, e *engine.Engine, opts *Options) (*findings, error) {
-	found := &findings{engine: e, opts: opts, begun: time.Now()}
-	scanErr := log.Scan(ctx, opts.Audit, func(h store.History) error {
+func readLog(ctx context.Context, log store.Store, e *engine.Engine) (*findings, error) {
+	found := &findings{engine: e, begun: time.Now()}
+	scanErr := log.Scan(ctx, false, func(h store.History) error {
 		found.add(h)
 		return nil
 	})
 	lister, canList := store.As[engine.Lister](log)
-	if !errors.Is(scanErr, store.ErrCorrupt) || opts.Audit || !canList {
+	if !errors.Is(scanErr, store.ErrCorrupt) || !canList {
 		return found, scanErr
 	}
 
 	// A scan stops at the first damaged job, which must not block the recovery of all the others.
 	// Start over, and load the open jobs one at a time.
-	found = &findings{engine: e, opts: opts, begun: time.Now()}
+	found = &findings{engine: e, begun: time.Now()}
 	if err := found.loadEach(ctx, log, lister); err != nil {
 		return nil, err
 	}
@@ -202,7 +199,7 @@ func readLog(ctx context.Context, log store.Store, e *engine.Engine, opts *Optio
 	return found, nil
 }
 
-// decideAll runs the lookups of the plans concurrently, and returns the decisions worth reporting.
+// decideAll runs the lookups of the plans concurrently, and returns their decisions.
 func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration) ([]Decision, error) {
 	// A rate limit lets only the first lookups through. In a fixed order, those could be the same
 	// old holds on every pass.
@@ -213,10 +210,11 @@ func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration)
 	group.SetLimit(maxLookups)
 
 	lookups := engine.NewLookups(timeout)
-	matters := make([]bool, len(plans))
-	for i, p := range plans {
+	for _, p := range plans {
 		group.Go(func() error {
-			matters[i] = ctx.Err() == nil && p.Decide(ctx, lookups)
+			if ctx.Err() == nil {
+				p.Decide(ctx, lookups)
+			}
 			return nil
 		})
 	}
@@ -231,10 +229,8 @@ func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration)
 	}
 
 	var decisions []Decision
-	for i, p := range plans {
-		if matters[i] {
-			decisions = append(decisions, decisionOf(p))
-		}
+	for _, p := range plans {
+		decisions = append(decisions, decisionOf(p))
 	}
 	return decisions, nil
 }
@@ -242,7 +238,6 @@ func decideAll(ctx context.Context, plans []*engine.Plan, timeout time.Duration)
 // findings collects what [Recover] finds in the log.
 type findings struct {
 	engine *engine.Engine
-	opts   *Options
 	begun  time.Time
 
 	plans   []*engine.Plan
@@ -251,7 +246,7 @@ type findings struct {
 
 // add collects the plans for one job.
 func (r *findings) add(h store.History) {
-	plans, err := r.engine.Plans(&h, r.begun, r.opts.Audit)
+	plans, err := r.engine.Plans(&h, r.begun)
 	if err != nil {
 		r.addDamaged(h.Job, err)
 	}

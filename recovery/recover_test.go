@@ -72,9 +72,7 @@ func TestRecover(t *testing.T) {
 		"absent/key_expires_during_lookup": {
 			contract: keys, sent: errReset, lookup: finds(receipt.ErrAbsent, time.Hour), want: "HoldUnknown (key_expired)",
 		},
-		"lookup_fails":   {contract: keys, sent: errReset, lookup: finds(errReset, 0), want: "HoldUnknown (transport)"},
-		"audit/rejected": {lookup: finds(receipt.ErrRejected, 0), want: "HoldUnknown (rejected)"},
-		"audit/absent":   {lookup: absent, want: "HoldUnknown (unexpected_response)"},
+		"lookup_fails": {contract: keys, sent: errReset, lookup: finds(errReset, 0), want: "HoldUnknown (transport)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -82,7 +80,7 @@ func TestRecover(t *testing.T) {
 				performed(t, log, row.contract, row.sent)
 				time.Sleep(row.age)
 				before := headOf(t, log)
-				all, err := recovery.Recover(t.Context(), log, row.lookup, &recovery.Options{Audit: row.sent == nil, Timeout: 2 * time.Hour})
+				all, err := recovery.Recover(t.Context(), log, row.lookup, &recovery.Options{LookupTimeout: 2 * time.Hour})
 				require.NoError(t, err)
 				require.Equal(t, "[order/charge: "+row.want+"]", fmt.Sprint(all))
 				require.Equal(t, charge.Payload, all[0].Intent.Payload)
@@ -153,8 +151,8 @@ func TestShortDurationsAreRefused(t *testing.T) {
 
 		_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Lease: d})
 		require.ErrorContains(t, err, "Lease is "+d.String())
-		_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Timeout: d})
-		require.ErrorContains(t, err, "Timeout is "+d.String())
+		_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{LookupTimeout: d})
+		require.ErrorContains(t, err, "LookupTimeout is "+d.String())
 	}
 }
 

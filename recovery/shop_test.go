@@ -150,7 +150,7 @@ func (s *shop) openWorker() *worker.Worker {
 }
 
 func (s *shop) options() *recovery.Options {
-	return &recovery.Options{Targets: intentlog.Targets{"payments": s.target}, Timeout: s.lookupTimeout}
+	return &recovery.Options{Targets: intentlog.Targets{"payments": s.target}, LookupTimeout: s.lookupTimeout}
 }
 
 // recoverOnce makes one pass, as a cron job would.

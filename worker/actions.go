@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/safelog"
@@ -35,14 +34,13 @@ func (w *Worker) Receipt(ctx context.Context, job, name string) (*receipt.Receip
 // encoding it as JSON omits the payload.
 type Action struct {
 	receipt.Request
-	Since   time.Time        // when the request was recorded
 	Receipt *receipt.Receipt // non-nil if the request took effect
 	Err     error            `json:"error"` // the outcome, as [Worker.Do] would return it
 }
 
 // actionOf converts the results of a call to the engine.
 func actionOf(out engine.Outcome, err error) Action {
-	a := Action{Request: out.Request, Since: out.Requested, Err: errorOf(out, err)}
+	a := Action{Request: out.Request, Err: errorOf(out, err)}
 	if a.Err == nil {
 		a.Receipt = out.Receipt
 	}
@@ -78,10 +76,9 @@ func (a Action) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(struct {
 		receipt.Request
-		Since   time.Time        `json:"since,omitzero"`
 		Receipt *receipt.Receipt `json:"receipt,omitempty"`
 		Err     string           `json:"error,omitempty"`
-	}{a.Request, a.Since, a.Receipt, errText})
+	}{a.Request, a.Receipt, errText})
 }
 
 // GoString omits the payload from %#v.

@@ -121,9 +121,9 @@ const recoverEvery = 500
 // recoverEvery tickets.
 func (t *tracker) recoverTickets(ctx context.Context) (reviews []intentlog.Hold, err error) {
 	decisions, err := recovery.Recover(ctx, t.log, t.findTicket, &recovery.Options{
-		Targets: intentlog.Targets{"gitea": t.target()},
-		Timeout: 2 * time.Minute, // A lookup may read many pages, and a busy Gitea is slow to list them.
-		Alone:   true,            // Remove this if another goroutine or process may be filing tickets meanwhile.
+		Targets:       intentlog.Targets{"gitea": t.target()},
+		LookupTimeout: 2 * time.Minute, // A lookup may read many pages, and a busy Gitea is slow to list them.
+		Alone:         true,            // Remove this if another goroutine or process may be filing tickets meanwhile.
 	})
 	if err != nil {
 		return nil, err

@@ -109,13 +109,12 @@ func TestLoadReturnsDurableEvents(t *testing.T) {
 
 func TestDamagedJob(t *testing.T) {
 	s := newServer(t)
-	for _, tt := range []struct {
-		name, damage string
-		audit        bool
-	}{
-		{"last_event", "DELETE FROM intentlog_events WHERE job_id = 'damaged' ORDER BY step DESC LIMIT 1", false},
-		{"all_events", "DELETE FROM intentlog_events WHERE job_id = 'damaged'", false},
-		{"job_row", "SET foreign_key_checks = 0; DELETE FROM intentlog_jobs WHERE job_id = 'damaged'", true},
+	const held = "[damaged: HoldUnknown (corrupt_history) intact/charge: Retry]"
+	for _, tt := range []struct{ name, damage, want string }{
+		{"last_event", "DELETE FROM intentlog_events WHERE job_id = 'damaged' ORDER BY step DESC LIMIT 1", held},
+		{"all_events", "DELETE FROM intentlog_events WHERE job_id = 'damaged'", held},
+		// Without its row, the job isn't listed as open, so only Record notices the damage.
+		{"job_row", "SET foreign_key_checks = 0; DELETE FROM intentlog_jobs WHERE job_id = 'damaged'", "[intact/charge: Retry]"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dsn := s.newDatabase(t)
@@ -129,12 +128,9 @@ func TestDamagedJob(t *testing.T) {
 			require.NoError(t, record("intact"))
 			execute(t, dsn, tt.damage)
 
-			decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Audit: tt.audit})
+			decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true})
 			require.NoError(t, err)
-			require.Len(t, decisions, 2)
-			require.Equal(t, "damaged", decisions[0].Job)
-			require.Equal(t, receipt.ReasonCorruptHistory, decisions[0].Reason)
-			require.Equal(t, recovery.Retry, decisions[1].Kind)
+			require.Equal(t, tt.want, fmt.Sprint(decisions))
 
 			// Follow the advice in the package comment.
 			execute(t, dsn, "UPDATE intentlog_jobs SET is_open = FALSE WHERE job_id = 'damaged'")

@@ -3,15 +3,13 @@ package decide
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// This file contains the rules for manual operations: canceling an action, resolving its hold, and
-// auditing it.
+// This file contains the rules for manual operations: canceling an action, and resolving its hold.
 
 // Cancel returns the step that cancels an action. Like an expiry, that requires proof that no
 // request was processed.
@@ -44,31 +42,4 @@ func (f Facts) CheckDecision(decision string) error {
 		return errors.New("the request has expired, so it is never sent again: confirm or reject it")
 	}
 	return nil
-}
-
-// Audit compares a confirmed action with the result of its lookup. It returns an empty reason if
-// they agree.
-func Audit(f Facts) (reason receipt.Reason, message string) {
-	switch found := f.weigh(f.Lookup); {
-	case found == nil:
-		return receipt.ReasonNoLookup, ""
-	case found.Proof == Confirmed && slices.Contains(f.Action.ExtraSuccesses, found.Receipt.Reference):
-		return "", "" // A hold has already reported this object.
-	case found.Proof == Confirmed && f.Action.IsOther(found.Receipt.Reference):
-		return receipt.ReasonDuplicateEffect, fmt.Sprintf("the recorded reference is %.80q, but the lookup found %.80q", f.Action.Reference, found.Receipt.Reference)
-	case found.Proof == Confirmed:
-		return "", ""
-	case found.Proof == Rejected:
-		return receipt.ReasonRejected, found.Message()
-	case found.Proof == Pending:
-		return receipt.ReasonInFlight, "the action is confirmed, but the service says that it is pending"
-	case found.MayBeBlind():
-		return receipt.ReasonNoLookup, found.Message()
-	case found.Proof == Absent && f.Terms.KeyTTL > 0 && f.KeyLeft() <= 0:
-		return receipt.ReasonKeyExpired, "no record: the service may have deleted the idempotency key"
-	case found.Proof == Absent:
-		return receipt.ReasonUnexpectedResponse, "the action is confirmed, but the service has no record of it"
-	default:
-		return found.Reason, found.Message()
-	}
 }

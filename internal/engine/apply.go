@@ -22,7 +22,7 @@ import (
 // for it. Otherwise it returns the action's outcome as an error.
 func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
 	if p.s == nil {
-		return nil, p.heldError() // The action itself may be confirmed, as after an audit.
+		return nil, p.heldError() // The action itself may be confirmed, as with a duplicate effect.
 	}
 
 	wasApplied := p.applied.Swap(true)

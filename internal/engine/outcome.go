@@ -39,7 +39,6 @@ type Outcome struct {
 	Requested       time.Time // when the request was committed, by the log's clock
 	Since           time.Time // when the action got its status
 	ReasonSince     time.Time // for a hold: when the first of the successive holds with this reason began
-	Checked         time.Time // time of the call's last lookup; zero if there was none
 
 	// Lookup is the result of the call's last lookup, or nil if there was none.
 	Lookup *decide.Result
@@ -237,7 +236,7 @@ func (out Outcome) heldError() error {
 func (out Outcome) Hold() intentlog.Hold {
 	return intentlog.Hold{
 		Request: out.Request, ID: out.HoldID, Reason: out.Reason, Message: out.Message,
-		Since: out.Since, LastChecked: out.Checked, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions,
+		Since: out.Since, AutoResolves: out.AutoResolves, LaterActions: out.LaterActions,
 	}
 }
 

@@ -28,9 +28,8 @@ type Plan struct {
 
 // Plans returns a job's plans, which [Plan.Decide] must then complete. There is one for each action
 // with contradictory evidence, and one for the open action unless another worker is processing the
-// job. If audit is set, there is also one for each confirmed action. asked is when the read of h
-// began.
-func (e *Engine) Plans(h *store.History, asked time.Time, audit bool) (plans []*Plan, err error) {
+// job. asked is when the read of h began.
+func (e *Engine) Plans(h *store.History, asked time.Time) (plans []*Plan, err error) {
 	if err := h.CheckComplete(); err != nil {
 		return nil, err
 	}
@@ -45,20 +44,19 @@ func (e *Engine) Plans(h *store.History, asked time.Time, audit bool) (plans []*
 		switch {
 		case a.Contradiction != nil:
 			plans = append(plans, &Plan{Outcome: Recorded(j.state, a)})
-		case isNext && j.free() && !e.Busy(j.job), audit && a.Status == history.Confirmed:
-			own := *j // Plans are decided concurrently, so each needs its own journal.
-			plans = append(plans, &Plan{Outcome: Recorded(j.state, a), s: own.newResolver(a.ID, forRun)})
+		case isNext && j.free() && !e.Busy(j.job):
+			plans = append(plans, &Plan{Outcome: Recorded(j.state, a), s: j.newResolver(a.ID, forRun)})
 		}
 	}
 	return plans, nil
 }
 
 // Decide completes the plan, calling the lookup if necessary. It sends no request and records
-// nothing. It returns false if the plan is an audit that found nothing wrong.
-func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
+// nothing.
+func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	s := p.s
 	if s == nil {
-		return true
+		return
 	}
 
 	a := s.journal.state.Action(s.action)
@@ -74,12 +72,10 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	switch {
 	case errors.Is(s.noTarget, intentlog.ErrUnknownTarget): // Another program may own the target.
 		p.holdUnrecorded(receipt.ReasonUnknownTarget, decide.Clip(s.noTarget.Error()))
-		return true
+		return
 	case needsContract && s.svc != nil && s.svc.TrustLog:
 		p.holdUnrecorded(receipt.ReasonUnknownTarget, "the action is enqueued, or its contract has a ParseObject: pass the contract in Options.Targets")
-		return true
-	case a.Status == history.Confirmed:
-		return p.audit(ctx, a, lookups.timeout) // Skipping this lookup would raise a false alarm.
+		return
 	}
 
 	next := decide.Next(s.facts(a))
@@ -90,7 +86,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 
 	p.Request = s.request(a)
 	if next.Verb == decide.Send && p.backOff(a) {
-		return true
+		return
 	}
 
 	p.Decision = next.Verb
@@ -107,7 +103,6 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) (matters bool) {
 	if (next.Verb == decide.Confirm || next.Verb == decide.Pend) && !next.Recorded {
 		p.Receipt = next.Evidence.Receipt
 	}
-	return true
 }
 
 // holdAfter returns the reason and the message that the log will have once a step is applied.
@@ -119,16 +114,6 @@ func holdAfter(a *history.Action, step decide.Step) history.Hold {
 		return a.Hold
 	}
 	return history.Hold{Reason: step.Reason, Message: step.Message, From: step.From}
-}
-
-// audit looks up a confirmed action, and reports whether the service disagrees with the log.
-func (p *Plan) audit(ctx context.Context, a *history.Action, timeout time.Duration) bool {
-	s := p.s
-	if s.svc != nil && s.svc.Contract.Lookup != nil {
-		s.lookUp(ctx, a, timeout)
-	}
-	p.holdUnrecorded(decide.Audit(s.facts(a)))
-	return p.Reason != ""
 }
 
 // holdUnrecorded makes the plan a hold that is only reported to the caller, and leaves the log as

@@ -331,9 +331,6 @@ func (s *resolver) outcome() Outcome {
 	out.Postponed = s.postponed
 	out.Lookup = s.lookup
 	out.NoTarget = s.noTarget
-	if s.lookup != nil && s.lookup.Err != errNotAsked {
-		out.Checked = time.Now()
-	}
 	if h := a.CurrentHold(); h != nil {
 		out.Message = holdMessage(*h, s.lookup)
 	}

@@ -86,8 +86,4 @@ func TestRecoverWithDamagedJob(t *testing.T) {
 	require.Equal(t, fmt.Sprint(all), fmt.Sprint(wrapped))
 	_, err = recovery.Recover(t.Context(), plain{log}, nil, alone)
 	require.ErrorIs(t, err, store.ErrCorrupt)
-
-	// An audit promises to have read everything, so it fails instead.
-	_, err = recovery.Recover(t.Context(), log, nil, &recovery.Options{Alone: true, Audit: true})
-	require.ErrorIs(t, err, store.ErrCorrupt)
 }

@@ -306,7 +306,7 @@ func (s setup) claim(ctx context.Context, log *tape, e *engine.Engine, svc *engi
 	}
 
 	h, _ := log.Load(ctx, jobID)
-	plans, err := e.Plans(&h, time.Now(), false)
+	plans, err := e.Plans(&h, time.Now())
 	if len(plans) == 0 {
 		return nil, err
 	}
