@@ -77,7 +77,7 @@ import (
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
 //
-// [README]: https://github.com/intentlog/intentlog/blob/main/README.md#1-describe-the-service
+// [README]: https://github.com/intentlog/intentlog/blob/main/README.md#4-recover
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)
 
 // Forever is the KeyTTL of a service that never forgets an idempotency key.

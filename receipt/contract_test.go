@@ -136,12 +136,12 @@ func TestByFieldBoolean(t *testing.T) {
 }
 
 func TestExampleLookup(t *testing.T) {
-	const listed = `[{"id":"po_1","reference":"wage-1/pay","amount":500}]`
+	const listed = `{"id":"po_1","reference":"wage-1/pay","amount":500}`
 	lookuptest.Check(t, lookuptest.Example{
 		Contract:     receipt.Contract{},
 		Lookup:       findPayout,
 		Intent:       intent.POST("bank", "/payouts", map[string]int{"amount": 500}).WithAction("wage-1", "pay"),
-		Absent:       lookuptest.Answer{Status: 200, Body: "[]"},
+		List:         func(payouts ...string) string { return "[" + strings.Join(payouts, ",") + "]" },
 		Own:          listed,
 		OtherAction:  strings.Replace(listed, "wage-1", "wage-2", 1),
 		OtherContent: strings.Replace(listed, "500", "900", 1),

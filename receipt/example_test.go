@@ -117,10 +117,12 @@ func findPayout(ctx context.Context, r receipt.Request) (*receipt.Receipt, error
 	}
 
 	switch {
+	case found == nil:
+		return nil, fmt.Errorf("%w: no list of payouts", receipt.ReasonUnexpectedResponse)
 	case len(found) == 0:
 		return nil, receipt.ErrAbsent
-	case found[0].Reference != r.Key || found[0].Amount != sent.Amount: // The bank may have ignored the filter.
-		return nil, fmt.Errorf("%w: not this request's payout", receipt.ReasonUnexpectedResponse)
+	case len(found) > 1 || found[0].Reference != r.Key || found[0].Amount != sent.Amount:
+		return nil, fmt.Errorf("%w: several payouts, or another request's", receipt.ReasonUnexpectedResponse)
 	}
 	return &receipt.Receipt{Reference: found[0].ID}, nil
 }

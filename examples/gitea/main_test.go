@@ -352,6 +352,7 @@ func TestFindTicket(t *testing.T) {
 	}{
 		"second_page":  {ticket, []string{other, ours}, nil, 2},
 		"absent":       {ticket, []string{other, "[]"}, receipt.ErrAbsent, 2},
+		"no_list":      {ticket, []string{"null"}, receipt.ReasonUnexpectedResponse, 1},
 		"failed_page":  {ticket, []string{other, ""}, http.ErrHandlerTimeout, 2},
 		"endless_list": {ticket, []string{other}, receipt.ReasonNoLookup, 20},
 		"no_marker":    {post(tr.issuesPath(), "Text"), nil, receipt.ReasonNoLookup, 0},
@@ -372,7 +373,7 @@ func TestFindTicket(t *testing.T) {
 			}
 
 			_, err := tr.findTicket(t.Context(), r)
-			require.Equal(t, row.want, err)
+			require.ErrorIs(t, err, row.want)
 			require.Equal(t, row.gets, gets)
 		})
 	}

@@ -90,6 +90,9 @@ func (t *tracker) findTicket(ctx context.Context, r receipt.Request) (*receipt.R
 		if err := json.Unmarshal(resp.Body, &issues); err != nil {
 			return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
 		}
+		if issues == nil {
+			return nil, fmt.Errorf("%w: no list of issues", receipt.ReasonUnexpectedResponse)
+		}
 
 		// Only an empty page ends the list. A short one may mean that the server has a lower limit.
 		if len(issues) == 0 {

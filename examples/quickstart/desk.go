@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
+	"strings"
 	"sync"
 )
 
@@ -22,6 +22,10 @@ type helpDesk struct {
 
 type ticket struct{ Ref, Customer string }
 
+func (t ticket) encode(id int) string {
+	return fmt.Sprintf(`{"id": %d, "status": "open", "ref": %q, "customer": %q}`, id, t.Ref, t.Customer)
+}
+
 func (h *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -29,8 +33,8 @@ func (h *helpDesk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.Method + " " + r.URL.Path {
 	case "POST /tickets":
 		h.create(w, r)
-	case "GET /tickets/find":
-		h.find(w, r)
+	case "GET /tickets":
+		h.list(w, r)
 	default:
 		w.WriteHeader(http.StatusNotImplemented)
 	}
@@ -58,22 +62,18 @@ func (h *helpDesk) create(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusGatewayTimeout)
 	default:
 		h.tickets = append(h.tickets, t)
-		writeTicket(w, len(h.tickets), t)
+		fmt.Fprint(w, t.encode(len(h.tickets)))
 	}
 }
 
-func (h *helpDesk) find(w http.ResponseWriter, r *http.Request) {
-	i := slices.IndexFunc(h.tickets, func(t ticket) bool { return t.Ref == r.FormValue("ref") })
-	if i < 0 {
-		w.WriteHeader(http.StatusNotFound)
-		fmt.Fprint(w, `{"error": "no_such_ticket"}`)
-		return
+func (h *helpDesk) list(w http.ResponseWriter, r *http.Request) {
+	var found []string
+	for i, t := range h.tickets {
+		if t.Ref == r.FormValue("ref") {
+			found = append(found, t.encode(i+1))
+		}
 	}
-	writeTicket(w, i+1, h.tickets[i])
-}
-
-func writeTicket(w io.Writer, id int, t ticket) {
-	fmt.Fprintf(w, `{"id": %d, "status": "open", "ref": %q, "customer": %q}`, id, t.Ref, t.Customer)
+	fmt.Fprintf(w, `{"tickets": [%s]}`, strings.Join(found, ", "))
 }
 
 func (h *helpDesk) deliverStuckRequest() {

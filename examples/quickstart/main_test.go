@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"io"
 	"log/slog"
@@ -86,16 +87,16 @@ func TestWithUUIDKey(t *testing.T) {
 func TestWithoutLibrary(t *testing.T) {
 	for searches, want := range map[bool]int{false: 5, true: 4} {
 		fake := &helpDesk{out: io.Discard}
-		succeeds := func(method, path string, body []byte) bool {
+		getsTicket := func(method, path string, body []byte) bool {
 			w := httptest.NewRecorder()
 			fake.ServeHTTP(w, httptest.NewRequest(method, path, bytes.NewReader(body)))
-			return w.Code == http.StatusOK
+			return strings.Contains(w.Body.String(), `"id"`)
 		}
 
 		for open := slices.Clone(orders); len(open) > 0; {
 			open = slices.DeleteFunc(open, func(order string) bool {
 				in := newTicket(order, "ada")
-				return (searches && succeeds("GET", "/tickets/find?ref="+in.Action, nil)) || succeeds("POST", in.Path, in.Payload)
+				return (searches && getsTicket("GET", "/tickets?ref="+in.Action, nil)) || getsTicket("POST", in.Path, in.Payload)
 			})
 		}
 		fake.deliverStuckRequest()
@@ -103,28 +104,39 @@ func TestWithoutLibrary(t *testing.T) {
 	}
 }
 
-// These are the help desk's answers about Ada's order-1. Someone has edited the subject.
-const (
-	open   = `{"id":7,"status":"open","ref":"order-1/ticket","customer":"ada","subject":"Re: parcel"}`
-	absent = `{"error":"no_such_ticket"}`
-)
+// open is the ticket for Ada's order-1. The help desk has lowercased her name, and someone has
+// edited the subject.
+const open = `{"id":7,"status":"open","ref":"order-1/ticket","customer":"ada","subject":"Re: parcel"}`
+
+func listOf(tickets ...string) string { return `{"tickets":[` + strings.Join(tickets, ",") + `]}` }
 
 func TestLookup(t *testing.T) {
 	lookuptest.Check(t, lookuptest.Example{
 		Contract:     desk.Contract,
 		Lookup:       lookup,
-		Intent:       newTicket("order-1", "ada"),
-		Absent:       lookuptest.Answer{Status: 404, Body: absent},
+		Intent:       newTicket("order-1", "Ada"),
+		List:         listOf,
 		Own:          open,
 		OtherAction:  strings.Replace(open, "order-1", "order-2", 1),
 		OtherContent: strings.Replace(open, "ada", "bob", 1),
 	})
 }
 
+func TestLookupReturnsTheTicket(t *testing.T) {
+	r := receipt.Request{Key: "order-1/ticket", Intent: newTicket("order-1", "ada")}
+	r.Get = func(context.Context, string) (receipt.Response, error) {
+		return receipt.Response{StatusCode: http.StatusOK, Body: []byte(listOf(open))}, nil
+	}
+
+	found, err := lookup(t.Context(), r)
+	require.NoError(t, err)
+	require.JSONEq(t, open, string(found.Body))
+}
+
 // script answers requests with its statuses in order, and then repeats the last one.
 type script struct {
 	statuses []int
-	body     string
+	body     string // a ticket or nothing; a lookup gets it in a list
 
 	requests, posts int
 }
@@ -132,10 +144,12 @@ type script struct {
 func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
 	status := s.statuses[min(s.requests, len(s.statuses)-1)]
 	s.requests++
+	body := listOf(s.body)
 	if r.Method == http.MethodPost {
 		s.posts++
+		body = s.body
 	}
-	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(s.body))}, nil
+	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil
 }
 
 // A queue redelivers an order once a minute, and recovery runs as often.
@@ -151,7 +165,7 @@ func TestFileToCopy(t *testing.T) {
 		"response lost":   {desk: script{statuses: []int{504, 200}, body: open}, posts: 1, id: "7"},
 		"retry unclear":   {desk: script{statuses: []int{429, 400, 200}, body: open}, posts: 2, id: "7"},
 		"refused":         {desk: script{statuses: []int{422}}, posts: 1, noEffect: true},
-		"request lost":    {desk: script{statuses: []int{504, 404}, body: absent}, posts: 1, alert: review},
+		"request lost":    {desk: script{statuses: []int{504, 200}}, posts: 1, alert: review},
 		"declined in 200": {desk: script{statuses: []int{200}, body: strings.Replace(open, "open", "declined", 1)}, posts: 1, alert: review},
 		"wrong path":      {desk: script{statuses: []int{504, 404}}, posts: 1, alert: review},
 		"lookup down":     {desk: script{statuses: []int{504}}, posts: 1, alert: "stalled"},

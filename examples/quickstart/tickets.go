@@ -1,15 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -33,29 +32,6 @@ var desk = intentlog.Target{
 	},
 }
 
-// lookup asks the help desk for a request's ticket. Only the desk's own error code counts as "not
-// found", and the ticket must belong to this request. Compare a field that nobody edits: a changed
-// subject would cause a needless review. Package receipttest checks your copy against the real
-// service.
-func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
-	resp, err := r.Get(ctx, "/tickets/find?ref="+url.QueryEscape(r.Key))
-	if resp.StatusCode == http.StatusNotFound && bytes.Contains(resp.Body, []byte(`"no_such_ticket"`)) {
-		return nil, receipt.ErrAbsent // Any other 404 may be a gateway's, or mean a wrong path.
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	var sent, found struct{ Ref, Customer string }
-	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
-		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
-	}
-	if found.Ref != r.Key || found.Customer != sent.Customer {
-		return nil, fmt.Errorf("%w: not this request's ticket", receipt.ReasonUnexpectedResponse)
-	}
-	return &receipt.Receipt{Response: resp}, nil
-}
-
 // newTicket returns the request for an order's ticket. Its ref must equal the action's key, which
 // the lookup asks for.
 func newTicket(order, customer string) intent.Intent {
@@ -74,6 +50,38 @@ func fileTicket(ctx context.Context, log store.Store, order, customer string) (s
 		return "", err
 	}
 	return ticket.Reference, nil
+}
+
+// lookup asks the help desk for a request's ticket. The desk answers with {"tickets": [...]}, and
+// only an empty list counts as "not found", so check that yours hides no tickets, such as closed
+// ones. Package receipttest checks the rest of your copy against the real service.
+//
+// The list must have just one ticket, because picking a match among several would hide a duplicate.
+// Besides its ref, compare a field that nobody edits, and ignore case, because services lowercase
+// addresses.
+func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+	resp, err := r.Get(ctx, "/tickets?ref="+url.QueryEscape(r.Key))
+	if err != nil {
+		return nil, err // Even a 404 proves nothing: it may be a gateway's.
+	}
+
+	var list struct{ Tickets []json.RawMessage }
+	if json.Unmarshal(resp.Body, &list) != nil || list.Tickets == nil {
+		return nil, fmt.Errorf("%w: no list of tickets", receipt.ReasonUnexpectedResponse)
+	}
+	if len(list.Tickets) == 0 {
+		return nil, receipt.ErrAbsent
+	}
+
+	resp.Body = list.Tickets[0]
+	var sent, found struct{ Ref, Customer string }
+	if err := errors.Join(json.Unmarshal(r.Intent.Payload, &sent), json.Unmarshal(resp.Body, &found)); err != nil {
+		return nil, fmt.Errorf("%w: %w", receipt.ReasonUnexpectedResponse, err)
+	}
+	if len(list.Tickets) > 1 || found.Ref != r.Key || !strings.EqualFold(found.Customer, sent.Customer) {
+		return nil, fmt.Errorf("%w: several tickets, or another request's", receipt.ReasonUnexpectedResponse)
+	}
+	return &receipt.Receipt{Response: resp}, nil
 }
 
 // recoverOnce continues the tickets that have no outcome yet. Call it at startup and then once a

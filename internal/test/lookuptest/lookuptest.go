@@ -55,19 +55,30 @@ type Example struct {
 	Own          string // the request's object
 	OtherAction  string // an object with the same content and another key
 	OtherContent string // an object with the same key and other content
+
+	// List is for a service that answers lookups with a list, and returns the one that has the
+	// given objects. An empty list then takes the place of Absent.
+	List func(objects ...string) string
 }
 
-// Check loses the response to the example's request, and recovers it with both APIs, under each
-// guarantee that lets an absence cause a retry. Only the request's own object may confirm it, and
-// only the service's own "not found" may have it sent again.
-func Check(t *testing.T, e Example) {
+// A row is the answer to a lookup, and what must come of it.
+type row struct {
+	answer Answer
+	hold   receipt.Reason
+	posts  int
+}
+
+func (e Example) rows() map[string]row {
 	const unexpected = receipt.ReasonUnexpectedResponse
-	rows := map[string]struct {
-		answer Answer
-		hold   receipt.Reason
-		posts  int
-	}{
-		"own object":     {answer: Answer{200, e.Own}},
+	found := func(object string) Answer {
+		if e.List != nil {
+			return Answer{200, e.List(object)}
+		}
+		return Answer{200, object}
+	}
+
+	rows := map[string]row{
+		"own object":     {answer: found(e.Own)},
 		"own absence":    {answer: e.Absent, posts: 1},
 		"503":            {answer: Answer{503, ""}, hold: receipt.ReasonTransport},
 		"401":            {answer: Answer{401, ""}, hold: receipt.ReasonAuth},
@@ -75,16 +86,32 @@ func Check(t *testing.T, e Example) {
 		"404 in text":    {answer: Answer{404, "404 page not found"}, hold: unexpected},
 		"404 in JSON":    {answer: Answer{404, `{"detail":"Not Found"}`}, hold: unexpected},
 		"a web page":     {answer: Answer{200, "<h1>Welcome</h1>"}, hold: unexpected},
-		"another action": {answer: Answer{200, e.OtherAction}, hold: unexpected},
-		"other content":  {answer: Answer{200, e.OtherContent}, hold: unexpected},
+		"empty object":   {answer: Answer{200, "{}"}, hold: unexpected},
+		"null":           {answer: Answer{200, "null"}, hold: unexpected},
+		"misnamed list":  {answer: Answer{200, `{"results":[` + e.Own + `]}`}, hold: unexpected},
+		"another action": {answer: found(e.OtherAction), hold: unexpected},
+		"other content":  {answer: found(e.OtherContent), hold: unexpected},
 	}
+	if e.List != nil {
+		rows["own absence"] = row{answer: Answer{200, e.List()}, posts: 1}
+		rows["404 with a list"] = row{answer: Answer{404, e.List()}, hold: unexpected}
+		rows["a duplicate"] = row{answer: Answer{200, e.List(e.Own, e.Own)}, hold: unexpected}
+		rows["ignored filter"] = row{answer: Answer{200, e.List(e.OtherAction, e.Own)}, hold: unexpected}
+	}
+	return rows
+}
+
+// Check loses the response to the example's request, and recovers it with both APIs, under each
+// guarantee that lets an absence cause a retry. Only the request's own object may confirm it, and
+// only the service's own "not found" may have it sent again.
+func Check(t *testing.T, e Example) {
 	guarantees := map[string]receipt.Endpoint{
 		"KeyTTL":        {KeyTTL: 24 * time.Hour},
 		"SettlesWithin": {SettlesWithin: time.Minute},
 	}
 	passes := map[string]pass{"Recover": recoverOnce, "Worker": runOnce}
 
-	for name, row := range rows {
+	for name, row := range e.rows() {
 		for guarantee, terms := range guarantees {
 			for api, pass := range passes {
 				t.Run(name+"/"+guarantee+"/"+api, func(t *testing.T) {
