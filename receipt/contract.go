@@ -406,7 +406,7 @@ func ByField(field string, outcomes map[string]error) func(Request, []byte) (str
 		outcome, known := outcomes[value]
 		switch {
 		case !known:
-			return "", withMessage(ReasonUnexpectedResponse, "%s is %.80q, which the contract's ParseObject doesn't list", field, value)
+			return "", unlistedError(object, field, value)
 		case outcome == nil:
 			return "", nil
 		}
@@ -416,4 +416,16 @@ func ByField(field string, outcomes map[string]error) func(Request, []byte) (str
 		}
 		return "", withMessage(outcome, "%s is %.200s", field, value)
 	}
+}
+
+// unlistedError explains why [ByField] can't decide. It must not suggest removing ParseObject,
+// without which a declined payment would count as a success.
+func unlistedError(object []byte, field, value string) error {
+	switch text := string(httpbody.Value(object, field)); {
+	case text == "" || text == "null":
+		return withMessage(ReasonUnexpectedResponse, "the body has no %q, which the contract's ParseObject needs", field)
+	case text[0] == '{' || text[0] == '[':
+		return withMessage(ReasonUnexpectedResponse, "%s is an object or an array, but the contract's ParseObject needs a single value", field)
+	}
+	return withMessage(ReasonUnexpectedResponse, "%s is %.80q, which the contract's ParseObject doesn't list", field, value)
 }

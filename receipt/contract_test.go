@@ -99,6 +99,7 @@ func TestEndpointOf(t *testing.T) {
 }
 
 func TestByField(t *testing.T) {
+	const missing = `the body has no "payout.state", which the contract's ParseObject needs`
 	parse := receipt.ByField("payout.state", map[string]error{"paid": nil, "7": nil, "sent": receipt.ErrPending, "failed": receipt.ErrRejected})
 	for _, row := range []struct {
 		object string
@@ -110,9 +111,12 @@ func TestByField(t *testing.T) {
 		{`{"payout":{"state":"sent"}}`, receipt.ErrPending, "payout.state is sent"},
 		{`{"payout":{"state":"failed"},"message":"No such account"}`, receipt.ErrRejected, "payout.state is failed: No such account"},
 		{`{"payout":{"state":"PAID"}}`, receipt.ReasonUnexpectedResponse, `payout.state is "PAID", which the contract's ParseObject doesn't list`},
-		{`{"payout":{"state":null}}`, receipt.ReasonUnexpectedResponse, `payout.state is "", which the contract's ParseObject doesn't list`},
-		{`{"state":"paid"}`, receipt.ReasonUnexpectedResponse, `payout.state is "", which the contract's ParseObject doesn't list`},
-		{`<html>paid</html>`, receipt.ReasonUnexpectedResponse, `payout.state is "", which the contract's ParseObject doesn't list`},
+		{`{"payout":{"state":null}}`, receipt.ReasonUnexpectedResponse, missing},
+		{`{"payout":{"state":""}}`, receipt.ReasonUnexpectedResponse, `payout.state is "", which the contract's ParseObject doesn't list`},
+		{`{"payout":{"state": {"name":"paid"}}}`, receipt.ReasonUnexpectedResponse, `payout.state is an object or an array, but the contract's ParseObject needs a single value`},
+		{`{"data":{"payout":{"state":"paid"}}}`, receipt.ReasonUnexpectedResponse, missing},
+		{`{"state":"paid"}`, receipt.ReasonUnexpectedResponse, missing},
+		{`<html>paid</html>`, receipt.ReasonUnexpectedResponse, missing},
 	} {
 		_, err := parse(receipt.Request{}, []byte(row.object))
 		require.True(t, errors.Is(err, row.want), "%s: %v", row.object, err)

@@ -95,7 +95,7 @@ func inflate(body io.Reader) (io.Reader, error) {
 // Field returns the text of a string or number field in a JSON document, or "" if there is no such
 // field. Dots separate the names of nested fields and the indexes of arrays, as in "payments.0.id".
 func Field(doc []byte, path string) string {
-	doc = valueAt(doc, path)
+	doc = Value(doc, path)
 
 	var text string
 	if json.Unmarshal(doc, &text) == nil {
@@ -108,13 +108,14 @@ func Field(doc []byte, path string) string {
 
 // Scalar is like [Field], but also returns a Boolean, as "true" or "false".
 func Scalar(doc []byte, path string) string {
-	if value := string(valueAt(doc, path)); value == "true" || value == "false" {
+	if value := string(Value(doc, path)); value == "true" || value == "false" {
 		return value
 	}
 	return Field(doc, path)
 }
 
-func valueAt(doc []byte, path string) []byte {
+// Value returns the JSON text of a field, or nil if there is no such field. See [Field] for path.
+func Value(doc []byte, path string) []byte {
 	for name := range strings.SplitSeq(path, ".") {
 		doc = member(doc, name)
 	}
