@@ -58,8 +58,9 @@ type Request struct {
 	Deadline time.Time `json:"deadline,omitzero"`
 
 	// Get sends a GET request to the action's service, with the target's credentials and the
-	// action's recorded headers. It is set only in a [Lookup]. path must be escaped, and is
-	// relative to the target's Base.
+	// action's recorded headers, except the idempotency key, Content-*, If-* and those that
+	// override the method. It is set only in a [Lookup]. path must be escaped, and is relative to
+	// the target's Base.
 	//
 	// For a status other than 2xx, Get returns both the response and an error, so check the status
 	// first if you expect a 404. If the response is incomplete or fails HTTP.FromService, Get

@@ -279,3 +279,21 @@ func TestPollFindsNoRecord(t *testing.T) {
 		})
 	}
 }
+
+// A server that honors these headers on a GET would perform the action for every lookup.
+func TestLookupOmitsMethodOverride(t *testing.T) {
+	for _, name := range []string{"X-HTTP-Method-Override", "X-HTTP-Method", "x-method-override"} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			var requests []string
+			s.gateway = func(r *http.Request) *http.Response {
+				requests = append(requests, fmt.Sprint(r.Method, r.Header.Values(name), r.Header.Values("Tenant")))
+				return nil
+			}
+			record(t, s.log, order.WithHeader(name, "DELETE").WithHeader("Tenant", "acme"), s.target.Contract)
+
+			time.Sleep(time.Hour)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			require.Equal(t, []string{"GET[] [acme]", "POST[DELETE] [acme]"}, requests)
+		})
+	}
+}

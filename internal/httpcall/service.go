@@ -192,9 +192,8 @@ func (s *Service) Pass(req *http.Request) (*http.Response, error) {
 // Get implements [receipt.Request.Get].
 //
 // The lookup must reach the same account and API version as the action did. So it carries the
-// action's recorded headers, except the idempotency key and those that describe the body or make
-// the write conditional. For the same reason it must have the action's unrecorded credentials,
-// whose names are in missing.
+// action's recorded headers, except those that apply only to the write. For the same reason it must
+// have the action's unrecorded credentials, whose names are in missing.
 func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, path string) (receipt.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -204,7 +203,7 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 		return receipt.Response{}, decide.Mark(errors.New("invalid path for a lookup: Request.Get needs an escaped path that begins with a slash"), receipt.ReasonUnexpectedResponse)
 	}
 	for name, values := range r.Intent.Header {
-		if !strings.HasPrefix(name, "Content-") && !strings.HasPrefix(name, "If-") && !strings.EqualFold(name, KeyHeader(s.Contract)) {
+		if !s.isOnlyForWrite(name) {
 			req.Header[name] = slices.Clone(values)
 		}
 	}
@@ -230,6 +229,18 @@ func (s *Service) Get(ctx context.Context, r receipt.Request, missing []string, 
 		return receipt.Response{}, lookupFailure(fmt.Errorf("status %d: %w", resp.StatusCode, err), timer)
 	}
 	return s.judgeLookup(got)
+}
+
+// methodOverrides are the headers that replace a request's method. Some servers, such as WordPress,
+// honor them even on a GET, so a lookup that had one could delete what it is looking for.
+var methodOverrides = []string{"X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override"}
+
+// isOnlyForWrite reports whether a header describes the body, makes the write conditional, carries
+// its idempotency key, or overrides its method.
+func (s *Service) isOnlyForWrite(name string) bool {
+	name = http.CanonicalHeaderKey(name)
+	return strings.HasPrefix(name, "Content-") || strings.HasPrefix(name, "If-") ||
+		name == KeyHeader(s.Contract) || headers.Contains(methodOverrides, name)
 }
 
 // lookupFailure returns the error of a Get without a complete response. Recover counts timeouts, so
