@@ -302,7 +302,7 @@ func testTextSearch(t *testing.T, s *server) {
 		return &receipt.Receipt{Reference: issues[0].Number.String()}, nil
 	})
 	require.False(t, report.Lookup)
-	require.Contains(t, strings.Join(report.Failed, "\n"), "lookup of an unknown key: the result is confirmed")
+	require.Contains(t, strings.Join(report.Failed, "\n"), "lookup of an unknown key: the lookup found an effect")
 }
 
 // The example files tickets under faults, and is judged by what Gitea has stored.

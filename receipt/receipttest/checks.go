@@ -2,6 +2,7 @@ package receipttest
 
 import (
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -270,15 +271,32 @@ func raceLookup(p *probe, r receipt.Request) (result, string) {
 // checkLookupFinds checks that the lookup finds an effect right after the response, every time.
 func checkLookupFinds(p *probe) (result, string) {
 	const lookupsPerRound = 2
+	const maybeCached = " for an existing effect that it had also been asked about before the request; " +
+		"if a cache has kept the earlier answer, bypass it, for example with a random query parameter"
 
-	for range rounds {
-		r, response := p.createEffect()
+	for round := range rounds {
+		// Recovery may ask before a late request arrives, and a cache may keep that answer. Only
+		// the last round asks first, so that a cache can be told from a lookup that never works.
+		r := p.newRequest()
+		asksFirst := round == rounds-1
+		if asksFirst {
+			for range 5 { // Some caches keep only the answers that are asked for repeatedly.
+				p.lookUp(r)
+			}
+		}
+
+		response := p.perform(r)
 		for range lookupsPerRound {
 			switch found := p.lookUp(r); {
+			case asksFirst && found.Is(decide.Absent):
+				return failed, "the lookup returned ErrAbsent" + maybeCached
+			case asksFirst && found.Reason == receipt.ReasonNoLookup:
+				return skipped, "the lookup returned ReasonNoLookup" + maybeCached
 			case found.MayBeBlind():
 				return failed, "the lookup didn't find an existing effect: " + found.Message()
 			case found.Is(decide.Absent):
-				return failed, "the lookup returned ErrAbsent for an existing effect; check its path and parameters; " +
+				return failed, "the lookup returned ErrAbsent for an existing effect; check its path and parameters, " +
+					"and that the service knows the request by the key " + strconv.Quote(r.Key) + "; " +
 					"if its data can lag, return receipt.ReasonNoLookup instead, " +
 					"and if it looks for the action's ID, set that ID in Options.Request"
 			case found.Reason == receipt.ReasonNoLookup:
@@ -298,6 +316,10 @@ func checkLookupFinds(p *probe) (result, string) {
 // valid key.
 func checkLookupUnknownKey(p *probe) (result, string) {
 	found := p.lookUp(p.newRequest())
+	if isReceipt(found) {
+		return failed, "the lookup found an effect of a request that was never sent; check that it compares the key, " +
+			"and that the IDs and keys of Options.Request are new on each run"
+	}
 	if !found.Is(decide.Absent) && found.Reason != receipt.ReasonNoLookup {
 		return failed, "the result is " + describe(found) + ", want ErrAbsent or ReasonNoLookup"
 	}

@@ -26,8 +26,12 @@ type Options struct {
 	//
 	// The probe gives each request a random action ID, unless it already has one. Set your own with
 	// [intent.Intent.WithAction] if the lookup needs to find that ID in the request, as those of
-	// the built-in GitHub, Slack and S3 contracts do. Each ID must be new to the service, so
-	// include both n and something that differs between runs.
+	// the built-in GitHub, Slack and S3 contracts do. Make it as long as your longest real ID, in
+	// case the service truncates it.
+	//
+	// If the intent has its own idempotency key in a header, the probe uses that key, as your
+	// program would. Each ID and each key must be new to the service on each run, so include both n
+	// and something random.
 	Request func(n int) intent.Intent
 
 	// Effects returns the total number of effects in the service, including pending ones. Count
@@ -97,6 +101,7 @@ type probe struct {
 	job      string          // random, so that the keys are new to the service
 	requests int             // the number of requests created so far
 	actions  map[string]bool // their action IDs
+	keys     map[string]bool // and their idempotency keys
 	err      error           // the first error that makes it pointless to continue
 }
 
@@ -112,11 +117,15 @@ func newProbe(ctx context.Context, target intentlog.Target, opts *Options) (*pro
 		timeout: cmp.Or(max(target.Timeout, 0), 30*time.Second),
 		job:     "receipttest-" + strings.ToLower(rand.Text()),
 		actions: map[string]bool{},
+		keys:    map[string]bool{},
 	}
 	if p.opts.Request == nil {
 		p.opts.Request = func(n int) intent.Intent { return intent.POST("", "", map[string]int{"receipttest": n}) }
 	}
 	p.keyTTL = target.Contract.EndpointOf(p.newRequest().Intent).KeyTTL
+	if p.err != nil {
+		return nil, p.err
+	}
 
 	if target.Send != nil {
 		return p, nil
@@ -150,17 +159,24 @@ func (p *probe) newRequest() receipt.Request {
 		in = in.WithAction(p.job, strconv.Itoa(p.requests))
 	}
 
-	// A repeated ID would make a correct service or lookup look broken.
-	if p.actions[in.Action] {
+	// A repeated ID or key would make a correct service or lookup look broken.
+	key, err := httpcall.KeyOf(p.target.Contract, in)
+	switch {
+	case err != nil:
+		p.abort(fmt.Errorf("Options.Request: %w", err))
+	case p.actions[in.Action]:
 		p.abort(fmt.Errorf("Options.Request returned the action ID %q twice; include n in the ID, or leave it empty", in.Action))
+	case p.keys[key]:
+		p.abort(fmt.Errorf("Options.Request returned the idempotency key %q twice; it must be new for each request and on each run", key))
 	}
 	p.actions[in.Action] = true
+	p.keys[key] = true
 
 	slash := strings.LastIndexByte(in.Action, '/')
 	return receipt.Request{
 		Job:      in.Action[:max(slash, 0)],
 		Name:     in.Action[slash+1:],
-		Key:      p.target.Contract.Key(in.Action),
+		Key:      key,
 		Intent:   in,
 		Recorded: time.Now(),
 		Attempt:  1,
@@ -208,15 +224,21 @@ func (p *probe) sendWithRetries(r receipt.Request) *decide.Result {
 	}
 }
 
-// createEffect sends a new request, and aborts the probe if the service doesn't accept it.
+// createEffect performs a new request.
 func (p *probe) createEffect() (receipt.Request, *decide.Result) {
 	r := p.newRequest()
+	return r, p.perform(r)
+}
+
+// perform sends a request for the first time, and aborts the probe if the service doesn't accept
+// it.
+func (p *probe) perform(r receipt.Request) *decide.Result {
 	response := p.sendWithRetries(r)
 	if !isReceipt(response) {
 		p.abort(fmt.Errorf("the result of a new request is %s; check the target, that Options.Request returns a valid request, "+
 			"and that the contract recognizes the service's successes", describe(response)))
 	}
-	return r, response
+	return response
 }
 
 // whileDelayed sends a request, calls fn while the service has paused it, and returns fn's result

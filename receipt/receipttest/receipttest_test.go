@@ -164,6 +164,7 @@ func TestProbeBrokenServices(t *testing.T) {
 		{earlyReceipt, "lookup during a request", retention, false},
 		{lag, "lookup after a request", 0, false},
 		{flickers, "lookup after a request", retention, false},
+		{cached, "lookup after a request: the lookup returned ErrAbsent for an existing effect that it had also been asked about", retention, false},
 		{bareNotFound, "lookup of an unknown key", retention, false},
 		{alwaysPending, "lookup of an unknown key", retention, false},
 		{hides, "lookup without credentials", retention, false},
@@ -297,4 +298,38 @@ func TestProbeRepeatedActionID(t *testing.T) {
 		}
 	})
 	require.ErrorContains(t, err, `the action ID "order-1/ticket" twice`)
+}
+
+// The program sends keys of its own, so its lookup works only if it asks for those.
+func TestProbeKeepsOwnKey(t *testing.T) {
+	for works, keyOf := range map[bool]func(receipt.Request) string{
+		true:  func(r receipt.Request) string { return "charge-" + r.Job },
+		false: func(r receipt.Request) string { return r.Intent.Action },
+	} {
+		report, err := probe(t, honest, func(target *intentlog.Target, opts *receipttest.Options) {
+			opts.Request = func(n int) intent.Intent {
+				job := fmt.Sprint("order-", n)
+				return intent.POST("", "", n).WithAction(job, "charge").WithHeader("Idempotency-Key", "charge-"+job)
+			}
+			lookup := target.Contract.Lookup
+			target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				r.Key = keyOf(r)
+				return lookup(ctx, r)
+			}
+		})
+		require.NoError(t, err)
+		require.Equal(t, works, report.Lookup, report.String())
+	}
+}
+
+func TestProbeUnusableKey(t *testing.T) {
+	for key, want := range map[string]string{
+		"always":    `key "always" twice; it must be new for each request and on each run`,
+		"two words": "the header Idempotency-Key is invalid",
+	} {
+		_, err := probe(t, honest, func(_ *intentlog.Target, opts *receipttest.Options) {
+			opts.Request = func(n int) intent.Intent { return intent.POST("", "", n).WithHeader("Idempotency-Key", key) }
+		})
+		require.ErrorContains(t, err, want)
+	}
 }

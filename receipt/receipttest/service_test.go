@@ -32,6 +32,7 @@ const (
 	earlyReceipt  violation = "the lookup finds what was only begun"
 	lag           violation = "the lookup lags behind"
 	flickers      violation = "the lookup finds it the first time only"
+	cached        violation = "a cache keeps the lookup's absence"
 	bareNotFound  violation = "absence is a bare 404"
 	hides         violation = "a lookup without credentials reports absence"
 	forgets       violation = "keys are kept half as long as is claimed"
@@ -53,6 +54,7 @@ type service struct {
 	effects int             // durable: the independent count
 	begun   map[string]string
 	looked  map[string]int
+	missed  map[string]int // how often a lookup has failed to find each key
 	racer   map[string]chan struct{}
 	pause   *pause // for the next request; may be nil
 	dies    bool   // crash between the next effect and its receipt
@@ -66,7 +68,8 @@ type kept struct {
 
 func newService(v violation) *service {
 	return &service{
-		violation: v, kept: map[string]kept{}, begun: map[string]string{}, looked: map[string]int{}, racer: map[string]chan struct{}{},
+		violation: v, kept: map[string]kept{}, begun: map[string]string{}, looked: map[string]int{},
+		missed: map[string]int{}, racer: map[string]chan struct{}{},
 	}
 }
 
@@ -241,7 +244,12 @@ func (s *service) lookup(w http.ResponseWriter, key string, authorized bool) {
 	s.looked[key]++
 	k, known := s.find(key)
 	digest, begun := s.begun[key]
+	if !known {
+		s.missed[key]++
+	}
 	switch {
+	case s.violation == cached && s.missed[key] >= 2: // as with nginx's proxy_cache_min_uses
+		receipt.Respond(w, key, nil, receipt.ErrAbsent)
 	case !authorized, s.violation == lag && s.looked[key] == 1, s.violation == flickers && s.looked[key] > 1:
 		receipt.Respond(w, key, nil, receipt.ErrAbsent)
 	case !known && begun && s.violation == earlyReceipt:
