@@ -19,8 +19,9 @@ import (
 // A deskClient creates follow-ups in the help desk.
 type deskClient struct {
 	log    store.Store
-	desk   intentlog.Target // Its contract has the lookup.
-	lease  time.Duration    // how long other processes leave our requests alone; zero for the default
+	desk   intentlog.Target
+	lookup recovery.ReceiptLookup
+	lease  time.Duration // how long other processes leave our requests alone; zero for the default
 	logger *slog.Logger
 }
 
@@ -51,7 +52,7 @@ func (c deskClient) createFollowUp(ctx context.Context, ticket string, restarted
 // recoverOnce carries out a decision for each open request, and returns the jobs that it had to
 // hold.
 func (c deskClient) recoverOnce(ctx context.Context, alone bool) (map[string]bool, error) {
-	decisions, err := recovery.Recover(ctx, c.log, nil, &recovery.Options{
+	decisions, err := recovery.Recover(ctx, c.log, c.lookup, &recovery.Options{
 		Targets: intentlog.Targets{"desk": c.desk},
 		Lease:   c.lease,
 		Alone:   alone,

@@ -46,8 +46,12 @@ func runWorker(ctx context.Context, args []string) (err error) {
 	}
 
 	if *usesRecover {
+		// A Worker takes the lookup from the contract, but this program passes it to Recover.
+		lookup := desk.Contract.Lookup
+		desk.Contract.Lookup = nil
+
 		logger := slog.New(slog.NewJSONHandler(os.Stderr, nil))
-		client := deskClient{log: log, desk: desk, lease: *lease, logger: logger}
+		client := deskClient{log: log, desk: desk, lookup: lookup, lease: *lease, logger: logger}
 		return client.createFollowUp(ctx, job, *restarted)
 	}
 
