@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -95,7 +96,7 @@ type durabilityCheck struct {
 
 	mu        sync.Mutex
 	have      Durability
-	checkedAt time.Time
+	isChecked bool
 	tooWeak   error // set while have is less than want
 }
 
@@ -107,22 +108,19 @@ func (c *durabilityCheck) check(ctx context.Context) {
 	servers, err := c.table.ServerSettings(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil || c.checkedAt.IsZero() {
+	if err == nil || !c.isChecked {
 		c.have = durabilityOf(replicasOf(c.table.Info()), servers)
 		c.tooWeak = nil
 		if missing := c.have.meets(c.want); missing != nil {
 			c.tooWeak = fmt.Errorf("%w: %w", store.ErrNotDurableEnough, missing)
 		}
 	}
-	c.checkedAt = time.Now()
+	c.isChecked = true
 }
 
-// recheck calls check if there is a requirement and recheckInterval has passed.
-func (c *durabilityCheck) recheck(ctx context.Context) {
-	c.mu.Lock()
-	due := c.want != Durability{} && time.Since(c.checkedAt) >= recheckInterval
-	c.mu.Unlock()
-	if due {
+// watch repeats the check until ctx ends.
+func (c *durabilityCheck) watch(ctx context.Context) {
+	for backoff.Sleep(ctx, recheckInterval) == nil {
 		c.check(ctx)
 	}
 }

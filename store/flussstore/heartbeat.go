@@ -65,7 +65,6 @@ func (s *Store) Heartbeat(ctx context.Context, me store.Incarnation) (others []s
 			// the table will never have a leader.
 			ctx, cancel := context.WithTimeout(ctx, s.timeout/2)
 			defer cancel()
-			s.durability.recheck(ctx)
 			others, err = s.beat(ctx, t, me)
 			return err
 		})

@@ -255,6 +255,7 @@ func TestOpenRequireOnDefaultCluster(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrNotDurableEnough)
 }
 
+// No Worker is running, so there are no heartbeats.
 func TestAppendLoweredDurability(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var minISR atomic.Value
@@ -277,9 +278,7 @@ func TestAppendLoweredDurability(t *testing.T) {
 		defer st.Close()
 		for i, value := range []string{"2", "1", "2"} {
 			minISR.Store(value)
-			time.Sleep(time.Minute)
-			_, err := st.Heartbeat(t.Context(), store.Incarnation{Worker: "w", ID: "w1"})
-			require.NoError(t, err)
+			time.Sleep(time.Minute + time.Second)
 			if value == "2" {
 				begin(t, st, fmt.Sprint("job-", i))
 				continue

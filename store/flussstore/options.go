@@ -73,7 +73,7 @@ type Options struct {
 	SQLTables bool
 
 	// Require is the minimum durability that the cluster must offer. Zero fields require nothing,
-	// and a setting that can't be read counts as not met. Open checks it, and heartbeats check it
+	// and a setting that can't be read counts as not met. Open checks it, and the store checks it
 	// again once a minute. While it isn't met, appends return store.ErrNotDurableEnough.
 	Require Durability
 

@@ -147,6 +147,9 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	case tooWeak != nil:
 		return tooWeak
 	}
+	if o.Require != (Durability{}) {
+		s.tasks.Go(func() { s.durability.watch(s.background) })
+	}
 
 	if o.Create {
 		// Create every table now, so that workers never need the right to create one.
