@@ -33,13 +33,15 @@ type bucket struct {
 		term     int
 	}
 
-	savedNext, savedMS int64   // the end of the last checkpoint, and the commit time there
-	attemptedNext      int64   // the value of next when a checkpoint was last due, even if none was written
-	saving             bool    // a task is writing a checkpoint because the log has grown
-	renewing           mutex   // held while a checkpoint is written because the last one is old
-	renewal            failure // the result of the last such checkpoint; renewing guards it
-	spilling           bool    // a task is writing a run
-	spillJitter        float64 // in [0, 1); keeps workers from writing the same run at once
+	savedNext, savedMS     int64   // the end of the last checkpoint, and the commit time there
+	attemptedNext          int64   // the value of next when a checkpoint was last due, even if none was written
+	saving                 bool    // a task is writing a checkpoint because the log has grown
+	renewing               mutex   // held while a checkpoint is written because the last one is old
+	renewal                failure // the result of the last such checkpoint; renewing guards it
+	spilling               bool    // a task is writing a run, or waiting to try again
+	addingRun              mutex   // held while a run is written or adopted
+	writtenRuns, savedRuns int     // how many runs this store has written, and how many of them before its last checkpoint
+	spillJitter            float64 // in [0, 1); keeps workers from writing the same run at once
 
 	usedAt      time.Time                 // the last Load or Append
 	polledAt    map[store.Queue]time.Time // when Due last read it to the end
@@ -68,7 +70,8 @@ func (f failure) recent() error {
 func newBucket(id int, retention time.Duration) *bucket {
 	return &bucket{
 		id: id, jobs: newJobs(retention), clock: clock{at: time.Now()}, inFlight: map[string]*appendCall{},
-		indexing: make(mutex, 1), renewing: make(mutex, 1), spillJitter: rand.Float64(), polledAt: map[store.Queue]time.Time{},
+		indexing: make(mutex, 1), renewing: make(mutex, 1), addingRun: make(mutex, 1),
+		spillJitter: rand.Float64(), polledAt: map[store.Queue]time.Time{},
 	}
 }
 
@@ -255,7 +258,7 @@ func (s *Store) apply(ctx context.Context, b *bucket, batch []logRecord, estimat
 		s.applyLocked(b, &batch[i], keys[i], estimated)
 	}
 
-	s.spillIfFullLocked(b)
+	s.startSpillLocked(b)
 	needsReindex := b.needsReindex()
 	s.mu.Unlock()
 	if needsReindex {

@@ -63,6 +63,7 @@ func (s *Store) save(ctx context.Context, b *bucket) error {
 
 	s.mu.Lock()
 	c := checkpoint{Version: checkpointVersion, Last: b.last, DeletedMS: b.deletedMS, Runs: cloneRuns(b.runs)}
+	writtenRuns := b.writtenRuns
 	ended := make([]byte, 0, summarySize*len(b.ended))
 	for k, sum := range b.ended {
 		ended = appendSummary(ended, k, sum)
@@ -109,6 +110,7 @@ func (s *Store) save(ctx context.Context, b *bucket) error {
 	defer s.mu.Unlock()
 	b.savedNext = max(b.savedNext, c.Last.Next)
 	b.savedMS = c.Last.CommitMS
+	b.savedRuns = writtenRuns
 	return nil
 }
 
@@ -124,7 +126,7 @@ func (s *Store) keepRecords(b *bucket, records []store.Record, firstOffset int64
 	}
 }
 
-// saveIfGrownLocked starts a checkpoint if enough records have followed the last one. A large
+// intervalLocked returns how many records should follow a checkpoint before the next. A large
 // checkpoint is written less often, so that with short histories it adds at most about a fifth to
 // the log's volume.
 //
@@ -133,15 +135,24 @@ func (s *Store) keepRecords(b *bucket, records []store.Record, firstOffset int64
 // the time. So the bucket must also have grown by half of its open events, which limits the copies
 // to two for each new record. The checkpoints that protect against the TTL don't wait for this; see
 // [Store.renewCheckpoint].
-func (s *Store) saveIfGrownLocked(b *bucket) {
+func (s *Store) intervalLocked(b *bucket) int64 {
 	size := int64(summarySize*len(b.ended) + 1000*len(b.open))
-	interval := max(s.checkpointEvery, size/100, int64(b.openEvents/2))
-	isDue := b.next >= max(b.savedNext, b.attemptedNext)+interval
-	if !isDue || b.saving || !s.isWriter {
+	return max(s.checkpointEvery, size/100, int64(b.openEvents/2))
+}
+
+// hasGrownLocked reports whether enough records have followed the last checkpoint for another.
+func (s *Store) hasGrownLocked(b *bucket) bool {
+	return b.next >= max(b.savedNext, b.attemptedNext)+s.intervalLocked(b)
+}
+
+// saveIfGrownLocked starts a checkpoint if the bucket has grown enough.
+func (s *Store) saveIfGrownLocked(b *bucket) {
+	if !s.hasGrownLocked(b) || b.saving || !s.isWriter {
 		return
 	}
 
 	next := b.next
+	interval := s.intervalLocked(b)
 	b.saving = s.startLocked(func() {
 		ctx := s.background
 		newest, err := s.newestCheckpoint(ctx, b)
@@ -159,6 +170,19 @@ func (s *Store) saveIfGrownLocked(b *bucket) {
 		b.saving = false
 		b.attemptedNext = next
 	})
+}
+
+// renewalAge returns the age at which a checkpoint is renewed, even if the bucket has hardly grown.
+func (s *Store) renewalAge() time.Duration { return s.retention / 8 }
+
+// needsFinalCheckpoint reports whether Close must write a checkpoint. If it always did, a cron job
+// with nothing to do would copy all of the bucket's jobs every minute.
+func (s *Store) needsFinalCheckpoint(b *bucket) bool {
+	isOld := s.checkpointAge(b) >= s.renewalAge()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return isOld || b.savedNext == 0 || s.hasGrownLocked(b) || s.altered != nil
 }
 
 // saveFinal writes a checkpoint of a bucket's end, unless the store has not used the bucket.

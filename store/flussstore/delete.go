@@ -273,7 +273,7 @@ func (s *Store) maintain() {
 			if err := s.poll(ctx, b); err != nil {
 				return err
 			}
-			return s.renewCheckpoint(ctx, b, s.retention/8)
+			return s.renewCheckpoint(ctx, b, s.renewalAge())
 		})
 		for deleted := 1; deleted > 0; {
 			var expireErr error

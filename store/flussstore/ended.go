@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -272,31 +273,56 @@ func (s *Store) loadFilters(ctx context.Context, b *bucket, runs []*run) (err er
 	return nil
 }
 
-// spillIfFullLocked starts moving summaries to a run if there are too many in memory.
-func (s *Store) spillIfFullLocked(b *bucket) {
-	if b.spilling || float64(len(b.ended)) < float64(s.runSize)*(1+b.spillJitter/4) {
+// isFullLocked reports whether a bucket has too many summaries in memory.
+func (s *Store) isFullLocked(b *bucket) bool {
+	return float64(len(b.ended)) >= float64(s.runSize)*(1+b.spillJitter/4)
+}
+
+// startSpillLocked calls spillIfFull in the background for as long as a bucket is full.
+func (s *Store) startSpillLocked(b *bucket) {
+	if b.spilling || !s.isFullLocked(b) {
 		return
 	}
-	runSize := s.runSize
-	isWriter := s.isWriter
 	b.spilling = s.startLocked(func() {
 		ctx := s.background
-		switch {
-		case s.shareRun(ctx, b):
-		case !isWriter:
-			_ = backoff.Sleep(ctx, time.Minute) // until a worker has written a run
-		default:
-			err := s.spill(ctx, b, runSize)
+		err := s.spillIfFull(ctx, b)
+		if !errors.Is(err, errOnlyReading) {
 			s.note(ctx, &s.failures.spills, b, err)
-			if err != nil {
-				_ = backoff.Sleep(ctx, time.Minute)
-			}
 		}
+		if err != nil {
+			_ = backoff.Sleep(ctx, time.Minute)
+		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		b.spilling = false
-		s.spillIfFullLocked(b)
+		s.startSpillLocked(b)
 	})
+}
+
+var errOnlyReading = errors.New("the store only reads, so it must wait for a worker's run")
+
+// spillIfFull moves summaries to a run if there are too many in memory. It prefers a run that
+// another worker has written.
+func (s *Store) spillIfFull(ctx context.Context, b *bucket) error {
+	if err := b.addingRun.lock(ctx); err != nil {
+		return err
+	}
+	defer b.addingRun.unlock()
+
+	s.mu.Lock()
+	isFull := s.isFullLocked(b)
+	isWriter := s.isWriter
+	runSize := s.runSize
+	s.mu.Unlock()
+
+	switch {
+	case !isFull || s.shareRun(ctx, b):
+		return nil
+	case !isWriter:
+		return errOnlyReading
+	}
+	return s.spill(ctx, b, runSize)
 }
 
 // spill moves the oldest summaries from memory to new runs.
@@ -317,6 +343,10 @@ func (s *Store) spill(ctx context.Context, b *bucket, runSize int) error {
 			return err
 		}
 		s.addRun(b, r, list)
+
+		s.mu.Lock()
+		b.writtenRuns++
+		s.mu.Unlock()
 	}
 	return nil
 }

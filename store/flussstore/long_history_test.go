@@ -95,6 +95,7 @@ func TestLongHistoryRenewal(t *testing.T) {
 		time.Sleep(retention + time.Hour)
 		require.Equal(t, before+4, countCheckpoints(fake))
 
+		time.Sleep(retention / 8)
 		begin(t, st, jobIn(0, 1))
 		require.NoError(t, st.Close())
 		require.Equal(t, before+5, countCheckpoints(fake))

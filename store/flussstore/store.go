@@ -214,25 +214,56 @@ const closeTimeout = 10 * time.Second
 
 // Close implements [store.Store]. The outcome of appends in flight is unknown.
 //
-// If the log has a retention and the store has written to it, Close first writes a checkpoint, and
-// returns an error if that fails. A worker must still run again within twice the retention.
+// If the log has a retention and the store has written to it, Close first renews a checkpoint that
+// is older than an eighth of the retention, and returns an error if that fails. That can take up to
+// 20 seconds. A Worker or recovery.Recover must still run again within twice the retention.
 func (s *Store) Close() (err error) {
 	if s.closed.Swap(true) {
 		return store.ErrClosed
 	}
 	s.mu.Lock()
-	needsCheckpoint := s.isWriter && (s.retention > 0 || s.altered != nil)
+	mayExpire := s.isWriter && (s.retention > 0 || s.altered != nil)
 	s.mu.Unlock()
-	if needsCheckpoint {
-		ctx, cancel := context.WithTimeout(s.background, closeTimeout)
-		defer cancel()
-		err = s.eachBucket(func(b *bucket) error { return s.saveFinal(ctx, b) })
+	if mayExpire {
+		err = s.eachBucket(s.closeBucket)
 	}
 	s.mu.Lock() // no task starts after this
 	s.stopBackground()
 	s.mu.Unlock()
 	s.tasks.Wait()
 	return errors.Join(err, s.client.Close())
+}
+
+// closeBucket does the background work that is due, because a short process, such as a cron job,
+// never lives long enough for it.
+func (s *Store) closeBucket(b *bucket) error {
+	begun := time.Now()
+	ctx, cancel := context.WithTimeout(s.background, closeTimeout)
+	defer cancel()
+
+	_ = s.reindex(ctx, b) // Until then, the jobs that other processes have ended count as open.
+	if s.needsFinalCheckpoint(b) {
+		if err := s.saveFinal(ctx, b); err != nil {
+			return err
+		}
+	}
+
+	// The rest only saves later processes time and memory, so a failure is merely logged. A run
+	// takes many appends, and may need longer than closeTimeout.
+	ctx, cancel = context.WithDeadline(s.background, begun.Add(2*closeTimeout))
+	defer cancel()
+	err := s.spillIfFull(ctx, b)
+
+	s.mu.Lock()
+	hasUnsavedRun := b.writtenRuns > b.savedRuns
+	s.mu.Unlock()
+	if err == nil && hasUnsavedRun { // Otherwise the next process might write that run again.
+		err = s.save(ctx, b)
+	}
+	if err != nil {
+		s.failures.spills.Failed(ctx, b.name(), "error", err)
+	}
+	return nil
 }
 
 // startLocked runs a task in the background and reports whether it was started. No task is started
