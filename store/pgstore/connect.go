@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -60,7 +61,6 @@ type identity struct {
 // checkServerSQL reads the server's settings and the log's version, and lists the marked events
 // that are missing. Events old enough to have been deleted don't count.
 const checkServerSQL = `SELECT log_id::text, lost_event, version, min_version, {table}::regclass::oid::text, pg_is_in_recovery(), {server},
-  current_setting('fsync'), current_setting('synchronous_standby_names'),
   current_setting('default_transaction_isolation'), current_setting('server_version_num')::int,
   ARRAY(SELECT event FROM unnest($1::text[], $2::int[], $3::text[], $4::bigint[]) AS m(job, step, event, ms)
     WHERE ms > deleted_ms AND NOT EXISTS (SELECT FROM {schema}.job_events WHERE job_id = job AND step = m.step AND event_id = event))
@@ -69,14 +69,13 @@ FROM {schema}.log`
 // checkServer validates the server of each new connection before its first use.
 func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	var (
-		id                        identity
-		version, needed, server   int
-		standby                   bool
-		lostEvent                 string
-		fsync, standbys, isolated string
-		missing, jobs, events     []string
-		steps                     []int32
-		times                     []int64
+		id                      identity
+		version, needed, server int
+		standby                 bool
+		lostEvent, isolated     string
+		missing, jobs, events   []string
+		steps                   []int32
+		times                   []int64
 	)
 	for _, m := range s.marks.all() {
 		jobs = append(jobs, m.job)
@@ -93,13 +92,14 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 
 	ses := sessionOf(c.PgConn())
 	err := c.QueryRow(ctx, expand(checkServerSQL, s.opts.Schema), jobs, steps, events, times).Scan(&id.logID, &lostEvent, &version, &needed, &id.table,
-		&standby, &ses.server, &fsync, &standbys, &isolated, &server, &missing)
+		&standby, &ses.server, &isolated, &server, &missing)
 	if err != nil {
 		return denied(notFound(err))
 	}
 
-	id.durability.Standbys = standbysOf(standbys)
-	switch want := s.opts.Require.Standbys; {
+	state := parseServer(ses.server)
+	id.durability = state.durability
+	switch tooWeak := s.checkDurability(state); {
 	case server < oldestServer:
 		return fmt.Errorf("%w: the server runs PostgreSQL %d: upgrade it to %d or later", store.ErrVersion, server/10000, oldestServer/10000)
 	case needed > lastMigration:
@@ -112,10 +112,8 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 		return errors.New("the server is a standby now; promote it, or with several hosts add target_session_attrs=read-write")
 	case standby:
 		return fmt.Errorf("%w: the server is a standby; with several hosts add target_session_attrs=read-write", store.ErrReadOnly)
-	case fsync != "on" && !s.opts.UnsafeNoFsync:
-		return fmt.Errorf("%w: the server runs with fsync=%s: turn it on, or set Options.UnsafeNoFsync in tests or if its storage is durable without fsync", store.ErrNotDurableEnough, fsync)
-	case id.durability.Standbys < want:
-		return fmt.Errorf("%w: synchronous_standby_names waits for %d standbys, but Options.Require asks for %d", store.ErrNotDurableEnough, id.durability.Standbys, want)
+	case tooWeak != nil:
+		return tooWeak
 	case isolated != "read committed":
 		return fmt.Errorf("default_transaction_isolation is %q: add default_transaction_isolation=read%%20committed to the URL or, behind a pooler, set it for the role", isolated)
 	}
@@ -132,6 +130,50 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case lostEvent != "" && !s.opts.AllowRegressed:
 		return lossError(lostEvent)
 	}
+	return nil
+}
+
+// serverState is a parsed value of {server}.
+type serverState struct {
+	instance   string
+	fsync      string
+	durability Durability
+}
+
+func parseServer(value string) serverState {
+	instance, rest, _ := strings.Cut(value, "\n")
+	fsync, standbys, _ := strings.Cut(rest, "\n")
+	return serverState{instance, fsync, Durability{Standbys: standbysOf(standbys)}}
+}
+
+// checkDurability returns an error unless a server's settings meet the store's options.
+func (s *Store) checkDurability(server serverState) error {
+	switch want := s.opts.Require.Standbys; {
+	case server.fsync != "on" && !s.opts.UnsafeNoFsync:
+		return fmt.Errorf("%w: the server runs with fsync=%s: turn it on, or set Options.UnsafeNoFsync in tests or if its storage is durable without fsync", store.ErrNotDurableEnough, server.fsync)
+	case server.durability.Standbys < want:
+		return fmt.Errorf("%w: synchronous_standby_names waits for %d standbys, but Options.Require asks for %d", store.ErrNotDurableEnough, server.durability.Standbys, want)
+	}
+	return nil
+}
+
+// recheckServer validates the value of {server} in a result, which is nil if any server will do.
+//
+// New settings that still meet the options are simply accepted. Tools such as Patroni rewrite
+// synchronous_standby_names routinely, and failing an append for that could cost a review.
+func (s *Store) recheckServer(ses *session, value []byte) error {
+	if value == nil || string(value) == ses.server {
+		return nil
+	}
+
+	now := parseServer(string(value))
+	if now.instance != parseServer(ses.server).instance {
+		return errMoved
+	}
+	if err := s.checkDurability(now); err != nil {
+		return err
+	}
+	ses.server = string(value)
 	return nil
 }
 

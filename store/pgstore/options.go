@@ -24,7 +24,9 @@ type Options struct {
 	Schema string // the schema that contains the log; defaults to DefaultSchema
 
 	// Require is the minimum durability that the server must be configured for. By default, a
-	// single server without standbys is accepted.
+	// single server without standbys is accepted. If a reload lowers the settings, or turns off
+	// fsync, the next append fails with [store.ErrNotDurableEnough], and so do later calls until
+	// that is undone.
 	Require Durability
 
 	// PgBouncer must be set when connecting through any pooler. The store then avoids prepared

@@ -17,7 +17,7 @@ import (
 
 // session is the store's state for a connection.
 type session struct {
-	server  string         // the value of {server} when the connection was checked
+	server  string         // the value of {server} when the connection was last checked
 	warning *pgconn.Notice // the latest warning from the server
 }
 
@@ -42,8 +42,8 @@ func onNotice(c *pgconn.PgConn, n *pgconn.Notice) {
 var (
 	// errBroken reports that the connection ended before the response was complete.
 	errBroken = errors.New("the connection broke")
-	// errMoved reports that {server} has changed since the connection was checked. The next
-	// connection finds out whether events were lost.
+	// errMoved reports that the first line of {server} has changed since the connection was
+	// checked. The next connection finds out whether events were lost.
 	errMoved = errors.New("the server has restarted or changed, or the log was restored or has lost events")
 )
 
@@ -88,8 +88,8 @@ func (s *Store) run(ctx context.Context, pool *pgxpool.Pool, fn func(row) error,
 	}
 }
 
-// ping checks {server} on a reading connection. If it has changed, ping replaces all connections,
-// and returns the error of checkServer, if any.
+// ping checks {server} on a reading connection. If the server has moved, ping replaces all
+// connections, and returns the error of checkServer, if any.
 func (s *Store) ping(ctx context.Context) error {
 	return s.run(ctx, s.readers, ignore, step{sql: `SELECT {server}`})
 }
@@ -123,10 +123,9 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 	var rowErr error
 	err := s.exec(limited, c, steps, func(rows pgx.Rows) bool {
 		idle.Stop() // fn may take its time
-		if server := rows.RawValues()[0]; server == nil || string(server) == ses.server {
+		rowErr = s.recheckServer(ses, rows.RawValues()[0])
+		if rowErr == nil {
 			rowErr = fn(row{rows})
-		} else {
-			rowErr = errMoved
 		}
 		idle.Reset(s.idleTimeout)
 
@@ -137,7 +136,7 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 	})
 
 	switch {
-	case errors.Is(rowErr, errMoved):
+	case errors.Is(rowErr, errMoved), errors.Is(rowErr, store.ErrNotDurableEnough):
 		_ = pg.Close(ctx)
 		s.resetPools() // Otherwise each pooled connection would fail one more call.
 		return rowErr

@@ -16,11 +16,15 @@ var parts = map[string]string{
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,
 	"entry": `job_id, step, tag, commit_ms, state, worker, target, reason, since_ms, due_ms`,
 
-	// Changes after a failover, after a restore, and when any process records a loss. Results start
-	// with this column, so that an open connection notices all three, even behind a pooler. The
+	// Results start with this column, so that an open connection notices a change of its server,
+	// even behind a pooler. It has three lines.
+	//
+	// The first changes after a failover, after a restore, and when any process records a loss. The
 	// WAL's timeline would survive a restart, but some hosted servers refuse the functions that
-	// return it.
-	"server": `(SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), {table}::regclass::oid, (SELECT lost_event FROM {schema}.log)))`,
+	// return it. The other two are the settings with which a reload can lower the durability.
+	"server": `(SELECT concat_ws(chr(10),
+  concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), {table}::regclass::oid, (SELECT lost_event FROM {schema}.log)),
+  current_setting('fsync'), current_setting('synchronous_standby_names')))`,
 
 	// A read-only transaction commits immediately, even on the old primary of a split brain, so its
 	// result could be stale. This call writes to the WAL, which makes the commit wait for the disk
