@@ -246,6 +246,9 @@ func (s *Store) eachJob(ctx context.Context, fn func(*jobReader) error, query st
 
 // Scan implements [store.Store]. It skips damaged jobs, and returns an error that names
 // them after it has visited all others. The write-ahead log grows while Scan runs.
+//
+// Unless the store is read-only, Scan returns [store.ErrLogRegressed] if the log's files have been
+// deleted or replaced, as Append does.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) (err error) {
 	query := scanOpenSQL
 	if all {
@@ -255,6 +258,9 @@ func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error
 	var damaged damagedJobs
 	var fnErr error
 	err = s.settle(ctx)
+	if err == nil && s.checkWritable() == nil {
+		err = s.writer.checkWhileIdle(ctx)
+	}
 	if err == nil {
 		err = s.eachJob(ctx, func(j *jobReader) error {
 			if h, err := j.finish(); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -263,5 +264,51 @@ func TestAppendAfterPoolWasEmpty(t *testing.T) {
 			require.NoError(t, os.WriteFile(fmt.Sprint(path, ".", n, i), nil, 0o600))
 		}
 		require.NoError(t, next(st, "job", n, active))
+		require.NoError(t, st.Scan(t.Context(), false, func(store.History) error { return nil }))
 	}
+}
+
+// The process only runs the recovery loop, and has nothing to write.
+func TestRecoverNoticesLoss(t *testing.T) {
+	t.Parallel()
+	replace := func(name string) error { return errors.Join(os.Remove(name), os.WriteFile(name, nil, 0o600)) }
+	for name, accident := range map[string]func(path string) error{
+		"file_deleted":  os.Remove,
+		"file_replaced": replace,
+		"wal_deleted":   func(path string) error { return os.Remove(path + "-wal") },
+		"wal_replaced":  func(path string) error { return replace(path + "-wal") },
+		"shm_deleted":   func(path string) error { return os.Remove(path + "-shm") },
+		"restored":      func(path string) error { return shell(path, "UPDATE intentlog_log SET commits = commits - 1") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "log.db")
+			end(t, open(t, path, nil), "job", 2)
+			inPool, _ := newInPool(t, path)
+			loops := []*sqlitestore.Store{open(t, path, nil), inPool}
+			for _, st := range loops {
+				_, err := recovery.Recover(t.Context(), st, nil, nil)
+				require.NoError(t, err)
+			}
+
+			require.NoError(t, accident(path))
+			for _, st := range loops {
+				_, err := recovery.Recover(t.Context(), st, nil, nil)
+				require.ErrorIs(t, err, store.ErrLogRegressed)
+			}
+		})
+	}
+}
+
+// The checks of the files must not make Recover wait for the program's own transactions.
+func TestRecoverDuringTransaction(t *testing.T) {
+	t.Parallel()
+	st, db := newInPool(t, filepath.Join(t.TempDir(), "log.db"))
+	tx, err := db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec("CREATE TABLE unfinished (id)")
+	require.NoError(t, err)
+
+	_, err = recovery.Recover(t.Context(), st, nil, nil)
+	require.NoError(t, err)
 }

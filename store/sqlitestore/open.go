@@ -373,7 +373,7 @@ func (s *Store) startWriter(ctx context.Context, db *sql.DB, at position) (err e
 	if err != nil {
 		return err
 	}
-	if err := w.watchWAL(ctx); err != nil {
+	if err := w.checkByReading(ctx); err != nil {
 		return err
 	}
 

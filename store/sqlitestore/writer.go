@@ -99,20 +99,44 @@ func (w *writer) start() {
 	})
 }
 
-// watchWAL remembers which -wal and -shm files are in use, so that even the first transaction
-// detects a change. It must be called before any write.
-func (w *writer) watchWAL(ctx context.Context) error {
+// checkByReading makes the checks with which a transaction begins, but doesn't take SQLite's write
+// lock. Its first call, before any write, notes which -wal and -shm files are in use. After that,
+// the caller must hold txLock.
+func (w *writer) checkByReading(ctx context.Context) error {
 	conn, err := w.db.Conn(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 
-	// A connection opens the files when it first reads.
-	if _, err := conn.ExecContext(ctx, positionSQL); err != nil {
+	// This comes first, because a connection opens the files when it first reads.
+	var at position
+	if err := conn.QueryRowContext(ctx, `SELECT log_id, commits FROM intentlog_log`).Scan(&at.logID, &at.commits); err != nil {
 		return err
 	}
-	return w.wal.check(conn)
+	return w.keepLoss(cmp.Or(w.wal.check(conn), at.checkReached(w.position)))
+}
+
+// checkWhileIdle returns an error if the log's files have been deleted, replaced or set back. A
+// process that only runs a recovery loop may never write, and would otherwise keep reading the old
+// files, without seeing what other processes enqueue.
+func (w *writer) checkWhileIdle(ctx context.Context) error {
+	select {
+	case w.txLock <- struct{}{}:
+		defer func() { <-w.txLock }()
+	default:
+		return w.checkIntact() // A transaction is making the other checks.
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+
+	// checkIntact reports a loss. An error such as a busy pool only means that the check has to
+	// wait until the next call.
+	if err := w.checkByReading(ctx); errors.Is(err, store.ErrWrongLog) {
+		return err
+	}
+	return w.checkIntact()
 }
 
 // stop waits for the queued writes and for the current transaction. It reports whether they have
