@@ -106,8 +106,9 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 
 // Recover decides what to do about the unfinished actions in a log. It reads the bounded prefix [0,
 // H), where H is the end of the log when the call begins, and returns a decision for the first open
-// action of each job, oldest first. It skips recently claimed jobs (see [Options.Lease]), so an
-// empty result doesn't mean that nothing is in doubt. To learn an action's outcome, call [Receipt].
+// action of each job. Apply the decisions in the order returned. Recover skips recently claimed
+// jobs (see [Options.Lease]), so an empty result doesn't mean that nothing is in doubt. To learn an
+// action's outcome, call [Receipt].
 //
 // Recover records no events and sends nothing but lookups and health checks, so it is safe to call
 // at any time. On Fluss it still needs write permission. Use [Decision.Apply] to carry out each
@@ -162,11 +163,10 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 		return nil, fmt.Errorf("recover: %w", err)
 	}
 
-	// Under a rate limit, only the first retries get through, so this order is their priority.
 	decisions = append(decisions, found.damaged...)
 	slices.SortFunc(decisions, func(a, b Decision) int {
 		return cmp.Or(
-			a.Recorded.Compare(b.Recorded),
+			a.plan.WaitingSince().Compare(b.plan.WaitingSince()),
 			cmp.Compare(a.Intent.Action, b.Intent.Action),
 			cmp.Compare(a.Job, b.Job),
 		)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -234,5 +236,58 @@ func TestRecoverReturnsOldestFirst(t *testing.T) {
 			jobs = append(jobs, d.Job)
 		}
 		require.Equal(t, []string{"welcome-0", "invoice-0", "invoice-1", "refund-0", "account-0"}, jobs)
+	})
+}
+
+// Each pass has two minutes, as in a serverless function, and five old requests always hang for 30
+// seconds.
+func TestHangingRetriesDontStarveNewOrders(t *testing.T) {
+	for name, result := range map[string]error{"no response": errReset, "no connection": receipt.ErrUnprocessed} {
+		runShop(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract = receipt.Contract{KeyTTL: 24 * time.Hour}
+			s.target.Send = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+				if strings.HasPrefix(r.Job, "old") {
+					<-ctx.Done()
+					return nil, result
+				}
+				return nil, nil
+			}
+			pass := func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute-time.Second)
+				defer cancel()
+				require.NoError(t, s.recoverOnce(ctx))
+				time.Sleep(time.Minute)
+			}
+
+			s.place("old", 5, result)
+			pass()
+			jobs := s.place("new", 10, errReset)
+			pass()
+			pass()
+			for _, job := range jobs {
+				require.NoError(t, s.outcome(job))
+			}
+		})
+	}
+}
+
+// If throttled retries went to the back, the oldest keys of a backlog would expire.
+func TestQuickRetryKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.place("old", 1, errReset)
+		time.Sleep(time.Second)
+		s.place("new", 1, receipt.ErrPending)
+
+		// The first pass retries, and the second records a failed lookup a minute later.
+		for _, failing := range []string{"POST", "GET"} {
+			s.gateway = withStatus(http.StatusBadGateway, throttle(failing, 0))
+			time.Sleep(time.Minute)
+			require.NoError(t, s.recoverOnce(t.Context()))
+
+			decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
+			require.NoError(t, err)
+			require.Equal(t, "old-0", decisions[0].Job)
+		}
 	})
 }

@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +26,37 @@ type Plan struct {
 	// that has nothing to record, and Decide sets it to nil when it finds that out.
 	s       *resolver
 	applied atomic.Bool
+
+	slowRetry time.Time // when the action's last retry began, if it was slow; otherwise zero
+}
+
+// WaitingSince returns the time by which plans are ordered.
+//
+// A pass may get through only its first retries, because of a rate limit or a deadline. The oldest
+// action usually comes first, since its key expires first. But a few old requests that always hang
+// would then use up every pass, so a slow retry sends its action to the back. One that fails
+// quickly keeps its place, or the old keys in a throttled backlog would expire.
+func (p *Plan) WaitingSince() time.Time { return cmp.Or(p.slowRetry, p.Request.Recorded) }
+
+// slowRetryOf returns when an action's last retry began if it was slow, and otherwise the zero
+// time. A retry lasts from the event that resolves a hold to the next event of that claim about the
+// action. The action's last hold won't do as the end, because a later lookup may have recorded it.
+func slowRetryOf(h *store.History, action string) time.Time {
+	const slow = 5 * time.Second
+
+	var next store.Record
+	for _, r := range slices.Backward(h.Records) {
+		switch {
+		case r.ActionID != action:
+		case r.Type != store.HoldResolved:
+			next = r
+		case next.Attempt == r.Attempt && next.CommitMS-r.CommitMS >= slow.Milliseconds():
+			return time.UnixMilli(r.CommitMS)
+		default:
+			return time.Time{}
+		}
+	}
+	return time.Time{}
 }
 
 // Plans returns a job's plans, which [Plan.Decide] must then complete. There is one for each action
@@ -45,7 +78,7 @@ func (e *Engine) Plans(h *store.History, asked time.Time) (plans []*Plan, err er
 		case a.Contradiction != nil:
 			plans = append(plans, &Plan{Outcome: Recorded(j.state, a)})
 		case isNext && j.free() && !e.Busy(j.job):
-			plans = append(plans, &Plan{Outcome: Recorded(j.state, a), s: j.newResolver(a.ID, forRun)})
+			plans = append(plans, &Plan{Outcome: Recorded(j.state, a), s: j.newResolver(a.ID, forRun), slowRetry: slowRetryOf(h, a.ID)})
 		}
 	}
 	return plans, nil
