@@ -141,7 +141,7 @@ func (f Facts) next() Step {
 	case !f.MayHaveArrived():
 		return f.whileUnsent()
 	}
-	return f.keepHoldIfThrottled(f.abandonIfExpired(f.whileInDoubt()))
+	return f.keepHoldIfUnanswered(f.abandonIfExpired(f.whileInDoubt()))
 }
 
 // whileUnsent decides on an action of which no request was processed.

@@ -27,6 +27,7 @@ const (
 	lateRequestWait = 45 * time.Second
 	maxDelayJitter  = 5 * time.Second
 	// lookupOutageWait is how long after a request an outage of the lookup can delay its resend.
+	// See also [Facts.hasLateReview].
 	lookupOutageWait = 30 * time.Minute
 	// lastChance is the period before an intent's expiry in which no resend is put off.
 	lastChance = 10 * time.Minute

@@ -38,11 +38,11 @@ func (f Facts) settledSinceHold() bool {
 	return f.hasSettled() && time.Duration(a.HeldMS-a.LastSendMS)*time.Millisecond <= f.Terms.Settles
 }
 
-// keepHoldIfThrottled takes the step for an action in doubt, and leaves an existing hold as it is
-// if the only news is a throttled lookup. Otherwise the hold would change with every other check:
-// the log would grow, alerts would come and go, and an operator's decision would name a hold that
-// has been replaced.
-func (f Facts) keepHoldIfThrottled(step Step) Step {
+// keepHoldIfUnanswered takes the step for an action in doubt, and leaves an existing hold as it is
+// if the only news is a throttled lookup, or an outage during a review. Otherwise the hold would
+// change with every other check: the log would grow, alerts would come and go, and an operator's
+// decision would name a hold that has been replaced.
+func (f Facts) keepHoldIfUnanswered(step Step) Step {
 	replacesHold := step.Verb == Hold && step.Resolve == "" && f.Action.Status == history.Held
 	hasOtherNews := f.Response != nil && !f.Response.Is(Unprocessed)
 
@@ -50,12 +50,25 @@ func (f Facts) keepHoldIfThrottled(step Step) Step {
 	// out.
 	isResending := f.InDoubt == intentlog.AtLeastOnce && (reasons[step.Reason].transient || reasons[f.Action.Hold.Reason].transient)
 
-	if replacesHold && f.Lookup.isThrottled() && !hasOtherNews && !isResending {
+	isNoNews := f.Lookup.isThrottled() || (f.Lookup.isOutage() && f.hasLateReview() && step.Reason != receipt.ReasonExpired)
+	if replacesHold && isNoNews && !hasOtherNews && !isResending {
 		kept := f.keepHold()
 		kept.Wait = f.holdWait(receipt.ReasonThrottled) // The check is still to be made, and the hold's own wait can be hours.
 		return kept
 	}
 	return step
+}
+
+// hasLateReview reports whether the action awaits a review that a lookup recorded long after the
+// last request.
+//
+// An earlier review must not outlast an outage. Its "no record" may predate the request's late
+// arrival, and would lead an operator to send a duplicate. So an outage replaces it, and the next
+// lookup that works records the review again, or finds the effect.
+func (f Facts) hasLateReview() bool {
+	a := f.Action
+	isLate := time.Duration(a.HeldMS-a.LastSendMS)*time.Millisecond > lookupOutageWait
+	return isLate && a.Hold.From == history.FromLookup && !AutoResolves(a.Hold.Reason, a.Hold.Manual)
 }
 
 // lookupPause returns how long a throttled lookup delays the action's next check.

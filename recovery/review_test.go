@@ -1,0 +1,97 @@
+package recovery_test
+
+import (
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// lostOrder places an order whose request is lost on its way to a service without keys. It returns
+// the job, and a function that makes one pass, during which the service may be down.
+func (s *shop) lostOrder() (job string, pass func(isDown bool)) {
+	var down atomic.Bool
+	s.gateway = func(*http.Request) *http.Response {
+		if down.Load() {
+			return respond(http.StatusServiceUnavailable, "")
+		}
+		return nil
+	}
+	s.target.Contract.KeyTTL = 0
+
+	return s.place("order", 1, errReset)[0], func(isDown bool) {
+		down.Store(isDown)
+		require.NoError(s.t, s.recoverOnce(s.t.Context()))
+	}
+}
+
+func TestOutageKeepsLateReview(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		job, pass := s.lostOrder()
+		flicker := func(d time.Duration) {
+			for range d / (20 * time.Minute) {
+				pass(true)
+				time.Sleep(20 * time.Minute)
+				pass(false)
+			}
+		}
+
+		flicker(time.Hour)
+		review := s.hold(job)
+		require.Equal(t, receipt.ReasonUnsafeRetry, review.Reason)
+
+		flicker(11 * time.Hour)
+		pass(true)
+		require.Equal(t, review, s.hold(job))
+		h, err := s.log.Load(t.Context(), job)
+		require.NoError(t, err)
+		require.Less(t, len(h.Records), 20)
+
+		s.charges[job+"/charge"] = 1
+		pass(false)
+		require.NoError(t, s.outcome(job), "recovery keeps asking")
+	})
+}
+
+// The lookup finds nothing, the request then arrives, and the service goes down. An operator who
+// still saw "no record" would send it again, however many holds have come before.
+func TestOutageWithdrawsEarlyReview(t *testing.T) {
+	for name, flickers := range map[string]int{"first review": 0, "after many holds": 12} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			job, pass := s.lostOrder()
+			for range flickers {
+				pass(false)
+				pass(true)
+			}
+			pass(false)
+			require.False(t, s.hold(job).AutoResolves)
+
+			s.charges[job+"/charge"] = 1
+			time.Sleep(time.Hour)
+			pass(true)
+			require.True(t, s.hold(job).AutoResolves)
+			require.NotContains(t, s.hold(job).Message, "no record")
+
+			pass(false)
+			require.NoError(t, s.outcome(job))
+		})
+	}
+}
+
+func TestExpiryReplacesReviewDuringOutage(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.expires = time.Now().Add(2 * time.Hour)
+		job, pass := s.lostOrder()
+		time.Sleep(time.Hour)
+		pass(false)
+		require.Equal(t, receipt.ReasonUnsafeRetry, s.hold(job).Reason)
+
+		time.Sleep(2 * time.Hour)
+		pass(true)
+		require.Equal(t, receipt.ReasonExpired, s.hold(job).Reason)
+	})
+}
