@@ -76,6 +76,24 @@ func TestCancelLeavesNewerRequests(t *testing.T) {
 	})
 }
 
+// The mailing is still enqueueing its requests.
+func TestCancelReportsNewerRequests(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		const cancel = "cancel --target mail --job news"
+		const newer = "40 newer requests match too, and will still be sent."
+		m.enqueue("news-a", 10, "mail")
+		approved := cancel + goAhead(m.run(t.Context(), exitOK, cancel))
+		m.enqueue("news-b", 40, "mail")
+		m.enqueue("invoice", 3, "mail")
+
+		require.Contains(t, m.run(t.Context(), exitOK, approved), "10 requests canceled.\n"+newer)
+		require.Contains(t, m.run(t.Context(), exitFailure, approved), newer)
+
+		approved = cancel + goAhead(m.run(t.Context(), exitOK, cancel))
+		require.Equal(t, "40 requests canceled.\n", m.run(t.Context(), exitOK, approved))
+	})
+}
+
 // The invoice is the oldest request, but it is held only after the dry run.
 func TestCancelLeavesNewerHolds(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
@@ -88,6 +106,7 @@ func TestCancelLeavesNewerHolds(t *testing.T) {
 
 		out := m.run(t.Context(), exitFailure, "cancel --reason throttled"+goAhead(dryRun))
 		require.Contains(t, out, "1 request canceled.")
+		require.Contains(t, out, "1 newer request matches too")
 		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), "1 request, such as invoice-0/mail.")
 	})
 }

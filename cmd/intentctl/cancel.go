@@ -124,6 +124,9 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 	// Unlike a decision about holds, this can't insist on the exact count: a batch that is being
 	// sent shrinks every second.
 	switch n := unsent.Requests; {
+	case n == 0 && unsent.Newer > 0:
+		c.printNewer(unsent)
+		return errors.New("no request from the dry run can be canceled: all have ended, or may have reached their service")
 	case n == 0:
 		return errors.New("no matching request can be canceled: all have ended, or may have reached their service")
 	case c.count == 0:
@@ -141,7 +144,17 @@ func (c *canceler) cancelMatching(ctx context.Context, log store.WorkerStore) er
 		return fmt.Errorf("%s now, not %s: repeat the dry run, and copy its --count and --until", explain.Count(n, "request matches", "requests match"), explain.Number(c.count))
 	}
 
-	return c.printCanceled(ctx, unsent.Requests, c.cancelAll(ctx, log, unsent))
+	err = c.printCanceled(ctx, unsent.Requests, c.cancelAll(ctx, log, unsent))
+	c.printNewer(unsent)
+	return err
+}
+
+// printNewer warns that the batch has grown since the dry run, so that it isn't withdrawn yet.
+func (c *canceler) printNewer(unsent *explain.Unsent) {
+	if unsent.Newer > 0 {
+		c.printf("%s too, and will still be sent. To cancel more, do a new dry run without --count and --until.\n",
+			explain.Count(unsent.Newer, "newer request matches", "newer requests match"))
+	}
 }
 
 // selectUnsent returns the requests that match the filter and --until.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/store"
@@ -15,6 +16,7 @@ type Unsent struct {
 	Jobs     [][]string // for each job, the IDs of its actions in order; the job with the oldest request comes first
 	Requests int        // the number of those actions
 	TooLate  int        // open requests that match too, but may have reached their service
+	Newer    int        // requests that are left out only because of Query.Seen
 	Later    Later      // what the jobs will still send
 	NewestMS int64      // when the newest of the requests was recorded
 }
@@ -53,14 +55,22 @@ func (q Query) Unsent(ctx context.Context, log store.WorkerStore) (*Unsent, erro
 }
 
 func (u *Unsent) add(q Query, t *Timeline) {
+	anyTime := q
+	anyTime.Seen = time.Time{}
+
 	var actions []string
 	for i := range t.Job.Actions {
-		switch a := &t.Job.Actions[i]; {
+		a := &t.Job.Actions[i]
+		isTooLate := a.Sent > 0 || a.Accepted != "" || a.Disputed()
+		switch {
 		case !a.Status.Open() || !q.matchesAction(t, a):
 			if len(actions) > 0 {
 				u.Later.add(a)
 			}
-		case a.Sent > 0 || a.Accepted != "" || a.Disputed():
+			if a.Status.Open() && !isTooLate && anyTime.matchesAction(t, a) {
+				u.Newer++
+			}
+		case isTooLate:
 			u.TooLate++
 		default:
 			actions = append(actions, strings.Clone(a.ID)) // The ID must not keep the job's events in memory.
