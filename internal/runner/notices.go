@@ -127,7 +127,33 @@ type notices struct {
 	damaged    map[string]engine.Outcome // jobs whose events can't be read
 	unreported []engine.Outcome          // damaged jobs that OnHold hasn't received yet
 
-	warnedAt map[receipt.Reason]time.Time // when a hold that may resolve by itself was last logged as a warning
+	warnedAt map[cause]time.Time // when a hold that may resolve by itself was last logged as a warning
+	prunedAt time.Time           // when old entries were last removed from warnedAt
+}
+
+// A cause groups the holds for which one warning says as much as all of them.
+type cause struct {
+	target string
+	reason receipt.Reason
+}
+
+// allowWarning reports true at most once a minute for each cause.
+func (all *notices) allowWarning(c cause) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if time.Since(all.warnedAt[c]) < time.Minute {
+		return false
+	}
+
+	if time.Since(all.prunedAt) >= time.Minute { // With FindTarget, there is no limit to the targets.
+		maps.DeleteFunc(all.warnedAt, func(_ cause, at time.Time) bool { return time.Since(at) >= time.Minute })
+		all.prunedAt = time.Now()
+	}
+	if all.warnedAt == nil {
+		all.warnedAt = map[cause]time.Time{}
+	}
+	all.warnedAt[c] = time.Now()
+	return true
 }
 
 // of returns the notice of a job, which it creates if necessary. The caller holds mu.
@@ -253,19 +279,12 @@ func (r *Runner) levelOf(ctx context.Context, out engine.Outcome) slog.Level {
 		return slog.LevelInfo
 	}
 
-	// A batch that meets a rate limit causes thousands of holds, and one warning says as much as
-	// all of them. Each reason has its own minute, so that the batch can't hide another target's
-	// revoked token.
-	r.notices.mu.Lock()
-	defer r.notices.mu.Unlock()
-	if time.Since(r.notices.warnedAt[out.Reason]) < time.Minute {
-		return slog.LevelInfo
+	// A batch that meets a rate limit causes thousands of holds. They must neither flood the logs
+	// nor hide another problem, such as a revoked token or another target's outage.
+	if r.notices.allowWarning(cause{out.Request.Intent.Target, out.Reason}) {
+		return slog.LevelWarn
 	}
-	if r.notices.warnedAt == nil {
-		r.notices.warnedAt = map[receipt.Reason]time.Time{}
-	}
-	r.notices.warnedAt[out.Reason] = time.Now()
-	return slog.LevelWarn
+	return slog.LevelInfo
 }
 
 // Holds returns the held actions of all workers, oldest first, followed by the damaged jobs that

@@ -400,10 +400,13 @@ func TestHoldsThatResolveWarnOnceAMinute(t *testing.T) {
 		w := f.start(1)
 		time.Sleep(140 * time.Second)
 
-		f.set("crm", intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+		f.set("crm", intentlog.Target{Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			if r.Job == "crm-0" {
+				return nil, receipt.ErrUnprocessed
+			}
 			return nil, errors.Join(receipt.ErrUnprocessed, receipt.ReasonAuth)
 		}})
-		f.enqueue("crm", 2)
+		f.enqueue("crm", 3)
 		time.Sleep(10 * time.Second)
 		require.NoError(t, w.Close())
 		synctest.Wait()
@@ -414,7 +417,7 @@ func TestHoldsThatResolveWarnOnceAMinute(t *testing.T) {
 		require.Equal(t, 3, lines("WARN", "mail"))
 		require.Greater(t, lines("INFO", "mail"), 100)
 		require.Equal(t, 10, lines("WARN", "bank"), "each of these needs a review")
-		require.Equal(t, 1, lines("WARN", "crm"), "this is another reason")
+		require.Equal(t, 2, lines("WARN", "crm"), "another target, with the same reason and with another")
 	})
 }
 
