@@ -90,12 +90,22 @@ func TestInterruptedCallDoesNotWaitForBacklog(t *testing.T) {
 	}
 }
 
+// Polls begin after five seconds. During a backlog there is one a second, in no fixed order, so the
+// test can't wait for a particular job.
 func TestPollDoesNotWaitForBacklog(t *testing.T) {
-	simulate(t, func(_ *testing.T, f *fleet) {
+	simulate(t, func(t *testing.T, f *fleet) {
 		f.set("bank", intentlog.Target{PerSecond: 5, Send: accepts, Contract: receipt.Contract{Lookup: finds}})
 		f.enqueue("bank", 1000)
 		f.start(1)
-		f.requireConfirmedWithin(15*time.Second, "bank-2")
+		time.Sleep(15 * time.Second)
+
+		confirmed := 0
+		for _, r := range f.sent("bank") {
+			if f.outcome(r.job) == nil {
+				confirmed++
+			}
+		}
+		require.GreaterOrEqual(t, confirmed, 5)
 	})
 }
 
