@@ -21,6 +21,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/worker"
@@ -606,6 +607,7 @@ func TestRecoverChecksEachTargetOnce(t *testing.T) {
 }
 
 func TestWaitingForReadyDoesNotGrowLog(t *testing.T) {
+	testenv.Long(t)
 	withBothAPIs(t, "", func(t *testing.T, s *shop) {
 		c := s.pause()
 		require.Error(t, s.submit(order))

@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 )
@@ -99,6 +100,7 @@ func (s *shop) postComments(settlesWithin time.Duration) (lookupStatus *atomic.I
 }
 
 func TestUnexpectedResponseOutweighsAbsence(t *testing.T) {
+	testenv.Long(t)
 	for settlesWithin, posts := range map[time.Duration]int{0: 1, time.Minute: 2} {
 		for name, inDoubt := range map[string]intentlog.InDoubt{"default": 0, "AtLeastOnce": intentlog.AtLeastOnce} {
 			withBothAPIs(t, fmt.Sprint(settlesWithin, "/", name), func(t *testing.T, s *shop) {

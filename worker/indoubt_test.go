@@ -126,6 +126,7 @@ func TestAtLeastOnceWaitsForLaggingSearch(t *testing.T) {
 }
 
 func TestInDoubtEndsAtExpiry(t *testing.T) {
+	testenv.Long(t)
 	for name, row := range map[string]struct {
 		atMostOnce   bool
 		status       int
@@ -313,6 +314,7 @@ func TestResendsSpreadOutABurst(t *testing.T) {
 }
 
 func TestAtLeastOnceWithFailingLookup(t *testing.T) {
+	testenv.Long(t)
 	contracts := map[string]receipt.Contract{
 		"none": {}, "keys": keysForHour, "repeatable": {Repeatable: true}, "settles": {SettlesWithin: time.Minute},
 	}

@@ -496,6 +496,7 @@ func TestWaitingCallReleasesClaimAfterConflict(t *testing.T) {
 }
 
 func TestOldBacklogIsRereadRarely(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32

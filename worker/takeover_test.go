@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -223,6 +224,7 @@ func TestRunOnceSendsOverdueHeartbeat(t *testing.T) {
 }
 
 func TestWaitingCallsSendFewHeartbeats(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New(nil)
 		jobs := manyJobs(500)

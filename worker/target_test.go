@@ -292,6 +292,7 @@ func (c *countingService) requests() int {
 
 // Retry-After applies to all workers that share the log.
 func TestLimitsSharedRetryAfter(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, row := range map[string]struct{ called bool }{"enqueued": {false}, "called": {true}} {
 		runBubble(t, name, func(t *testing.T) {

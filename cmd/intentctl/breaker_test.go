@@ -19,6 +19,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -31,6 +32,7 @@ import (
 
 // intentctl and the console show a worker's open circuit breaker until the service recovers.
 func TestOpenBreaker(t *testing.T) {
+	testenv.Long(t)
 	t.Run("sqlite", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "intents.db")
 		log, err := sqlitestore.Open(t.Context(), path, nil)

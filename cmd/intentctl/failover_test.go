@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -24,6 +25,7 @@ import (
 // Three payments are enqueued, and the standby falls behind while they are sent. After a failover
 // they look unsent. This test follows the runbook, and first tries the obvious restart.
 func TestAsynchronousFailover(t *testing.T) {
+	testenv.Long(t)
 	ctx := t.Context()
 	execSQL := func(server *pgtest.Server, sql string) {
 		conn, err := pgx.Connect(ctx, server.URL("postgres"))

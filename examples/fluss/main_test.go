@@ -15,12 +15,14 @@ import (
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
 func TestRunTwice(t *testing.T) {
+	testenv.Long(t)
 	args := []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.NewString()[:8]}
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), args, &out))

@@ -27,6 +27,7 @@ import (
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -96,6 +97,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestRunOnFluss(t *testing.T) {
+	testenv.Long(t)
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), []string{"-fluss", flusstest.SharedCluster(t).Bootstrap()}, &out))
 	require.Equal(t, wantOutput, out.String())

@@ -190,6 +190,7 @@ func TestBatchIsSentInOrderAndNotReread(t *testing.T) {
 }
 
 func TestDoBesideBatch(t *testing.T) {
+	testenv.Long(t)
 	for name, c := range map[string]struct {
 		target intentlog.Target
 		within time.Duration
@@ -505,6 +506,7 @@ func TestWorkersShareVerySlowLimit(t *testing.T) {
 // Many targets.
 
 func TestPacedTenantsDelayNobody(t *testing.T) {
+	testenv.Long(t)
 	for _, tenants := range []int{20, 150} {
 		t.Run(fmt.Sprint(tenants), func(t *testing.T) {
 			simulate(t, func(t *testing.T, f *fleet) {
@@ -525,6 +527,7 @@ func TestPacedTenantsDelayNobody(t *testing.T) {
 
 // The tenants could keep every place busy, and all their jobs are older.
 func TestBusyTenantsTakeTurns(t *testing.T) {
+	testenv.Long(t)
 	for _, perSecond := range []float64{0, 1} {
 		t.Run(fmt.Sprint("PerSecond ", perSecond), func(t *testing.T) {
 			simulate(t, func(t *testing.T, f *fleet) {
@@ -634,6 +637,7 @@ func TestWorkersDivideLimitAtOnce(t *testing.T) {
 
 // A note has room for only 100 targets.
 func TestWorkersDivideLimitsOfManyTargets(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, f *fleet) {
 		f.tenants(120, 70, intentlog.Target{PerSecond: 1})
 		f.start(2)
@@ -728,6 +732,7 @@ func (f *fleet) pending() int {
 }
 
 func TestPollsGiveWayToBacklog(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, f *fleet) {
 		target, lookups, refused := sharedLimit(rate.NewLimiter(6, 6).Allow)
 		target.PerSecond = 5
@@ -773,6 +778,7 @@ func TestPollsGiveWayWhileBothAreThrottled(t *testing.T) {
 // The polls that a batch leaves behind run into the service's limit, and so get some new requests
 // turned away.
 func TestPollsCatchUpAfterBatch(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, f *fleet) {
 		limiter := rate.NewLimiter(10, 10)
 		target, _, refused := sharedLimit(limiter.Allow)
@@ -829,6 +835,7 @@ func TestPollsKeepUpWithSteadyLoad(t *testing.T) {
 }
 
 func TestPollsGiveWayToSlowBacklogOnlyAfterFailure(t *testing.T) {
+	testenv.Long(t)
 	for _, serviceLimit := range []rate.Limit{rate.Inf, 2.5} {
 		simulate(t, func(t *testing.T, f *fleet) {
 			target, lookups, refused := sharedLimit(rate.NewLimiter(serviceLimit, 3).Allow)

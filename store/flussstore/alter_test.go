@@ -88,6 +88,7 @@ func TestAddColumnOnTheFake(t *testing.T) {
 }
 
 func TestAddColumnOnFluss(t *testing.T) {
+	testenv.Long(t)
 	c := flusstest.SharedCluster(t)
 	admin := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{c.Bootstrap()}})
 	o := newTable(t, c.Bootstrap(), flussstore.Options{SQLTables: true})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 )
@@ -112,6 +113,7 @@ func TestDueIndexerError(t *testing.T) {
 
 // Silence is measured on the reader's own clock, from when it first read the last heartbeat.
 func TestHeartbeatSilence(t *testing.T) {
+	testenv.Long(t)
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		other := another(t, fake)
 		beat := func(st *flussstore.Store, id string) []store.Incarnation {

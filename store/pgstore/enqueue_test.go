@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
@@ -159,6 +160,7 @@ func pagesOf(t *testing.T, c *pgx.Conn, sql string) int {
 // The cost of a new job doesn't grow with the log, although the session has made its plans while
 // the log was empty.
 func TestEnqueueManyJobs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := run(t, "autovacuum = off")
 	for _, analyzed := range []bool{false, true} {
@@ -184,6 +186,7 @@ func TestEnqueueManyJobs(t *testing.T) {
 
 // The cost of an intent, in pages that the server reads, doesn't grow with its job.
 func TestEnqueueLongJob(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := run(t, "autovacuum = off")
 	schema := migrate(t, s)

@@ -97,6 +97,7 @@ func TestAppendStandbyWaitCanceled(t *testing.T) {
 }
 
 func TestLoadSplitBrain(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := run(t)
 	schema := migrate(t, s)
@@ -241,6 +242,7 @@ func dialing(t *testing.T, resolve func() *pgtest.Server) *pgxpool.Pool {
 
 // After a failover, the database's name leads to a standby for a while.
 func TestOnOutcomeLeavesStandby(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	primary := run(t)
 	schema := migrate(t, primary)
@@ -268,6 +270,7 @@ func TestOnOutcomeLeavesStandby(t *testing.T) {
 
 // A planned switchover makes the old primary read-only, and leaves its connections open.
 func TestAppendLeavesReadOnlyServer(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	old := run(t)
 	schema := migrate(t, old)

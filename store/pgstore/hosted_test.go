@@ -15,6 +15,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -121,6 +122,7 @@ func TestRestartBehindPgBouncer(t *testing.T) {
 }
 
 func TestFailoverBehindPgBouncer(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := run(t)
 	schema := migrate(t, s)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
@@ -14,6 +15,7 @@ import (
 // The buffers that Due reads don't grow with the backlog, whether or not its target has
 // room. The store makes its plans while the log is empty, as it does after a first deployment.
 func TestDueCost(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := run(t, "autovacuum = off", "shared_preload_libraries = 'pg_stat_statements'")
 	url := s.URL("postgres")

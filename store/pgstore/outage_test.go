@@ -16,12 +16,14 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/outage"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/worker"
 )
 
 func TestOutageOfService(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := share(t)
 	outage.Run(t, open(t, asRole(s.URL("postgres")), migrate(t, s)))
@@ -41,6 +43,7 @@ func TestStopReleasesJobs(t *testing.T) {
 
 // A program closes its worker and then its log, and both must fit into one grace period.
 func TestShutdownWhileServerIsSilent(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := share(t)
 	var silent atomic.Bool

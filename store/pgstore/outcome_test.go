@@ -16,6 +16,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -185,6 +186,7 @@ func TestOnOutcomeSharedRows(t *testing.T) {
 
 // A statement that ignores the context is canceled on the server, which frees the outcome's row.
 func TestOnOutcomeStatementHangs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := share(t)
 	schema := undeliveredLog(t, s, 1)

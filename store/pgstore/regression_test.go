@@ -12,6 +12,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -148,6 +149,7 @@ func TestAppendWhileLogHasNoRow(t *testing.T) {
 // name moves to a standby, which is promoted three seconds later. No event is lost, so nothing
 // needs a review.
 func TestSwitchoverKeepsReceipt(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	primary := run(t)
 	schema := migrate(t, primary)

@@ -35,6 +35,7 @@ func (s patientStore) Append(ctx context.Context, job string, after store.Head, 
 // The view actions reads the events without the library. On random histories, it must agree
 // with the library.
 func TestActionsView(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := share(t)
 	ctx := t.Context()

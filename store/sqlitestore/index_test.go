@@ -189,6 +189,7 @@ func TestIndexZeroedSector(t *testing.T) {
 
 // A flipped bit can turn one valid entry into another, so a few cases remain undetected.
 func TestIndexFlippedBit(t *testing.T) {
+	testenv.Long(t)
 	testenv.Sweep(t)
 	t.Parallel()
 	flips := 100

@@ -7,10 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/test/outage"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 func TestOutageOfService(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	log, err := sqlitestore.Open(t.Context(), filepath.Join(t.TempDir(), "log.db"), nil)
 	require.NoError(t, err)

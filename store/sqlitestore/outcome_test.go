@@ -12,6 +12,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/intentlog/intentlog/internal/test/sqltest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -40,6 +41,7 @@ func (l lines) Write(p []byte) (int, error) {
 // Nothing can interrupt a statement that runs without a context. It is still reported, and Close
 // returns.
 func TestOnOutcomeStatementHangs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	logged := make(lines, 1)

@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -164,6 +165,7 @@ func testCancellation(t *testing.T, db *sql.DB, log store.WorkerStore, cancel fu
 
 // The row is still ready after a rollback, but the outcome shows that the payment was stopped.
 func TestCancelPaymentRolledBack(t *testing.T) {
+	testenv.Long(t)
 	db, log := sharedPostgres(t)
 	for id, want := range map[string]receipt.Reason{"not_recorded": receipt.ReasonExpired, "turned_away": receipt.ReasonCanceled} {
 		t.Run(id, func(t *testing.T) {

@@ -27,6 +27,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/test/proctest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -285,6 +286,7 @@ func TestCheckoutRefusedCapture(t *testing.T) {
 }
 
 func TestCheckoutStored500(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t).start()
 		require.True(t, s.click("A", "capture_500"))
@@ -325,6 +327,7 @@ func TestCheckoutStored500IsListedAsAutomaticAtFirst(t *testing.T) {
 }
 
 func TestCheckoutOutage(t *testing.T) {
+	testenv.Long(t)
 	for _, outage := range []string{"refused", "503", "responses_lost"} {
 		for _, next := range []string{"A", "B", ""} { // the order that the customer pays afterward, if any
 			t.Run(outage+"/reservation/then_"+cmp.Or(next, "leaves"), func(t *testing.T) {
@@ -398,6 +401,7 @@ func runShop(ctx context.Context, file, stripeURL string) error {
 }
 
 func TestCheckoutKilled(t *testing.T) {
+	testenv.Long(t)
 	exe, err := os.Executable()
 	require.NoError(t, err)
 

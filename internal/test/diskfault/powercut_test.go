@@ -82,6 +82,7 @@ func TestPowerCut(t *testing.T) {
 
 // The simulated power cut detects missing syncs, so TestPowerCut can fail.
 func TestPowerCutWithoutSync(t *testing.T) {
+	testenv.Long(t)
 	testenv.Feature(t, testenv.Ptrace, traceable)
 	testenv.Feature(t, testenv.Root, mountable)
 	s := newFixture(t)

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 
 func TestExplore(t *testing.T) {
 	for _, via := range []api{viaDo, viaRun, viaRecover} {
-		for _, s := range setups(via) {
+		for _, s := range setups(t, via) {
 			t.Run(s.String(), func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) { explore(t, s) })
@@ -29,7 +29,7 @@ func TestExplore(t *testing.T) {
 }
 
 // setups returns what to explore for one API.
-func setups(via api) []setup {
+func setups(t *testing.T, via api) []setup {
 	var all []setup
 	switch {
 	case testenv.RaceDetector():
@@ -37,8 +37,10 @@ func setups(via api) []setup {
 		all = []setup{{key: true}, {lookup: true, judged: true}}
 	case *long:
 		all = longSetups()
-	default:
+	case testenv.Unhurried(t):
 		all = quickSetups()
+	default:
+		all = slices.DeleteFunc(quickSetups(), setup.isSlow)
 	}
 
 	if via == viaRecover { // It has no InDoubt.
@@ -66,6 +68,10 @@ func contracts() []setup {
 // pending, paid, failed or returned independently of the first. That multiplies the number of
 // states.
 func (s setup) isLarge() bool { return s.judged && (s.repeatable || (s.settles && s.lookup)) }
+
+// isSlow reports whether a setup takes seconds, as most do if they have both a retry and objects to
+// judge.
+func (s setup) isSlow() bool { return s.isLarge() || (s.judged && (s.key || s.forced || s.resends)) }
 
 // quickSetups returns the 33 small contracts, the two simplest large ones, and a sample of the
 // options.

@@ -67,6 +67,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestStopAndKill(t *testing.T) {
+	testenv.Long(t)
 	requireJava(t)
 	for name, end := range map[string]func(*Process){
 		"stop": func(p *Process) { p.Stop(t.Context()) },
@@ -83,6 +84,7 @@ func TestStopAndKill(t *testing.T) {
 }
 
 func TestStopIgnored(t *testing.T) {
+	testenv.Long(t)
 	requireJava(t)
 	p := startSleeper(t, `Runtime.getRuntime().addShutdownHook(new Thread(() -> {
 		try { Thread.sleep(600_000); } catch (InterruptedException e) {} }));`+sleeper)
@@ -93,6 +95,7 @@ func TestStopIgnored(t *testing.T) {
 }
 
 func TestAwaitAfterExit(t *testing.T) {
+	testenv.Long(t)
 	requireJava(t)
 	p, err := Start(Command{
 		Name: "short-lived", Class: source(t, `System.out.println("giving up");`), Log: filepath.Join(t.TempDir(), "log"),
@@ -106,6 +109,7 @@ func TestAwaitAfterExit(t *testing.T) {
 // TestStartParentKilled runs itself as a child that starts a JVM and makes a
 // scratch directory, and then dies in a way that runs none of its cleanup.
 func TestStartParentKilled(t *testing.T) {
+	testenv.Long(t)
 	if os.Getenv("JVM_TEST_CHILD") != "" {
 		dir, _, err := Scratch("intentlog-jvm-test-")
 		require.NoError(t, err)

@@ -33,6 +33,7 @@ func query(t *testing.T, s *pgtest.Server, sql string) string {
 }
 
 func TestStartAfterStop(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := pgtest.Run(t, &pgtest.Options{Conf: []string{"wal_level = logical", "max_connections = 17"}})
 	require.Equal(t, "logical", query(t, s, "SHOW wal_level"))
@@ -55,6 +56,7 @@ func TestStartAfterStop(t *testing.T) {
 }
 
 func TestStandby(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := pgtest.Run(t, nil)
 	query(t, s, "CREATE TABLE t AS SELECT 7 AS n")
@@ -77,6 +79,7 @@ func TestStartInvalidConf(t *testing.T) {
 // TestStartProgramKilled runs itself as a child that starts a server and dies
 // in a way that runs none of its cleanup.
 func TestStartProgramKilled(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	if os.Getenv("PGTEST_CHILD") != "" {
 		s := pgtest.Run(t, nil)
