@@ -22,13 +22,13 @@ import (
 //
 // Every Lookup must follow two rules:
 //
-//   - Only the service's own "not found" is an absence. A gateway or a mistyped path gives a 404
-//     too, so look for the service's error code.
+//   - Only the service's own "not found" is an absence: an empty list, or a 404 with its error
+//     code. A gateway or a mistyped path gives a 404 too, and a missing list isn't an empty one.
 //   - The object must belong to this request. Compare its key and a field that nobody edits, such
-//     as the amount. If they differ, wrap [ReasonUnexpectedResponse], which asks for a review at
-//     once. Don't return ErrRejected, which would say that this action had no effect.
-//     Alternatively, set the receipt's Key and Digest from the object, and the library compares
-//     each one that isn't empty.
+//     as the amount. If they differ, or several objects match, wrap [ReasonUnexpectedResponse],
+//     which asks for a review at once. Don't return ErrRejected, which would say that this action
+//     had no effect. Alternatively, set the receipt's Key and Digest from the object, and the
+//     library compares each one that isn't empty.
 //
 // A Lookup returns one of the following:
 //
@@ -70,7 +70,7 @@ import (
 //     tenant's. Put the account's header in the intent, so that [Request.Get] sends it too, or give
 //     each tenant a target.
 //   - Returning ErrAbsent based on data that lags behind the service's writes, such as a search
-//     index.
+//     index, or on a list that hides some objects, such as closed tickets.
 //   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key
 //     contains a slash, and many routers answer 404 to it even if it is escaped. Put the key in the
 //     query, or set HTTP.Key to [UUIDKey] and take any key in the body from [Contract.Key].
@@ -152,11 +152,11 @@ type Contract struct {
 	// that froze just before sending. If Lookup returns [ErrAbsent] after that time, the request is
 	// known to have had no effect, and the library sends it again.
 	//
-	// The Lookup must find every kind of request that you send to the target, or return
-	// [ReasonNoLookup] for those that it can't. Otherwise a request that took effect is repeated,
-	// or reported as having had none. As a safeguard, the library stops trusting ErrAbsent once a
-	// resend gets a 2xx or 3xx that the contract doesn't describe. The action is then held with
-	// [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
+	// The Lookup must find every kind of request that you send to the target, even after its object
+	// was moved, merged, archived or deleted, or else return [ReasonNoLookup]. Otherwise a request
+	// that took effect is repeated, or reported as having had none. As a safeguard, the library
+	// stops trusting ErrAbsent once a resend gets a 2xx or 3xx that the contract doesn't describe.
+	// The action is then held with [ReasonUnexpectedResponse], unless Target.InDoubt abandons it.
 	//
 	// SettlesWithin counts from the recorded end of the request. After a crash, that is when a
 	// Worker takes the job over, or when a decision about it is first applied, even a HoldUnknown.

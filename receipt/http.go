@@ -290,7 +290,7 @@ func (h HTTP) checkKey() error {
 }
 
 // UUIDKey returns an [HTTP.Key] function that derives a 36-character UUID from each action ID. Use
-// it for services that require UUIDs or limit the length of keys.
+// it for services that require UUIDs, limit the length of keys, or ignore their case.
 //
 // The library doesn't change a request's body or path, so a key in either must come from
 // [Contract.Key]. Otherwise the lookup asks for a key that the service has never seen, and with

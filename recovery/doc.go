@@ -69,15 +69,15 @@
 // meanwhile. Each loop should skip the decisions whose Intent.Target belongs to another.
 //
 // If the contract allows no retry, each request that is sent during an outage can need manual
-// review. Set the target's Ready, for example to an [intentlog.HealthCheck], and requests wait
-// unsent instead.
+// review. If it allows one, the retries fill the log. So set the target's Ready, for example to an
+// [intentlog.HealthCheck], and requests wait unsent instead.
 //
 // If a lookup fails, the decision is HoldUnknown, unless the contract declares the request
 // Repeatable or an operator has asked to resend it.
 //
-// You write the lookup. Only the service's own "not found" is an absence, so look for its error
-// code in a 404. And the object must belong to this request, so compare its key and its content.
-// See the example of [ReceiptLookup].
+// You write the lookup. Only the service's own "not found" is an absence: an empty list, or a 404
+// with its error code. And the object must belong to this request, so compare its key and its
+// content. See the example of [ReceiptLookup].
 //
 // # Outcomes
 //

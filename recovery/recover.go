@@ -41,7 +41,8 @@ type Options struct {
 	// The target's Timeout doesn't bound a streamed response, or a request that you send with
 	// [Claim.Do] or by yourself, so set Lease for those, wherever you pass Options. It must be at
 	// least a second. Unless it exceeds your longest request plus its Target.Ready, Recover may ask
-	// for a review of a request that is still running.
+	// for a review of a request that is still running. Recover reads no heartbeats, so the same
+	// goes for a Worker's request that outlasts its TakeoverAfter.
 	Lease time.Duration
 
 	// Alone declares that nothing else is using the log right now, neither another process nor

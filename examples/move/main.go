@@ -13,7 +13,8 @@
 // worker would send that request again although the service has forgotten the key.
 //
 // So before you run move, resolve all holds, let the workers finish their jobs and deliver their
-// outcomes, and stop every process that uses the log. Otherwise move refuses to start. If move is
+// outcomes, and stop every process that uses the log. Otherwise move fails. But it can't see a
+// process that uses package recovery on the new log, so don't start one there yet. If move is
 // interrupted, it is safe to run it again.
 //
 // When all jobs are copied, move renames the file to intents.db.moved. A process that still has

@@ -20,5 +20,6 @@
 //
 // A failed check shows that the contract is wrong, but passing doesn't prove that it is right: the
 // probe sends too few requests to find a rare bug. It covers KeyTTL and Lookup, and doesn't check
-// Replays, Repeatable or SettlesWithin, or what the lookup makes of a gateway's 404.
+// Replays, Repeatable or SettlesWithin, or what the lookup makes of a gateway's 404 or of an object
+// that was closed or deleted.
 package receipttest

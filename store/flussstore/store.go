@@ -81,9 +81,10 @@ var (
 // their requests again. Open warns of that. To accept the risk without a warning, set
 // Options.Require.Replicas to 1.
 //
-// If a bucket loses acknowledged events while the store is open, all later calls for that
-// bucket return store.ErrLogRegressed. Don't just restart your program: Open doesn't remember the
-// loss, so recovery can repeat requests that have already taken effect. Follow the [runbook] first.
+// If a bucket loses events that this store has written or read, all later calls for that bucket
+// return store.ErrLogRegressed. Other stores don't notice. Don't just restart your program: Open
+// doesn't remember the loss, so recovery can repeat requests that have already taken effect. Follow
+// the [runbook] first.
 //
 // A store that is only used for View, List and Count never writes to the cluster.
 //

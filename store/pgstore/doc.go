@@ -36,15 +36,16 @@
 // # Failover and restore
 //
 // A restore, or a failover to a lagging standby, can lose the record of requests that were already
-// sent. To detect this, each process remembers the last events that it wrote and read, and looks
-// for them on every new connection. If one is missing, the process returns [store.ErrLogRegressed]
+// sent. To detect this, each process remembers the last events that it wrote, and looks for them on
+// every new connection. If one is missing, the process's next call returns [store.ErrLogRegressed]
 // and records the loss in the log. From then on, [Open] returns the same error, and processes that
 // are already running get it at their next use of the log, until an operator has run intentctl
 // restored. They can't claim another request, or record the results of those that are in flight.
 //
-// The check has two blind spots. A loss goes unnoticed if every process that knew the lost events
-// has exited. And open connections don't notice a restore that empties and refills the same tables,
-// so stop your programs before restoring.
+// The check has two blind spots. A loss can go unnoticed until the process that wrote the lost
+// events uses the log again, and for good if it has exited: what recovery.Recover has merely read
+// isn't checked. And open connections don't notice a restore that empties and refills the same
+// tables, so stop your programs before restoring.
 //
 // Load and Append wait for synchronous standbys even when they store nothing, so they fail on the
 // old primary during a split brain. If the URL lists several hosts, add

@@ -26,7 +26,7 @@ type Options struct {
 	// Require is the minimum durability that the server must be configured for. By default, a
 	// single server without standbys is accepted. If a reload lowers the settings, or turns off
 	// fsync, the next append fails with [store.ErrNotDurableEnough], and so do later calls until
-	// that is undone.
+	// that is undone. Like any outage of the log, this can leave a few unsent requests for review.
 	Require Durability
 
 	// PgBouncer must be set when connecting through any pooler. The store then avoids prepared

@@ -78,7 +78,7 @@
 //
 // The files belong together, so in a container, mount their directory. On Linux, Open and New
 // refuse to write to a database that is mounted as a single file. If x.db, x.db-wal or x.db-shm is
-// deleted or replaced while the log is open, writes fail with [store.ErrLogRegressed].
+// deleted or replaced while the log is open, writes and scans fail with [store.ErrLogRegressed].
 //
 // Use [Store.Backup] to copy a log that is in use. The operations guide says how to [restore it].
 //

@@ -9,8 +9,9 @@
 //	go test ./internal/test/explorer -long -timeout 30m    # all 48 contracts, and more options
 //
 // The contracts are tried through Do, Run and package recovery. Fifteen are large, because a retry
-// can create a second object. Plain go test covers only two of those, and the race detector only
-// two contracts in all.
+// can create a second object. Without -long, two of those are covered, and only if
+// INTENTLOG_REQUIRE=time asks for the slow setups, as CI does. The race detector covers only two
+// contracts in all.
 //
 // Five variants each add one possibility to a contract that isn't large: two calls overlap, an
 // operator forces a retry, the intent expires, some workers lack ParseObject, or the target is
