@@ -4,11 +4,13 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
 )
 
 // lostOrder places an order whose request is lost on its way to a service without keys. It returns
@@ -80,6 +82,29 @@ func TestOutageWithdrawsEarlyReview(t *testing.T) {
 			require.NoError(t, s.outcome(job))
 		})
 	}
+}
+
+// The lookup finds nothing right after the request, but its decision waits for an hour behind
+// retries that hang. If it were recorded then, it would outlast an outage.
+func TestEarlyLookupIsNotRecordedLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		job, pass := s.lostOrder()
+		applyLate := func() error {
+			d := decisionOf(t, s.log, nil, s.options())
+			time.Sleep(time.Hour)
+			_, err := d.Apply(t.Context())
+			return err
+		}
+
+		require.ErrorIs(t, applyLate(), store.ErrConflict)
+		require.True(t, s.hold(job).AutoResolves)
+
+		// Even if every pass is that slow, the next one asks for the review.
+		require.Equal(t, "held: unsafe_retry", outcomeOf(applyLate()))
+		pass(true)
+		require.Equal(t, receipt.ReasonUnsafeRetry, s.hold(job).Reason)
+	})
 }
 
 func TestExpiryReplacesReviewDuringOutage(t *testing.T) {

@@ -71,6 +71,15 @@ func (f Facts) hasLateReview() bool {
 	return isLate && a.Hold.From == history.FromLookup && !AutoResolves(a.Hold.Reason, a.Hold.Manual)
 }
 
+// IsStaleReview reports whether a step would record a review that passes for a late one, although
+// its lookup was early. Recover makes all its lookups first, and behind retries that hang, a
+// decision can wait for an hour until it is applied.
+func (f Facts) IsStaleReview(step Step) bool {
+	isNewReview := step.Verb == Hold && !step.Recorded && step.From == history.FromLookup && !AutoResolves(step.Reason, step.Manual)
+	isLate := !f.mayBeSending() && f.Now.Sub(time.UnixMilli(f.Action.LastSendMS)) > lookupOutageWait
+	return isNewReview && isLate && f.requestAge() <= lookupOutageWait
+}
+
 // lookupPause returns how long a throttled lookup delays the action's next check.
 func (f Facts) lookupPause() time.Duration {
 	if !f.Lookup.isThrottled() {

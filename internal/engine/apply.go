@@ -125,7 +125,7 @@ func (s *resolver) recordPlanned(ctx context.Context, planned decide.Verb, head 
 		return nil, errOutdated
 	case next.Verb == decide.Send && planned == decide.Send && s.mayBegin(a):
 		return s.newClaim(a), nil
-	case next.Verb == decide.Send || next.Verb == decide.LookUp:
+	case next.Verb == decide.Send || next.Verb == decide.LookUp || s.facts(a).IsStaleReview(next):
 		return nil, errOutdated
 	case next.Verb == decide.Done:
 		return nil, nil // An append whose acknowledgment was lost has recorded the step.
