@@ -23,10 +23,11 @@ api = go run ./internal/test/api $(1) internal/test/api/intentlog.txt && \
 .PHONY: test lint vulnerabilities generate bench nightly sweeps soak comparison mutations fuzz slow-modules versions platforms
 .NOTPARALLEL:
 
-# The second command is for the simulations that are too slow with the race detector.
+# The first command is the README's, and includes the long tests if INTENTLOG_REQUIRE has "time", as
+# in CI. Those mostly simulate hours or wait for Java, so only make nightly repeats them with -race.
 test:
-	go test -race -timeout 45m ./...
-	go test -timeout 30m ./recovery ./worker
+	go test -timeout 45m ./...
+	INTENTLOG_REQUIRE=$(subst time,,$(INTENTLOG_REQUIRE)) go test -race -timeout 45m ./...
 	@$(call each,$(modules),go test ./...)
 
 # actionlint would also run shellcheck and pyflakes where they happen to be installed, and its result
@@ -57,13 +58,11 @@ bench:
 # The slow checks, which CI runs once a day. Each of them can also be run by itself.
 nightly: sweeps soak comparison mutations fuzz slow-modules versions platforms
 
-# The exhaustive versions of tests that normally run a sample: all random seeds, a fault at every
-# system call, more kills, and every supported version of Flink. These runs also cover the tests
-# that call testenv.Sweep, which the race detector skips.
+# The long tests with the race detector, and the exhaustive versions of tests that normally run a
+# sample: more random seeds, a fault at every system call, more kills, and every version of Flink.
 sweeps:
-	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -timeout 30m ./recovery ./worker ./examples/payouts
+	INTENTLOG_REQUIRE=$(INTENTLOG_REQUIRE),time go test -race -timeout 45m ./...
 	go test -timeout 30m ./worker -run '^TestOutageCost$$' -long
-	INTENTLOG_REQUIRE=time go test -timeout 30m ./store/flussstore -run '^TestRetention'
 	INTENTLOG_REQUIRE=time go test -timeout 30m ./internal/test/simulation -runs 1500
 	go test -timeout 30m ./internal/test/explorer -long
 	go test -timeout 60m -p 1 ./internal/test/diskfault ./store/sqlitestore ./examples/orders ./examples/flink ./internal/test/flinktest -long

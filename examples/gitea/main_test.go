@@ -24,6 +24,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/receipttest"
 	"github.com/intentlog/intentlog/recovery"
@@ -57,6 +58,7 @@ func TestMain(m *testing.M) {
 
 // The subtests share a server, because it takes seconds to start.
 func TestRealGitea(t *testing.T) {
+	testenv.Sweep(t)
 	needGitea(t)
 	s := startServer(t, "bleve")
 
@@ -214,6 +216,7 @@ func testRace(t *testing.T, s *server) {
 // The first 30 of 1,500 responses are lost. By the end of the run, findTicket can't reach those
 // tickets. This test uses a fake, because a real Gitea would take minutes.
 func TestManyJobs(t *testing.T) {
+	testenv.Sweep(t)
 	type issue struct {
 		Number int    `json:"number"`
 		Body   string `json:"body"`

@@ -17,6 +17,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -301,6 +302,7 @@ func TestGolden(t *testing.T) {
 
 // The rules that hold for every combination, also for those that the golden file leaves out.
 func TestInvariants(t *testing.T) {
+	testenv.Sweep(t)
 	anyResponse := column{values: append([]value{{"none", func(*Facts, *history.Action) {}}}, responses.values...)}
 	targets := column{values: []value{unsent, {"no target", func(f *Facts, _ *history.Action) { f.NoTarget = errReset }}}}
 	each(Facts{}, history.Action{}, []column{logs, anyResponse, lookups, expiries, contracts, settings, targets}, func(f Facts) string {

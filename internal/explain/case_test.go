@@ -20,6 +20,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/test/lookuptest"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -134,6 +135,7 @@ func TestCaseSafeUntil(t *testing.T) {
 
 // The advice for refused credentials is what the worker does.
 func TestAuthAdvice(t *testing.T) {
+	testenv.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		var renewed atomic.Bool
 		w := open(t, memstore.New(nil), intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {

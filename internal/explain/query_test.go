@@ -13,12 +13,14 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/test/holds"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
 )
 
 func TestQuery(t *testing.T) {
+	testenv.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		log := memstore.New(nil)
 		require.NoError(t, holds.Fill(t.Context(), log, 3000))

@@ -151,11 +151,13 @@ func sweep(t *testing.T, damage func(whole []byte, at int) []byte) {
 }
 
 func TestOpenTruncatedFile(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	sweep(t, func(whole []byte, at int) []byte { return whole[:at] })
 }
 
 func TestOpenFlippedByte(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	sweep(t, func(whole []byte, at int) []byte {
 		damaged := slices.Clone(whole)

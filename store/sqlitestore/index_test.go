@@ -55,6 +55,7 @@ func pagesRead(t *testing.T, db *sql.DB) (pages int) {
 
 // The pages that Due reads don't grow with the backlog, whether or not its target has room.
 func TestDueCost(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	st, db := openShared(t, filepath.Join(t.TempDir(), "log.db"))
 	add := func(target string, from, to, dueMS int) {
@@ -172,6 +173,7 @@ func enqueueBegins(ctx context.Context, db *sql.DB, job string) (begins bool) {
 }
 
 func TestIndexZeroedSector(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	const sector = 512
 	p := newPaidOrders(t)

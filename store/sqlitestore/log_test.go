@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog/internal/storeadmin"
+	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
@@ -110,6 +111,7 @@ func TestOpenReadOnlyDuringAppends(t *testing.T) {
 
 // Each damage is noticed, stops no other job, and can be purged.
 func TestLoadCorruptRows(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	const events = "intentlog_job_events"
 	for _, damage := range []string{

@@ -66,6 +66,7 @@ func TestOpenMountedDirectory(t *testing.T) {
 
 // In a container with a read-only root file system, SQLite has no place for temporary files.
 func TestCountReadOnlyRoot(t *testing.T) {
+	testenv.Sweep(t)
 	t.Parallel()
 	const volumeVariable, jobs = "SQLITESTORE_TEST_VOLUME", 30_000
 	volume := os.Getenv(volumeVariable)

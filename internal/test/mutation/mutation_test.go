@@ -9,10 +9,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/internal/test/testenv"
 )
 
 // Every mutation still matches the code, and names a test that exists.
 func TestApply(t *testing.T) {
+	testenv.Sweep(t)
 	mutations, err := load("../../..")
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(mutations), 30)

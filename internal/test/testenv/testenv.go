@@ -98,12 +98,12 @@ func Long(tb testing.TB) {
 	}
 }
 
-// Sweep skips a test that takes minutes under the race detector. The Makefile's target sweeps must
-// run the test's package, which it does without the detector.
+// Sweep skips a test under the race detector, which would take long and find nothing that other
+// tests don't. "make test" also runs every package without the detector.
 func Sweep(tb testing.TB) {
 	tb.Helper()
 	if RaceDetector() {
-		tb.Skip("too slow with the race detector; make nightly runs it without")
+		tb.Skip("too slow with the race detector; make test also runs it without")
 	}
 }
 
