@@ -1,7 +1,7 @@
 // Command mutation shows that the tests can fail. It applies known bugs to the library,
 // one at a time, and runs the test that must catch each.
 //
-//	go run ./internal/test/mutation             # all, about five minutes
+//	go run ./internal/test/mutation             # all, about ten minutes
 //	go run ./internal/test/mutation -run 404    # those whose description matches
 //	go run ./internal/test/mutation -v          # also how each test fails
 //
