@@ -84,6 +84,85 @@ func TestOutageWithdrawsEarlyReview(t *testing.T) {
 	}
 }
 
+// Recover asks about only a few of the orders before it gives up on the target. The others must
+// fare like those, and as they do with a Worker.
+func TestOutageWithManyReviews(t *testing.T) {
+	maintenance := func(*http.Request) *http.Response {
+		resp := tooManyRequests(time.Minute)
+		resp.StatusCode = http.StatusServiceUnavailable
+		return resp
+	}
+	for name, row := range map[string]struct {
+		reviewAfter time.Duration
+		failure     gateway
+		isKept      bool
+	}{
+		"timeouts":     {0, hang, false},
+		"maintenance":  {0, maintenance, false},
+		"rate limit":   {0, throttle("GET", time.Minute), true},
+		"late reviews": {time.Hour, hang, true},
+	} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			s.target.Contract.KeyTTL = 0
+			jobs := s.place("order", 60, errReset)
+			time.Sleep(row.reviewAfter)
+			require.NoError(t, s.recoverOnce(t.Context()))
+
+			healthy := s.gateway
+			s.gateway = row.failure
+			time.Sleep(time.Hour)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			for _, job := range jobs {
+				require.Equal(t, row.isKept, s.hold(job).Reason == receipt.ReasonUnsafeRetry, job)
+			}
+
+			s.gateway = healthy
+			time.Sleep(time.Hour)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			for _, job := range jobs {
+				require.Equal(t, receipt.ReasonUnsafeRetry, s.hold(job).Reason, job)
+			}
+		})
+	}
+}
+
+func TestExpiryReplacesManyReviews(t *testing.T) {
+	withBothAPIs(t, "", func(t *testing.T, s *shop) {
+		s.target.Contract.KeyTTL = 0
+		s.expires = time.Now().Add(30 * time.Minute)
+		jobs := s.place("order", 60, errReset)
+		require.NoError(t, s.recoverOnce(t.Context()))
+
+		s.gateway = hang
+		time.Sleep(time.Hour)
+		require.NoError(t, s.recoverOnce(t.Context()))
+		for _, job := range jobs {
+			require.Equal(t, receipt.ReasonExpired, s.hold(job).Reason, job)
+			require.NotContains(t, s.hold(job).Message, "no record", job)
+		}
+	})
+}
+
+// Otherwise a hold would change whenever its lookup is skipped in one pass and made in the next.
+func TestSkippedLookupKeepsOtherHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.target.Contract.KeyTTL = 0
+		s.target.Contract.Lookup = finds(receipt.ReasonNoLookup, 0)
+		jobs := s.place("order", 100, errReset)
+		require.NoError(t, s.recoverOnce(t.Context()))
+
+		s.target.Contract.Lookup = finds(errReset, 10*time.Second)
+		for range 2 { // The second pass also skips lookups that failed in the first.
+			time.Sleep(time.Hour)
+			require.NoError(t, s.recoverOnce(t.Context()))
+			for _, job := range jobs {
+				require.NotContains(t, s.hold(job).Message, "skipped")
+			}
+		}
+	})
+}
+
 // The lookup finds nothing right after the request, but its decision waits for an hour behind
 // retries that hang. If it were recorded then, it would outlast an outage.
 func TestEarlyLookupIsNotRecordedLate(t *testing.T) {

@@ -24,21 +24,27 @@ type Lookups struct {
 	timeout time.Duration
 
 	mu         sync.Mutex
-	unanswered map[string]int // in a row, by target
+	unanswered map[string]streak // by target
+}
+
+// A streak describes the lookups that a target has left unanswered in a row.
+type streak struct {
+	count    int
+	isOutage bool // the last one met an outage rather than a rate limit
 }
 
 // NewLookups returns a Lookups. timeout limits each lookup, and zero selects the default.
 func NewLookups(timeout time.Duration) *Lookups {
-	return &Lookups{timeout: cmp.Or(timeout, maxLookup), unanswered: map[string]int{}}
+	return &Lookups{timeout: cmp.Or(timeout, maxLookup), unanswered: map[string]streak{}}
 }
 
-// ask looks up an open action, or counts its lookup as throttled if the target has stopped
-// answering.
+// ask looks up an open action, unless the target has stopped answering.
 func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
 	// An operator's resend goes out even if the lookup fails, so this is the last chance to find
 	// the effect.
-	if l.hasStopped(s.req.Target) && !s.facts(a).Allowed() {
-		s.lookup = &decide.Result{Reason: receipt.ReasonThrottled, Err: errNotAsked}
+	if unanswered := l.streakOf(s.req.Target); unanswered.count >= maxUnanswered && !s.facts(a).Allowed() {
+		s.lookup = unanswered.skip(a)
+		s.askedAt = s.journal.clock.earliest()
 		return
 	}
 
@@ -47,22 +53,33 @@ func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
 	timedOut := time.Since(begun) >= l.timeout || isTimeout(s.lookup.Err)
 
 	// A shorter pause may well be over before the next lookup.
-	l.note(s.req.Target, s.lookup.Failed() && (timedOut || s.lookup.RetryAfter > time.Second))
+	l.note(s.req.Target, s.lookup.Reason, s.lookup.Failed() && (timedOut || s.lookup.RetryAfter > time.Second))
 }
 
-func (l *Lookups) hasStopped(target string) bool {
+// skip returns the result of a lookup that isn't made. It counts as throttled, which leaves a hold
+// as it is and so costs no event. But a review that a lookup recorded must learn of an outage, or
+// an early "no record" would outlast it.
+func (s streak) skip(a *history.Action) *decide.Result {
+	isReview := a.Status == history.Held && !decide.AutoResolves(a.Hold.Reason, a.Hold.Manual)
+	if s.isOutage && isReview && a.Hold.From == history.FromLookup {
+		return &decide.Result{Reason: receipt.ReasonTransport, Err: errNotAsked}
+	}
+	return &decide.Result{Reason: receipt.ReasonThrottled, Err: errNotAsked}
+}
+
+func (l *Lookups) streakOf(target string) streak {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.unanswered[target] >= maxUnanswered
+	return l.unanswered[target]
 }
 
-func (l *Lookups) note(target string, isUnanswered bool) {
+func (l *Lookups) note(target string, reason receipt.Reason, isUnanswered bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if isUnanswered {
-		l.unanswered[target]++
+		l.unanswered[target] = streak{count: l.unanswered[target].count + 1, isOutage: reason != receipt.ReasonThrottled}
 	} else {
-		l.unanswered[target] = 0
+		delete(l.unanswered, target)
 	}
 }
 
