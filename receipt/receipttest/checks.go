@@ -2,11 +2,14 @@ package receipttest
 
 import (
 	"fmt"
+	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -94,13 +97,14 @@ func checkDifferentPayload(p *probe) (result, string) {
 	r, first := p.createEffect()
 
 	changed := r
-	changed.Intent.Payload = p.newRequest().Intent.Payload
+	changed.Intent.Payload = p.otherPayload(r)
 	other := p.send(changed)
 	retry := p.sendWithRetries(r)
 
 	switch n := effects(); {
 	case p.isNotOne(n):
-		return failed, fmt.Sprintf("%d effects for one key: the different payload was processed as a new request", n)
+		return failed, fmt.Sprintf("%d effects for one key: the different payload was processed as a new request; "+
+			"if the key is in the payload, see Options.Request", n)
 	case isReceipt(other):
 		return failed, "the different payload was accepted, probably by replaying the first response. That doesn't affect retries, " +
 			"which repeat the recorded payload. But if you reuse an action ID for a different request, after its job was deleted " +
@@ -110,6 +114,22 @@ func checkDifferentPayload(p *probe) (result, string) {
 		return failed, "the different payload replaced the first request"
 	}
 	return p.judgeRetry(retry, "the result is "+describe(other))
+}
+
+// otherPayload returns the payload of a new request. If no header carries the key, the service may
+// read it from a JSON or form body, so that gets the key of r, unless nothing else would differ.
+func (p *probe) otherPayload(r receipt.Request) []byte {
+	other := p.newRequest()
+	if p.http != nil && httpcall.KeyHeader(p.target.Contract) != "" {
+		return other.Intent.Payload
+	}
+
+	keys := strings.NewReplacer(other.Key, r.Key, url.QueryEscape(other.Key), url.QueryEscape(r.Key))
+	payload := keys.Replace(string(other.Intent.Payload))
+	if payload == string(r.Intent.Payload) {
+		return other.Intent.Payload
+	}
+	return []byte(payload)
 }
 
 // checkConcurrent checks that only one of several concurrent requests with the same key takes

@@ -32,7 +32,7 @@ func ExampleProbe() {
 	fmt.Print(report)
 	// Output:
 	// FAIL  repeated request: 2 effects after sending one request twice
-	// FAIL  same key, different payload: 3 effects for one key: the different payload was processed as a new request
+	// FAIL  same key, different payload: 3 effects for one key: the different payload was processed as a new request; if the key is in the payload, see Options.Request
 	// FAIL  concurrent requests: 9 effects after 8 concurrent requests
 	// skip  delayed request: set Options.Delay
 	// skip  lookup during a request: the contract has no Lookup

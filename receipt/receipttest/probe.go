@@ -30,8 +30,9 @@ type Options struct {
 	// case the service truncates it.
 	//
 	// If the intent has its own idempotency key in a header, the probe uses that key, as your
-	// program would. Each ID and each key must be new to the service on each run, so include both n
-	// and something random.
+	// program would. If the key goes in the payload, set the contract's HTTP.KeyHeader to "-", take
+	// the key from [receipt.Contract.Key], and vary another field too. Each ID and each key must be
+	// new to the service on each run, so include both n and something random.
 	Request func(n int) intent.Intent
 
 	// Effects returns the total number of effects in the service, including pending ones. Count

@@ -1,10 +1,14 @@
 package receipttest_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -319,6 +323,71 @@ func TestProbeKeepsOwnKey(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, works, report.Lookup, report.String())
+	}
+}
+
+// The service reads the key from the body, so another request's payload would be a new request.
+func TestProbeKeyInPayload(t *testing.T) {
+	for _, isForm := range []bool{false, true} {
+		for v, keyTTL := range map[violation]time.Duration{honest: retention, perPayload: 0} {
+			report, err := probe(t, v, func(target *intentlog.Target, opts *receipttest.Options) {
+				target.Contract.HTTP.KeyHeader = "-"
+				target.Contract.HTTP.Check = func(receipt.Request) error { return nil }
+				target.Transport = keyInBody{target.Transport}
+				opts.Request = func(n int) intent.Intent {
+					job := fmt.Sprint("order-", n)
+					in := intent.POST("", "", map[string]any{"key": job + "/charge", "amount": n})
+					if isForm {
+						in.Payload = fmt.Appendf(nil, "key=%s%%2Fcharge&amount=%d", job, n)
+					}
+					return in.WithAction(job, "charge")
+				}
+			})
+			require.NoError(t, err)
+			require.Equal(t, keyTTL, report.KeyTTL, report.String())
+		}
+	}
+}
+
+// keyInBody makes the service take a request's key from its JSON or form body.
+type keyInBody struct{ next http.RoundTripper }
+
+func (k keyInBody) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodPost {
+		body, _ := io.ReadAll(r.Body)
+		form, _ := url.ParseQuery(string(body))
+		fields := struct{ Key string }{form.Get("key")}
+		_ = json.Unmarshal(body, &fields)
+
+		r = r.Clone(r.Context())
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		r.Header.Set("Idempotency-Key", fields.Key)
+	}
+	return k.next.RoundTrip(r)
+}
+
+// The probe must not hide that the service ignores the contract's header, or mistake a repeated
+// payload for a different one.
+func TestProbeKeyInPayloadMisused(t *testing.T) {
+	for name, row := range map[string]struct {
+		header string
+		price  int
+	}{
+		"ignored header":       {"Idempotency-Key", 1},
+		"only the key differs": {"-", 0},
+	} {
+		report, err := probe(t, honest, func(target *intentlog.Target, opts *receipttest.Options) {
+			target.Contract.HTTP.KeyHeader = row.header
+			target.Contract.HTTP.Check = func(receipt.Request) error { return nil }
+			target.Transport = keyInBody{target.Transport}
+			opts.Request = func(n int) intent.Intent {
+				job := fmt.Sprint("order-", n)
+				return intent.POST("", "", map[string]any{"key": job + "/charge", "amount": n * row.price}).WithAction(job, "charge")
+			}
+		})
+		require.NoError(t, err, name)
+		require.Zero(t, report.KeyTTL, name)
+		require.Contains(t, report.String(), "if the key is in the payload, see Options.Request", name)
 	}
 }
 
