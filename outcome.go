@@ -68,8 +68,7 @@ func (h Hold) LogValue() slog.Value {
 // other hold whose Recorded is long ago has stalled, and needs its cause fixed instead. A Worker
 // reports both through its OnHold.
 //
-// Decision.Apply also returns a HeldError for a confirmed action that has a duplicate or fails an
-// audit.
+// Decision.Apply also returns a HeldError for a confirmed action that has a duplicate.
 //
 // Don't retry under another name, because the request could then take effect twice. That is true
 // even if MayHaveArrived is false: no request has been processed so far, but recovery will send one

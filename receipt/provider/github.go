@@ -31,7 +31,8 @@ import (
 // The lookup finds a new issue or pull request among the latest 1,000, and a comment among the
 // first 3,000 of its issue. The request's title or body must contain the action's ID as a separate
 // word, for example in an HTML comment. The object must have the same title and body, and the
-// token's user as its author. With an installation token, any app counts as the author.
+// token's user as its author. With an installation token, any app counts as the author. The lookup
+// stops at the first match, so it doesn't notice a duplicate.
 //
 // Sources: https://docs.github.com/en/rest/using-the-rest-api/troubleshooting-the-rest-api,
 // https://docs.github.com/en/rest/using-the-rest-api/rate-limits-for-the-rest-api and

@@ -25,7 +25,7 @@ import (
 // The request must name the channel by its ID, and one of the values in its metadata's
 // event_payload must be the action's ID. The message must have the same metadata, and come from the
 // token's user or bot. The token needs the scope to read the channel's history, such as
-// channels:history.
+// channels:history. The lookup stops at the first match, so it doesn't notice a duplicate.
 //
 // Sources: https://docs.slack.dev/apis/web-api/ and
 // https://docs.slack.dev/reference/methods/chat.postMessage.
