@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	compare = flag.Bool("compare", false, "run TestComparison, which takes about ten minutes")
+	compare = flag.Bool("compare", false, "run TestComparison, which takes 5 to 20 minutes")
 	seed    = flag.Uint64("seed", 1, "selects the faults of TestComparison")
 )
 
@@ -38,7 +38,7 @@ var (
 // asks for no review.
 func TestComparison(t *testing.T) {
 	if !*compare {
-		t.Skip("it takes about ten minutes; run it with -compare")
+		t.Skip("it takes 5 to 20 minutes; run it with -compare")
 	}
 	needGitea(t)
 
