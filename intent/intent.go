@@ -51,8 +51,9 @@ type Intent struct {
 	// Header is recorded, and sent with every attempt. It must not contain credentials. Those are
 	// added when the request is sent, by Target.Auth or by the request passed to Claim.Do.
 	//
-	// If it has an Idempotency-Key, or the header that the contract names in HTTP.KeyHeader, that
-	// value becomes the action's key. It must be the same every time the intent is built.
+	// If it has the header that the contract names in HTTP.KeyHeader, by default Idempotency-Key,
+	// that value becomes the action's key. It must be the same every time the intent is built. If
+	// KeyHeader is "-", no header sets the key.
 	Header http.Header `json:"-"`
 
 	// Payload is the request body, of at most [MaxPayload] bytes.

@@ -29,8 +29,8 @@ type Options struct {
 	// the built-in GitHub, Slack and S3 contracts do. Make it as long as your longest real ID, in
 	// case the service truncates it.
 	//
-	// If the intent has its own idempotency key in a header, the probe uses that key, as your
-	// program would. If the key goes in the payload, set the contract's HTTP.KeyHeader to "-", take
+	// If the intent has its own idempotency key in the contract's HTTP.KeyHeader, the probe uses
+	// that key, as your program would. If the key goes in the payload, set KeyHeader to "-", take
 	// the key from [receipt.Contract.Key], and vary another field too. Each ID and each key must be
 	// new to the service on each run, so include both n and something random.
 	Request func(n int) intent.Intent
