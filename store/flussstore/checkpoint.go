@@ -175,17 +175,18 @@ func (s *Store) saveIfGrownLocked(b *bucket) {
 // renewalAge returns the age at which a checkpoint is renewed, even if the bucket has hardly grown.
 func (s *Store) renewalAge() time.Duration { return s.retention / 8 }
 
-// needsFinalCheckpoint reports whether Close must write a checkpoint. If it always did, a cron job
-// with nothing to do would copy all of the bucket's jobs every minute.
+// needsFinalCheckpoint reports whether the last checkpoint won't do for the next process. If Close
+// always wrote one, a cron job with nothing to do would copy all of the bucket's jobs every minute.
 func (s *Store) needsFinalCheckpoint(b *bucket) bool {
 	isOld := s.checkpointAge(b) >= s.renewalAge()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return isOld || b.savedNext == 0 || s.hasGrownLocked(b) || s.altered != nil
+	return isOld || b.savedNext == 0 || b.savedNext < b.minCheckpoint || s.hasGrownLocked(b) || s.altered != nil
 }
 
-// saveFinal writes a checkpoint of a bucket's end, unless the store has not used the bucket.
+// saveFinal reads a bucket to its end and writes a checkpoint if one is needed, unless the store
+// has not used the bucket.
 func (s *Store) saveFinal(ctx context.Context, b *bucket) error {
 	s.mu.Lock()
 	used := b.restored
@@ -197,7 +198,7 @@ func (s *Store) saveFinal(ctx context.Context, b *bucket) error {
 	s.mu.Lock()
 	saved := b.last.Next <= b.savedNext
 	s.mu.Unlock()
-	if saved {
+	if saved || !s.needsFinalCheckpoint(b) {
 		return nil
 	}
 	return s.save(ctx, b)

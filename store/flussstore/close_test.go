@@ -3,6 +3,7 @@ package flussstore_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"testing"
 	"time"
 
@@ -45,6 +46,64 @@ func TestCloseKeepsRecentCheckpoint(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A checkpoint has only the offsets of an ended job's events. If the job is then continued, the
+// next process needs those events, which can expire long before the checkpoint does.
+func TestCloseCheckpointsContinuedJob(t *testing.T) {
+	for name, row := range map[string]struct {
+		result   error // of the last action
+		isKilled bool  // its sender is another process, which never closes the log
+		open     int
+	}{
+		"stays open":    {result: io.ErrUnexpectedEOF, open: 1},
+		"ends again":    {},
+		"sender killed": {result: io.ErrUnexpectedEOF, isKilled: true, open: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+				send := func(st *flussstore.Store, name string, result error) {
+					bank := intentlog.Target{Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+						return nil, result
+					}}
+					_, err := recovery.Send(t.Context(), st, intent.POST("bank", "/"+name, 1).WithAction("order", name), bank, nil)
+					require.Equal(t, result == nil, err == nil, err)
+				}
+				requireOpen := func(st *flussstore.Store, want int) {
+					decisions, err := recovery.Recover(t.Context(), st, nil, nil)
+					require.NoError(t, err)
+					require.Len(t, decisions, want)
+					for _, d := range decisions {
+						require.NotEqual(t, receipt.ReasonCorruptHistory, d.Reason)
+					}
+				}
+
+				cronRun(t, fake, func(st *flussstore.Store) { send(st, "authorize", nil) })
+				authorized := fake.End(logPath, 0)
+				time.Sleep(7 * day)
+				cronRun(t, fake, func(st *flussstore.Store) { send(st, "capture", nil) })
+				time.Sleep(7 * day)
+				cronRun(t, fake, func(st *flussstore.Store) { requireOpen(st, 0) })
+
+				cronRun(t, fake, func(st *flussstore.Store) {
+					requireOpen(st, 0)
+					if row.isKilled {
+						st = another(t, fake)
+						defer st.Kill()
+					}
+					send(st, "refund", row.result)
+				})
+
+				checkpoints := fake.End(checkpointPath(fake), 0)
+				cronRun(t, fake, func(st *flussstore.Store) { requireOpen(st, row.open) })
+				require.Equal(t, checkpoints, fake.End(checkpointPath(fake), 0), "an idle run still writes none")
+
+				time.Sleep(11 * day) // less than twice the retention
+				fake.Trim(logPath, 0, authorized)
+				cronRun(t, fake, func(st *flussstore.Store) { requireOpen(st, row.open) })
+			})
+		})
+	}
 }
 
 // Each run reads the log before it first writes, and ends before its work in the background does.

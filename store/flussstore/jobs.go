@@ -32,6 +32,9 @@ type jobs struct {
 	// An ended job that took longer than maxSpanMS stays in open, because the TTL could remove its
 	// first events before its retention is over. Zero means no limit.
 	maxSpanMS int64
+	// A checkpoint that ends before this offset may rely on events that expire long before it does.
+	// See [jobs.continuesOldSummary].
+	minCheckpoint int64
 
 	stale      []*job // jobs whose index entry must be derived
 	staleSize  int    // the approximate size of their new events, in bytes
@@ -125,6 +128,10 @@ func (m *jobs) add(k key, r *logRecord) *job {
 		return nil
 	}
 
+	if m.continuesOldSummary(j, r) {
+		m.minCheckpoint = r.offset + 1
+	}
+
 	detach(&r.Event)
 	j.lastMS = max(j.lastMS, r.CommitMS) // the clock of a new leader may be behind
 	if j.Events == 0 {
@@ -146,6 +153,20 @@ func (m *jobs) add(k key, r *logRecord) *job {
 	m.markStale(j)
 	m.staleSize += sizeOf(r.Record)
 	return j
+}
+
+// continuesOldSummary reports whether r continues a job that began more than half the retention
+// ago, and of which a checkpoint may have only a summary.
+//
+// A summary leaves the job's events in the log, where they outlast its retention. But a new action
+// starts that period over, so the next checkpoint must copy them before the TTL removes them. The
+// job needn't be a summary in this store, because another process may have written the checkpoint.
+func (m *jobs) continuesOldSummary(j *job, r *logRecord) bool {
+	return j.Events > 0 && !m.isTooLongForSummary(j) && r.CommitMS-j.firstMS > m.maxSpanMS/2
+}
+
+func (m *jobs) isTooLongForSummary(j *job) bool {
+	return m.maxSpanMS > 0 && j.lastMS-j.firstMS > m.maxSpanMS
 }
 
 // addOpen adds a job to the open jobs, which must not contain it yet.
@@ -191,7 +212,7 @@ func (m *jobs) setIndex(k key, j *job, x store.Index, waitStart time.Time) {
 			x.Since = time.UnixMilli(j.lastMS)
 		}
 		m.setEntry(j, store.Entry{Job: j.name(), Events: j.Events, Index: x, Due: dueAfter(waitStart, x.Wait)}, false)
-	case m.maxSpanMS > 0 && j.lastMS-j.firstMS > m.maxSpanMS:
+	case m.isTooLongForSummary(j):
 		j.lingers = true
 		m.setEntry(j, store.Entry{}, false)
 	default:

@@ -215,9 +215,10 @@ const closeTimeout = 10 * time.Second
 
 // Close implements [store.Store]. The outcome of appends in flight is unknown.
 //
-// If the log has a retention and the store has written to it, Close first renews a checkpoint that
-// is older than an eighth of the retention, and returns an error if that fails. That can take up to
-// 20 seconds. A Worker or recovery.Recover must still run again within twice the retention.
+// If the log has a retention and the store has written to it, Close first writes a checkpoint if
+// one is due, as it is after an eighth of the retention, and returns an error if that fails. That
+// can take up to 20 seconds. A Worker or recovery.Recover must still run again within twice the
+// retention.
 func (s *Store) Close() (err error) {
 	if s.closed.Swap(true) {
 		return store.ErrClosed
@@ -243,10 +244,8 @@ func (s *Store) closeBucket(b *bucket) error {
 	defer cancel()
 
 	_ = s.reindex(ctx, b) // Until then, the jobs that other processes have ended count as open.
-	if s.needsFinalCheckpoint(b) {
-		if err := s.saveFinal(ctx, b); err != nil {
-			return err
-		}
+	if err := s.saveFinal(ctx, b); err != nil {
+		return err
 	}
 
 	// The rest only saves later processes time and memory, so a failure is merely logged. A run
