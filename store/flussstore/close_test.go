@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -133,6 +135,37 @@ func TestCloseFinishesBackgroundWork(t *testing.T) {
 
 		const blocksPerRun = 17
 		require.EqualValues(t, 3*blocksPerRun, fake.End(endedPath(fake), 0), "no run is written twice, or in part")
+	})
+}
+
+// The next process starts from the checkpoint that was written last, so the one that follows a run
+// must not be behind those that other processes have written meanwhile.
+func TestCloseCatchesUpAfterRun(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		var meanwhile sync.WaitGroup
+		cronRun(t, fake, func(st *flussstore.Store) {
+			for n := range 20 {
+				job := fmt.Sprint("order-", n)
+				_, err := st.Append(t.Context(), job, store.Head{}, call(job, store.Head{}, store.Completed), store.Index{State: store.Ended})
+				require.NoError(t, err)
+			}
+			st.SetRunSize(10)
+
+			other := another(t, fake)
+			fake.SetHook(on(wire.API_PRODUCE_LOG, flusstest.Action{Delay: 100 * time.Millisecond}))
+			meanwhile.Go(func() {
+				time.Sleep(500 * time.Millisecond)
+				_, err := other.Append(t.Context(), "late", store.Head{}, call("late", store.Head{}), store.Index{State: store.Active})
+				assert.NoError(t, err)
+				other.Kill()
+			})
+		})
+		meanwhile.Wait()
+
+		fake.Trim(logPath, 0, fake.End(logPath, 0))
+		h, err := another(t, fake).Load(t.Context(), "late")
+		require.NoError(t, err)
+		require.NotZero(t, h.Events)
 	})
 }
 

@@ -32,8 +32,7 @@ type jobs struct {
 	// An ended job that took longer than maxSpanMS stays in open, because the TTL could remove its
 	// first events before its retention is over. Zero means no limit.
 	maxSpanMS int64
-	// A checkpoint that ends before this offset may rely on events that expire long before it does.
-	// See [jobs.continuesOldSummary].
+	// Close must replace a checkpoint that ends before this offset; see [jobs.continuesOldSummary].
 	minCheckpoint int64
 
 	stale      []*job // jobs whose index entry must be derived
@@ -161,6 +160,9 @@ func (m *jobs) add(k key, r *logRecord) *job {
 // A summary leaves the job's events in the log, where they outlast its retention. But a new action
 // starts that period over, so the next checkpoint must copy them before the TTL removes them. The
 // job needn't be a summary in this store, because another process may have written the checkpoint.
+//
+// A younger job is safe. Half a retention, the eighth for which Close keeps a checkpoint, and the
+// longest pause of two retentions add up to less than the TTL of three.
 func (m *jobs) continuesOldSummary(j *job, r *logRecord) bool {
 	return j.Events > 0 && !m.isTooLongForSummary(j) && r.CommitMS-j.firstMS > m.maxSpanMS/2
 }

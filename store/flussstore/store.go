@@ -210,15 +210,15 @@ func (s *Store) checkStart(ctx context.Context, b *bucket) error {
 	return s.follow(ctx, b, 0)
 }
 
-// closeTimeout limits each of the final writes that Close makes.
+// closeTimeout limits the final checkpoint. With a run, Close may take twice as long.
 const closeTimeout = 10 * time.Second
 
 // Close implements [store.Store]. The outcome of appends in flight is unknown.
 //
 // If the log has a retention and the store has written to it, Close first writes a checkpoint if
-// one is due, as it is after an eighth of the retention, and returns an error if that fails. That
-// can take up to 20 seconds. A Worker or recovery.Recover must still run again within twice the
-// retention.
+// one is due, as it is after an eighth of the retention, and returns an error if that fails. It
+// also finishes its background work, and so can take up to 20 seconds. A Worker or recovery.Recover
+// must still run again within twice the retention.
 func (s *Store) Close() (err error) {
 	if s.closed.Swap(true) {
 		return store.ErrClosed
@@ -258,6 +258,7 @@ func (s *Store) closeBucket(b *bucket) error {
 	hasUnsavedRun := b.writtenRuns > b.savedRuns
 	s.mu.Unlock()
 	if err == nil && hasUnsavedRun { // Otherwise the next process might write that run again.
+		_ = s.poll(ctx, b) // This checkpoint supersedes any that others have written during the run.
 		err = s.save(ctx, b)
 	}
 	if err != nil {
