@@ -193,8 +193,16 @@ type Contract struct {
 	// An ID that has only zeros and hyphens counts as none.
 	//
 	// Setting it also declares that the service answers in JSON, so a web page with status 200, as
-	// from a wrong URL, doesn't count as a success, unless ParseObject or HTTP.ParseResponse
-	// accepts it.
+	// from a wrong URL, doesn't count as a success. Neither does a 2xx response that has no ID and
+	// reports a failure, which is held with [ReasonUnclearRefusal]. A body reports a failure if its
+	// top level, or an object on the way to the ID, has one of these:
+	//
+	//   - "error", "errors", "error_code" or "userErrors", unless its value is null, false, 0, "0"
+	//     or empty.
+	//   - false as the value of "ok", of "success", or of the next field on the way to the ID.
+	//
+	// Other errors with status 200 pass for successes. A ParseObject, or a verdict of
+	// HTTP.ParseResponse, replaces both checks.
 	//
 	// If it is empty, receipts have a reference only if one of the contract's functions sets it.
 	Reference string

@@ -10,6 +10,7 @@ import (
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // Judge applies the contract to a response, and returns what it proves about the one request that
@@ -28,7 +29,8 @@ import (
 //  3. HTTP.ParseResponse decides, unless it returns nil and nil.
 //  4. A stream or a gRPC call that ends in an error proves nothing.
 //  5. A 2xx status is a receipt. But if the contract has a Reference and no ParseObject, a web page
-//     proves nothing.
+//     proves nothing, and neither does a body that has no ID and reports a failure; see
+//     [Contract.Reference].
 //  6. A status in HTTP.FinalStatuses is [ErrRejected].
 //  7. A 307 or 308 is [ErrRedirect].
 //  8. A 409 is [ErrInFlight] if the request has a KeyTTL.
@@ -115,12 +117,8 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 		if err := httpbody.StreamError(resp.Header, resp.Body); err != nil {
 			return withMessage(reasonOfStream(err), "%v", err)
 		}
-
-		// A Reference shows that the service answers in JSON. Many web applications answer any
-		// other URL with a page.
-		if c.Reference != "" && c.ParseObject == nil && httpbody.IsPage(resp.Header.Get("Content-Type"), resp.Body) {
-			return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page instead of JSON; check the URL (Target.Base and the intent's path), "+
-				"or accept the page in HTTP.ParseResponse", status)
+		if c.Reference != "" && c.ParseObject == nil {
+			return c.doubtSuccess(resp)
 		}
 		return nil
 	case slices.Contains(c.HTTP.FinalStatuses, status):
@@ -134,6 +132,38 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 		return statusError(resp, ReasonUnclearRefusal)
 	}
 	return statusError(resp, reasonOfStatus(resp.StatusCode))
+}
+
+// doubtSuccess returns an error if a 2xx response doesn't look like a success, for a contract that
+// describes successes only by their Reference.
+func (c Contract) doubtSuccess(resp Response) error {
+	// A Reference shows that the service answers in JSON. Many web applications answer any other
+	// URL with a page.
+	if httpbody.IsPage(resp.Header.Get("Content-Type"), resp.Body) {
+		return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page instead of JSON; check the URL (Target.Base and the intent's path), "+
+			"or accept the page in HTTP.ParseResponse", resp.StatusCode)
+	}
+
+	// Neither sign is enough by itself. Many successes have no ID, as after a merge or a deletion,
+	// and an object that was created may come with warnings in "errors".
+	if !ids.IsZeroReference(c.referenceIn(resp.Body)) {
+		return nil
+	}
+	field, message := httpbody.Failure(resp.Body, c.Reference)
+	if field == "" {
+		return nil
+	}
+
+	// A hold's message is clipped to 256 bytes, so leave room for the advice.
+	const maxQuote = 120
+	if message != "" {
+		message = strings.ToValidUTF8(message[:min(len(message), maxQuote)], "") + "; "
+	}
+
+	// A refusal is never sent again without a decision. An unexpected response would be, for as long
+	// as the contract allows retries, and would count against the circuit breaker.
+	return withMessage(ReasonUnclearRefusal, "status %d: %s%q reports a failure, and there is no ID; use HTTP.ParseResponse to decide such responses",
+		resp.StatusCode, message, field)
 }
 
 // JudgeObject applies ParseObject and Reference to the service's object in found.Body. It returns a

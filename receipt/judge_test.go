@@ -144,6 +144,92 @@ func TestJudgeBodyOmitted(t *testing.T) {
 	}
 }
 
+func TestJudgeErrorWithStatus200(t *testing.T) {
+	for _, row := range []struct {
+		reference, body string
+		field           string // the one that the error names; empty for a receipt
+	}{
+		{"data.create.id", `{"errors":[{"message":"no such board"}]}`, "errors"},
+		{"data.create.id", `{"data":{"create":null},"errors":[{}]}`, "errors"},
+		{"data.create.item.id", `{"data":{"create":{"item":null,"userErrors":[{"message":"too long"}]}}}`, "data.create.userErrors"},
+		{"data.create.item.id", `{"data":{"create":{"success":false}}}`, "data.create.success"},
+		{"data.create.id", `{"data":{"create":false}}`, "data.create"},
+		{"items.0.id", `{"items":[{"error":true}]}`, "items.0.error"},
+		{"result", `{"result":false}`, "result"},
+		{"id", " {\n \"ok\" : false \n} ", "ok"},
+		{"id", `{"error":"denied"}`, "error"},
+		{"id", `{"error":{"code":0}}`, "error"},
+		{"id", `{"error_code":-1}`, "error_code"},
+		{"id", `{"error_code":1e999}`, "error_code"},
+		{"id", `{"id":null,"error_code":"E7"}`, "error_code"},
+		{"id", `{"id":0,"success":false}`, "success"},
+		{"id", `{"id":"00000000-0000-0000-0000-000000000000","success":false}`, "success"},
+
+		// Nothing reports a failure.
+		{"id", `{"merged":true}`, ""},
+		{"id", `{"merged":false}`, ""},
+		{"id", `{"errors":[]}`, ""},
+		{"id", `{"error_code":0}`, ""},
+		{"id", `{"error":null,"errors":[ ],"error_code":0.0,"userErrors":{ }}`, ""},
+		{"id", `{"error":false,"errors":"","error_code":"0","ok":true,"success":null}`, ""},
+		{"id", `{"id":0}`, ""},
+		{"id", `null`, ""},
+		{"id", ``, ""},
+		{"id", `error`, ""},
+		{"result", `{"result":true}`, ""},
+
+		// The failure is elsewhere.
+		{"id", `{"last_run":{"error":"timeout"}}`, ""},
+		{"items.0.id", `{"items":[{},{"error":true}]}`, ""},
+
+		// There is an ID, or the contract names none.
+		{"id", `{"id":7,"errors":["a label was ignored"]}`, ""},
+		{"data.id", `{"data":{"id":"a","ok":false},"error":"partial"}`, ""},
+		{"", `{"error":"denied"}`, ""},
+	} {
+		got, err := receipt.Contract{Reference: row.reference}.Judge(receipt.Request{}, response(200, row.body))
+		if row.field == "" {
+			require.NoError(t, err, row.body)
+			continue
+		}
+		require.Nil(t, got, row.body)
+		require.Equal(t, "(unclear_refusal)", verdict(err), row.body)
+		require.ErrorContains(t, err, strconv.Quote(row.field)+" reports a failure", row.body)
+	}
+}
+
+func TestJudgeErrorWithStatus200DefersToParsers(t *testing.T) {
+	failure := response(200, `{"errors":["denied"]}`)
+	returning := func(r *receipt.Receipt, err error) receipt.Contract {
+		c := receipt.Contract{Reference: "id"}
+		c.HTTP.ParseResponse = func(receipt.Request, receipt.Response) (*receipt.Receipt, error) { return r, err }
+		return c
+	}
+	require.Equal(t, "receipt", judge(returning(&receipt.Receipt{}, nil), failure))
+	require.Equal(t, "rejected", judge(returning(nil, receipt.ErrRejected), failure))
+	require.Equal(t, "unprocessed", judge(returning(nil, receipt.ErrUnprocessed), failure))
+	require.Equal(t, "(unclear_refusal)", judge(returning(nil, nil), failure))
+
+	parsing := receipt.Contract{Reference: "id", ParseObject: func(receipt.Request, []byte) (string, error) { return "", nil }}
+	require.Equal(t, "receipt", judge(parsing, failure))
+}
+
+func TestJudgeErrorWithStatus200Message(t *testing.T) {
+	const advice = " reports a failure, and there is no ID; use HTTP.ParseResponse to decide such responses"
+	for body, want := range map[string]string{
+		`{"errors":[{"message":"no such board"}]}`:                    `status 200: no such board; "errors"`,
+		`{"data":{"create":{"userErrors":[{"message":"too long"}]}}}`: `status 200: too long; "data.create.userErrors"`,
+		`{"data":false,"message":"no access"}`:                        `status 200: no access; "data"`,
+		`{"data":{"ok":false},"message":"no access"}`:                 `status 200: no access; "data.ok"`,
+		`{"ok":false}`: `status 200: "ok"`,
+		`{"error":"x` + strings.Repeat("é", 300) + `"}`: "status 200: x" + strings.Repeat("é", 59) + `; "error"`,
+	} {
+		_, err := receipt.Contract{Reference: "data.create.id"}.Judge(receipt.Request{}, response(200, body))
+		require.EqualError(t, err, want+advice)
+		require.LessOrEqual(t, len(err.Error()), 256, "a hold keeps only that much")
+	}
+}
+
 func TestJudgeObject(t *testing.T) {
 	for _, row := range []struct {
 		parsed    string // the reference from ParseObject

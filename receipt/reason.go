@@ -28,7 +28,7 @@ const (
 	ReasonUnsafeRetry    Reason = "unsafe_retry"    // the service has no record, but the contract doesn't allow a retry
 	ReasonNoLookup       Reason = "no_lookup"       // the contract has no lookup, or its lookup can't decide
 	ReasonKeyExpired     Reason = "key_expired"     // the service may have deleted the idempotency key
-	ReasonUnclearRefusal Reason = "unclear_refusal" // an error status, or a state of the object, that the contract doesn't list as final
+	ReasonUnclearRefusal Reason = "unclear_refusal" // an error response, or a state of the object, that the contract doesn't list as final
 	ReasonForbidden      Reason = "forbidden"       // status 403, and the contract doesn't allow a retry
 	ReasonRetryRejected  Reason = "retry_rejected"  // one request was rejected, but another may have arrived
 	ReasonOverdue        Reason = "overdue"         // the action has been pending for longer than the contract's PendingLimit

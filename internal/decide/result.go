@@ -14,6 +14,7 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -310,7 +311,7 @@ func checked(got *receipt.Receipt, r receipt.Request) (*receipt.Receipt, error) 
 	own.By = Clip(own.By)
 	// The log stores text. A reference that it would change could never equal the recorded one.
 	own.Reference = strings.ToValidUTF8(own.Reference, "\uFFFD")
-	if strings.Trim(own.Reference, "0-") == "" { // The zero value of a number or a UUID names no object.
+	if ids.IsZeroReference(own.Reference) {
 		own.Reference = ""
 	}
 	return &own, nil

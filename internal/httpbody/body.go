@@ -151,7 +151,7 @@ func Message(body []byte) string {
 }
 
 func jsonMessage(object map[string]json.RawMessage, depth int) string {
-	for _, name := range []string{"message", "Message", "error_description", "description", "detail", "error", "errors", "title", "reason"} {
+	for _, name := range []string{"message", "Message", "error_description", "description", "detail", "error", "errors", "userErrors", "title", "reason"} {
 		value := bytes.TrimSpace(object[name])
 		var text string
 		if json.Unmarshal(value, &text) == nil && text != "" {

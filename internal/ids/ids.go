@@ -60,6 +60,10 @@ func CheckSame(action, job, name string) error {
 	return nil
 }
 
+// IsZeroReference reports whether a service's ID names no object, because it is empty or the zero
+// value of a number or a UUID.
+func IsZeroReference(reference string) bool { return strings.Trim(reference, "0-") == "" }
+
 // Split returns the job and the name in an action ID. The job is empty if the ID has no
 // slash.
 func Split(action string) (job, name string) {
