@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -294,6 +295,77 @@ func TestLookupOmitsMethodOverride(t *testing.T) {
 			time.Sleep(time.Hour)
 			require.NoError(t, s.recoverOnce(t.Context()))
 			require.Equal(t, []string{"GET[] [acme]", "POST[DELETE] [acme]"}, requests)
+		})
+	}
+}
+
+// A small server answers one lookup at a time, in two seconds, and doesn't notice that a client has
+// left. Eight at once need 16 seconds.
+func TestLookupTimeoutSaysToRaiseIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		jobs := s.place("order", 20, errReset)
+		for _, job := range jobs {
+			s.charges[job+"/charge"] = 1
+		}
+
+		var freeAt time.Time
+		s.gateway = func(r *http.Request) *http.Response {
+			s.mu.Lock()
+			turn := max(time.Until(freeAt), 0) + 2*time.Second
+			freeAt = time.Now().Add(turn)
+			s.mu.Unlock()
+
+			select {
+			case <-time.After(turn):
+			case <-r.Context().Done():
+			}
+			return nil
+		}
+
+		decisions, err := recovery.Recover(t.Context(), s.log, nil, s.options())
+		require.NoError(t, err)
+		held := slices.DeleteFunc(decisions, func(d recovery.Decision) bool { return d.Kind == recovery.Reconcile })
+		require.NotEmpty(t, held)
+		for _, d := range held {
+			require.Contains(t, d.Message, "raise Options.LookupTimeout")
+		}
+
+		time.Sleep(time.Minute)
+		s.lookupTimeout = 17 * time.Second
+		require.NoError(t, s.recoverOnce(t.Context()))
+		s.requirePaidWithin(0, jobs)
+	})
+}
+
+func TestLookupTimeoutAdviceSurvivesClipping(t *testing.T) {
+	long := strings.Repeat("the details are long ", 20)
+	for name, row := range map[string]struct {
+		lookup    receipt.Lookup
+		hasAdvice bool
+	}{
+		"stops in time":       {finds(errors.New(long), 10*time.Second), true},
+		"ignores its context": {finds(errors.New(long), 15*time.Second), true},
+		"has its own limit":   {finds(context.DeadlineExceeded, time.Second), false},
+	} {
+		withBothAPIs(t, name, func(t *testing.T, s *shop) {
+			// The refusal's own message stays, and leaves little room for that of the lookup.
+			s.place("order", 1, fmt.Errorf("%s: %w", long, receipt.ReasonUnclearRefusal))
+			s.target.Contract.Lookup = row.lookup
+			defer time.Sleep(time.Minute) // for the lookup that ignores its context
+
+			var err error
+			advice := "raise Options.LookupTimeout"
+			if s.usesWorker {
+				advice = "raise Target.Timeout"
+				actions, _ := s.openWorker().RunOnce(t.Context())
+				require.Len(t, actions, 1)
+				err = actions[0].Err
+			} else {
+				_, err = decisionOf(t, s.log, nil, s.options()).Apply(t.Context())
+			}
+			require.ErrorContains(t, err, "lookup: ")
+			require.Equal(t, row.hasAdvice, strings.Contains(err.Error(), advice), err)
 		})
 	}
 }

@@ -49,7 +49,7 @@ func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
 	}
 
 	begun := time.Now()
-	s.lookUp(ctx, a, l.timeout)
+	s.lookUp(ctx, a, l.timeout, "Options.LookupTimeout")
 	timedOut := time.Since(begun) >= l.timeout || isTimeout(s.lookup.Err)
 
 	// A shorter pause may well be over before the next lookup.

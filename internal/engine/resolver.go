@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -186,7 +187,7 @@ func (s *resolver) lookUpWhenAllowed(ctx context.Context, a *history.Action) err
 	a = s.journal.state.Action(s.action)
 	ctx, detach := s.engine.requestContext(ctx)
 	defer detach()
-	s.lookUp(ctx, a, s.lookupTimeout(a))
+	s.lookUp(ctx, a, s.lookupTimeout(a), "Target.Timeout")
 	return nil
 }
 
@@ -196,9 +197,15 @@ func (s *resolver) lookupTimeout(a *history.Action) time.Duration {
 	return max(maxLookup, s.facts(a).LeaveTimeForRetry(s.svc.Timeout))
 }
 
-// lookUp asks the service about the action.
-func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.Duration) {
+// lookUp asks the service about the action. option names the setting that can raise timeout.
+func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.Duration, option string) {
+	begun := time.Now()
 	s.prepareLookup(a)(ctx, timeout)
+
+	// The advice comes first, because a hold's message may have room for only the start of this one.
+	if s.lookup.Failed() && time.Since(begun) >= timeout {
+		s.lookup.Err = fmt.Errorf("timed out; if it needs longer, raise %s: %w", option, s.lookup.Err)
+	}
 }
 
 // prepareLookup reads what a lookup needs from the journal. The function that it returns makes the
