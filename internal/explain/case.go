@@ -188,6 +188,10 @@ func (c *Case) describeCheck(f decide.Facts) {
 // running.
 const LoopKeepsSchedule = "A program with its own recovery loop keeps to its schedule instead."
 
+// CheckMayFail qualifies the promise of a check by another process, which doesn't record every
+// lookup that fails.
+const CheckMayFail = "A check that fails may leave no trace, so don't take an unchanged hold for a new result."
+
 // CheckNow can be used in place of a decision. It asks a worker to check the hold now.
 const CheckNow = "check"
 

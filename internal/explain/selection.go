@@ -171,7 +171,7 @@ func (t *Tally) Notes() (notes []string) {
 	switch {
 	case t.Saved == 0:
 	case s.Decision == CheckNow:
-		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+LoopKeepsSchedule)
+		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+LoopKeepsSchedule, CheckMayFail)
 	default:
 		notes = append(notes, IfWrong(s.Decision, "the service"))
 	}

@@ -162,7 +162,22 @@ type Result struct {
 // necessary. If jobs is empty, it makes one pass over all jobs that nobody is processing, and
 // doesn't wait. found may be called concurrently.
 func (r *Runner) RunOnce(ctx context.Context, jobs []string, found func(Result)) error {
-	return r.each(ctx, jobs, func(job string) { _ = r.recoverJob(ctx, job, len(jobs) > 0, nil, found) })
+	report := func(result Result) {
+		found(result)
+		if observe, ok := ctx.Value(observerKey{}).(func(Result)); ok {
+			observe(result)
+		}
+	}
+	return r.each(ctx, jobs, func(job string) { _ = r.recoverJob(ctx, job, len(jobs) > 0, nil, report) })
+}
+
+type observerKey struct{}
+
+// WithObserver returns a context that makes [Runner.RunOnce] pass its results to observe too. That
+// lets the console learn whether a lookup has failed, which neither the log nor a Worker's results
+// always show.
+func WithObserver(ctx context.Context, observe func(Result)) context.Context {
+	return context.WithValue(ctx, observerKey{}, observe)
 }
 
 // each calls fn concurrently for the given jobs, or for all jobs with an open action.

@@ -2,14 +2,19 @@ package webui
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"net/http"
 	"strings"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/runner"
+	"github.com/intentlog/intentlog/receipt"
 )
 
 // check asks a worker to check one hold, or those of a list, with the service now.
@@ -19,30 +24,74 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 		return srv.applyToList(w, r, f)
 	}
 
-	f.Notice = "A running worker will check it, if it is still on hold. Reload the page to see the result."
-	if srv.worker == nil {
-		s, err := srv.selectHolds(r.Context(), &f)
-		if err != nil {
-			return err
-		}
-		tally := s.MakeDue(r.Context(), srv.log, func(int) {})
-		if tally.Saved == 0 {
-			f.Notice = "No check was requested. " + strings.Join(tally.Notes(), " ")
-		}
-	} else if srv.recoverNow(r.Context(), f.Job) {
-		f.Notice = "Checked just now. The page shows the result."
+	if srv.worker != nil {
+		f.Notice = srv.checkNotice(srv.recoverNow(r.Context(), f.Job))
+		return srv.job(w, r, f.Job, f)
+	}
+
+	s, err := srv.selectHolds(r.Context(), &f)
+	if err != nil {
+		return err
+	}
+	f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.CheckMayFail
+	if tally := s.MakeDue(r.Context(), srv.log, func(int) {}); tally.Saved == 0 {
+		f.Notice = "No check was requested. " + strings.Join(tally.Notes(), " ")
 	}
 	return srv.job(w, r, f.Job, f)
 }
 
-// recoverNow runs the worker on a job, and reports whether it finished in time. The timeout keeps a
-// slow service from blocking the page. The worker still completes any request that it has started,
-// and Run takes care of the rest.
-func (srv *server) recoverNow(ctx context.Context, job string) bool {
+// recoverNow runs the worker on a job, and returns the result for the last action that it reached.
+// The timeout keeps a slow service from blocking the page. The worker still completes any request
+// that it has started, and Run takes care of the rest.
+func (srv *server) recoverNow(ctx context.Context, job string) runner.Result {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	_, err := srv.worker.RunOnce(ctx, job)
-	return err == nil
+
+	var last runner.Result
+	ctx = runner.WithObserver(ctx, func(result runner.Result) { last = result })
+	if _, err := srv.worker.RunOnce(ctx, job); err != nil {
+		return runner.Result{Err: err} // The worker may still be running, so don't read last.
+	}
+	return last
+}
+
+// checkNotice tells the operator how a check went.
+//
+// A failed lookup often leaves the hold as it is, with an old "no record" as its message. An
+// operator who took that for the result of this check could resend a request that has since arrived.
+func (srv *server) checkNotice(result runner.Result) string {
+	const checked = "Checked just now. The page shows the result."
+	const outdated = " What the page says about the service may be out of date."
+
+	lookup := result.Lookup
+	var kind, message string // Only the message can quote a payload.
+	switch {
+	case errors.Is(result.Err, context.DeadlineExceeded):
+		return "This check didn't finish in time." + outdated
+	case result.Err != nil:
+		kind = "the worker could not finish it"
+		message = result.Err.Error()
+	case !result.Status.Open():
+		return checked
+	case result.NoTarget != nil:
+		kind = "this program's target is missing, or can't handle the request"
+		message = decide.ErrorText(result.NoTarget, "")
+	case lookup.Failed() && lookup.Reason != receipt.ReasonUnclearRefusal: // That reason is an answer.
+		kind = string(lookup.Reason)
+		if status := lookup.Response.StatusCode; status != 0 {
+			kind = fmt.Sprint("status ", status)
+		}
+		message = lookup.Message()
+	case lookup == nil && result.Decision != decide.Send && result.Request.MayHaveArrived:
+		return "The service was not asked, perhaps because this program's contract has no Lookup." + outdated
+	default:
+		return checked
+	}
+
+	if srv.HidePayloads || message == "" {
+		message = kind
+	}
+	return "This check failed: " + explain.Line(message, 256) + "." + outdated
 }
 
 // decide records a decision for one job, or for the holds of a list.

@@ -177,10 +177,12 @@ func TestCheck(t *testing.T) {
 		_, page := ask(t, d, "/job?id=order-2", nil)
 		_, page = ask(t, d, "/check", formOf(page))
 		require.Contains(t, page, "A running worker will check it")
+		require.Contains(t, page, "A check that fails may leave no trace")
 		require.Equal(t, 1, due())
 		_, page = ask(t, d, "/list", nil)
 		_, page = ask(t, d, "/check", formOf(page, "scope", "all", "count", "", "why", ""))
 		require.Contains(t, page, "8 checks requested, 2 skipped</h1>")
+		require.Contains(t, page, "A check that fails may leave no trace")
 		require.Equal(t, 8, due())
 	})
 }
