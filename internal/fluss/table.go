@@ -246,6 +246,10 @@ func (t *Table) ServerSettings(ctx context.Context) (all []map[string]string, er
 	if err != nil {
 		return nil, err
 	}
+	if len(r.replicas) == 0 {
+		r.stale.Store(true) // Otherwise an idle table might never see its servers return.
+		return nil, fmt.Errorf("read the settings of the servers: %w: no server with a replica is running", errNoResponse)
+	}
 
 	responses := make([]wire.ClusterConfigsResponse, len(r.replicas))
 	errs := make([]error, len(r.replicas))

@@ -290,6 +290,34 @@ func TestAppendLoweredDurability(t *testing.T) {
 	})
 }
 
+// While every server with a replica is down, the cluster's metadata names none to ask.
+func TestDurabilitySurvivesOutage(t *testing.T) {
+	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
+		fake.SetHook(on(wire.API_DESCRIBE_CLUSTER_CONFIGS, flusstest.Action{Edit: func(m proto.Message) {
+			m.(*wire.ClusterConfigsResponse).Settings = []*wire.Setting{{Key: new("log.replica.min-in-sync-replicas-number"), Value: new("2")}}
+		}}))
+		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{
+			Create: true, Replicas: 3, Dial: fake.Dial, Require: flussstore.Durability{MinISR: 2},
+		})
+		require.NoError(t, err)
+		defer st.Close()
+		before := st.Durability()
+
+		// The read makes the client fetch that metadata. The check follows while the server is still down.
+		opened := time.Now()
+		fake.Stop(0)
+		briefly, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err = st.Load(briefly, "job")
+		require.Error(t, err)
+		time.Sleep(time.Until(opened.Add(70 * time.Second)))
+		fake.Start(0)
+
+		begin(t, st, "job")
+		require.Equal(t, before, st.Durability())
+	})
+}
+
 func TestDurabilityMixedServers(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Tablets: 3}, func(t *testing.T, fake *flusstest.Fake) {
 		settings := map[string][2]string{fake.Tablet(0): {"2", "1"}, fake.Tablet(1): {"3", "10"}, fake.Tablet(2): {"2", "5"}}
