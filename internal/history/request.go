@@ -177,10 +177,12 @@ func readable(payload []byte) bool {
 	return utf8.Valid(payload) && bytes.IndexByte(payload, 0) < 0
 }
 
-// ParseRequest decodes the result of [Request.Encode]. The payload is a copy.
+// ParseRequest decodes the result of [Request.Encode]. The payload is a copy. So is the target,
+// because limits and warnings remember it for a long time, and would keep all of detail in memory.
 func ParseRequest(action, detail string) (Request, error) {
 	r, body, err := parseRequest(detail)
 	r.Action = action
+	r.Target = strings.Clone(r.Target)
 	r.Payload = []byte(body)
 
 	// Check only the syntax. Intent.Check would apply today's rules for credentials to an old
@@ -208,7 +210,7 @@ func ParseRequest(action, detail string) (Request, error) {
 	return r, nil
 }
 
-// targetOf returns the target of a recorded request, without decoding the rest.
+// targetOf returns a copy of the target of a recorded request, without decoding the rest.
 func targetOf(detail string) string {
 	line, ok := strings.CutPrefix(detail, docMagic+docVersion+" ")
 	if !ok {
@@ -219,7 +221,7 @@ func targetOf(detail string) string {
 	if target == "-" {
 		return ""
 	}
-	return target
+	return strings.Clone(target)
 }
 
 // parseRequest decodes a request. The body is a substring of detail if possible.
