@@ -51,7 +51,7 @@ func locate(path string) (string, error) {
 		return "", err
 	}
 	if openNoFollow != 0 && info.Mode().Perm()&0o002 != 0 && info.Mode()&os.ModeSticky == 0 {
-		return "", fmt.Errorf("directory %s is world-writable: restrict its mode or choose another", dir)
+		return "", fmt.Errorf("directory %s is world-writable: use a subdirectory with mode 0700, or restrict its mode", dir)
 	}
 	return filepath.Join(dir, filepath.Base(abs)), nil
 }

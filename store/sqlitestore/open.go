@@ -236,21 +236,6 @@ var errNoTables = fmt.Errorf("%w: the database has no table intentlog_log: check
 
 // createTables creates the log's tables, unless another process has just done so.
 func createTables(ctx context.Context, db *sql.DB) error {
-	return changeSchema(ctx, db, `SELECT count(*) = 0 FROM sqlite_schema WHERE name = 'intentlog_log'`, schema)
-}
-
-// upgrade converts a log from format 1, unless another process has just done so. That format
-// differs only in its indexes of due jobs.
-func upgrade(ctx context.Context, db *sql.DB) error {
-	statements := `UPDATE intentlog_log SET version = 2; DROP INDEX IF EXISTS intentlog_open_jobs_pending;`
-	for _, m := range regexp.MustCompile(`(?m)^CREATE INDEX (intentlog_open_jobs_(?:active|due|target)) .*$`).FindAllStringSubmatch(schema, -1) {
-		statements += "DROP INDEX IF EXISTS " + m[1] + ";" + m[0]
-	}
-	return changeSchema(ctx, db, `SELECT version = 1 FROM intentlog_log`, statements)
-}
-
-// changeSchema takes the write lock, and runs statements if the query isNeeded then returns true.
-func changeSchema(ctx context.Context, db *sql.DB, isNeeded, statements string) error {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return err
@@ -263,9 +248,9 @@ func changeSchema(ctx context.Context, db *sql.DB, isNeeded, statements string) 
 	}
 
 	var needed bool
-	err = conn.QueryRowContext(ctx, isNeeded).Scan(&needed)
+	err = conn.QueryRowContext(ctx, `SELECT count(*) = 0 FROM sqlite_schema WHERE name = 'intentlog_log'`).Scan(&needed)
 	if err == nil && needed {
-		_, err = conn.ExecContext(ctx, statements)
+		_, err = conn.ExecContext(ctx, schema)
 	}
 	if err == nil {
 		_, err = conn.ExecContext(ctx, "COMMIT")
@@ -277,7 +262,7 @@ func changeSchema(ctx context.Context, db *sql.DB, isNeeded, statements string) 
 }
 
 // checkLog verifies that the database contains a log in this format, and that it hasn't lost any
-// acknowledged commit. It upgrades a log in the previous format, and returns the log's position.
+// acknowledged commit. It returns the log's position.
 func (s *Store) checkLog(ctx context.Context) (at position, err error) {
 	// Read the count before the log. In the other order, a commit by another process in between
 	// would look like a loss.
@@ -306,13 +291,6 @@ func (s *Store) checkLog(ctx context.Context) (at position, err error) {
 		return at, fmt.Errorf("%w: intentlog_log is empty", store.ErrCorrupt)
 	case version > formatVersion:
 		return at, fmt.Errorf("%w: the log was written by a newer version (format %d, and this program reads %d): upgrade intentlog", store.ErrVersion, version, formatVersion)
-	case version == 1 && s.opts.ReadOnly:
-		return at, fmt.Errorf("%w: the log is in format 1, and can't be upgraded while it is read-only: start your program with this version of intentlog first", store.ErrVersion)
-	case version == 1:
-		if err := upgrade(ctx, s.reader.db); err != nil {
-			return at, fmt.Errorf("upgrade from format 1: %w", err)
-		}
-		return s.checkLog(ctx)
 	case version != formatVersion:
 		return at, fmt.Errorf("%w: the log is in format %d, and this program reads %d: open it with the version of intentlog that wrote it", store.ErrVersion, version, formatVersion)
 	}

@@ -11,13 +11,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
-	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -79,7 +77,10 @@ func TestOpenCreate(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.Chmod(dir, 0o777))
 		_, err := sqlitestore.Open(t.Context(), filepath.Join(dir, "log.db"), nil)
-		require.ErrorContains(t, err, "is world-writable")
+		require.ErrorContains(t, err, "is world-writable: use a subdirectory with mode 0700")
+
+		require.NoError(t, os.Mkdir(filepath.Join(dir, "intentlog"), 0o700))
+		add(t, open(t, filepath.Join(dir, "intentlog", "log.db"), nil), "job", 1)
 	})
 }
 
@@ -164,6 +165,7 @@ func TestOpenForeignFormat(t *testing.T) {
 		damage string
 		want   error
 	}{
+		{"UPDATE intentlog_log SET version = 1", store.ErrVersion},
 		{"UPDATE intentlog_log SET version = 3", store.ErrVersion},
 		{"UPDATE intentlog_log SET version = 2; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrWrongLog},
 		{"DROP TRIGGER t; DROP TABLE intentlog_workers", store.ErrCorrupt},
@@ -181,33 +183,6 @@ func TestOpenForeignFormat(t *testing.T) {
 	require.NoError(t, os.Rename(other, path))
 	_, err := sqlitestore.Open(t.Context(), path, nil)
 	require.ErrorIs(t, err, store.ErrWrongLog, "x.db-acked belongs to another log")
-}
-
-func TestOpenUpgradesFormat1(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "log.db")
-	st := open(t, path, nil)
-	enqueue, args, err := sqlitestore.Enqueue("order", "charge", intent.POST("bank", "/charges", 1))
-	require.NoError(t, err)
-	require.NoError(t, st.Close())
-
-	const schemaSQL = `SELECT group_concat(sql) FROM (SELECT sql FROM sqlite_schema ORDER BY name)`
-	current := query(t, path, schemaSQL)
-	require.NoError(t, shell(path, `UPDATE intentlog_log SET version = 1;
-		DROP INDEX intentlog_open_jobs_active; DROP INDEX intentlog_open_jobs_due; DROP INDEX intentlog_open_jobs_target;
-		CREATE INDEX intentlog_open_jobs_active ON intentlog_open_jobs (due_ms, target) WHERE state = 'active';
-		CREATE INDEX intentlog_open_jobs_due ON intentlog_open_jobs (due_ms, target) WHERE state <> 'active' AND state <> 'pending';
-		CREATE INDEX intentlog_open_jobs_pending ON intentlog_open_jobs (due_ms, target) WHERE state = 'pending';
-		CREATE INDEX intentlog_open_jobs_target ON intentlog_open_jobs (state = 'pending', target, due_ms) WHERE due_ms IS NOT NULL`))
-	require.NoError(t, shell(path, enqueue, args...))
-
-	_, err = sqlitestore.Open(t.Context(), path, &sqlitestore.Options{ReadOnly: true})
-	require.ErrorIs(t, err, store.ErrVersion)
-
-	due, err := open(t, path, nil).Due(t.Context(), store.Enqueued, 9, time.Hour, nil)
-	require.NoError(t, err)
-	require.Len(t, due, 1)
-	require.Equal(t, current, query(t, path, schemaSQL))
 }
 
 func TestOpenOlderCopy(t *testing.T) {
