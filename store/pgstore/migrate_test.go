@@ -36,9 +36,9 @@ func TestMigrate(t *testing.T) {
 	open(t, asRole(url), "theirs")
 }
 
-// The log has the indexes from before the three queues, and a job that waits for an operator's
+// A migration tool has stopped before the last file. The log has a job that waits for an operator's
 // retry.
-func TestMigrateUpgradesIndexes(t *testing.T) {
+func TestMigrateContinues(t *testing.T) {
 	t.Parallel()
 	url := run(t).URL("postgres")
 	for _, m := range pgstore.Migrations("")[:3] {

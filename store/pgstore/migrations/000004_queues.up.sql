@@ -1,17 +1,8 @@
 -- +goose Up
--- The first column of both indexes is the job's queue: 0 for enqueued jobs, 1 for retries and 2 for polls.
--- Their conditions on a length are always true, and keep other queries off them.
-DROP INDEX intentlog.open_jobs_due, intentlog.open_jobs_pending, intentlog.open_jobs_target;
-CREATE INDEX open_jobs_due ON intentlog.open_jobs (
-  (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END), due_ms, job_id
-) WHERE due_ms IS NOT NULL AND length(job_id) >= 0;
--- Finds the due jobs of each target, without reading the backlog of a target that has no room.
-CREATE INDEX open_jobs_target ON intentlog.open_jobs (
-  (CASE WHEN state = 'pending' THEN 2 WHEN state = 'active' AND worker = '' AND reason = '' THEN 0 ELSE 1 END), target, due_ms
-) WHERE due_ms IS NOT NULL AND length(target) >= 0;
-
+-- One row for each job, for joining with your own tables. Lookups by job_id are fast; to list only
+-- the open jobs, query open_jobs instead.
 -- A job that waits for a retry keeps the reason of its last hold in open_jobs, but not in this view.
-CREATE OR REPLACE VIEW intentlog.jobs AS
+CREATE VIEW intentlog.jobs AS
 SELECT e.job_id,
   coalesce(o.state, 'ended') AS state,
   coalesce(o.worker, '') AS worker,
@@ -25,5 +16,35 @@ CROSS JOIN LATERAL (
   SELECT step, commit_ms FROM intentlog.job_events WHERE job_id = e.job_id ORDER BY step DESC LIMIT 1
 ) l
 WHERE e.step = 1;
+
+-- One row for each action. Its outcome is requested, held or pending while it is open, and then
+-- confirmed, rejected or abandoned. A confirmation is final. A rejection that the service has
+-- contradicted is held again, with the reason 'contradicted', until an operator decides.
+CREATE VIEW intentlog.actions AS
+SELECT r.job_id,
+  substr(r.action_id, length(r.job_id) + 2) AS action,
+  r.step, -- of the request; a job's actions are performed in this order
+  CASE
+    WHEN l.event_type = 'ACTION_CONFIRMED' THEN 'confirmed'
+    WHEN l.event_type = 'ACTION_REJECTED' THEN 'rejected'
+    WHEN l.event_type = 'ACTION_PENDING' THEN 'pending'
+    WHEN l.event_type = 'HOLD_UNKNOWN' THEN 'held'
+    WHEN starts_with(l.detail, '{"decision":"confirm"') THEN 'confirmed'
+    WHEN starts_with(l.detail, '{"decision":"reject"') THEN 'rejected'
+    WHEN starts_with(l.detail, '{"decision":"give_up"') THEN 'abandoned'
+    ELSE 'requested'
+  END AS outcome,
+  -- Of a hold, or of a rejection: rejected, expired or canceled. A cast to json would fail on \u0000.
+  coalesce(substring(l.detail FROM '^[{]"reason":"([a-z_]+)"'), CASE WHEN starts_with(l.detail, '{"decision":"reject"') THEN 'rejected' END) AS reason,
+  l.detail -- the receipt, rejection, hold or resolution
+FROM intentlog.job_events r LEFT JOIN LATERAL (
+  SELECT event_type, convert_from(detail, 'UTF8') AS detail FROM intentlog.job_events
+  WHERE job_id = r.job_id AND step > r.step AND action_id = r.action_id
+  ORDER BY event_type = 'ACTION_CONFIRMED' DESC,
+    CASE WHEN event_type = 'HOLD_RESOLVED' THEN starts_with(convert_from(detail, 'UTF8'), '{"decision":"confirm"') ELSE false END DESC,
+    step DESC
+  LIMIT 1
+) l ON true
+WHERE r.event_type = 'ACTION_REQUESTED';
 
 UPDATE intentlog.log SET version = 4;
