@@ -39,8 +39,8 @@
 // of an effect. A hold is an action that is paused, because it isn't safe or possible to continue.
 // An action is open until it has a final outcome, so held and pending actions are open too.
 //
-// The service receives the action's ID, order-1729/charge, as the idempotency key. A job's actions
-// run one at a time: the next one isn't sent until the previous one has an outcome.
+// By default, the service receives the action's ID, order-1729/charge, as the idempotency key. A
+// job's actions run one at a time: the next one isn't sent until the previous one has an outcome.
 //
 // Job IDs and action names may contain the characters A-Z a-z 0-9 . _ : and -, and job IDs may also
 // contain slashes. A job ID can be up to 200 bytes long, and an action name up to 100.

@@ -16,7 +16,7 @@ import (
 // Reason.
 //
 // The action's ID is in Intent.Action, and MayHaveArrived reports whether the service may have
-// processed one of its requests. ID is empty if there is nothing for an operator to decide, as in a
+// processed one of its requests. ID may be empty if there is no hold in the log to resolve, as in a
 // [HeldError] for a request that is still being sent.
 //
 // Formatting a Hold, logging it or encoding it as JSON omits the payload.
@@ -63,10 +63,10 @@ func (h Hold) LogValue() slog.Value {
 	return slog.GroupValue(attrs...)
 }
 
-// HeldError reports that the action has no outcome yet, and is paused. Recovery keeps checking it.
-// If Decision.Apply returns one whose AutoResolves is false, ask an operator for a decision. Any
-// other hold whose Recorded is long ago has stalled, and needs its cause fixed instead. A Worker
-// reports both through its OnHold.
+// HeldError reports that the action has no outcome yet, and is paused. If Decision.Apply returns
+// one whose AutoResolves is false, ask an operator for a decision. Any other hold whose Recorded is
+// long ago has stalled, and needs its cause fixed instead. A Worker reports both through its
+// OnHold.
 //
 // Decision.Apply also returns a HeldError for a confirmed action that has a duplicate.
 //
@@ -80,8 +80,10 @@ type HeldError struct {
 	Hold
 
 	// Waiting is the ID of the requested action, if this call didn't send it because an earlier
-	// action of the job is held or another caller is processing the job. This call didn't record it
-	// either, so call again later.
+	// action of the job is held, or another caller is busy with a different step of the job. This
+	// call didn't record it either, so call again later. Waiting is empty if another caller is
+	// sending the requested action itself. It may also be empty in the error of Worker.Job or
+	// worker.Compute, although the job's later actions aren't recorded.
 	Waiting string `json:"waiting,omitempty"`
 
 	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there

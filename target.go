@@ -21,8 +21,8 @@ type Targets map[string]Target
 // Target describes one service. Pass the same value to recovery.Send and recovery.Recover, or give
 // it to a Worker. Only a Worker uses the last six fields.
 type Target struct {
-	// Contract declares what the service guarantees. With the zero Contract, a request that may
-	// have arrived is never retried. See
+	// Contract declares what the service guarantees. With the zero Contract, it is never considered
+	// safe to retry a request that may have arrived. See
 	// https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.
@@ -46,10 +46,10 @@ type Target struct {
 	// Auth the same credential. If that differs between tenants, give each tenant its own target.
 	// See https://github.com/intentlog/intentlog/blob/main/docs/clients.md#credentials.
 	Auth func(*http.Request) error
-	// Ready is called before each request other than a lookup, and an error keeps that request from
-	// being sent. Without it, every request that gets a gateway's 502 during an outage may have
-	// arrived, and can need manual review. Use [HealthCheck] or your own function. Defaults to no
-	// check.
+	// Ready is called before each request of an action, and an error keeps that request from being
+	// sent. It isn't called for lookups or an SDK's unrecorded requests. Without Ready, every
+	// request that gets a gateway's 502 during an outage may have arrived, and can need manual
+	// review. Use [HealthCheck] or your own function. Defaults to no check.
 	//
 	// After a panic or any error, even [receipt.ErrRejected], the action is held as
 	// [receipt.ReasonUnreachable] until recovery sends it, and the hold's Message records the
@@ -101,8 +101,9 @@ type Target struct {
 	// InDoubt (Worker only) says what to do with an action whose outcome can't be determined.
 	// Defaults to holding the action until an operator decides.
 	InDoubt InDoubt
-	// MaxSends (Worker only) limits how many times one call sends an action's request. Further
-	// retries are left to Worker.Run. A request that couldn't connect doesn't count. Defaults to 3.
+	// MaxSends (Worker only) limits how many times Worker.Do sends an action's request before it
+	// leaves the retries to Worker.Run. In Worker.Call, it applies to each of the SDK's attempts.
+	// Redirects, the retry after a 401 and failures to connect don't count. Defaults to 3.
 	MaxSends int
 	// Parallel (Worker only) limits the number of concurrent requests to the target, across all
 	// workers of the log, although each worker may always send one. Defaults to 64 for each worker.
@@ -117,9 +118,9 @@ type Target struct {
 	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit
-	// breaker of an endpoint. While it is open, the worker sends only an occasional probe, and all
-	// other actions wait unsent. A request that ends with [receipt.ErrInFlight] isn't a failure.
-	// Defaults to 5. A negative value turns the breaker off.
+	// breaker of an endpoint. While it is open, the worker sends an occasional probe, and most
+	// other requests wait. A request that ends with [receipt.ErrInFlight] isn't a failure. Defaults
+	// to 5. A negative value turns the breaker off.
 	//
 	// The breaker can delay healthy requests, even those of other targets on the same host, and
 	// slow down tests that fail many actions. See
@@ -127,7 +128,8 @@ type Target struct {
 	BreakerThreshold int
 	// MaxResponse (Worker only) is the size of the largest response body to record in a receipt, in
 	// bytes. A larger response is recorded without its body. Defaults to 256 KiB. Values above 1
-	// MiB are treated as 1 MiB. For an error response, the limit is always 64 KiB.
+	// MiB are treated as 1 MiB. For an error response, the limit is always 64 KiB. MaxResponse
+	// doesn't apply to a receipt from a lookup or a report.
 	MaxResponse int64
 }
 

@@ -61,8 +61,8 @@ type Intent struct {
 
 	// Expires is the time after which the request is no longer sent. Use it for requests that are
 	// useless when late, such as a login code. An expired action is rejected if none of its
-	// requests can have arrived. Otherwise it is held, or abandoned if its target sets InDoubt. The
-	// zero value means that it never expires.
+	// requests can have taken effect. If it stays in doubt, it is held, or a Worker abandons it if
+	// its target sets InDoubt. The zero value means that it never expires.
 	//
 	// It is compared with the log's clock, to the millisecond. If the action is already recorded,
 	// the recorded time applies and this one is ignored.

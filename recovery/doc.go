@@ -38,10 +38,10 @@
 //
 // Nothing in this package runs in the background, and nothing retries by itself. Call [Recover] at
 // startup, and then periodically, such as once a minute. It reads the log, asks the service through
-// your [ReceiptLookup], and returns a [Decision] for each job that has an open action. The main
-// kinds are [Retry], [Reconcile] (record the receipt that the lookup found) and [HoldUnknown] (send
-// nothing). Apply every decision, whatever its kind: a decline whose response was lost, for
-// example, gives [Rejected].
+// your [ReceiptLookup], and returns a [Decision] for each job that has an open action and wasn't
+// claimed recently. The main kinds are [Retry], [Reconcile] (record the receipt that the lookup
+// found) and [HoldUnknown] (send nothing). Apply every decision, whatever its kind: a decline whose
+// response was lost, for example, gives [Rejected].
 //
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
 //		Targets: intentlog.Targets{"payments": payments},
@@ -72,8 +72,8 @@
 // review. If it allows one, the retries fill the log. So set the target's Ready, for example to an
 // [intentlog.HealthCheck], and requests wait unsent instead.
 //
-// If a lookup fails, the decision is HoldUnknown, unless the contract declares the request
-// Repeatable or an operator has asked to resend it.
+// If the lookup of a request in doubt fails, the decision is HoldUnknown, unless the contract
+// declares the request Repeatable or an operator has asked to resend it.
 //
 // You write the lookup. Only the service's own "not found" is an absence: an empty list, or a 404
 // with its error code. And the object must belong to this request, so compare its key and its
@@ -101,7 +101,7 @@
 // [intentlog.ErrNotRecorded], call Send again. With SQLite or PostgreSQL, the store's OnOutcome
 // callback can update your rows instead.
 //
-// This package and a Worker use the same log format and rules, so either can finish what the other
-// started. Finished jobs stay in the log until you remove them, for example with "intentctl
-// expire". The command intentctl works only with the stores of this module.
+// This package and a Worker use the same log format and rules, so either can usually finish what
+// the other started. Finished jobs stay in the log until you remove them, for example with
+// "intentctl expire". The command intentctl works only with the stores of this module.
 package recovery

@@ -178,8 +178,8 @@ func claimOf(c *engine.Claim) *Claim {
 //
 // Send follows no redirects and never retries, even after a 401. It sends nothing if ctx has
 // already ended, if Ready or Auth fails, if the target has no Base, or if the claim is no longer
-// valid. It then returns an [intentlog.HeldError] and records that nothing was sent, so Recover can
-// offer the request again.
+// valid. Unless the action has expired or been taken over, it then returns an [intentlog.HeldError]
+// and records that nothing was sent, so Recover can offer the request again.
 //
 // Canceling ctx interrupts an HTTP request, which leaves its outcome unknown. It doesn't interrupt
 // a target's Send function, which only Timeout limits.
@@ -301,17 +301,17 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 }
 
 // Resolve records an operator's decision about a hold. hold is the ID of the [intentlog.HeldError]
-// that [Decision.Apply] or [Receipt] returned. Some holds have no ID, and can't be resolved here:
-// those of damaged jobs, and those whose target is missing from Options.Targets.
+// that [Decision.Apply] or [Receipt] returned. Some holds have no ID, and can't be resolved here,
+// such as those of damaged jobs.
 //
 // Check with the service first, and allow for a request that may still be on its way, because
 // decisions are final. If the hold has been resolved or replaced in the meantime, Resolve does
 // nothing and returns [intentlog.ErrNotHeld]. If a field of r is invalid, the error matches
 // [intent.ErrInvalid].
 //
-// Resolve itself sends nothing. After [intentlog.Resend], the next [Recover] decides Retry, unless
-// its lookup finds the request at the service. A Resend that is chosen while the idempotency key is
-// valid lapses if the key expires before the request is sent.
+// Resolve itself sends nothing. After [intentlog.Resend], the next [Recover] normally decides
+// Retry, unless its lookup finds the request at the service. A Resend that is chosen while the
+// idempotency key is valid lapses if the key expires before the request is sent.
 //
 // Resend is refused for an action that the service has accepted, that has expired, or whose
 // evidence is contradictory. A hold with [receipt.ReasonDuplicateEffect] can only be closed with

@@ -331,7 +331,8 @@ type Kind uint8
 // safe, but the service may also have asked you to wait.
 const HoldUnknown Kind = 0
 
-// Retry means that it is safe to send the recorded request with the same key.
+// Retry means that the recorded request may be sent with the same key, because that is safe or an
+// operator has asked for it.
 const Retry Kind = 1
 
 // Reconcile means that the request took effect. Record its receipt.
