@@ -15,8 +15,9 @@ var (
 	ErrJobOpen = errors.New("job is still open")
 	// ErrClosed reports that the store is closed.
 	ErrClosed = errors.New("store is closed")
-	// ErrReadOnly reports a write to a store that was opened read-only, or an attempt to open a
-	// standby server. The library doesn't retry after it, so don't return it for a passing outage.
+	// ErrReadOnly reports a write that a store refuses, as when it was opened read-only, or an
+	// attempt to open a standby server. The library doesn't retry after it, so don't return it for
+	// a passing outage.
 	ErrReadOnly = errors.New("store is read-only")
 	// ErrPoisoned reports that an I/O error has left the store in an unknown state. The SQLite
 	// store recovers by itself once the disk works again, so a later call may succeed.

@@ -55,7 +55,7 @@ func As[T any](log Store) (T, bool) {
 // stores of this module implement it.
 type Purger interface {
 	// Purge removes everything recorded for a job, even if the job is open or can't be read.
-	// It returns nil for a job that isn't in the log.
+	// It returns nil for a job that isn't in the log. The Fluss store only hides the events.
 	Purge(ctx context.Context, job string) error
 }
 

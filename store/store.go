@@ -146,7 +146,7 @@ type WorkerStore interface {
 
 	// Delete removes all events of the given jobs, and ignores unknown jobs. If some of the jobs
 	// are open, it deletes the others and returns [ErrJobOpen]. Both here and in Expire, a job with
-	// an [UndeliveredOutcome] counts as open.
+	// an [UndeliveredOutcome] counts as open. The Fluss store only hides the events.
 	//
 	// Neither method protects a job from a delayed append, which could start it again. Programs
 	// should use Worker.DeleteJobs and Options.Retention, which do.

@@ -26,8 +26,9 @@ type Options struct {
 	// Now is the log's clock. It must not call the store. Defaults to time.Now.
 	Now func() time.Time
 
-	// Fault, if set, injects errors. It is called at the start of each method with the method's
-	// name, such as "Append", and with its job and events, if any. It may call the store.
+	// Fault, if set, injects errors. It is called at the start of each method except Close and
+	// Reopen, with the method's name, such as "Append", and with its job and events, if any. It may
+	// call the store.
 	//
 	// If the first result, before, is non-nil, the method fails without taking effect (but see
 	// [Late]). If the second result, after, is non-nil, the method takes effect and then fails, as

@@ -13,14 +13,15 @@ import (
 //	...
 //	_, err = tx.ExecContext(ctx, query, args...) // database/sql; with pgx, tx.Exec
 //
-// If the transaction rolls back, nothing is sent. If it commits, a running Worker picks the action
-// up within a second (see Worker.Wake). Without a Worker, the next recovery.Recover that is given
-// its target decides Retry for it. A job's actions are sent one at a time, in the order in which
-// they were enqueued.
+// If the transaction rolls back, nothing is sent. If it commits, an idle Worker.Run picks the
+// action up within a second (see Worker.Wake). Without a Worker, your recovery loop sends it,
+// provided that you pass its target to recovery.Recover. A job's actions are sent one at a time, in
+// the order in which they were enqueued.
 //
 // Enqueueing the same request again has no effect, so it is safe to retry the transaction.
-// Enqueueing a different request under the same name fails with SQLSTATE 23505. If the arguments
-// are invalid, Enqueue itself returns an error that wraps [intent.ErrInvalid].
+// Enqueueing a different request under the same name fails with SQLSTATE 23505. Bodies are compared
+// byte for byte. If the arguments are invalid, Enqueue itself returns an error that wraps
+// [intent.ErrInvalid].
 //
 // The job stays locked until the transaction ends, so keep the transaction short, or use a separate
 // job for each intent.

@@ -24,9 +24,10 @@ type Options struct {
 	Schema string // the schema that contains the log; defaults to DefaultSchema
 
 	// Require is the minimum durability that the server must be configured for. By default, a
-	// single server without standbys is accepted. If a reload lowers the settings, or turns off
-	// fsync, the next append fails with [store.ErrNotDurableEnough], and so do later calls until
-	// that is undone. Like any outage of the log, this can leave a few unsent requests for review.
+	// single server without standbys is accepted. If a reload takes the settings below Require, or
+	// turns off fsync, the next append fails with [store.ErrNotDurableEnough], and so do later
+	// calls until that is undone. Like any outage of the log, this can leave a few unsent requests
+	// for review.
 	Require Durability
 
 	// PgBouncer must be set when connecting through any pooler. The store then avoids prepared
@@ -34,7 +35,7 @@ type Options struct {
 	// because [Migrate] and OnOutcome fail in statement mode.
 	PgBouncer bool
 
-	// Timeout limits each statement, and each append as a whole. Defaults to 20
+	// Timeout limits each statement, except long reads such as [Store.Scan]. Defaults to 20
 	// seconds, which is also the maximum.
 	Timeout time.Duration
 
@@ -77,7 +78,7 @@ type Options struct {
 	// timeout, ctx is canceled and tx is rolled back, even if the function hasn't returned. A
 	// failed call is retried with a backoff of up to 5 minutes, while other jobs' outcomes are
 	// still delivered. Failures are logged, as errors if they persist, and intentctl list then
-	// shows them. A job is never deleted while it has an undelivered outcome.
+	// shows them. Only [Store.Purge] deletes a job that has an undelivered outcome.
 	//
 	// If OnOutcome falls far behind, callers wait briefly after their outcomes are recorded, so
 	// that it can catch up.

@@ -10,8 +10,8 @@ import (
 
 const barrierSQL = `SELECT {server}, {barrier}`
 
-// Scan implements [store.Store]. It streams the rows of one statement, which is a
-// consistent snapshot. Until it returns, PostgreSQL can't vacuum any table.
+// Scan implements [store.Store]. It streams the rows of one statement, which is a consistent
+// snapshot. While that runs, VACUUM can't remove newly dead rows from any table of the database.
 func (s *Store) Scan(ctx context.Context, all bool, fn func(store.History) error) error {
 	var fnErr error
 	err := s.scan(ctx, all, func(r *reader) error {

@@ -19,7 +19,7 @@
 //
 // SQLite allows one writer at a time, so the log has to wait for your write transactions. Keep them
 // short, and never call intentlog from inside one. An append gives up after waiting 5 seconds, or
-// your database's busy_timeout if that is longer.
+// your database's busy_timeout if that is longer, but at most 30 seconds.
 //
 // # Other drivers
 //

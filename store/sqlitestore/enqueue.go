@@ -23,16 +23,17 @@ VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, CAST(round((julianday('now') - 2440587.5) * 8
 //	...
 //	_, err = tx.ExecContext(ctx, query, args...)
 //
-// After the transaction commits, a running Worker picks the action up within a second, or
-// immediately if you call Worker.Wake. Without a Worker, the next recovery.Recover decides Retry
-// for it, and your loop sends it, provided that you pass its target to Recover.
+// After the transaction commits, an idle Worker.Run picks the action up within a second, or
+// immediately if you call Worker.Wake. Without a Worker, your recovery loop sends it, provided that
+// you pass its target to recovery.Recover.
 //
 // If the transaction rolls back, nothing is sent. A job's actions are sent one at a time, in the
 // order in which they were enqueued.
 //
 // Enqueueing the same request again has no effect, so it is safe to retry the transaction.
-// Enqueueing a different request under the same name fails with SQLITE_CONSTRAINT. If the arguments
-// are invalid, Enqueue itself returns an error that wraps [intent.ErrInvalid].
+// Enqueueing a different request under the same name fails with SQLITE_CONSTRAINT. Bodies are
+// compared byte for byte. If the arguments are invalid, Enqueue itself returns an error that wraps
+// [intent.ErrInvalid].
 //
 // If your transaction reads before it writes, begin it as IMMEDIATE (_txlock=immediate in most
 // drivers). Otherwise its first write fails with SQLITE_BUSY whenever intentlog has written since

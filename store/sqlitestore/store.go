@@ -47,8 +47,8 @@ type Options struct {
 	//
 	// A call fails if it returns an error, panics, or takes more than 2 seconds. It is retried with
 	// a backoff of up to 5 minutes, while other jobs' outcomes are still delivered. Failures are
-	// logged, as errors if they persist, and intentctl list then shows them. A job is never deleted
-	// while it has an undelivered outcome.
+	// logged, as errors if they persist, and intentctl list then shows them. Only [Store.Purge]
+	// deletes a job that has an undelivered outcome.
 	//
 	// SQLite allows one writer at a time, so appends wait while OnOutcome runs. Use only tx, and
 	// don't call other services. After 2 seconds, ctx is canceled and tx is rolled back, even if
