@@ -70,8 +70,8 @@ func (m *jobs) remove(r *logRecord) {
 	}
 }
 
-// Delete implements [store.WorkerStore]. It hides the events of the jobs from all readers.
-// They stay in the table until its TTL removes them.
+// Delete implements [store.WorkerStore]. It hides the events of the jobs from this library, but not
+// from SQL. They stay in the table until its TTL removes them.
 func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	err := s.usable(ctx)
 	if err == nil {

@@ -68,9 +68,9 @@ type Options struct {
 	Lake bool
 
 	// SQLTables maintains two more tables for Flink SQL: jobs has a row for each job, and
-	// events_by_id has a row for each event that counts. They are updated within a second of an
-	// append. A new log records this option, which then applies to every store that opens the log.
-	// The library never reads these tables. See also [Store.FillSQLTables].
+	// events_by_id has a row for each event that counts. They are updated in the background. A new
+	// log records this option, which then applies to every store that opens the log. Recovery never
+	// reads these tables. See also [Store.FillSQLTables].
 	SQLTables bool
 
 	// Require is the minimum durability that the cluster must offer. Zero fields require nothing,

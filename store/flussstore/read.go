@@ -59,8 +59,8 @@ func (s *Store) current(ctx context.Context, b *bucket, name string) (j job, now
 	return j, now, err
 }
 
-// View implements [store.WorkerStore]. While the job's bucket is unreachable, it returns the last
-// known history.
+// View implements [store.WorkerStore]. While the job's bucket is unreachable, it may return the
+// last known history.
 func (s *Store) View(ctx context.Context, job string) (store.History, error) {
 	h, err := s.view(ctx, job)
 	if err != nil {

@@ -217,8 +217,8 @@ const closeTimeout = 10 * time.Second
 //
 // If the log has a retention and the store has written to it, Close first writes a checkpoint if
 // one is due, as it is after an eighth of the retention, and returns an error if that fails. It
-// also finishes its background work, and so can take up to 20 seconds. A Worker or recovery.Recover
-// must still run again within twice the retention.
+// also finishes its background work, and so can take up to 20 seconds, or 30 with
+// Options.SQLTables. A Worker or recovery.Recover must still run again within twice the retention.
 func (s *Store) Close() (err error) {
 	if s.closed.Swap(true) {
 		return store.ErrClosed

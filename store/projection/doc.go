@@ -6,7 +6,7 @@
 //
 // An import only adds the rows that are missing, and never changes a row. It is therefore safe to
 // repeat, interrupt or run concurrently, and adds no rows if the log is unchanged. It skips and
-// reports any job that is corrupt, or that conflicts with a row in the table.
+// reports any job whose history is invalid or conflicts with a row in the table.
 //
 // Rows stay in the table after their job is deleted from the log, but a job that is deleted before
 // it was imported is lost. Run imports more often than your retention period.

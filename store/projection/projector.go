@@ -29,14 +29,15 @@ type Report struct {
 	Jobs    int64 // jobs whose events are now all in the table
 	Events  int64 // total number of events in those jobs
 	Written int64 // rows that this import added
-	Skipped int64 // jobs that are unreadable, or conflict with the table
+	Skipped int64 // jobs that are invalid, or conflict with the table
 }
 
 // Import copies the events that are missing from sink. If sink is nil, it only validates the log.
 //
 // Import skips any job whose history is invalid or conflicts with the table. After importing all
 // other jobs, it returns the errors of the first ten that it skipped, which wrap [store.ErrCorrupt]
-// or [ErrConflict]. After any other error, the table may be incomplete but contains no wrong rows.
+// or [ErrConflict]. After any other error, including damage that the store itself detects, such as
+// a bad checksum, the table may be incomplete but contains no wrong rows.
 func Import(ctx context.Context, st store.Store, sink Sink) (Report, error) {
 	im := importer{sink: sink}
 	err := st.Scan(ctx, true, func(h store.History) error { return im.add(ctx, h) })
