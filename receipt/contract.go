@@ -26,7 +26,7 @@ import (
 //     code. A gateway or a mistyped path gives a 404 too, and a missing list isn't an empty one.
 //   - The object must belong to this request. Compare its key and a field that nobody edits, such
 //     as the amount. If they differ, or several objects match, wrap [ReasonUnexpectedResponse],
-//     which asks for a review at once. Don't return ErrRejected, which would say that this action
+//     which normally asks for a review. Don't return ErrRejected, which would say that this action
 //     had no effect. Alternatively, set the receipt's Key and Digest from the object, and the
 //     library compares each one that isn't empty.
 //
@@ -41,7 +41,8 @@ import (
 //     be unable to see the effect. Where no retry is safe, the action waits until
 //     [Contract.SettlesWithin] has passed. Otherwise this counts as ReasonNoLookup.
 //   - Any other error, if the lookup failed. The library asks again later, and meanwhile holds the
-//     action, unless it is pending. If the target's InDoubt is AtLeastOnce, that wait has a limit.
+//     action, unless it is pending or Repeatable. If the target's InDoubt is AtLeastOnce, that wait
+//     has a limit.
 //
 // The receipt must carry the service's Reference for the effect, or the Key under which the service
 // recorded it. If the contract has a ParseObject, return the service's object as the receipt's
@@ -113,8 +114,8 @@ type Contract struct {
 	// a retry from another one takes effect again, so a new login must not change that identity.
 	//
 	// Until KeyTTL minus Margin has passed, the library retries with the same key and body. After
-	// that it holds the action with [ReasonKeyExpired]. The default, zero, means that the service
-	// doesn't deduplicate.
+	// that, if a request may have arrived and nothing else makes a retry safe, it holds the action
+	// with [ReasonKeyExpired]. The default, zero, means that the service doesn't deduplicate.
 	KeyTTL time.Duration
 
 	// Margin is how long before the end of KeyTTL the library stops retrying. It allows for clocks
@@ -178,9 +179,9 @@ type Contract struct {
 	Endpoints []Endpoint
 
 	// Lookup asks the service whether an action took effect. The library calls it before it retries
-	// a request that may have arrived, and keeps calling it while an action is held or pending. A
-	// retry that got a 429, 503 or 403 is usually repeated without another lookup, as long as
-	// KeyTTL or Repeatable makes it safe.
+	// a request that may have arrived, and keeps calling it while the outcome is unknown or
+	// pending. A retry that got a 429, 503 or 403 is usually repeated without another lookup, as
+	// long as KeyTTL or Repeatable makes it safe.
 	//
 	// If Lookup is nil, the library retries where the contract allows that, and otherwise holds the
 	// action.
@@ -247,7 +248,8 @@ type Contract struct {
 	// hold, unless it is longer than 1000 bytes. It must not contain secrets, because the console
 	// shows it even when payloads are hidden.
 	//
-	// If Where is nil, the operator is shown the idempotency key, provided that one was sent.
+	// If Where is nil, the operator is shown the idempotency key, provided that the log records
+	// that it was sent.
 	Where func(Request) string
 
 	// HTTP describes the format of the service's requests and responses. The zero value suits most

@@ -7,7 +7,8 @@ import (
 
 // These errors are evidence about a single request or lookup. Return them from a [Lookup], a
 // Target's Send, [Contract.ParseObject] or [HTTP.ParseResponse], or pass them to
-// recovery.Claim.Finish. They may be wrapped to add the service's message.
+// recovery.Claim.Finish. They may be wrapped to add the service's message. Of these errors,
+// ParseObject can use only ErrPending and ErrRejected.
 //
 // Evidence is not the outcome of an action. For example, a rejected retry doesn't show that the
 // first request failed too. The library combines the evidence with the log, and reports the outcome
@@ -68,7 +69,8 @@ type ResponseError struct {
 	// HTTP.Stored, so that [Contract.Replays] applies to it.
 	Stored bool
 
-	// Err is what the response proves. It wraps one of this package's errors, or a [Reason].
+	// Err is what the response proves. It wraps one of this package's errors or a [Reason], unless
+	// HTTP.ParseResponse returned an error of its own.
 	Err error
 }
 

@@ -88,8 +88,8 @@ type HTTP struct {
 
 	// ParseResponse decides what a response means when the status isn't enough. For example, a
 	// service may report errors with status 200, or use 400 for both final and temporary errors. It
-	// is called for every response that passes FromService and whose status isn't in RetryStatuses.
-	// It returns one of the following:
+	// is called for responses that pass FromService and whose status isn't in RetryStatuses, but
+	// not for those of a lookup. It returns one of the following:
 	//
 	//   - nil and nil, to decide by the status after all.
 	//   - A receipt and nil, if the request took effect. An empty Receipt is filled in from the

@@ -24,9 +24,9 @@ import (
 // Content-Type to application/x-amz-json-1.0, and its X-Amz-Target header to the operation, such as
 // AmazonSQS.SendMessage.
 //
-// Requests that get or list queues and their attributes have no effect and are not recorded.
-// ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate client.
-// A batch that partly fails is held for manual review.
+// An SDK's requests that get or list queues and their attributes have no effect and are not
+// recorded. ReceiveMessage and DeleteMessage do have an effect, so consume messages with a separate
+// client. A batch that partly fails is held for manual review.
 //
 // Source: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/.
 //
@@ -95,7 +95,8 @@ func parseSQSResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receip
 // for [SQS], whose other rules apply too.
 //
 // The MessageDeduplicationId of a SendMessage request must be the action's ID, JOB/NAME. SQS keeps
-// it for 5 minutes, during which recovery can safely retry. SendMessageBatch is not retried.
+// it for 5 minutes, and recovery retries during the first four. A SendMessageBatch request that may
+// have arrived is not retried.
 //
 // Source:
 // https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/FIFO-key-terms.html.

@@ -27,20 +27,21 @@
 // action only for errors that it knows to be final, such as a declined card or an invalid address.
 // Other errors are handled as follows:
 //
-//   - If the service refuses requests for the time being, because of a rate limit or a paused
-//     account for example, recovery retries later.
-//   - If a payment service answers that the work is already done, as for an order that is already
+//   - If the service refuses requests for the time being, because of a rate limit for example,
+//     recovery retries later. Some problems with your account need manual review instead.
+//   - If Stripe or PayPal answers that the work is already done, as for an order that is already
 //     captured, the action is held as a conflict.
 //   - Otherwise a 403, 408, 409 or 425 is retried if the contract allows that, possibly hours
 //     later.
-//   - Most other 4xx responses hold the action for manual review. To reject on every response
-//     with a certain status, add the status to the contract's HTTP.FinalStatuses.
+//   - Most other 4xx responses hold the action for manual review. To reject the action instead, add
+//     the status to the contract's HTTP.FinalStatuses. That doesn't work for PayPal's 422.
 //
 // # Lookups
 //
-// A lookup finds an effect only if the request contains the action's ID, JOB/NAME, in the place
-// that the contract documents. Finding nothing is not proof that the request failed, because the
-// service's reads may lag behind its writes, and someone may have deleted the object.
+// After a lost response, a lookup finds the effect only if the request contains the action's ID,
+// JOB/NAME, in the place that the contract documents. Finding nothing is not proof that the request
+// failed, because the service's reads may lag behind its writes, and someone may have deleted the
+// object.
 //
 // # Payments
 //

@@ -20,9 +20,9 @@ import (
 // Enterprise Server, set Target.Base to https://HOST/api/v3. Set Target.Auth to intentlog.Bearer
 // with a token.
 //
-// A 404, a 410 and a failed validation reject the action. GitHub also answers 404 if the token has
-// no access to a private repository. Recovery retries after a rate limit, and when GitHub asks it
-// to.
+// A 404, a 410 and most failed validations reject the action. GitHub also answers 404 if the token
+// has no access to a private repository. Recovery retries after a rate limit, and when GitHub asks
+// it to.
 //
 // The receipt's Reference is the object's id, not its number. A 202, as for a fork, confirms the
 // action, but means only that GitHub has started the work. For a deployment, a 202 means that

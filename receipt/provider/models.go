@@ -12,8 +12,8 @@ import (
 // version. Set Target.Auth to intentlog.Bearer with your API key.
 //
 // The effect of a request is its cost, together with the response that your program acts on. For a
-// batch or a background response, the effect is that the work has started. Invalid requests are
-// rejected. While the account is over its quota or billing limit, recovery keeps retrying.
+// batch or a background response, the effect is that the work has started. Common validation errors
+// reject the action. While the account is over its quota or billing limit, recovery keeps retrying.
 //
 // A stream has taken effect only if it includes its final event, such as [DONE] or
 // response.completed, and no error. If a response has failed, the outcome is unknown.

@@ -38,10 +38,11 @@ import (
 // capture has FAILED, or its authorization is VOIDED. The receipt's Reference is the ID of the
 // order, payout batch, capture, authorization or refund.
 //
-// The lookup polls a pending object for up to 35 days. You can also pass the resource of a webhook
-// event to recovery.Report or Worker.Report, but only for the requests that PayPal deduplicates.
-// For a request about an order, the resource may be its capture or authorization. If the order has
-// several purchase units, fetch the order and report that instead.
+// The lookup polls a pending object, and an action that is still pending after 35 days is held. You
+// can also pass the resource of a webhook event to recovery.Report or Worker.Report, but only for
+// the requests that PayPal deduplicates. For a request about an order, the resource may be its
+// capture or authorization. If the order has several purchase units, fetch the order and report
+// that instead.
 //
 // Sources: https://developer.paypal.com/api/rest/reference/idempotency/ and
 // https://github.com/paypal/paypal-rest-api-specifications.

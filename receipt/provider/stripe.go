@@ -20,8 +20,8 @@ import (
 // paths must begin with /v1/. Set Target.Auth to intentlog.Bearer with your secret key.
 //
 // Stripe keeps the idempotency key of a POST for 24 hours and replays its response, even a decline.
-// DELETE requests have no key. If an action's first request gets a replayed response, something
-// else has used its key, and the action is held as a conflict.
+// DELETE requests are not deduplicated. If an action's first request gets a replayed response,
+// something else has used its key, and the action is held as a conflict.
 //
 // Stripe replays a 500 too. Such an action stays on hold, without asking for a review, until its
 // key is about to expire. To settle it sooner, report the payment's webhook, or check with Stripe
@@ -69,11 +69,11 @@ import (
 //
 // # Lookups and webhooks
 //
-// The lookup polls a pending object for up to 21 days. If a response was lost and the key or the
-// intent has expired, it searches for a charge, customer, invoice, PaymentIntent, price, product or
-// subscription, provided that one of the request's metadata values is the action's ID. If the
-// search finds a PaymentIntent that was declined, the action is rejected. After a failed or missing
-// authentication, it is pending.
+// The lookup polls a pending object, and an action that is still pending after 21 days is held. If
+// a response was lost and the key or the intent has expired, the lookup searches for a charge,
+// customer, invoice, PaymentIntent, price, product or subscription, provided that one of the
+// request's metadata values is the action's ID. If the search finds a PaymentIntent that was
+// declined, the action is rejected. After a failed or missing authentication, it is pending.
 //
 // Pass an event's data.object to recovery.Report or Worker.Report. Reports are accepted for the
 // requests listed above and for those that create a searchable object. Report returns an error for

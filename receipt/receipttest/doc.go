@@ -12,14 +12,14 @@
 //		t.Fatalf("error: %v\n%s", err, report)
 //	}
 //
-// The probe causes a few dozen real effects. Run it against a test installation that nobody else is
-// using at the time.
+// The probe causes up to a few dozen real effects. Run it against a test installation that nobody
+// else is using at the time.
 //
 // Some checks need help from the service, such as a count of its effects or a way to crash it. They
 // are skipped unless you set the corresponding field of [Options].
 //
-// A failed check shows that the contract is wrong, but passing doesn't prove that it is right: the
-// probe sends too few requests to find a rare bug. It covers KeyTTL and Lookup, and doesn't check
-// Replays, Repeatable or SettlesWithin, or what the lookup makes of a gateway's 404 or of an object
-// that was closed or deleted.
+// A failed check usually means that the contract is wrong, but passing doesn't prove that it is
+// right: the probe sends too few requests to find a rare bug. It covers KeyTTL and Lookup, and
+// doesn't check Replays, Repeatable or SettlesWithin, or what the lookup makes of a gateway's 404
+// or of an object that was closed or deleted.
 package receipttest
