@@ -17,8 +17,8 @@ import (
 )
 
 // OutcomeHeader is the header that [Worker.Client] adds to the response of an action. Its value is
-// the recorded outcome: "confirmed", "pending", "rejected", "held" or "abandoned". Streamed
-// responses don't carry it, because their outcome isn't known until they end.
+// the recorded outcome: "confirmed", "pending", "rejected", "held" or "abandoned". A streamed
+// response may lack it, because its outcome usually isn't known until it ends.
 const OutcomeHeader = "Intentlog-Outcome"
 
 // Call performs one action of a job through an SDK. The function fn calls the SDK, which must send
@@ -179,9 +179,9 @@ func (w *Worker) recordedOutcome(ctx context.Context, job, name string, call *sd
 //	sc := stripe.NewClient(key, stripe.WithBackends(stripe.NewBackends(w.Client())))
 //
 // Outside a Call, the client sends only requests that have no effect, as described by rules 1 and 3
-// of [Worker.Call]. If the URL of such a request is under a target's Base, that target's Auth signs
-// it, unless it has its own Authorization header or asks for a token. If several targets share that
-// Base and no Call says which one is meant, the request isn't signed.
+// of [Worker.Call]. If the URL of such a request is under the Base of one of Options.Targets, that
+// target's Auth signs it, unless it has its own Authorization header or asks for a token. If
+// several targets share that Base and no Call says which one is meant, the request isn't signed.
 //
 // The SDK receives the service's responses and returns its usual errors. If there is no response,
 // or if the response would be misleading, the SDK receives the action's error instead. Examples of

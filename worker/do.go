@@ -16,8 +16,8 @@ import (
 )
 
 // Do performs one action of a job: it records the request, sends it, and records the outcome. If
-// the action already has an outcome, Do returns it and sends nothing, so it is always safe to
-// repeat the call.
+// the action already has an outcome, Do returns it and sends nothing, so it is safe to repeat the
+// call until the job is deleted.
 //
 // A nil error means that the request took effect. [intentlog.ErrNoEffect] means that it didn't and
 // never will. A [intentlog.PendingError] means that the service will report the result later. After
@@ -25,13 +25,13 @@ import (
 // true. [Worker.Run] also continues the action, but only if it was recorded before the error.
 //
 // The idempotency key is JOB/NAME, unless the intent's header or the contract's HTTP.Key sets
-// another. Two actions of a job can't have the same key and target. in.Action must be empty or
-// JOB/NAME.
+// another. Two actions of a job can't have the same key and target, unless the first has ended
+// unsent. in.Action must be empty or JOB/NAME.
 //
 // While the service is unreachable or busy, Do keeps trying for up to 20 seconds or Target.MaxSends
 // requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also waits out a
-// longer Retry-After that ends before it. If another worker is processing the job, Do waits for up
-// to a minute.
+// longer Retry-After that ends well before it. If another worker is processing the job, Do waits
+// until that worker has finished, or has made no progress for a minute.
 //
 // Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it,
 // Do neither records nor sends the new one, and returns the earlier action's [intentlog.HeldError]
@@ -139,9 +139,9 @@ func (w *Worker) gaveUp(ctx context.Context, action string) error {
 }
 
 // Enqueue records an action for [Worker.Run] to perform, and returns without waiting for its
-// outcome. Run starts it within about a second, in this process or another, unless older work is
-// due. To wait for the outcome, call [Worker.Do] with the same arguments. To enqueue an action in
-// your own transaction, use sqlitestore.Enqueue or pgstore.Enqueue instead.
+// outcome. Run usually starts it within about a second, in this process or another, unless older
+// work is due. To wait for the outcome, call [Worker.Do] with the same arguments. To enqueue an
+// action in your own transaction, use sqlitestore.Enqueue or pgstore.Enqueue instead.
 //
 // The actions of a job run one at a time, in the order in which they were enqueued. If one is
 // rejected, the next still runs. If one is held or pending, the next waits. Unlike Do, Enqueue

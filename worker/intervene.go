@@ -19,11 +19,11 @@ import (
 // A nil error means that the report is recorded or adds nothing new, not that the action succeeded.
 // Use [Worker.Receipt] to get the outcome.
 //
-// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent, if
-// the object isn't the one that the action is waiting for, or if a confirmed action is reported as
-// failed. Your program must handle that last case, such as a returned payout. If the action isn't
-// recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge the object,
-// Report returns its error.
+// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent, and
+// usually if it is given the result of a different object than the pending one, or the failure of a
+// confirmed action. Your program must handle that last case, such as a returned payout. If the
+// action isn't recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge
+// the object, Report returns its error.
 //
 // Report never calls the service, but it may block while another action of the same job is being
 // sent.
@@ -42,8 +42,8 @@ func (w *Worker) Report(ctx context.Context, job, name string, object []byte) er
 // changes nothing. Outside a Job, if the action isn't recorded, the error matches
 // [intentlog.ErrNotRecorded], and a later call can still perform it.
 //
-// Cancel blocks while another call has claimed the job, for up to a minute if that call is in
-// another worker.
+// Cancel blocks while another call has claimed the job. If that call is in another worker and makes
+// no progress for a minute, Cancel returns [intentlog.ErrJobBusy].
 //
 // In the function of [Worker.Job], Cancel also withdraws an action of that job that isn't recorded,
 // for example because an SDK's login failed. It returns nil, and no later run can perform the

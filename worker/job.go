@@ -51,9 +51,10 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // For that to work, fn must request the same actions under the same names in every run. Get
 // anything that could differ, such as the time or a model's answer, from [Compute].
 //
-// The job finishes when no action is open and fn returns nil, a [intentlog.RejectedError],
-// [intentlog.ErrAbandoned] or an error from [GiveUp]. Later calls return the same result without
-// running fn. After any other error the job is unfinished, and you must call Job again.
+// The job finishes when no action is open and fn returns nil, an error from [GiveUp], or the
+// [intentlog.RejectedError] or [intentlog.ErrAbandoned] of one of the job's own actions. Later
+// calls return the same result without running fn. After any other error the job is unfinished, and
+// you must call Job again.
 //
 // If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and
 // returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action
@@ -84,11 +85,12 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 // JobResult is like [Worker.Job] for a function that returns a value, such as an agent's answer.
 // The value is recorded when the job finishes, and later calls return it without running fn.
 //
-// The value must survive a round trip through encoding/json and take at most 1 MiB. Otherwise the
-// error matches intent.ErrInvalid and the job stays unfinished. That includes a 64-bit ID in a
-// map[string]any, which would come back rounded, although a type with its own UnmarshalJSON isn't
-// checked for that. Every call, even the first, returns the value as decoded from the log. Like a
-// request body, the value stays in the log until the job is deleted.
+// The value is recorded as JSON, so unexported fields are lost. It must encode and decode without
+// an error, and take at most 1 MiB. Otherwise the error matches intent.ErrInvalid and the job stays
+// unfinished. That includes a 64-bit ID in a map[string]any, which would come back rounded,
+// although a type with its own UnmarshalJSON isn't checked for that. Every call, even the first,
+// returns the value as decoded from the log. Like a request body, the value stays in the log until
+// the job is deleted.
 //
 // If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
 // error matches [intentlog.ErrJobDone].
@@ -368,10 +370,9 @@ func (j *Job) Call(ctx context.Context, name string, request intent.Pattern, fn 
 // that must not change between runs, such as a price.
 //
 // fn must have no effects on other services, so Do and Call return [intentlog.ErrMisplaced] if they
-// are called with its context. The result must survive a round trip through encoding/json and take
-// at most 1 MiB, or the error matches [intent.ErrInvalid]. If fn returns an error, Compute returns
-// it and records no result. Each such attempt adds events to the job, so don't use Compute to wait
-// for something.
+// are called with its context. The result is recorded as JSON, with the same limits as in
+// [JobResult]. If fn returns an error, Compute returns it and records no result. Each such attempt
+// adds events to the job, so don't use Compute to wait for something.
 //
 // Each computation needs its own name, of 1 to 1,024 bytes of UTF-8. If the name has already
 // returned a result in this run, Compute returns [intentlog.ErrActionReused], because a loop would

@@ -23,8 +23,9 @@ import (
 //
 // A held action is checked again at growing intervals: up to a few minutes while the service is
 // unreachable, and up to several hours for other reasons. If an action needs an operator's
-// decision, Run keeps calling the contract's Lookup, but doesn't send the request again. During an
-// outage, a circuit breaker holds back the rest of the backlog; see Target.BreakerThreshold.
+// decision, Run usually keeps calling the contract's Lookup, but doesn't send the request again
+// unless that becomes safe. During an outage, a circuit breaker holds back the rest of the backlog;
+// see Target.BreakerThreshold.
 func (w *Worker) Run(ctx context.Context) error {
 	leave, err := w.enter()
 	if err != nil {
@@ -49,13 +50,13 @@ func (w *Worker) Wake() { w.runner.Wake(store.Enqueued) }
 // see what it would do without doing it, call recovery.Recover with the same Targets. Like Recover,
 // and unlike Run, it also continues the holds that "intentctl restored" has made.
 //
-// A process that has only just started takes over the jobs of a dead one ten minutes later than
-// usual, and until then leaves them out without an error. See [Options.TakeoverAfter].
+// A process that has only just started may take over the jobs of a dead one much later than usual,
+// and until then leaves them out without an error. See [Options.TakeoverAfter].
 //
-// RunOnce returns each action that was open, with its outcome, sorted by action ID. For a job that
-// can't be read, it returns an Action that has only Job and Err. If ctx ends early, RunOnce returns
-// the actions so far and the error of ctx. Requests and lookups in flight still complete, and their
-// outcomes are recorded.
+// RunOnce returns the actions that it processed, with their outcomes, sorted by action ID. In each
+// job, it stops at the first action that stays open. For a job that can't be read, it returns an
+// Action that has only Job and Err. If ctx ends early, RunOnce returns the actions so far and the
+// error of ctx. Requests and lookups in flight still complete, and their outcomes are recorded.
 func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) {
 	leave, err := w.enter()
 	if err != nil {

@@ -22,9 +22,9 @@ const (
 
 // Shutdown stops the worker gracefully. From the moment it is called, no request is started, by
 // callers or by [Worker.Run]. Calls that are waiting return promptly with an error that matches
-// [intentlog.ErrClosed], and so do all later calls. Shutdown then waits until the requests in
-// flight have finished and their outcomes are recorded, and until the functions of [Worker.Job]
-// have returned.
+// [intentlog.ErrClosed], and so do later calls such as [Worker.Do]. Shutdown then waits until the
+// requests in flight have finished and their outcomes are recorded, and until the functions of
+// [Worker.Job] have returned.
 //
 // If ctx ends first, Shutdown cancels the remaining requests and functions, and returns an error
 // that wraps the error of ctx. Another worker recovers those requests, as it would after a crash.

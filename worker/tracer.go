@@ -17,9 +17,9 @@ type Tracer interface {
 	// Start is called when an operation begins. The operation, and any that are nested in
 	// it, use the context that Start returns.
 	Start(ctx context.Context, s Span) context.Context
-	// End is called with that context when the operation has ended. A nil error means that
-	// the request took effect, or, for an append, that the events were stored. The error's text
-	// may contain a service's message, which can quote the payload.
+	// End is called with that context when the operation has ended. A nil error means that the
+	// request took effect, that an append stored its events, or that a recover span found nothing
+	// to do. The error's text may contain a service's message, which can quote the payload.
 	End(ctx context.Context, s Span, err error)
 	// Traceparent returns the span of ctx as a W3C traceparent, or an empty string. The
 	// worker records it with each request: see Span.First.

@@ -92,13 +92,14 @@ type Options struct {
 	// return.
 	OnHold func(context.Context, []intentlog.Hold)
 	// Bookmark is the result of [Worker.Bookmark] in an earlier process. If it is set, [Open]
-	// returns [store.ErrLogRegressed] if the log has since been replaced by an older copy. Defaults
-	// to no check.
+	// returns [store.ErrLogRegressed] if the log has since been replaced by a copy that is older
+	// than the bookmark. Defaults to no check.
 	Bookmark string
 
 	Tracer Tracer // if nil, tracing is disabled
-	// Logger receives what happens in the background. A failure that repeats is logged as a warning
-	// at first, and as an error once it has lasted, so alert on errors. A panic in the logger's
+	// Logger receives what happens in the background. A failure that repeats, such as an
+	// unreachable log, is logged as a warning at first, and as an error once it has lasted, so
+	// alert on errors. A service's outage causes holds instead; see OnHold. A panic in the logger's
 	// handler is recovered. If Logger is nil, warnings and errors go to [slog.Default]. To silence
 	// them, pass slog.New(slog.DiscardHandler).
 	Logger *slog.Logger

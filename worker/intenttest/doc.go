@@ -23,8 +23,9 @@
 //
 // # SDKs
 //
-// The service works with the Go SDKs for all built-in contracts. Either point the SDK at
-// [Service.URL], or leave the SDK as it is in production and tell the service which URL it uses:
+// The service works with the Go SDKs for the built-in contracts, although Adyen's is untested.
+// Either point the SDK at [Service.URL], or leave the SDK as it is in production and tell the
+// service which URL it uses:
 //
 //	chat := intenttest.NewService(t, provider.Slack())
 //	chat.Base = "https://slack.com/api"

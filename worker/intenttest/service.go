@@ -46,7 +46,8 @@ type Service struct {
 	// as an event stream.
 	//
 	// The default is a small JSON object, such as {"id":"effect-1"}, that counts as an effect under
-	// any contract. It also has the ID in the field that Contract.Reference names.
+	// any contract. It also has the ID in the field that Contract.Reference names, unless that is
+	// nested.
 	Body func(n int) string
 
 	// Status is the status of successful responses. Defaults to 200, or to the real service's usual
@@ -83,8 +84,9 @@ type object struct {
 // lookup couldn't tell apart two actions that send the same request.
 const actionHeader = "Intenttest-Action"
 
-// NewService starts a service that keeps the promises of the given contract, which may be one from
-// package provider or your own. The service is closed when the test ends.
+// NewService starts a service that deduplicates requests as the given contract promises, but
+// doesn't replay error responses. The contract may be one from package provider or your own. The
+// service is closed when the test ends.
 func NewService(tb testing.TB, contract receipt.Contract) *Service {
 	tb.Helper()
 

@@ -16,8 +16,8 @@ import (
 // is half of Prometheus's default scrape timeout.
 const maxStatsTime = 5 * time.Second
 
-// Observe registers gauges that are read from [worker.Worker.Stats] at each collection. These
-// describe the worker itself:
+// Observe registers gauges that are read from [worker.Worker.Stats] at each collection. These are
+// reported even if the log is unreachable:
 //
 //	intentlog.log.reachable           1 if the worker can read its log, otherwise 0
 //	intentlog.log.regressed           1 if the worker has found that the log lost events, otherwise 0

@@ -36,7 +36,7 @@
 //	confirmed, pending, held, rejected,  the state of the action
 //	expired, canceled, abandoned
 //	waiting                              an earlier action of the job is still open
-//	absent                               the action isn't recorded, or a lookup found nothing
+//	absent                               the action isn't recorded, or a lookup or recovery found nothing
 //	unprocessed, in_flight               the service didn't process the request, or is still processing it
 //	stored, not_stored                   the result of an append
 //	unknown                              any other result
