@@ -33,7 +33,9 @@ var desk = intentlog.Target{
 }
 
 // newTicket returns the request for an order's ticket. Its ref must equal the action's key, which
-// the lookup asks for.
+// the lookup asks for. Leave out the time and random values, or a redelivery gets ErrMismatch.
+//
+// Every delivery must build the same body. JSON is compared in canonical form.
 func newTicket(order, customer string) intent.Intent {
 	ref := desk.Contract.Key(order + "/ticket")
 	body := map[string]string{"subject": "Parcel is late", "customer": customer, "ref": ref}
