@@ -111,10 +111,10 @@ var (
 // recovery.Record returns a RecordedError, go by its Err field, which is nil for a success.
 //
 // After a permanent error, a queue consumer should acknowledge or dead-letter the message, unless
-// the error is also a HeldError or a PendingError. After any other error the queue must keep the
-// message, however many attempts that takes. Recovery still sends a recorded request if its message
-// is dropped, but nothing performs the rest of the job. To stop earlier, cancel the action first.
-// See the [queue example].
+// the error is also a HeldError or a PendingError. After any other error the queue should redeliver
+// the message after a delay, however many attempts that takes. Recovery still sends a recorded
+// request if its message is dropped, but nothing performs the rest of the job. To stop earlier,
+// cancel the action first. See the [queue example].
 //
 // A permanent error doesn't mean that the action had no effect: [receipt.ErrNoBody] is permanent
 // too. To find that out, test for ErrNoEffect.

@@ -88,14 +88,14 @@ func startPayments(t *testing.T, log store.WorkerStore, status *atomic.Int32) (*
 
 func TestCancelPayment(t *testing.T) {
 	db, log := sharedPostgres(t)
-	testCancellation(t, db, log, func(ctx context.Context, db *sql.DB, w *worker.Worker, id string, charge intent.Intent) error {
+	testCancellation(t, db, log, func(ctx context.Context, _ *worker.Worker, id string, charge intent.Intent) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
 
-		if err := cancelPayment(ctx, tx, w, id, charge); err != nil {
+		if err := cancelPayment(ctx, tx, log, id, charge); err != nil {
 			return err
 		}
 		return tx.Commit()
@@ -104,19 +104,21 @@ func TestCancelPayment(t *testing.T) {
 
 func TestCancelPaymentOnSQLite(t *testing.T) {
 	db, log := sharedSQLite(t)
-	testCancellation(t, db, log, cancelPaymentOnSQLite)
+	testCancellation(t, db, log, func(ctx context.Context, _ *worker.Worker, id string, charge intent.Intent) error {
+		return cancelPaymentOnSQLite(ctx, db, log, id, charge)
+	})
 }
 
-func TestCancelPaymentWithoutWorker(t *testing.T) {
+func TestCancelPaymentWithWorker(t *testing.T) {
 	db, log := sharedSQLite(t)
-	testCancellation(t, db, log, func(ctx context.Context, db *sql.DB, _ *worker.Worker, id string, charge intent.Intent) error {
+	testCancellation(t, db, log, func(ctx context.Context, w *worker.Worker, id string, charge intent.Intent) error {
 		if stateOf(t, db, id) != "ready" {
 			return sql.ErrNoRows
 		}
 
 		charge.Expires = time.Unix(1, 0)
-		_, _ = recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
-		if err := recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{}); err != nil {
+		_ = w.Enqueue(ctx, id, "charge", charge)
+		if err := w.Cancel(ctx, id, "charge", intentlog.Cancellation{}); err != nil {
 			return err
 		}
 		_, err := db.Exec("UPDATE payments SET state = 'canceled' WHERE id = $1", id)
@@ -125,7 +127,7 @@ func TestCancelPaymentWithoutWorker(t *testing.T) {
 }
 
 // An operator cancels a payment at each stage of its life, and then the queue delivers it again.
-func testCancellation(t *testing.T, db *sql.DB, log store.WorkerStore, cancel func(context.Context, *sql.DB, *worker.Worker, string, intent.Intent) error) {
+func testCancellation(t *testing.T, db *sql.DB, log store.WorkerStore, cancel func(context.Context, *worker.Worker, string, intent.Intent) error) {
 	for id, row := range map[string]struct {
 		status        int32 // of the first delivery's requests; zero if there is no such delivery
 		want          error
@@ -150,7 +152,7 @@ func testCancellation(t *testing.T, db *sql.DB, log store.WorkerStore, cancel fu
 			if row.status != 0 {
 				_ = chargeAfter(ctx, w, Order{ID: id})
 			}
-			require.ErrorIs(t, cancel(ctx, db, w, id, chargeOf(id)), row.want)
+			require.ErrorIs(t, cancel(ctx, w, id, chargeOf(id)), row.want)
 
 			status.Store(200)
 			_, err = w.RunOnce(ctx, id)
@@ -182,7 +184,7 @@ func TestCancelPaymentRolledBack(t *testing.T) {
 			tx, err := db.BeginTx(ctx, nil)
 			require.NoError(t, err)
 			defer tx.Rollback()
-			require.NoError(t, cancelPayment(ctx, tx, w, id, chargeOf(id)))
+			require.NoError(t, cancelPayment(ctx, tx, log, id, chargeOf(id)))
 			require.NoError(t, tx.Rollback())
 			require.Equal(t, "ready", stateOf(t, db, id))
 
@@ -192,6 +194,52 @@ func TestCancelPaymentRolledBack(t *testing.T) {
 			require.Contains(t, []receipt.Reason{want, receipt.ReasonCanceled}, rejected.Reason) // Run may see the expiry first.
 			require.Empty(t, payments.ledger())
 			require.NoError(t, chargeAfter(ctx, w, Order{ID: id + "-2"}))
+		})
+	}
+}
+
+// The handler knows only the payment's ID, and the program has no Worker.
+func TestCancelPaymentWithPlaceholder(t *testing.T) {
+	db, log := sharedSQLite(t)
+	for id, row := range map[string]struct {
+		status             int // of the first delivery's request; zero if there is no such delivery
+		cancel, redelivery error
+	}{
+		"not_recorded": {0, nil, intentlog.ErrMismatch},
+		"turned_away":  {429, nil, intentlog.ErrNoEffect},
+		"paid":         {200, intentlog.ErrTooLate, nil},
+	} {
+		t.Run(id, func(t *testing.T) {
+			ctx := t.Context()
+			var requests atomic.Int32
+			server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+				requests.Add(1)
+				rw.WriteHeader(max(row.status, http.StatusOK))
+			}))
+			defer server.Close()
+			target := intentlog.Target{Base: server.URL, Contract: payments.Contract}
+			deliver := func() error {
+				_, err := recovery.Send(ctx, log, chargeOf(id).WithAction(id, "charge"), target, nil)
+				return err
+			}
+
+			_, err := db.Exec("INSERT INTO payments VALUES ($1, 'ready')", id)
+			require.NoError(t, err)
+			if row.status != 0 {
+				_ = deliver()
+			}
+			before := requests.Load()
+			placeholder := intent.POST("payments", "/charges", struct{}{})
+			require.ErrorIs(t, cancelPaymentOnSQLite(ctx, db, log, id, placeholder), row.cancel)
+
+			err = deliver()
+			require.ErrorIs(t, err, row.redelivery)
+			require.Equal(t, err != nil, intentlog.IsPermanent(err))
+			require.Equal(t, before, requests.Load())
+
+			decisions, err := recovery.Recover(ctx, log, nil, &recovery.Options{Targets: intentlog.Targets{"payments": target}, Alone: true})
+			require.NoError(t, err)
+			require.Empty(t, decisions)
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/receipt/provider"
+	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
@@ -67,7 +68,7 @@ func Example_keepKeys() {
 	// Output: charge-order-1729 <nil>
 }
 
-func cancelPayment(ctx context.Context, tx *sql.Tx, w *worker.Worker, id string, charge intent.Intent) error {
+func cancelPayment(ctx context.Context, tx *sql.Tx, log store.Store, id string, charge intent.Intent) error {
 	// This locks the row. The caller commits only if cancelPayment returns nil.
 	err := tx.QueryRowContext(ctx, `UPDATE payments SET state = 'canceled'
 		WHERE id = $1 AND state = 'ready' RETURNING id`, id).Scan(&id)
@@ -76,16 +77,16 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, w *worker.Worker, id string,
 	}
 
 	// Cancel works only on a recorded action, and a worker may be just about to record this one. So record
-	// the action first, already expired, so that it can't be sent. Enqueue does nothing if it is already recorded.
+	// the action first, already expired, so that it can't be sent. Record does nothing if it is already recorded.
 	// The error can be ignored, because Cancel fails if the action still isn't recorded.
 	charge.Expires = time.Unix(1, 0)
-	_ = w.Enqueue(ctx, id, "charge", charge)
-	return w.Cancel(ctx, id, "charge", intentlog.Cancellation{})
+	_, _ = recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
+	return recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{})
 }
 
 // cancelPaymentOnSQLite is for a log that shares your SQLite database, where an open transaction
 // would block it.
-func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *worker.Worker, id string, charge intent.Intent) error {
+func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, log store.Store, id string, charge intent.Intent) error {
 	// Check the row first. Canceling can't be undone, so it would make a draft unpayable.
 	err := db.QueryRowContext(ctx, "SELECT id FROM payments WHERE id = $1 AND state = 'ready'", id).Scan(&id)
 	if err != nil {
@@ -93,8 +94,8 @@ func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, w *worker.Worker, id
 	}
 
 	charge.Expires = time.Unix(1, 0)
-	_ = w.Enqueue(ctx, id, "charge", charge)
-	if err := w.Cancel(ctx, id, "charge", intentlog.Cancellation{}); err != nil {
+	_, _ = recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
+	if err := recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{}); err != nil {
 		return err
 	}
 
