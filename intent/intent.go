@@ -120,8 +120,9 @@ func New(job, name string, body any) Intent {
 //
 // Unlike [New], POST doesn't canonicalize the body. If the action is already recorded, the two
 // bodies are compared by their Content-Type: JSON may differ in whitespace and in the order of
-// fields, forms in the order of fields, and multipart bodies in their boundary. Other bodies must
-// be identical. It is always the recorded bytes that are sent.
+// fields, forms in the order of fields, and multipart bodies in their boundary. Other bodies, and
+// those that a store enqueues by SQL, must be identical. It is always the recorded bytes that are
+// sent.
 func POST(target, path string, body any) Intent {
 	return newRequest(http.MethodPost, target, path, body)
 }

@@ -13,9 +13,9 @@
 //	}
 //
 // The zero Contract is safe with any service. It guarantees nothing, so a request that may have
-// arrived is never sent again. The action (one named request of a job) is instead put on hold,
-// which means that nothing more is sent until an operator has reviewed it. The more a contract
-// declares, the fewer failures need manual review.
+// arrived isn't safe to send again. By default, the action (one named request of a job) is instead
+// put on hold, which means that nothing more is sent until an operator has reviewed it. The more a
+// contract declares, the fewer failures need manual review.
 //
 // The library trusts the contract, so declare only what the service documents. Package
 // [github.com/intentlog/intentlog/receipt/provider] has built-in contracts for common services, and

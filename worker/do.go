@@ -28,10 +28,10 @@ import (
 // another. Two actions of a job can't have the same key and target, unless the first has ended
 // unsent. in.Action must be empty or JOB/NAME.
 //
-// While the service is unreachable or busy, Do keeps trying for up to 20 seconds or Target.MaxSends
-// requests, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also waits out a
-// longer Retry-After that ends well before it. If another worker is processing the job, Do waits
-// until that worker has finished, or has made no progress for a minute.
+// While the service is unreachable or busy, Do keeps trying for up to 20 seconds or until it
+// reaches Target.MaxSends, and then returns a [intentlog.HeldError]. If ctx has a deadline, Do also
+// waits out a longer Retry-After that ends well before it. If another worker is processing the job,
+// Do waits until that worker has finished, or has made no progress for a minute.
 //
 // Calls for the same job run one at a time. If an earlier action is open and Do can't resolve it,
 // Do neither records nor sends the new one, and returns the earlier action's [intentlog.HeldError]

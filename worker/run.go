@@ -46,9 +46,9 @@ func (w *Worker) Wake() { w.runner.Wake(store.Enqueued) }
 
 // RunOnce does once what [Worker.Run] does continuously, for the given jobs: it looks up the
 // outcomes of their open actions, sends requests again where that is safe, and records the results.
-// Without arguments, it processes all jobs that no other call or running worker is processing. To
-// see what it would do without doing it, call recovery.Recover with the same Targets. Like Recover,
-// and unlike Run, it also continues the holds that "intentctl restored" has made.
+// Without arguments, it processes all jobs that no other call or running worker is processing. Like
+// recovery.Recover, it also continues the holds that "intentctl restored" has made, which Run
+// doesn't schedule.
 //
 // A process that has only just started may take over the jobs of a dead one much later than usual,
 // and until then leaves them out without an error. See [Options.TakeoverAfter].

@@ -85,7 +85,7 @@ func reindexCommand(t *tool) *cobra.Command {
 		Use:   "reindex",
 		Args:  cobra.NoArgs,
 		Short: "Rebuild the index of open jobs from the events",
-		Long:  "Rebuild the index of open jobs from the events.\nWith a large SQLite log, stop the workers first, because they can't write in the meantime.",
+		Long:  "Rebuild the index of open jobs from the events.\nWith a large SQLite log, stop the workers first, because they can't write in the meantime.\nOn Fluss, the command creates and fills the tables for SQL instead.",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			if t.log.isFluss() {
 				return fillSQLTables(ctx, t)

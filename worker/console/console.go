@@ -51,9 +51,9 @@ type Options struct {
 }
 
 // Handler returns the console for the log of w. Decisions are recorded through w, which also runs a
-// check or a retry as soon as an operator asks for it. So if you mount the console in a separate
-// program, open its worker with the same targets as the others. It doesn't have to call
-// [worker.Worker.Run].
+// check or a retry as soon as an operator asks for it on a job's page. So if you mount the console
+// in a separate program, open its worker with the same targets as the others. It doesn't have to
+// call [worker.Worker.Run], but the checks and retries of a whole list wait for a worker that does.
 func Handler(w *worker.Worker, opts *Options) http.Handler {
 	return webui.Handler(w.Log(), w, webui.Options(*cmp.Or(opts, &Options{})))
 }
