@@ -302,7 +302,7 @@ func Cancel(ctx context.Context, log store.Store, job, name string, c intentlog.
 
 // Resolve records an operator's decision about a hold. hold is the ID of the [intentlog.HeldError]
 // that [Decision.Apply] or [Receipt] returned. Some holds have no ID, and can't be resolved here,
-// such as those of damaged jobs.
+// such as those of damaged jobs, and often those whose target is missing from Options.Targets.
 //
 // Check with the service first, and allow for a request that may still be on its way, because
 // decisions are final. If the hold has been resolved or replaced in the meantime, Resolve does

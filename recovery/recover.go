@@ -69,8 +69,8 @@ type Options struct {
 	Targets intentlog.Targets
 
 	// LookupTimeout limits each call of a lookup by Recover, including all the pages that it reads.
-	// It defaults to 10 seconds. Every HTTP request, whether a lookup's or an action's, is also
-	// limited by the target's Timeout.
+	// It defaults to 10 seconds. The target's Timeout also applies to each HTTP request of a
+	// lookup.
 	//
 	// Recover runs eight lookups at once. So for a small server that answers one request at a time,
 	// allow eight times what a lookup takes alone, and more if several processes are recovering.

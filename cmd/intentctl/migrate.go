@@ -42,7 +42,7 @@ func migrateCommand(t *tool) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&opts.Role, "role", "", "grant this database role the privileges that workers need")
-	cmd.Flags().BoolVar(&opts.Delete, "delete", false, "also allow the role to delete jobs, as it must for a retention period, and for the commands expire and delete")
+	cmd.Flags().BoolVar(&opts.Delete, "delete", false, "also allow the role to delete jobs, which it needs for a retention period and for the commands expire and delete")
 	cmd.Flags().BoolVar(&printSQL, "print", false, "print the SQL for a new log instead of running it")
 	cmd.Flags().StringVar(&dir, "dir", "", "add the missing migrations to this golang-migrate, goose or Atlas directory")
 	return cmd

@@ -33,7 +33,7 @@ var desk = intentlog.Target{
 }
 
 // newTicket returns the request for an order's ticket. Its ref must equal the action's key, which
-// the lookup asks for. Leave out the time and random values, or a redelivery gets ErrMismatch.
+// the lookup asks for.
 //
 // Every delivery must build the same body. JSON is compared in canonical form.
 func newTicket(order, customer string) intent.Intent {
