@@ -154,16 +154,16 @@ func (c Contract) doubtSuccess(resp Response) error {
 		return nil
 	}
 
-	// A hold's message is clipped to 256 bytes, so leave room for the advice.
-	const maxQuote = 120
+	// The service's message must come last. A credential that it quotes may be cut off, and is then
+	// redacted only at the end of the text.
+	text := fmt.Sprintf("status %d: %q reports a failure (handle that in HTTP.ParseResponse)", resp.StatusCode, field)
 	if message != "" {
-		message = strings.ToValidUTF8(message[:min(len(message), maxQuote)], "") + "; "
+		text += fmt.Sprintf(": %.200s", message)
 	}
 
 	// A refusal is never sent again without a decision. An unexpected response would be, for as long
 	// as the contract allows retries, and would count against the circuit breaker.
-	return withMessage(ReasonUnclearRefusal, "status %d: %s%q reports a failure, and there is no ID; use HTTP.ParseResponse to decide such responses",
-		resp.StatusCode, message, field)
+	return withMessage(ReasonUnclearRefusal, "%s", text)
 }
 
 // JudgeObject applies ParseObject and Reference to the service's object in found.Body. It returns a

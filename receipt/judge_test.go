@@ -215,18 +215,16 @@ func TestJudgeErrorWithStatus200DefersToParsers(t *testing.T) {
 }
 
 func TestJudgeErrorWithStatus200Message(t *testing.T) {
-	const advice = " reports a failure, and there is no ID; use HTTP.ParseResponse to decide such responses"
+	const advice = " reports a failure (handle that in HTTP.ParseResponse)"
 	for body, want := range map[string]string{
-		`{"errors":[{"message":"no such board"}]}`:                    `status 200: no such board; "errors"`,
-		`{"data":{"create":{"userErrors":[{"message":"too long"}]}}}`: `status 200: too long; "data.create.userErrors"`,
-		`{"data":false,"message":"no access"}`:                        `status 200: no access; "data"`,
-		`{"data":{"ok":false},"message":"no access"}`:                 `status 200: no access; "data.ok"`,
-		`{"ok":false}`: `status 200: "ok"`,
-		`{"error":"x` + strings.Repeat("é", 300) + `"}`: "status 200: x" + strings.Repeat("é", 59) + `; "error"`,
+		`{"errors":[{"message":"no such board"}]}`:                    `"errors"` + advice + ": no such board",
+		`{"data":{"create":{"userErrors":[{"message":"too long"}]}}}`: `"data.create.userErrors"` + advice + ": too long",
+		`{"data":false,"message":"no access"}`:                        `"data"` + advice + ": no access",
+		`{"data":{"ok":false},"message":"no access"}`:                 `"data.ok"` + advice + ": no access",
+		`{"ok":false}`: `"ok"` + advice,
 	} {
 		_, err := receipt.Contract{Reference: "data.create.id"}.Judge(receipt.Request{}, response(200, body))
-		require.EqualError(t, err, want+advice)
-		require.LessOrEqual(t, len(err.Error()), 256, "a hold keeps only that much")
+		require.EqualError(t, err, "status 200: "+want)
 	}
 }
 

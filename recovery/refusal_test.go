@@ -115,6 +115,24 @@ func TestErrorWithStatus200LeavesBreakerClosed(t *testing.T) {
 	})
 }
 
+// The service quotes the token wherever its message may be cut off.
+func TestErrorWithStatus200HidesCredentials(t *testing.T) {
+	const token = "tok_Zq8vLw3Kp7Rt5Yx1Nb6Mc4Hd9Fg2Js0AeUiOo"
+	for padding := 0; padding < 260; padding += 20 {
+		withBothAPIs(t, fmt.Sprint(padding), func(t *testing.T, s *shop) {
+			s.target.Auth = intentlog.Bearer(token)
+			s.gateway = func(*http.Request) *http.Response {
+				return respond(http.StatusOK, `{"error":"`+strings.Repeat(".", padding)+token+` is invalid"}`)
+			}
+
+			err := s.submit(order)
+			require.ErrorContains(t, err, "HTTP.ParseResponse")
+			require.NotContains(t, err.Error(), token[:12])
+			require.NotContains(t, s.hold("order").Message, token[:12])
+		})
+	}
+}
+
 // An SDK would take the response for a success.
 func TestErrorWithStatus200IsKeptFromSDK(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
