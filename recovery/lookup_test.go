@@ -339,7 +339,7 @@ func TestLookupTimeoutSaysToRaiseIt(t *testing.T) {
 }
 
 func TestLookupTimeoutAdviceSurvivesClipping(t *testing.T) {
-	long := strings.Repeat("the details are long ", 20)
+	long := strings.Repeat("подробности ", 30) // Limits count bytes, not characters.
 	for name, row := range map[string]struct {
 		lookup    receipt.Lookup
 		hasAdvice bool

@@ -178,7 +178,9 @@ func holdMessage(h history.Hold, lookup *decide.Result) string {
 	case h.Message == "":
 		return latest
 	}
-	return decide.Clip(fmt.Sprintf("%.180s; %s", h.Message, latest))
+
+	const maxBytes = 180 // That leaves room for the start of the lookup's message.
+	return decide.Clip(strings.ToValidUTF8(h.Message[:min(len(h.Message), maxBytes)], "") + "; " + latest)
 }
 
 // withSource labels a hold's message if it comes from a lookup. Otherwise a message such as
