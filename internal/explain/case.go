@@ -165,11 +165,11 @@ func (c *Case) describeCheck(f decide.Facts) {
 
 	c.Check = "it stays on hold, unless the program is set up to decide such cases itself."
 	switch {
-	case step.Verb == decide.Send && !c.MayHaveArrived:
-		c.Check = "A worker will try to send it. " + LoopKeepsSchedule
+	case step.Verb == decide.Reject && !c.MayHaveArrived:
+		c.Check = "The worker will record that it has expired."
 		return
 	case !c.MayHaveArrived:
-		c.Check = "The worker will record that it has expired."
+		c.Check = "A worker will try to send it. " + LoopKeepsSchedule
 		return
 	case step.Verb == decide.Send:
 		c.Check = "it is sent again: " + step.Message + ". " + LoopKeepsSchedule

@@ -3,6 +3,7 @@ package webui_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"html"
 	"io"
 	"net/http"
@@ -151,6 +152,45 @@ func TestCheckReportsThatNobodyAsked(t *testing.T) {
 			require.Contains(t, notice, "may be out of date")
 		})
 	}
+}
+
+// A refusal keeps its own message, whatever the lookup says.
+func TestCheckReportsLookupThatSettlesNothing(t *testing.T) {
+	for want, err := range map[string]error{
+		"This check could not tell what happened: too many pages": fmt.Errorf("too many pages: %w", receipt.ReasonNoLookup),
+		"The service is still processing the request.":            receipt.ErrInFlight,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := &review{t: t, log: memstore.New(nil)}
+			w := r.open(intentlog.Targets{"desk": {
+				Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+					return nil, receipt.ReasonUnclearRefusal
+				},
+				Contract: receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, err }},
+			}})
+			_, held := w.Do(t.Context(), "order", "ticket", intent.POST("desk", "/", nil))
+			require.Error(t, held)
+
+			notice, _ := r.check(w, false)
+			require.Contains(t, notice, want)
+		})
+	}
+}
+
+// The service has asked for a long pause, so "Try now" sends nothing.
+func TestCheckDuringPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &review{t: t, log: memstore.New(nil)}
+		w := r.open(intentlog.Targets{"desk": {Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
+			return nil, &receipt.ResponseError{Response: receipt.Response{StatusCode: http.StatusTooManyRequests}, RetryAfter: time.Hour, Err: receipt.ErrUnprocessed}
+		}}})
+		_, err := w.Do(t.Context(), "order", "ticket", intent.POST("desk", "/", nil))
+		require.Error(t, err)
+
+		notice, page := r.check(w, false)
+		require.Contains(t, notice, "The service was not asked.")
+		require.NotContains(t, page, "expired")
+	})
 }
 
 // Without a lookup, a check of a service with idempotency keys is a retry.

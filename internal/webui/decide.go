@@ -57,41 +57,48 @@ func (srv *server) recoverNow(ctx context.Context, job string) runner.Result {
 
 // checkNotice tells the operator how a check went.
 //
-// A failed lookup often leaves the hold as it is, with an old "no record" as its message. An
-// operator who took that for the result of this check could resend a request that has since arrived.
+// A lookup that settles nothing often leaves the hold as it is, with an old "no record" as its
+// message. An operator who took that for the result of this check could resend a request that has
+// since arrived.
 func (srv *server) checkNotice(result runner.Result) string {
 	const checked = "Checked just now. The page shows the result."
 	const outdated = " What the page says about the service may be out of date."
 
-	lookup := result.Lookup
-	var kind, message string // Only the message can quote a payload.
-	switch {
+	// Only a message can quote a payload.
+	because := func(notice, kind, message string) string {
+		if srv.HidePayloads || message == "" {
+			message = kind
+		}
+		return notice + ": " + explain.Line(message, 256) + "." + outdated
+	}
+
+	switch lookup := result.Lookup; {
 	case errors.Is(result.Err, context.DeadlineExceeded):
 		return "This check didn't finish in time." + outdated
 	case result.Err != nil:
-		kind = "the worker could not finish it"
-		message = result.Err.Error()
+		return because("This check failed", "the worker could not finish it", result.Err.Error())
 	case !result.Status.Open():
 		return checked
 	case result.NoTarget != nil:
-		kind = "this program's target is missing, or can't handle the request"
-		message = decide.ErrorText(result.NoTarget, "")
+		return because("This check failed", "this program's target is missing, or can't handle the request", decide.ErrorText(result.NoTarget, ""))
+	case lookup == nil && result.Decision != decide.Send:
+		return "The service was not asked. Either the worker is holding requests back, or its contract has no Lookup." + outdated
 	case lookup.Failed() && lookup.Reason != receipt.ReasonUnclearRefusal: // That reason is an answer.
-		kind = string(lookup.Reason)
-		if status := lookup.Response.StatusCode; status != 0 {
-			kind = fmt.Sprint("status ", status)
-		}
-		message = lookup.Message()
-	case lookup == nil && result.Decision != decide.Send && result.Request.MayHaveArrived:
-		return "The service was not asked, perhaps because this program's contract has no Lookup." + outdated
-	default:
-		return checked
+		return because("This check failed", kindOf(lookup), lookup.Message())
+	case lookup.Is(decide.Unknown) || lookup.MayBeBlind():
+		return because("This check could not tell what happened", kindOf(lookup), lookup.Message())
+	case lookup.Is(decide.InFlight):
+		return "Checked just now. The service is still processing the request."
 	}
+	return checked
+}
 
-	if srv.HidePayloads || message == "" {
-		message = kind
+// kindOf describes a lookup that has no answer, without quoting the service.
+func kindOf(lookup *decide.Result) string {
+	if status := lookup.Response.StatusCode; status != 0 {
+		return fmt.Sprint("status ", status)
 	}
-	return "This check failed: " + explain.Line(message, 256) + "." + outdated
+	return string(lookup.Reason)
 }
 
 // decide records a decision for one job, or for the holds of a list.
