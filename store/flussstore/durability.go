@@ -112,6 +112,9 @@ func (c *durabilityCheck) check(ctx context.Context) {
 		c.have = durabilityOf(replicasOf(c.table.Info()), servers)
 		c.tooWeak = nil
 		if missing := c.have.meets(c.want); missing != nil {
+			if err != nil { // Otherwise an outage would look like a cluster with the default settings.
+				missing = fmt.Errorf("%w\nthe default settings are assumed: %v", missing, err)
+			}
 			c.tooWeak = fmt.Errorf("%w: %w", store.ErrNotDurableEnough, missing)
 		}
 	}

@@ -233,6 +233,7 @@ func TestOpenRequire(t *testing.T) {
 		fake.SetHook(on(wire.API_DESCRIBE_CLUSTER_CONFIGS, flusstest.Action{Skip: true, Code: wire.Code_AUTHORIZATION}))
 		_, err = open(flussstore.Durability{MinISR: 2})
 		require.ErrorIs(t, err, store.ErrNotDurableEnough, "what cannot be verified counts as not met")
+		require.ErrorContains(t, err, "the default settings are assumed: read the settings of the servers")
 		st, err = open(flussstore.Durability{})
 		require.NoError(t, err)
 		require.False(t, st.Durability().Verified)
