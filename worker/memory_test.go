@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/alloctest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
@@ -22,13 +22,6 @@ import (
 // Those names must not keep the requests in memory.
 func TestFailedTargetsDoNotKeepRequests(t *testing.T) {
 	const targets, size = 100, 200_000
-	heap := func() int {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // The second one empties every sync.Pool.
-		runtime.ReadMemStats(&m)
-		return int(m.HeapAlloc)
-	}
 	failingPoll := receipt.Contract{Lookup: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 		return nil, errors.New("connection reset")
 	}}
@@ -61,13 +54,13 @@ func TestFailedTargetsDoNotKeepRequests(t *testing.T) {
 				require.NoError(t, enqueuer.Enqueue(t.Context(), in.Target, "notify", in))
 			}
 
-			before := heap()
+			before := alloctest.Live()
 			for range c.passes {
 				actions, err := w.RunOnce(t.Context())
 				require.NoError(t, err)
 				require.Len(t, actions, targets)
 			}
-			require.Less(t, heap()-before, targets*size/4)
+			require.Less(t, alloctest.Live()-before, targets*size/4)
 		})
 	}
 }

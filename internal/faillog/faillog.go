@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 )
@@ -101,7 +102,7 @@ func (l *Log) add(subject string, isBad bool) (level slog.Level, counts []any, i
 	if l.failing == nil {
 		l.failing = map[string]streak{}
 	}
-	l.failing[subject] = s
+	l.failing[strings.Clone(subject)] = s // An ID may share memory with a whole request.
 	if !isDue {
 		l.suppressed++
 		return 0, nil, false

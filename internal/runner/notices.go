@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,6 +44,8 @@ func urgencyOf(reason receipt.Reason, autoResolves bool) urgency {
 // notice tracks the alerts about the held action of a job. Successive holds of the action share a
 // notice even if their reasons differ, so that operators aren't alerted repeatedly. An operator's
 // retry starts a new one.
+//
+// A notice can outlast its job. So it has copies of the IDs, which may share memory with a request.
 type notice struct {
 	job     string
 	subject subject // zero until the hold was read
@@ -89,7 +92,7 @@ func (n *notice) isDue() bool {
 
 // update brings the notice up to date with a hold.
 func (n *notice) update(h engine.Outcome) {
-	current := subject{h.Request.Intent.Action, h.Requested, h.OperatorRetries}
+	current := subject{strings.Clone(h.Request.Intent.Action), h.Requested, h.OperatorRetries}
 	switch {
 	case n.subject.action == "":
 		n.subject = current
@@ -162,6 +165,7 @@ func (all *notices) of(job string) *notice {
 		all.byJob = map[string]*notice{}
 	}
 	if all.byJob[job] == nil {
+		job = strings.Clone(job)
 		all.byJob[job] = &notice{job: job}
 	}
 	return all.byJob[job]
@@ -184,7 +188,7 @@ func (all *notices) add(h engine.Outcome, limit bool) (isNew bool) {
 		return false
 	}
 
-	n.hold = h.HoldID
+	n.hold = strings.Clone(h.HoldID)
 	n.listed = version{} // The call's outcome may be older than the last sweep, so have the next one check.
 	return true
 }

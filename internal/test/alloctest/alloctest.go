@@ -1,4 +1,5 @@
-// Package alloctest checks how much memory a decoder allocates for untrusted input.
+// Package alloctest checks how much memory code keeps, and how much a decoder allocates for
+// untrusted input.
 package alloctest
 
 import (
@@ -21,6 +22,15 @@ func AtMost(tb testing.TB, limit uint64, fn func()) uint64 {
 		tb.Errorf("%d bytes were allocated, want at most %d", got, limit)
 	}
 	return got
+}
+
+// Live returns the size of the reachable objects on the heap, in bytes.
+func Live() int {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // The second one empties every sync.Pool.
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
 }
 
 // hugeLengths are huge lengths and counts, in several encodings.
