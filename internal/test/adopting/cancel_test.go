@@ -236,6 +236,8 @@ func TestCancelPaymentWithPlaceholder(t *testing.T) {
 			require.ErrorIs(t, err, row.redelivery)
 			require.Equal(t, err != nil, intentlog.IsPermanent(err))
 			require.Equal(t, before, requests.Load())
+			_, err = recovery.Receipt(ctx, log, id, "charge")
+			require.Equal(t, row.cancel == nil, errors.Is(err, intentlog.ErrNoEffect))
 
 			decisions, err := recovery.Recover(ctx, log, nil, &recovery.Options{Targets: intentlog.Targets{"payments": target}, Alone: true})
 			require.NoError(t, err)
