@@ -149,9 +149,9 @@ func recoverCommand(t *tool) *cobra.Command {
 		Short: "Ask a running worker to check held requests now",
 		Long: `Ask a running worker to check held requests now, instead of at their next scheduled check.
 The worker asks the service what happened, records any result, and retries where that is safe.
-It has no effect on Fluss, or on a program with its own recovery loop. Such a loop checks holds on each pass, but
-waits up to 15 minutes between retries that keep failing. After renewing a token, skip that wait with
-intentctl retry --failure 401.
+It has no effect on Fluss, or on a program with its own recovery loop. Such a loop checks holds on
+each pass, but waits up to 15 minutes between retries that keep failing. After renewing a token, skip
+that wait with intentctl retry --failure 401.
 With a filter, the command does a dry run and shows how many requests match, unless you add --yes.`,
 		Example: "  intentctl recover order-1700\n  intentctl recover --target payments --yes",
 		RunE: t.run(func(ctx context.Context, args []string) error {

@@ -304,7 +304,7 @@ func TestDurabilitySurvivesOutage(t *testing.T) {
 		defer st.Close()
 		before := st.Durability()
 
-		// The read makes the client fetch that metadata. The check follows while the server is still down.
+		// The read makes the client fetch that metadata, and the check follows during the outage.
 		opened := time.Now()
 		fake.Stop(0)
 		briefly, cancel := context.WithTimeout(t.Context(), 5*time.Second)
