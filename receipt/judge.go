@@ -146,11 +146,8 @@ func (c Contract) doubtSuccess(resp Response) error {
 
 	// Neither sign is enough by itself. Many successes have no ID, as after a merge or a deletion,
 	// and an object that was created may come with warnings in "errors".
-	if !ids.IsZeroReference(c.referenceIn(resp.Body)) {
-		return nil
-	}
 	field, message := httpbody.Failure(resp.Body, c.Reference)
-	if field == "" {
+	if field == "" || !ids.IsZeroReference(c.referenceIn(resp.Body)) {
 		return nil
 	}
 
@@ -184,7 +181,10 @@ func (c Contract) JudgeObject(r Request, found Receipt) (*Receipt, error) {
 		return nil, withMessage(cmp.Or(reason, ReasonUnexpectedResponse), "%v", err)
 	}
 
-	found.Reference = cmp.Or(reference, found.Reference, c.referenceIn(found.Body))
+	found.Reference = cmp.Or(reference, found.Reference)
+	if found.Reference == "" {
+		found.Reference = c.referenceIn(found.Body)
+	}
 	return &found, err
 }
 

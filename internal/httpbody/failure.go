@@ -1,6 +1,7 @@
 package httpbody
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"strings"
@@ -15,8 +16,15 @@ func Failure(doc []byte, path string) (field, message string) {
 	object := doc
 	prefix := ""
 	for next := range strings.SplitSeq(path, ".") {
-		value := member(object, next)
-		name := failedField(object)
+		var fields map[string]json.RawMessage
+		var value []byte
+		if json.Unmarshal(object, &fields) == nil {
+			value = fields[next]
+		} else {
+			value = member(object, next) // An array has elements, but no fields.
+		}
+
+		name := failedField(fields)
 		if name == "" && string(value) == "false" {
 			name = next
 		}
@@ -31,10 +39,7 @@ func Failure(doc []byte, path string) (field, message string) {
 }
 
 // failedField returns the name of a field with which an object reports a failure, or "".
-func failedField(object []byte) string {
-	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(object, &fields) // other values have no fields
-
+func failedField(fields map[string]json.RawMessage) string {
 	for _, name := range []string{"error", "errors", "error_code", "userErrors"} {
 		if value, ok := fields[name]; ok && !isEmpty(value) {
 			return name
@@ -50,16 +55,13 @@ func failedField(object []byte) string {
 
 // isEmpty reports whether a JSON value is one that services use for "no error".
 func isEmpty(text []byte) bool {
-	var value any
-	if json.Unmarshal(text, &value) != nil {
-		return false // It contains a number that is out of range.
+	if text[0] == '[' || text[0] == '{' { // A list of errors can be huge, so don't decode it.
+		return len(bytes.TrimSpace(text[1:len(text)-1])) == 0
 	}
 
-	switch value := value.(type) {
-	case []any:
-		return len(value) == 0
-	case map[string]any:
-		return len(value) == 0
+	var value any
+	if json.Unmarshal(text, &value) != nil {
+		return false // It is a number that is out of range.
 	}
 	return value == nil || value == false || value == 0.0 || value == "0" || value == ""
 }
