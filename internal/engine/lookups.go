@@ -48,9 +48,8 @@ func (l *Lookups) ask(ctx context.Context, s *resolver, a *history.Action) {
 		return
 	}
 
-	begun := time.Now()
-	s.lookUp(ctx, a, l.timeout, "Options.LookupTimeout")
-	timedOut := time.Since(begun) >= l.timeout || isTimeout(s.lookup.Err)
+	ranOut := s.lookUp(ctx, a, l.timeout, "Options.LookupTimeout")
+	timedOut := ranOut || isTimeout(s.lookup.Err)
 
 	// A shorter pause may well be over before the next lookup.
 	l.note(s.req.Target, s.lookup.Reason, s.lookup.Failed() && (timedOut || s.lookup.RetryAfter > time.Second))

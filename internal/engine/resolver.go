@@ -197,15 +197,18 @@ func (s *resolver) lookupTimeout(a *history.Action) time.Duration {
 	return max(maxLookup, s.facts(a).LeaveTimeForRetry(s.svc.Timeout))
 }
 
-// lookUp asks the service about the action. option names the setting that can raise timeout.
-func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.Duration, option string) {
+// lookUp asks the service about the action, and reports whether the lookup failed after using up
+// timeout. option names the setting that can raise it.
+func (s *resolver) lookUp(ctx context.Context, a *history.Action, timeout time.Duration, option string) (ranOut bool) {
 	begun := time.Now()
 	s.prepareLookup(a)(ctx, timeout)
+	if !s.lookup.Failed() || time.Since(begun) < timeout {
+		return false
+	}
 
 	// The advice comes first, because a hold's message may have room for only the start of this one.
-	if s.lookup.Failed() && time.Since(begun) >= timeout {
-		s.lookup.Err = fmt.Errorf("timed out; if it needs longer, raise %s: %w", option, s.lookup.Err)
-	}
+	s.lookup.Err = fmt.Errorf("timed out; if it needs longer, raise %s: %w", option, s.lookup.Err)
+	return true
 }
 
 // prepareLookup reads what a lookup needs from the journal. The function that it returns makes the
