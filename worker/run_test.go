@@ -24,6 +24,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/test/alloctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
@@ -420,12 +421,9 @@ func TestRunKeepsNothingForWaitingJobs(t *testing.T) {
 		}
 		wg.Wait()
 		used := func() (goroutines, heap int) {
-			var m runtime.MemStats
 			synctest.Wait()
-			runtime.GC()
-			runtime.GC() // empties the pools
-			runtime.ReadMemStats(&m)
-			return runtime.NumGoroutine(), int(m.HeapAlloc)
+			heap = alloctest.Live()
+			return runtime.NumGoroutine(), heap
 		}
 		goroutines, heap := used()
 		startRun(t, w)

@@ -7,7 +7,6 @@ import (
 	"html"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
@@ -87,12 +86,8 @@ func (r *review) open(targets intentlog.Targets) *worker.Worker {
 
 // check presses "Check now" in the console of a worker, and returns the notice and the page.
 func (r *review) check(w *worker.Worker, hidePayloads bool) (notice, page string) {
-	req := httptest.NewRequestWithContext(r.t.Context(), http.MethodPost, "/check", strings.NewReader(url.Values{"id": {"order"}}.Encode()))
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	answer := httptest.NewRecorder()
-	webui.Handler(w.Log(), w, webui.Options{User: func(*http.Request) string { return "ada" }, HidePayloads: hidePayloads}).ServeHTTP(answer, req)
-
-	page = html.UnescapeString(answer.Body.String())
+	_, page = askWith(r.t, w, webui.Options{HidePayloads: hidePayloads}, "/check", url.Values{"id": {"order"}})
+	page = html.UnescapeString(page)
 	found := regexp.MustCompile(`<p class="notice" role="status">(.*)</p>`).FindStringSubmatch(page)
 	require.NotNil(r.t, found, page)
 	return found[1], page

@@ -45,6 +45,13 @@ type host interface{ Log() store.WorkerStore }
 // ask requests a page as the user ada. If there is a form, it sends a POST.
 func ask(t *testing.T, h host, path string, form url.Values) (int, string) {
 	t.Helper()
+	return askWith(t, h, webui.Options{}, path, form)
+}
+
+// askWith is like ask, for a console with other options.
+func askWith(t *testing.T, h host, opts webui.Options, path string, form url.Values) (int, string) {
+	t.Helper()
+	opts.User = func(*http.Request) string { return "ada" }
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
 	if form != nil {
 		r = httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(form.Encode()))
@@ -52,7 +59,7 @@ func ask(t *testing.T, h host, path string, form url.Values) (int, string) {
 	}
 	answer := httptest.NewRecorder()
 	w, _ := h.(*worker.Worker)
-	webui.Handler(h.Log(), w, webui.Options{User: func(*http.Request) string { return "ada" }}).ServeHTTP(answer, r)
+	webui.Handler(h.Log(), w, opts).ServeHTTP(answer, r)
 	return answer.Code, answer.Body.String()
 }
 
