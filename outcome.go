@@ -82,8 +82,8 @@ type HeldError struct {
 	// Waiting is the ID of the requested action, if this call didn't send it because an earlier
 	// action of the job is held, or another caller is busy with a different step of the job. This
 	// call didn't record it either, so call again later. Waiting is empty if another caller is
-	// sending the requested action itself. It may also be empty in the error of Worker.Job or
-	// worker.Compute, although the job's later actions aren't recorded.
+	// sending the requested action itself. In an error from Worker.Job, Worker.Call or
+	// worker.Compute, it can be empty even though the remaining work isn't recorded.
 	Waiting string `json:"waiting,omitempty"`
 
 	// Response is the response that caused the hold, such as a 500 or a 422. It is zero if there

@@ -19,9 +19,9 @@ import (
 // A nil error means that the report is recorded or adds nothing new, not that the action succeeded.
 // Use [Worker.Receipt] to get the outcome.
 //
-// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent, and
-// usually if it is given the result of a different object than the pending one, or the failure of a
-// confirmed action. Your program must handle that last case, such as a returned payout. If the
+// Report returns [intentlog.ErrContradicted] and changes nothing if no request was ever sent. It
+// usually does the same for the result of an object other than the pending one, and for the failure
+// of a confirmed action. Your program must handle that last case, such as a returned payout. If the
 // action isn't recorded, the error matches [intentlog.ErrNotRecorded]. If ParseObject can't judge
 // the object, Report returns its error.
 //
