@@ -16,10 +16,12 @@ import (
 // For a Worker, embed a [WorkerStore] instead. Unwrap must still return a Store, or the wrapper
 // doesn't implement this interface.
 //
-// Without Unwrap, a Fluss log's retention isn't checked, and undelivered outcomes aren't listed. If
-// the wrapper is only a Store, package recovery also loses two methods. Without List, one damaged
-// job that makes Scan fail stops the recovery of all jobs. Without Postpone, a Worker that shares
-// the log may repeat a lookup sooner than necessary.
+// Without Unwrap, undelivered outcomes aren't listed. On Fluss, the log's retention isn't checked,
+// Worker.Stats can miss an outage, and the console can promise checks that never happen.
+//
+// If such a wrapper is only a Store, package recovery also loses two methods. Without List, one
+// damaged job that makes Scan fail stops the recovery of all jobs. Without Postpone, a Worker that
+// shares the log may repeat a lookup sooner than necessary.
 //
 // With Unwrap, the extensions are called on the inner store directly, and the console may read
 // events from it as well. A wrapper that changes or hides events must therefore not implement

@@ -5,7 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -66,10 +69,12 @@ type BreakerStats struct {
 // export them from one worker only, or take the maximum.
 //
 // If the log can't be read, Stats returns an error. LogRegressed and the list of Breakers are valid
-// even then, but the counts are not.
+// even then, but the counts are not. On Fluss, Stats fails if no bucket answers within four
+// seconds. If only some are unreachable, it counts their last known jobs, or fails if this process
+// hasn't read them yet.
 func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
-	groups, err := w.log.Count(ctx, store.Filter{})
+	groups, err := w.countJobs(ctx)
 	if err == nil {
 		s.addJobs(groups)
 		err = s.countUndelivered(ctx, w.log)
@@ -82,6 +87,30 @@ func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 	}
 	s.LogRegressed = w.log.regressed.Load()
 	return s, err
+}
+
+// countJobs counts the open jobs, and fails if the log is unreachable.
+//
+// During an outage, the Fluss store's Count answers from memory, which keeps the console working
+// but would silence the alert about the log. So the store is pinged too. The two calls run at the
+// same time, because a Count that has nothing in memory yet waits much longer than a scrape can.
+func (w *Worker) countJobs(ctx context.Context) ([]store.Group, error) {
+	ping := storeadmin.Of(w.log).Ping
+	if ping == nil {
+		return w.log.Count(ctx, store.Filter{})
+	}
+
+	begun := time.Now()
+	calls, ctx := errgroup.WithContext(ctx)
+	var groups []store.Group
+	calls.Go(func() (err error) {
+		groups, err = w.log.Count(ctx, store.Filter{})
+		return err
+	})
+	calls.Go(func() error { return w.log.watch(ctx, "Ping", begun, ping(ctx)) })
+
+	err := calls.Wait()
+	return groups, err
 }
 
 func (s *Stats) addJobs(groups []store.Group) {

@@ -218,6 +218,27 @@ func (t *Table) End(ctx context.Context, bucket int) (end int64, err error) {
 	return end, err
 }
 
+// Ping returns nil if the last known leader of a bucket answers a fetch. It makes a single attempt,
+// and never waits to look up the leaders again. That server may have been replaced, so Ping draws
+// no conclusions from the records that it returns.
+func (t *Table) Ping(ctx context.Context, bucket int) error {
+	r := t.routes.Load()
+	if r == nil || r.leaders[bucket] == "" {
+		return errNoLeaderKnown
+	}
+	cn, err := t.connect(ctx, r.leaders[bucket])
+	if err != nil {
+		return err
+	}
+
+	last, _ := t.seen[bucket].get() // Any offset will do, and the other calls report a loss.
+	_, err = t.sendFetch(ctx, leader{cn, int32(bucket), r.epochs[bucket]}, last.base, 1)
+	if CodeOf(err) == wire.Code_LOG_OFFSET_OUT_OF_RANGE {
+		return nil
+	}
+	return err
+}
+
 // Time returns a time that the clock of a bucket's leader has reached, in Unix milliseconds, or 0
 // if it can't find one. It doesn't write anything.
 //

@@ -1,6 +1,6 @@
-// Package storeadmin defines the reads and repairs that are needed only for the console, intentctl
-// and warnings. They are kept out of the stores' exported methods so that they can change whenever
-// those tools do.
+// Package storeadmin defines the reads and repairs that are needed only for the console, intentctl,
+// monitoring and warnings. They are kept out of the stores' exported methods so that they can
+// change whenever those tools do.
 package storeadmin
 
 import (
@@ -28,6 +28,10 @@ type Extras struct {
 	// Workers returns the last heartbeat of each worker process that hasn't closed, without
 	// writing to the log. The result may include processes that have died, so check Silent.
 	Workers func(ctx context.Context) ([]store.Incarnation, error)
+
+	// Ping returns an error if no part of the log answers within about four seconds. Only a store
+	// whose Count answers from memory during an outage sets it.
+	Ping func(ctx context.Context) error
 
 	// Retention is how long a log that deletes jobs by itself keeps them.
 	Retention time.Duration

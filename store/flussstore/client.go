@@ -30,6 +30,7 @@ type table interface {
 	Read(ctx context.Context, bucket int, from, to int64, fn func([]fluss.Record) error) error
 	Start(ctx context.Context, bucket int) (int64, error)
 	End(ctx context.Context, bucket int) (int64, error)
+	Ping(ctx context.Context, bucket int) error
 	Time(ctx context.Context, bucket int) (ms int64, err error)
 	Term(bucket int) int
 

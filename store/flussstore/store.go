@@ -129,7 +129,9 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	s.checkpoints = newSideTable(s.client, info, "checkpoints", checkpointsDescriptor(info, s.retention))
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
-	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{ViewEach: s.viewEach, Workers: s.listWorkers, Retention: s.retention})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
+		ViewEach: s.viewEach, Workers: s.listWorkers, Ping: s.ping, Retention: s.retention,
+	})
 
 	// A side table that can't be described right now is checked again by watchProperties.
 	if err := s.checkProperties(ctx, info); errors.Is(err, ErrUnfit) {
