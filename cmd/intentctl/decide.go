@@ -149,10 +149,15 @@ func recoverCommand(t *tool) *cobra.Command {
 		Short: "Ask a running worker to check held requests now",
 		Long: `Ask a running worker to check held requests now, instead of at their next scheduled check.
 The worker asks the service what happened, records any result, and retries where that is safe.
-It has no effect on Fluss, or on a program with its own recovery loop. Such a loop checks holds on
-each pass, but waits up to 15 minutes between retries that keep failing. After renewing a token, skip
-that wait with intentctl retry --failure 401.
-With a filter, the command does a dry run and shows how many requests match, unless you add --yes.`,
+With a filter, the command does a dry run and shows how many requests match, unless you add --yes.
+
+On Fluss the command fails, because it can't reach another process. Use the console of the process
+that does the background work (the one that calls Run), or restart that process, which is the only
+way for intentctl proxy.
+
+It has no effect on a program with its own recovery loop. Such a loop checks holds on each pass, but
+waits up to 15 minutes between retries that keep failing. After renewing a token, skip that wait
+with intentctl retry --failure 401.`,
 		Example: "  intentctl recover order-1700\n  intentctl recover --target payments --yes",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			yes = yes || len(args) > 0
@@ -160,6 +165,9 @@ With a filter, the command does a dry run and shows how many requests match, unl
 				s, err := f.holds(ctx, log, explain.CheckNow, args, &approval{}) // A check is harmless, even for a new hold.
 				if err != nil {
 					return err
+				}
+				if !explain.HasSchedule(log) {
+					return errors.New("no check was requested\n" + explain.CheckElsewhere)
 				}
 				if !yes {
 					t.printf("A worker would check %s, and retry where that is safe.\n"+dryRun, explain.Requests(len(s.Holds)))

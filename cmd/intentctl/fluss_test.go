@@ -78,6 +78,11 @@ func TestFluss(t *testing.T) {
 	require.Contains(t, ctl(exitOK, "find", "one", "--csv"), "response lost")
 	require.Contains(t, ctl(exitUsage, "list", "--target", "bnak"), "unknown target")
 	require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG), "these need no right to write")
+	for _, args := range [][]string{{"recover", "one"}, {"recover", "--target", "bank"}, {"recover", "--target", "bank", "--yes"}} {
+		out := ctl(exitFailure, args...)
+		require.Contains(t, out, "no check was requested")
+		require.Contains(t, out, "(the one that calls Run), or restart that process")
+	}
 	ctl(exitOK, "verify")
 	require.Contains(t, ctl(exitOK, "reindex"), "jobs: 1.")
 	require.Equal(t, before, events())

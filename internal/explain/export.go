@@ -50,8 +50,10 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 		}
 		if a.Status.Open() && a.Accepted != "" {
 			setTime("pending_since", time.UnixMilli(a.AcceptedMS))
-			setTime("next_check", t.entry.Due)
 			setTime("overdue", a.Overdue())
+			if !t.noSchedule {
+				setTime("next_check", t.entry.Due)
+			}
 		}
 		if StateOf(a) == Canceled {
 			setDecision("cancel", a.By, a.Hold.Message, outcome.Since)

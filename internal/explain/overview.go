@@ -203,8 +203,14 @@ func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Gr
 		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target)
 	}
 	if i := slices.IndexFunc(entries, isLate); i >= 0 {
+		// Heartbeats can't settle this, because a Worker sends them even if it never calls Run.
+		behind := "processing is " + Age(time.Since(entries[i].Due)) + " behind. "
+		if g.state == store.Held && !HasSchedule(log) {
+			behind += "It may only seem so, because Fluss doesn't record a check that finds nothing new. "
+		}
+
 		// None of these waits is recorded, so the log can't tell the causes apart.
-		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": processing is "+Age(time.Since(entries[i].Due))+" behind. "+
+		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": "+behind+
 			"The target's limits may be pacing a large batch. If not, is a worker or a recovery loop running? "+
 			"A loop also waits while its health check or its retries keep failing.")
 	}

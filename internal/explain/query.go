@@ -193,8 +193,10 @@ func ReadEntries(ctx context.Context, log store.WorkerStore, entries []store.Ent
 		jobs[i] = e.Job
 	}
 	timelines := ReadAll(ctx, log, jobs...)
+	noSchedule := !HasSchedule(log)
 	for i, t := range timelines {
 		t.entry = entries[i]
+		t.noSchedule = noSchedule
 	}
 	return timelines
 }

@@ -84,6 +84,7 @@ type Timeline struct {
 
 	unread     bool            // Err is from the store, and says nothing about the job
 	entry      store.Entry     // from the index; zero if unknown
+	noSchedule bool            // entry.Due may not be the time of the next check; see [HasSchedule]
 	sent       []sentRequest   // of all actions, in order
 	heartbeats Heartbeats      // nil if they are unknown
 	subject    *history.Action // the action that a search has found; nil for the whole job
@@ -207,6 +208,7 @@ func Find(ctx context.Context, log store.WorkerStore, id string) (*Timeline, err
 	case Pending:
 		// A poll that finds nothing new writes no event, so only the index knows when the next is
 		// due.
+		t.noSchedule = !HasSchedule(log)
 		return t, Query{State: store.Pending.String(), Job: t.ID}.eachBatch(ctx, log, func(entries []store.Entry) error {
 			if i := slices.IndexFunc(entries, func(e store.Entry) bool { return e.Job == t.ID }); i >= 0 {
 				t.entry = entries[i]
@@ -355,10 +357,14 @@ func (t *Timeline) Schedule() (fields []Field) {
 			fields = append(fields, Field{"Reference", Line(a.Reference, 100)})
 		}
 		add("Pending since", time.UnixMilli(a.AcceptedMS))
-		if !t.entry.Due.IsZero() && t.entry.Due.Before(t.Now) {
-			fields = append(fields, Field{"Next check", "due since " + Clock(t.entry.Due, t.Now)})
-		} else {
-			add("Next check", t.entry.Due)
+		switch due := t.entry.Due; {
+		case due.IsZero():
+		case t.noSchedule:
+			fields = append(fields, Field{"Next check", "not recorded on Fluss"})
+		case due.Before(t.Now):
+			fields = append(fields, Field{"Next check", "due since " + Clock(due, t.Now)})
+		default:
+			add("Next check", due)
 		}
 		add("Overdue", a.Overdue())
 	}

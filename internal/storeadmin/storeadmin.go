@@ -33,6 +33,10 @@ type Extras struct {
 	// whose Count answers from memory during an outage sets it.
 	Ping func(ctx context.Context) error
 
+	// KeepsSchedule reports whether this process keeps a schedule of checks, as it does while it
+	// calls Due. Only a store that doesn't record the schedule in the log sets it.
+	KeepsSchedule func() bool
+
 	// Retention is how long a log that deletes jobs by itself keeps them.
 	Retention time.Duration
 

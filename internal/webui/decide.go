@@ -20,13 +20,23 @@ import (
 // check asks a worker to check one hold, or those of a list, with the service now.
 func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 	f.Decision = explain.CheckNow
-	if f.Scope != "" {
-		return srv.applyToList(w, r, f)
-	}
-
-	if srv.worker != nil {
+	isList := f.Scope != ""
+	if !isList && srv.worker != nil {
 		f.Notice = srv.checkNotice(srv.recoverNow(r.Context(), f.Job))
 		return srv.job(w, r, f.Job, f)
+	}
+
+	// Any other check is left to a worker's schedule.
+	const notRequested = "No check was requested. "
+	if !explain.HasSchedule(srv.log) {
+		f.Notice = notRequested + explain.CheckElsewhere
+		if isList {
+			return srv.list(w, r, f)
+		}
+		return srv.job(w, r, f.Job, f)
+	}
+	if isList {
+		return srv.applyToList(w, r, f)
 	}
 
 	s, err := srv.selectHolds(r.Context(), &f)
@@ -35,7 +45,7 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 	}
 	f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.CheckMayFail
 	if tally := s.MakeDue(r.Context(), srv.log, func(int) {}); tally.Saved == 0 {
-		f.Notice = "No check was requested. " + strings.Join(tally.Notes(), " ")
+		f.Notice = notRequested + strings.Join(tally.Notes(), " ")
 	}
 	return srv.job(w, r, f.Job, f)
 }

@@ -152,6 +152,7 @@ func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview
 		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: indexed, Held: o.Jobs(explain.Query{}),
 		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, groups: o.Groups(q),
 	}
+	v.Notice = f.Notice
 	for _, name := range []string{"older", "order"} {
 		if value := r.FormValue(name); value != "" {
 			v.Query.Set(name, value)

@@ -182,6 +182,14 @@ func (s *Store) isLeftToOthers(ctx context.Context, b *bucket) bool {
 	return err == nil && end > next+busyRecords
 }
 
+// keepsSchedule is the KeepsSchedule of [storeadmin.Extras]. Worker.Run calls Due about once a
+// second, so a long pause means that it has stopped.
+func (s *Store) keepsSchedule() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.lastDue) < time.Minute
+}
+
 // Postpone implements [store.WorkerStore]. The new time is local to the process.
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) error {
 	if err := s.usable(ctx); err != nil {

@@ -7,7 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html"
+	"io"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,7 +23,11 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
+	"github.com/intentlog/intentlog/internal/test/lookuptest"
+	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/recovery"
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/worker"
 )
@@ -179,5 +190,208 @@ func TestStatsOfAnotherWorker(t *testing.T) {
 		require.Len(t, stats.Breakers, 1)
 		require.Equal(t, "shop", stats.Breakers[0].Worker)
 		require.Equal(t, 3, stats.Breakers[0].Waiting)
+	})
+}
+
+// A bank is a service that pays at once, unless one of its fields says otherwise.
+type bank struct {
+	isForbidden atomic.Bool // it answers 403 to everything
+	isPending   bool        // it accepts requests, and never finishes them
+	lookups     atomic.Int32
+}
+
+func (b *bank) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodGet {
+		b.lookups.Add(1)
+	}
+
+	status := http.StatusOK
+	body := `{"id":"po_1","status":"paid"}`
+	switch {
+	case b.isForbidden.Load():
+		status = http.StatusForbidden
+		body = `{}`
+	case b.isPending:
+		body = `{"id":"po_1","status":"processing"}`
+	}
+	return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+func (b *bank) targets() intentlog.Targets {
+	return intentlog.Targets{"bank": {Base: "https://bank.example", Transport: b, Contract: receipt.Contract{
+		KeyTTL: 48 * time.Hour, Reference: "id", Lookup: lookuptest.Trusting("/payouts?ref="), PollInterval: time.Minute,
+		ParseObject: receipt.ByField("status", map[string]error{"paid": nil, "processing": receipt.ErrPending}),
+	}}}
+}
+
+// visit returns a page of the console for st, after posting the form if there is one. w may be nil.
+func visit(t *testing.T, st *flussstore.Store, w *worker.Worker, path string, form url.Values) string {
+	t.Helper()
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
+	if form != nil {
+		r = httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(form.Encode()))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	}
+
+	answer := httptest.NewRecorder()
+	webui.Handler(st, w, webui.Options{User: func(*http.Request) string { return "ada" }}).ServeHTTP(answer, r)
+	require.Equal(t, http.StatusOK, answer.Code, answer.Body.String())
+	return html.UnescapeString(answer.Body.String())
+}
+
+// An incident is a 403 that has held the job "order" for so long that its next check is far away.
+// The operator has just fixed the permissions.
+type incident struct {
+	bank
+	fake    *flusstest.Fake
+	st      *flussstore.Store
+	w       *worker.Worker
+	stopRun context.CancelFunc
+}
+
+func withIncident(t *testing.T, f func(*testing.T, *incident)) {
+	t.Helper()
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		in := &incident{fake: fake, st: st}
+		in.isForbidden.Store(true)
+		in.w = workerOn(t, st, "shop", in.targets())
+		defer in.w.Close()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		in.stopRun = stop
+		go in.w.Run(ctx)
+
+		require.ErrorAs(t, do(t.Context(), in.w, "order", "pay"), new(*intentlog.HeldError))
+		for begun := time.Now(); ; time.Sleep(time.Minute) {
+			held, err := st.List(t.Context(), store.Filter{})
+			require.NoError(t, err)
+			if held[0].Wait > 5*time.Minute && time.Since(begun) > 10*time.Minute {
+				break
+			}
+		}
+		in.isForbidden.Store(false)
+		f(t, in)
+	})
+}
+
+// isPaid reports whether the job's action is confirmed ten seconds from now.
+func (in *incident) isPaid(t *testing.T) bool {
+	time.Sleep(10 * time.Second)
+	_, err := recovery.Receipt(t.Context(), another(t, in.fake), "order", "pay")
+	return err == nil
+}
+
+var (
+	checkJob  = url.Values{"id": {"order"}}
+	checkList = url.Values{"scope": {"all"}, "shown": {"1"}}
+)
+
+func TestCheckFromAnotherProcess(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		st := another(t, in.fake)
+		web := workerOn(t, st, "web", in.targets())
+		for _, page := range []string{
+			visit(t, st, nil, "/check", checkJob),
+			visit(t, st, nil, "/check", checkList),
+			visit(t, st, web, "/check", checkList),
+		} {
+			require.Contains(t, page, "No check was requested. On Fluss")
+			require.Contains(t, page, "(the one that calls Run), or restart that process")
+			require.NotContains(t, page, "A running worker will")
+		}
+		require.False(t, in.isPaid(t))
+
+		require.Contains(t, visit(t, st, web, "/check", checkJob), "Checked just now.", "a worker checks one job by itself")
+		require.True(t, in.isPaid(t))
+	})
+}
+
+func TestCheckInRunningProcess(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		require.Contains(t, visit(t, in.st, in.w, "/check", checkList), "1 check requested")
+		require.True(t, in.isPaid(t))
+	})
+}
+
+// A process may stop Run and live on, as when it loses an election.
+func TestCheckAfterRunHasStopped(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		in.stopRun()
+		time.Sleep(2 * time.Minute)
+		require.Contains(t, visit(t, in.st, in.w, "/check", checkList), "No check was requested.")
+	})
+}
+
+// The console and intentctl name a restart as a way to get a check.
+func TestRestartChecksHolds(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		require.NoError(t, in.w.Close())
+		require.NoError(t, in.st.Checkpoint(t.Context()))
+
+		w := workerOn(t, another(t, in.fake), "shop", in.targets())
+		defer w.Close()
+		go w.Run(t.Context())
+		require.True(t, in.isPaid(t))
+	})
+}
+
+func TestBehindInAnotherProcess(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		const warning = "behind. It may only seem so, because Fluss doesn't record a check that finds nothing new."
+		st := another(t, in.fake)
+		web := workerOn(t, st, "web", nil)
+		require.Contains(t, visit(t, st, nil, "/", nil), warning)
+		require.NotContains(t, visit(t, in.st, in.w, "/", nil), "behind")
+
+		// Now processing really is behind, although the web server still sends heartbeats.
+		require.NoError(t, in.w.Close())
+		time.Sleep(time.Minute)
+		page := visit(t, st, web, "/", nil)
+		require.Contains(t, page, warning)
+		require.Contains(t, page, "is a worker or a recovery loop running?")
+	})
+}
+
+// A request that was never claimed is late by any process's reckoning.
+func TestBacklogInAnotherProcess(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		require.NoError(t, workerOn(t, st, "web", nil).Enqueue(t.Context(), "order", "pay", intent.POST("bank", "/", 1)))
+		time.Sleep(10 * time.Minute)
+		require.Contains(t, visit(t, another(t, fake), nil, "/", nil), "processing is 10 min behind. The target's limits")
+	})
+}
+
+func TestNextCheckInAnotherProcess(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
+		b := &bank{isPending: true}
+		w := workerOn(t, st, "shop", b.targets())
+		defer w.Close()
+		go w.Run(t.Context())
+		require.ErrorIs(t, do(t.Context(), w, "order", "pay"), receipt.ErrPending)
+		time.Sleep(10 * time.Minute)
+		require.Greater(t, b.lookups.Load(), int32(2))
+
+		other := another(t, fake)
+		for _, path := range []string{"/job?id=order", "/list?state=pending"} {
+			require.Regexp(t, `Next check\W.{0,20}not recorded on Fluss`, visit(t, other, nil, path, nil))
+			require.Regexp(t, `Next check\W.{0,20}00:1\d UTC`, visit(t, st, w, path, nil))
+		}
+		require.NotContains(t, visit(t, other, nil, "/export?state=pending&as=json", nil), "next_check")
+		require.Contains(t, visit(t, st, w, "/export?state=pending&as=json", nil), "next_check")
+	})
+}
+
+// A change of leader takes up to a minute, during which Stats fails.
+func TestConsoleAnswersWithoutLeader(t *testing.T) {
+	withIncident(t, func(t *testing.T, in *incident) {
+		for b := range 2 {
+			in.fake.Move(logPath, b, -1)
+		}
+		_, err := in.w.Stats(t.Context())
+		require.Error(t, err)
+
+		begun := time.Now()
+		require.Contains(t, visit(t, in.st, in.w, "/list", nil), "1 request on hold")
+		require.LessOrEqual(t, time.Since(begun), 5*time.Second)
 	})
 }

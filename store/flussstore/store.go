@@ -130,7 +130,7 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
-		ViewEach: s.viewEach, Workers: s.listWorkers, Ping: s.ping, Retention: s.retention,
+		ViewEach: s.viewEach, Workers: s.listWorkers, Ping: s.ping, KeepsSchedule: s.keepsSchedule, Retention: s.retention,
 	})
 
 	// A side table that can't be described right now is checked again by watchProperties.

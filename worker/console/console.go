@@ -54,6 +54,7 @@ type Options struct {
 // check or a retry as soon as an operator asks for it on a job's page. So if you mount the console
 // in a separate program, open its worker with the same targets as the others. It doesn't have to
 // call [worker.Worker.Run], but the checks and retries of a whole list wait for a worker that does.
+// On Fluss, the console can check a list only if its own process calls Run.
 func Handler(w *worker.Worker, opts *Options) http.Handler {
 	return webui.Handler(w.Log(), w, webui.Options(*cmp.Or(opts, &Options{})))
 }
