@@ -43,7 +43,7 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 	if err != nil {
 		return err
 	}
-	f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.CheckMayFail
+	f.Notice = "A running worker will check it, if it is still on hold. Reload the page in a moment. " + explain.LoopKeepsSchedule + " " + explain.CheckMayFail
 	if tally := s.MakeDue(r.Context(), srv.log, func(int) {}); tally.Saved == 0 {
 		f.Notice = notRequested + strings.Join(tally.Notes(), " ")
 	}
