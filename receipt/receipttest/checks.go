@@ -360,8 +360,8 @@ func checkLookupUnauthorized(p *probe) (result, string) {
 	switch found := p.lookUpWith(&anonymous, r); {
 	case found.Is(decide.Absent) || found.Is(decide.InFlight):
 		return failed, "the result for an existing effect is " + describe(found)
-	case isReceipt(found):
-		return passed, "found the effect, so receipts are readable without credentials"
+	case isReceipt(found): // The service has refused nothing, so nothing was tested.
+		return skipped, "found the effect without Target.Auth, so either receipts are public or the lookup has its own credentials"
 	default:
 		return passed, "the result is " + describe(found)
 	}

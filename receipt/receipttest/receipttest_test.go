@@ -138,6 +138,38 @@ func TestProbeLookupDeclines(t *testing.T) {
 	require.False(t, report.Lookup)
 }
 
+// A lookup that can't use Request.Get, as when reads are POSTs, doesn't depend on Target.Auth.
+func TestProbeLookupWithOwnCredentials(t *testing.T) {
+	report, err := probe(t, honest, func(target *intentlog.Target, _ *receipttest.Options) {
+		own := &http.Client{Transport: target.Transport}
+		target.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://service.test/receipts/"+url.PathEscape(r.Key), nil)
+			if err != nil {
+				return nil, err
+			}
+			req.Header.Set("Authorization", token)
+
+			resp, err := own.Do(req)
+			if err != nil {
+				return nil, err
+			}
+			defer resp.Body.Close()
+			if resp.StatusCode == http.StatusNotFound {
+				return nil, receipt.ErrAbsent
+			}
+			body, err := io.ReadAll(resp.Body)
+			if err != nil {
+				return nil, err
+			}
+			return target.Contract.Judge(r, receipt.Response{StatusCode: resp.StatusCode, Header: resp.Header, Body: body})
+		}
+	})
+	require.NoError(t, err)
+	require.Contains(t, report.String(), "skip  lookup without credentials: found the effect without Target.Auth, "+
+		"so either receipts are public or the lookup has its own credentials")
+	require.True(t, report.Lookup, "the other checks still confirm it")
+}
+
 func TestProbeBlindLookup(t *testing.T) {
 	report, err := probe(t, honest, func(target *intentlog.Target, _ *receipttest.Options) {
 		target.Contract.Lookup = func(context.Context, receipt.Request) (*receipt.Receipt, error) {
