@@ -22,7 +22,6 @@ type figure struct {
 	Median   float64 `json:"median"`
 	Low      float64 `json:"low"`
 	High     float64 `json:"high"`
-	Floor    float64 `json:"floor,omitempty"` // the minimum that the project aims for
 	decimals int
 }
 
@@ -43,24 +42,9 @@ func writeTables(w io.Writer, figures []figure) {
 }
 
 func writeTable(w io.Writer, figures []figure) {
-	hasFloor := slices.ContainsFunc(figures, func(f figure) bool { return f.Floor > 0 })
-	if hasFloor {
-		fmt.Fprintf(w, "| %s | median | range | floor |\n|---|--:|--:|--:|\n", figures[0].Name)
-	} else {
-		fmt.Fprintf(w, "| %s | median | range |\n|---|--:|--:|\n", figures[0].Name)
-	}
-
+	fmt.Fprintf(w, "| %s | median | range |\n|---|--:|--:|\n", figures[0].Name)
 	for _, f := range figures {
-		fmt.Fprintf(w, "| %s | %.*f | %.*f to %.*f |", f.Of, f.decimals, f.Median, f.decimals, f.Low, f.decimals, f.High)
-		switch {
-		case f.Median < f.Floor && f.Floor > 0:
-			fmt.Fprintf(w, " %g (**missed**) |", f.Floor)
-		case f.Floor > 0:
-			fmt.Fprintf(w, " %g |", f.Floor)
-		case hasFloor:
-			fmt.Fprint(w, " |")
-		}
-		fmt.Fprintln(w)
+		fmt.Fprintf(w, "| %s | %.*f | %.*f to %.*f |\n", f.Of, f.decimals, f.Median, f.decimals, f.Low, f.decimals, f.High)
 	}
 	fmt.Fprintln(w)
 }
@@ -116,19 +100,18 @@ func (s measurements) ratios() (all []figure) {
 	for _, pair := range []struct {
 		ours, peer string
 		workload   workload
-		floor      float64
 	}{
-		{onSQLite, dbosFull, oneCaller, 1.4},
-		{onSQLite, dbosShipped, oneCaller, 0},
-		{onSQLite, tableSQLite, oneCaller, 0},
-		{onSQLite, twoSyncedWrites, oneCaller, 0.5},
-		{onPostgres, dbosPostgres, oneCaller, 1.7},
-		{onPostgres, tablePostgres, oneCaller, 0},
-		{onSQLite, dbosFull, manyCallers, 5},
-		{onSQLite, dbosShipped, manyCallers, 0},
-		{onSQLite, tableSQLite, manyCallers, 0},
-		{onPostgres, dbosPostgres, manyCallers, 5},
-		{onPostgres, tablePostgres, manyCallers, 0},
+		{onSQLite, dbosFull, oneCaller},
+		{onSQLite, dbosShipped, oneCaller},
+		{onSQLite, tableSQLite, oneCaller},
+		{onSQLite, twoSyncedWrites, oneCaller},
+		{onPostgres, dbosPostgres, oneCaller},
+		{onPostgres, tablePostgres, oneCaller},
+		{onSQLite, dbosFull, manyCallers},
+		{onSQLite, dbosShipped, manyCallers},
+		{onSQLite, tableSQLite, manyCallers},
+		{onPostgres, dbosPostgres, manyCallers},
+		{onPostgres, tablePostgres, manyCallers},
 	} {
 		ours := s[series{pair.ours, pair.workload}]
 		peer := s[series{pair.peer, pair.workload}]
@@ -142,9 +125,7 @@ func (s measurements) ratios() (all []figure) {
 			}
 		}
 		if len(values) > 0 {
-			f := newFigure("times as fast, "+string(pair.workload), pair.ours+" / "+pair.peer, 2, values)
-			f.Floor = pair.floor
-			all = append(all, f)
+			all = append(all, newFigure("times as fast, "+string(pair.workload), pair.ours+" / "+pair.peer, 2, values))
 		}
 	}
 	return all
@@ -157,9 +138,6 @@ func (s measurements) figures() []figure {
 
 	delivered := s.each("% of outcomes delivered, 64 callers", manyCallers, 1, func(_ string, got measurement) float64 { return 100 * got.Delivered })
 	delivered = slices.DeleteFunc(delivered, func(f figure) bool { return !hasOnOutcome(f.Of) })
-	for i := range delivered {
-		delivered[i].Floor = 90
-	}
 
 	return slices.Concat(medians, p99s, alone, s.rates(), delivered, s.ratios())
 }

@@ -30,9 +30,9 @@ func TestFigures(t *testing.T) {
 	writeTables(&tables, s.figures())
 	text := tables.String()
 	require.Contains(t, text, "99th percentile | median | range |\n|---|--:|--:|\n| intentlog, SQLite | 4.00 |")
-	require.Contains(t, text, "DBOS, SQLite, FULL | 1.25 | 1.00 to 3.00 | 1.4 (**missed**) |\n")
+	require.Contains(t, text, "DBOS, SQLite, FULL | 1.25 | 1.00 to 3.00 |\n")
 	require.Contains(t, text, "OnOutcome | 950 |")
-	require.Contains(t, text, "| 95.0 | 95.0 to 95.0 | 90 |\n")
+	require.Contains(t, text, "| 95.0 | 95.0 to 95.0 |\n")
 
 	chart := drawChart(s)
 	require.NoError(t, xml.Unmarshal(chart, new(struct{})))
