@@ -4,6 +4,9 @@
 //	st, err := sqlitestore.Open(ctx, "intents.db", nil) // in a dedicated file
 //	st, err := sqlitestore.New(ctx, db, nil)            // in your own database, with your driver
 //
+// In production, use an absolute path. A process that starts in another directory would otherwise
+// create a second, empty log, and send requests again.
+//
 // The file must be on a local disk, because network file systems don't lock and sync reliably. You
 // can query it with any SQLite shell:
 //
