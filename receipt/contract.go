@@ -129,7 +129,7 @@ type Contract struct {
 	// It matters when a response is lost and the retry is rejected, for example because the card
 	// is declined. With Replays, that is also the answer to the first request, so the action is
 	// rejected. Without it, the first request may have succeeded, so the action is held with
-	// [ReasonRetryRejected].
+	// [ReasonRetryRejected], unless a Worker's Target.InDoubt abandons it.
 	//
 	// Replays requires KeyTTL. For HTTP it also requires HTTP.FromService, because an error from a
 	// gateway isn't a replay. Set HTTP.Stored if the service stores only some of its errors.

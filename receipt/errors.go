@@ -47,7 +47,7 @@ var (
 
 	// ErrRejected reports that the service rejected the request permanently and without an effect.
 	// The action is rejected only if none of its other requests can have taken effect. Otherwise it
-	// is held with [ReasonRetryRejected].
+	// is held with [ReasonRetryRejected], unless a Worker's Target.InDoubt abandons it.
 	ErrRejected = errors.New("request was rejected")
 
 	// ErrRedirect is what [Contract.Judge] returns for status 307 or 308. A Worker follows the

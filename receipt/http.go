@@ -53,7 +53,7 @@ type HTTP struct {
 	// returns an error, nothing is sent and the caller gets intent.ErrInvalid. A request that was
 	// enqueued without the contract is checked before it is first sent, and held if it fails.
 	//
-	// If Check is nil, all requests are accepted.
+	// The library's own checks apply too, even if Check is nil.
 	Check func(Request) error
 
 	// RetryStatuses lists the statuses which prove that a request wasn't processed, so that it is
@@ -144,8 +144,8 @@ type HTTP struct {
 
 	// NoEffect lists the patterns of requests that have no effect even though their method suggests
 	// one, such as "POST /login" or "POST /search". When an SDK makes such a request, it is sent
-	// without being recorded. [Endpoint] describes the syntax. GET, HEAD and OAuth token requests
-	// don't need to be listed.
+	// without being recorded. [Endpoint] describes the syntax. GET and HEAD requests don't need to
+	// be listed, and neither do OAuth token requests if they are form-encoded.
 	//
 	// Don't list a request that changes anything, even a cleanup such as deleting a message from a
 	// queue. It would be sent again every time the function of Worker.Call runs.

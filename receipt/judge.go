@@ -27,9 +27,9 @@ import (
 //  2. A response that fails HTTP.FromService proves nothing, and neither does one whose body is
 //     needed but was omitted.
 //  3. HTTP.ParseResponse decides, unless it returns nil and nil.
-//  4. A stream or a gRPC call that ends in an error proves nothing.
-//  5. A 2xx status is a receipt. But if the contract has a Reference and no ParseObject, a web page
-//     proves nothing, and neither does a body that has no ID and reports a failure; see
+//  4. A 2xx status proves nothing if its stream or gRPC call ends in an error.
+//  5. Any other 2xx is a receipt. But if the contract has a Reference and no ParseObject, a web
+//     page proves nothing, and neither does a body that has no ID and reports a failure; see
 //     [Contract.Reference].
 //  6. A status in HTTP.FinalStatuses is [ErrRejected].
 //  7. A 307 or 308 is [ErrRedirect].

@@ -40,8 +40,8 @@
 // startup, and then periodically, such as once a minute. It reads the log, asks the service through
 // your [ReceiptLookup], and returns a [Decision] for each job that has an open action and wasn't
 // claimed recently. The main kinds are [Retry], [Reconcile] (record the receipt that the lookup
-// found) and [HoldUnknown] (send nothing). Apply every decision, whatever its kind: a decline whose
-// response was lost, for example, gives [Rejected].
+// found) and [HoldUnknown] (send nothing). Apply every decision, whatever its kind: if the lookup
+// finds a declined request, for example, the decision is [Rejected].
 //
 //	decisions, err := recovery.Recover(ctx, log, lookup, &recovery.Options{
 //		Targets: intentlog.Targets{"payments": payments},

@@ -44,8 +44,8 @@ const OutcomeHeader = "Intentlog-Outcome"
 //
 //  1. If the contract lists it in HTTP.NoEffect, it is sent without being recorded.
 //  2. If it matches the pattern, it is the action, even if it is a GET.
-//  3. If it has a safe method such as GET, or asks for an OAuth 2.0 token, it is sent without being
-//     recorded.
+//  3. If it has a safe method such as GET, or is a form-encoded OAuth 2.0 token request, it is sent
+//     without being recorded.
 //  4. Otherwise it is refused with [intentlog.ErrUnexpectedRequest].
 //
 // The action is always signed by Target.Auth, if that is set, while unrecorded requests keep the

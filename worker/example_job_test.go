@@ -19,8 +19,8 @@ type Ticket struct {
 	Label string `json:"label"`
 }
 
-// followUp is a job with a computation and two requests. After a crash it runs again from the
-// start. Steps that are done return their recorded results.
+// followUp is a job with a computation and two requests. After a crash, call Job again to rerun it
+// from the start. Steps that are done return their recorded results.
 func followUp(ctx context.Context, j *worker.Job) error {
 	label, err := worker.Compute(ctx, j, "classify", func(context.Context) (string, error) {
 		fmt.Println("classify")

@@ -252,9 +252,8 @@ func (w *Worker) Log() store.WorkerStore { return w.log.WorkerStore }
 //
 // Don't reuse the ID of a deleted job, because the worker would perform its actions again.
 //
-// A Fluss log only hides the events from readers, and they stay in the table until its TTL has
-// passed. See the [Fluss guide] for that, and the [operations guide] for other copies that may
-// remain.
+// A Fluss log only hides the events from readers, and they can stay in the table forever. See the
+// [Fluss guide] for that, and the [operations guide] for other copies that may remain.
 //
 // [Fluss guide]: https://github.com/intentlog/intentlog/blob/main/docs/fluss.md#deleting-jobs
 // [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#erase-a-customers-data

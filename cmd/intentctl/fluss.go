@@ -145,7 +145,7 @@ func (t *tool) warnOfRemainingRows() {
 	}
 	t.printf(`
 On Fluss, deleting a job hides it but doesn't erase its payloads:
-  - The log's table and its checkpoints keep them until their TTL, if any, removes them.
+  - The log's table and its checkpoints can keep them forever, even with a TTL.
   - If the database has the table events_by_id, it keeps them indefinitely. To remove them, run
     DROP TABLE events_by_id and DROP TABLE jobs in Flink SQL, and then: intentctl reindex
 `)

@@ -71,7 +71,8 @@ func (m *jobs) remove(r *logRecord) {
 }
 
 // Delete implements [store.WorkerStore]. It hides the events of the jobs from this library, but not
-// from SQL. They stay in the table until its TTL removes them.
+// from SQL. They can stay in the table forever: there is no TTL by default, and rows can outlast a
+// TTL. See Options.Retention.
 func (s *Store) Delete(ctx context.Context, jobs ...string) error {
 	err := s.usable(ctx)
 	if err == nil {
