@@ -110,6 +110,13 @@ func once(key wire.API, act flusstest.Action) func(flusstest.Request) flusstest.
 	}
 }
 
+// freeze returns a hook that makes a server, or all of them if addr is empty, ignore requests.
+func freeze(addr string) func(flusstest.Request) flusstest.Action {
+	return func(r flusstest.Request) flusstest.Action {
+		return flusstest.Action{DropRequest: addr == "" || r.Addr == addr}
+	}
+}
+
 // sidePath returns the path of one of the log's side tables.
 func sidePath(fake *flusstest.Fake, purpose string) fluss.Path {
 	return fluss.Path{Database: logPath.Database, Table: fmt.Sprintf("%s_%d_%s", logPath.Table, fake.TableID(logPath), purpose)}

@@ -32,22 +32,6 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// workerOn opens a worker on st itself, and not on a wrapper that hides the store's extras.
-func workerOn(t *testing.T, st *flussstore.Store, id string, targets intentlog.Targets) *worker.Worker {
-	t.Helper()
-	w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: id, Targets: targets})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = w.Close() })
-	return w
-}
-
-// freeze returns a hook that makes a server, or all of them if addr is empty, ignore requests.
-func freeze(addr string) func(flusstest.Request) flusstest.Action {
-	return func(r flusstest.Request) flusstest.Action {
-		return flusstest.Action{DropRequest: addr == "" || r.Addr == addr}
-	}
-}
-
 // A Prometheus with a timeout of five seconds must still get the metric that reports the outage.
 func TestStatsFailsInOutage(t *testing.T) {
 	outages := map[string]func(*flusstest.Fake){
@@ -352,7 +336,7 @@ func TestBehindInAnotherProcess(t *testing.T) {
 	})
 }
 
-// A request that was never claimed is late by any process's reckoning.
+// Every process can tell how long an enqueued request has waited, so that warning has no caveat.
 func TestBacklogInAnotherProcess(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
 		require.NoError(t, workerOn(t, st, "web", nil).Enqueue(t.Context(), "order", "pay", intent.POST("bank", "/", 1)))

@@ -238,7 +238,7 @@ func TestViewEach(t *testing.T) {
 			require.Equal(t, scan(t, another(t, fake)), viewed)
 		}
 
-		fake.SetHook(func(flusstest.Request) flusstest.Action { return flusstest.Action{DropRequest: true} })
+		fake.SetHook(freeze(""))
 		err := viewEach(t.Context(), false, func(store.History) error { return nil })
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})

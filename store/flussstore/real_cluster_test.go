@@ -83,7 +83,14 @@ func accept(context.Context, receipt.Request) (*receipt.Receipt, error) {
 
 func openWorker(t *testing.T, st store.WorkerStore, id string, send send) *worker.Worker {
 	anyRetention := struct{ store.WorkerStore }{st} // Some tests have a retention that a worker would refuse.
-	w, err := worker.Open(t.Context(), anyRetention, &worker.Options{WorkerID: id, Targets: intentlog.Targets{"bank": {Send: send}}})
+	return workerOn(t, anyRetention, id, intentlog.Targets{"bank": {Send: send}})
+}
+
+// workerOn opens a worker on st, and closes it when the test ends. Unlike openWorker, it doesn't
+// hide the store's extensions.
+func workerOn(t *testing.T, st store.WorkerStore, id string, targets intentlog.Targets) *worker.Worker {
+	t.Helper()
+	w, err := worker.Open(t.Context(), st, &worker.Options{WorkerID: id, Targets: targets})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	return w
