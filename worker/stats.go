@@ -71,7 +71,7 @@ type BreakerStats struct {
 // If the log can't be read, Stats returns an error. LogRegressed and the list of Breakers are valid
 // even then, but the counts are not. On Fluss, Stats fails if no bucket answers within four
 // seconds. If only some are unreachable, it counts their last known jobs, or fails if this process
-// hasn't read them yet.
+// hasn't read them yet. The counts can also be old while a server takes over a second to answer.
 func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
 	groups, err := w.countJobs(ctx)

@@ -15,8 +15,8 @@ func HasSchedule(log store.WorkerStore) bool {
 	return keepsSchedule == nil || keepsSchedule()
 }
 
-// CheckElsewhere says why a process can't request a check unless [HasSchedule], and what to do
-// instead.
+// CheckElsewhere is the message for an operator who requests a check when [HasSchedule] is false.
+// It says why that fails, and what to do instead.
 const CheckElsewhere = "On Fluss, a request for a check can't reach another process. " +
 	"Use the console of the process that does the background work (the one that calls Run), " +
 	"or restart that process, which is the only way for intentctl proxy. " +

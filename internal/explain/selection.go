@@ -82,7 +82,7 @@ func (s *Selection) Resolve(ctx context.Context, resolve func(context.Context, h
 }
 
 // MakeDue asks running workers to check the holds now. It skips jobs that have changed since they
-// were selected. It reaches no worker unless [HasSchedule].
+// were selected. If [HasSchedule] is false, the request reaches no worker.
 func (s *Selection) MakeDue(ctx context.Context, log store.WorkerStore, progress func(int)) *Tally {
 	return s.each(ctx, progress, func(ctx context.Context, h Hold) error { return log.Postpone(ctx, h.Job, h.events, 0) })
 }

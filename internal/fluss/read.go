@@ -223,7 +223,7 @@ func (t *Table) End(ctx context.Context, bucket int) (end int64, err error) {
 // no conclusions from the records that it returns.
 func (t *Table) Ping(ctx context.Context, bucket int) error {
 	r := t.routes.Load()
-	if r == nil || r.leaders[bucket] == "" {
+	if r == nil || r.leaders[bucket] == "" { // connect would also switch to another server for metadata.
 		return errNoLeaderKnown
 	}
 	cn, err := t.connect(ctx, r.leaders[bucket])
