@@ -51,19 +51,29 @@ func TestRunSQLite(t *testing.T) {
 func TestRunPostgres(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	s := pgtest.Run(t, nil)
-	var out bytes.Buffer
-	err := run(t.Context(), []string{"-store", "postgres", "-at", s.URL("postgres")}, &out)
-	require.NoError(t, err, out.String())
+	runOnLocalServer(t, "postgres", pgtest.Run(t, nil).URL("postgres"))
 }
 
 func TestRunFluss(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	c := flusstest.SharedCluster(t)
+	runOnLocalServer(t, "fluss", flusstest.SharedCluster(t).Bootstrap())
+}
+
+// runOnLocalServer runs one case with -at. It then runs all cases with the stricter checks that a
+// server on this machine allows.
+func runOnLocalServer(t *testing.T, kind, server string) {
 	var out bytes.Buffer
-	err := run(t.Context(), []string{"-store", "fluss", "-at", c.Bootstrap()}, &out)
-	require.NoError(t, err, out.String())
+	require.NoError(t, run(t.Context(), []string{"-store", kind, "-at", server, "-case", "recover-timeout-late-effect"}, &out), &out)
+
+	logs, err := newLogFactory(t.Context(), kind, server)
+	require.NoError(t, err)
+	logs.clock = clockOf(kind, "")
+
+	out.Reset()
+	results, err := runCases(t.Context(), allCases(), logs, t.TempDir(), &out)
+	require.NoError(t, err, &out)
+	require.Zero(t, countFailed(results), &out)
 }
 
 func TestRunJSON(t *testing.T) {
@@ -115,7 +125,7 @@ func newSupervisor(t *testing.T, c testCase) (context.Context, *supervisor) {
 	t.Cleanup(cancel)
 	exe, err := os.Executable()
 	require.NoError(t, err)
-	s := &supervisor{testCase: c, executable: exe, dir: t.TempDir(), logs: &logFactory{kind: "sqlite"}, out: &bytes.Buffer{}}
+	s := &supervisor{testCase: c, executable: exe, dir: t.TempDir(), logs: &logFactory{kind: "sqlite", clock: commitTime}, out: &bytes.Buffer{}}
 	t.Cleanup(func() { require.NoError(t, s.tearDown()) })
 	require.NoError(t, s.setUp(ctx))
 	return ctx, s
@@ -297,7 +307,7 @@ func (s *supervisor) problems(ctx context.Context, t *testing.T) []string {
 	require.NoError(t, err)
 	snap, err := s.ledger.Snapshot(ctx)
 	require.NoError(t, err)
-	return checkInvariants(events, snap)
+	return checkInvariants(events, snap, s.logs.clock)
 }
 
 // check verifies the final state, which doesn't depend on where a worker stopped.

@@ -23,13 +23,14 @@ type logFactory struct {
 	kind       string // one of storeKinds
 	server     string // a PostgreSQL URL or the address of a Fluss cluster
 	runID      int64  // keeps this run's logs apart from others on the same server
+	clock      clock
 	stopServer func()
 }
 
 // newLogFactory returns a factory for one kind of log. If that kind needs a server and none is
 // given, it starts a temporary one.
 func newLogFactory(ctx context.Context, kind, server string) (*logFactory, error) {
-	f := &logFactory{kind: kind, server: server, runID: time.Now().UnixMilli(), stopServer: func() {}}
+	f := &logFactory{kind: kind, server: server, runID: time.Now().UnixMilli(), clock: clockOf(kind, server), stopServer: func() {}}
 
 	switch {
 	case kind != "sqlite" && kind != "postgres" && kind != "fluss":

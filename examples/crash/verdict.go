@@ -45,7 +45,7 @@ func (s *supervisor) verify(ctx context.Context, r *Result) error {
 	r.Effects = len(ledger.Effects)
 	r.Computations = ledger.Computations
 	r.Sends = len(ledger.Sends())
-	r.Problems = checkInvariants(events, ledger)
+	r.Problems = checkInvariants(events, ledger, s.logs.clock)
 
 	got := outcome{r.Decision, r.HoldReason, r.EffectsBefore, r.Effects, r.Computations, r.Sends, eventTypes(events)}
 	if got != s.want {
@@ -55,7 +55,7 @@ func (s *supervisor) verify(ctx context.Context, r *Result) error {
 }
 
 // checkInvariants checks the rules that must hold in every case, and describes each violation.
-func checkInvariants(events []store.Record, ledger fakeservice.Snapshot) (problems []string) {
+func checkInvariants(events []store.Record, ledger fakeservice.Snapshot, when clock) (problems []string) {
 	report := func(format string, args ...any) {
 		problems = append(problems, fmt.Sprintf(format, args...))
 	}
@@ -79,10 +79,10 @@ func checkInvariants(events []store.Record, ledger fakeservice.Snapshot) (proble
 
 	// The log allowed each request that the service received.
 	for _, request := range ledger.Sends() {
-		if err := checkRecordedFirst(events, request); err != nil {
+		if err := checkRecordedFirst(events, request, when); err != nil {
 			report("%s sent %s, but %v", request.Caller, request.Key, err)
 		}
-		if wasHeld(events, request) {
+		if wasHeld(events, request, when) {
 			report("%s sent %s while it was held", request.Caller, request.Key)
 		}
 	}
@@ -106,7 +106,7 @@ func checkInvariants(events []store.Record, ledger fakeservice.Snapshot) (proble
 
 // checkRecordedFirst returns an error unless the log contained the request, byte for byte, before
 // the service received it.
-func checkRecordedFirst(events []store.Record, request fakeservice.Request) error {
+func checkRecordedFirst(events []store.Record, request fakeservice.Request, when clock) error {
 	i := slices.IndexFunc(events, func(e store.Record) bool {
 		return e.Type == store.ActionRequested && e.ActionID == request.Key
 	})
@@ -114,6 +114,7 @@ func checkRecordedFirst(events []store.Record, request fakeservice.Request) erro
 		return errors.New("its intent is not recorded")
 	}
 	event := events[i]
+	earliest, _ := when(event)
 
 	recorded, err := history.ParseRequest(event.ActionID, event.Detail)
 	switch {
@@ -121,25 +122,28 @@ func checkRecordedFirst(events []store.Record, request fakeservice.Request) erro
 		return fmt.Errorf("its intent is unreadable: %w", err)
 	case string(recorded.Payload) != request.Payload || event.PayloadDigest != request.Digest:
 		return errors.New("its intent has a different body")
-	case event.CommitMS > request.AtMS:
+	case earliest > request.AtMS:
 		return errors.New("it arrived before its intent was recorded")
 	}
 	return nil
 }
 
-// wasHeld reports whether a request arrived while its action was held. It assumes that the log and
-// the service share a clock, as they do on one machine.
-func wasHeld(events []store.Record, request fakeservice.Request) bool {
+// wasHeld reports whether a request arrived while its action was held. Within one millisecond the
+// order is unknown, and on a fast disk a retry arrives in the same one that resolves its hold. So
+// the hold must have begun before the request's millisecond, and lasted beyond it.
+func wasHeld(events []store.Record, request fakeservice.Request, when clock) bool {
 	isHeld := false
 	for _, e := range events {
-		if e.ActionID != request.Key || e.CommitMS >= request.AtMS {
+		if e.ActionID != request.Key {
 			continue
 		}
+
+		earliest, latest := when(e)
 		switch e.Type {
 		case store.HoldUnknown:
-			isHeld = true
+			isHeld = isHeld || latest < request.AtMS
 		case store.HoldResolved, store.ActionConfirmed, store.Reconciled:
-			isHeld = false
+			isHeld = isHeld && earliest > request.AtMS
 		}
 	}
 	return isHeld

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,14 +28,16 @@ func TestCheckInvariants(t *testing.T) {
 	type run struct {
 		events []store.Record
 		snap   fakeservice.Snapshot
+		clock  clock
 	}
 	event := func(ms int64, typ string, text string) store.Record {
 		return store.Record{CommitMS: ms, Event: store.Event{
-			JobID: job, Attempt: 1, Type: typ, ActionID: followUpKey, PayloadDigest: digest, Detail: text,
+			JobID: job, Attempt: 1, Type: typ, ActionID: followUpKey, PayloadDigest: digest, EmittedAtMS: ms, Detail: text,
 		}}
 	}
 	fresh := func() *run {
 		return &run{
+			clock: clockOf("sqlite", ""),
 			events: []store.Record{
 				event(10, store.ActionRequested, asked),
 				event(30, store.ActionConfirmed, text),
@@ -50,6 +53,33 @@ func TestCheckInvariants(t *testing.T) {
 			},
 		}
 	}
+
+	// The request arrives in millisecond 20.
+	held := func(from, until int64) func(*run) {
+		return func(r *run) {
+			r.events = slices.Insert(r.events, 1, event(from, store.HoldUnknown, ""), event(until, store.HoldResolved, ""))
+		}
+	}
+	heldLater := func(r *run) { r.events = []store.Record{r.events[0], event(25, store.HoldUnknown, "")} }
+	arrivesAt := func(ms int64) func(*run) {
+		return func(r *run) { r.snap.Audit[0].AtMS = ms }
+	}
+	onPostgres := func(change func(*run)) func(*run) {
+		return func(r *run) {
+			change(r)
+			r.clock = clockOf("postgres", "")
+		}
+	}
+	skewed := func(ms int64, change func(*run)) func(*run) {
+		return func(r *run) {
+			change(r)
+			r.clock = clockOf("postgres", "postgres://db.example/demo")
+			for i := range r.events {
+				r.events[i].CommitMS += ms
+			}
+		}
+	}
+
 	for name, row := range map[string]struct {
 		change func(*run)
 		want   string // empty: nothing is wrong
@@ -60,16 +90,32 @@ func TestCheckInvariants(t *testing.T) {
 		"no effect":       {func(r *run) { r.snap = fakeservice.Snapshot{Audit: r.snap.Audit} }, "confirmed and there are 0 effects"},
 		"no intent":       {func(r *run) { r.events = r.events[1:] }, "its intent is not recorded"},
 		"other bytes":     {func(r *run) { r.snap.Audit[0].Payload = "{}" }, "different body"},
-		"too early":       {func(r *run) { r.snap.Audit[0].AtMS = 9 }, "before its intent"},
+		"too early":       {arrivesAt(9), "before its intent"},
 		"during hold":     {func(r *run) { r.events[1] = event(15, store.HoldUnknown, text) }, "while it was held"},
 		"after hold":      {func(r *run) { r.events[1].Type = store.HoldUnknown }, ""},
 		"forged receipt":  {func(r *run) { r.snap.Receipts[0].Reference = "followup-2" }, "never issued"},
 		"invalid receipt": {func(r *run) { r.events[1].Detail = "{" }, "contains no receipt"},
+
+		"recorded in the same millisecond": {arrivesAt(10), ""},
+		"held in the same millisecond":     {held(20, 25), ""},
+		"resolved in the same millisecond": {held(19, 20), ""},
+		"resolved a millisecond later":     {held(19, 21), "while it was held"},
+
+		"intent rounded up":          {onPostgres(arrivesAt(9)), ""},
+		"resolution rounded up":      {onPostgres(held(19, 21)), ""},
+		"hold perhaps not rounded":   {onPostgres(held(20, 25)), ""},
+		"too early despite rounding": {onPostgres(arrivesAt(8)), "before its intent"},
+		"held despite rounding":      {onPostgres(held(19, 22)), "while it was held"},
+
+		"server ahead":             {skewed(2000, held(15, 20)), ""},
+		"server behind":            {skewed(-2000, heldLater), ""},
+		"too early, server behind": {skewed(-2000, arrivesAt(9)), "before its intent"},
+		"held, server ahead":       {skewed(2000, held(19, 21)), "while it was held"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := fresh()
 			row.change(r)
-			found := strings.Join(checkInvariants(r.events, r.snap), "\n")
+			found := strings.Join(checkInvariants(r.events, r.snap, r.clock), "\n")
 			if row.want == "" {
 				require.Empty(t, found)
 			} else {
