@@ -45,7 +45,9 @@ func TestCancelWithFilter(t *testing.T) {
 
 	const by = " --by ada --why mistake"
 	dryRun := f.run(ctx, exitOK, "cancel --target mail --job news-"+by)
-	require.Regexp(t, `^4 requests, such as news-throttled/mail0.\nIt is too late for 1 more, which may have reached the service.\n`+
+	// Requests that were recorded in the same millisecond have no order, so any can be the example.
+	require.Regexp(t, `^4 requests, such as (news-throttled/mail0|news-1/mail[01]|news-2/mail1).\n`+
+		`It is too late for 1 more, which may have reached the service.\n`+
 		`Nothing was done. To go ahead, add: --count 4 --until 20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z\n$`, dryRun)
 	require.Contains(t, f.run(ctx, exitOK, "cancel --reason throttled"), "1 request, such as news-throttled/mail0.")
 	require.Contains(t, f.run(ctx, exitFailure, "cancel --older 1h"), "no matching request")
@@ -64,7 +66,7 @@ func TestCancelWithFilter(t *testing.T) {
 	}
 
 	require.Equal(t, "4 requests canceled.\n", f.run(ctx, exitOK, "cancel --target mail --job news-"+goAhead(dryRun)))
-	require.Equal(t, "3 requests, such as news-2/crm0.\n", regexp.MustCompile(".*\n").FindString(f.run(ctx, exitOK, "cancel --job -")))
+	require.Regexp(t, `^3 requests, such as (news-[23]/crm0|welcome-1/mail0).\n`, f.run(ctx, exitOK, "cancel --job -"))
 }
 
 func TestCancelBatchThatIsBeingSent(t *testing.T) {

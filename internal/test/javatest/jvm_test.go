@@ -234,7 +234,7 @@ func fakeMaven(t *testing.T, script string) (calls func() int) {
 	t.Helper()
 	dir := t.TempDir()
 	count := filepath.Join(dir, "calls")
-	text := "#!/bin/sh\necho call >>" + count + "\nfor a in \"$@\"; do case $a in -DoutputDirectory=*) lib=${a#*=};; esac; done\n" + script + "\n"
+	text := "#!/bin/sh\necho call >>\"$(dirname \"$0\")/calls\"\nfor a in \"$@\"; do case $a in -DoutputDirectory=*) lib=${a#*=};; esac; done\n" + script + "\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "mvn"), []byte(text), 0o755))
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	return func() int {
