@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -80,6 +81,13 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 	if err := ids.CheckAction(job, name); err != nil {
 		return decide.Mark(fmt.Errorf("%w: %w", intent.ErrInvalid, err), intentlog.ErrNoEffect)
 	}
+
+	// As in Do, the request can outlive the call.
+	job = strings.Clone(job)
+	name = strings.Clone(name)
+	request.Target = strings.Clone(request.Target)
+	request.Request = strings.Clone(request.Request)
+
 	run := runOf(ctx, w, job)
 	if err := checkUse(ctx, run); err != nil {
 		return err

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
@@ -38,11 +40,19 @@ import (
 // or [intentlog.PendingError] with Waiting set.
 //
 // When ctx ends, Do returns its error. A request in flight still completes and its outcome is
-// recorded, but any retry is left to Run or to the next call.
+// recorded, but any retry is left to Run or to the next call. That request still reads values from
+// ctx, so in a web handler, pass the HTTP request's own context, such as c.Request.Context(), and
+// not one that the framework reuses, such as a *gin.Context or Fiber 3's Ctx.
 func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*receipt.Receipt, error) {
 	if err := checkAction(job, name, in); err != nil {
 		return nil, err
 	}
+
+	// The caller may reuse its arguments once ctx has ended, while the request is still in flight.
+	job = strings.Clone(job)
+	name = strings.Clone(name)
+	in = cloneIntent(in)
+
 	run := runOf(ctx, w, job) // nil outside of Worker.Job
 	if err := checkUse(ctx, run); err != nil {
 		return nil, err
@@ -63,6 +73,17 @@ func (w *Worker) Do(ctx context.Context, job, name string, in intent.Intent) (*r
 	return got, nil
 }
 
+// cloneIntent returns a copy of in that shares no memory with it.
+func cloneIntent(in intent.Intent) intent.Intent {
+	in.Action = strings.Clone(in.Action)
+	in.Target = strings.Clone(in.Target)
+	in.Method = strings.Clone(in.Method)
+	in.Path = strings.Clone(in.Path)
+	in.Header = headers.Clone(in.Header)
+	in.Payload = bytes.Clone(in.Payload)
+	return in
+}
+
 // performInBackground performs an action in a goroutine of its own, so that the action can outlive
 // ctx. It waits for the result until ctx ends.
 func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name string, in intent.Intent) (*receipt.Receipt, error) {
@@ -71,11 +92,7 @@ func (w *Worker) performInBackground(ctx context.Context, run *Job, job, name st
 		return nil, err
 	}
 
-	// The caller may reuse these once ctx has ended, while the request is still in flight.
-	in.Payload = bytes.Clone(in.Payload)
-	in.Header = in.Header.Clone()
 	want := engine.Request{Name: name, Request: history.Request{Intent: in}}
-
 	var out engine.Outcome
 	done := make(chan error, 1)
 	go func() {

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"strings"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/engine"
@@ -59,12 +60,11 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolutio
 	}
 	defer leave()
 
-	decision := engine.ResolutionOf(hold, r)
-	if err := w.engine.Resolve(ctx, decision); err != nil {
+	if err := w.engine.Resolve(ctx, engine.ResolutionOf(hold, r)); err != nil {
 		return err
 	}
 
-	w.logger.InfoContext(ctx, "hold resolved", "hold", hold, "decision", decision.Decision, "by", r.By)
+	w.logger.InfoContext(ctx, "hold resolved", "hold", strings.Clone(hold), "decision", strings.Clone(string(r.Verdict)), "by", strings.Clone(r.By))
 	w.runner.Wake(store.Retries)
 	w.runner.Wake(store.Enqueued) // The job's next action may be due now.
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -164,7 +165,7 @@ func (w *Worker) GiveUp(ctx context.Context, job string, c intentlog.Cancellatio
 	if err := w.engine.GiveUp(ctx, job, c.By, c.Why); err != nil {
 		return err
 	}
-	w.logger.InfoContext(ctx, "job given up", "job", job, "by", c.By)
+	w.logger.InfoContext(ctx, "job given up", "job", strings.Clone(job), "by", strings.Clone(c.By))
 	return nil
 }
 
@@ -173,6 +174,7 @@ type jobFunc func(context.Context, *Job) (result []byte, err error)
 
 // runJob runs fn unless the job has finished, and returns the job's recorded result.
 func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, error) {
+	job = strings.Clone(job) // The run can outlive the call.
 	if runOf(ctx, w, job) != nil {
 		return nil, fmt.Errorf("%w: job %q is already running in this context; use the Job that its function received", intentlog.ErrMisplaced, job)
 	}
@@ -382,6 +384,7 @@ func Compute[T any](ctx context.Context, j *Job, name string, fn func(context.Co
 	if err := checkUse(ctx, j); err != nil {
 		return zero, err
 	}
+	name = strings.Clone(name) // The run keeps it.
 	ctx = j.contextFor(ctx, step{name: name, kind: computationStep})
 	what := fmt.Sprintf("result of computation %q", name)
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/intentlog/intentlog"
@@ -64,9 +65,14 @@ func (w *Worker) RunOnce(ctx context.Context, jobs ...string) ([]Action, error) 
 	}
 
 	// The work runs in a goroutine of its own, so that slow jobs can finish after ctx has ended.
+	// The caller may then reuse its arguments.
+	jobs = slices.Clone(jobs)
+	for i, job := range jobs {
+		jobs[i] = strings.Clone(job)
+	}
+
 	var mu sync.Mutex
 	var actions []Action
-	jobs = slices.Clone(jobs) // The caller may reuse the slice once ctx has ended.
 	done := make(chan error, 1)
 	go func() {
 		defer leave()

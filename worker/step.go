@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -62,6 +63,8 @@ type answers struct {
 
 // set replaces the step's answer. If keep is false, it only removes the previous one.
 func (all *answers) set(a answer, keep bool) {
+	a.name = strings.Clone(a.name)
+
 	all.mu.Lock()
 	defer all.mu.Unlock()
 

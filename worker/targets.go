@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,6 +58,8 @@ func (all *targets) service(ctx context.Context, name string) (*engine.Service, 
 	if all.find == nil {
 		return nil, fmt.Errorf("%w: %q; add it to Options.Targets", intentlog.ErrUnknownTarget, name)
 	}
+
+	name = strings.Clone(name) // The limits keep it, and FindTarget may too.
 
 	// A slow FindTarget would hold up the jobs of other targets.
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)

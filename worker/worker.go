@@ -267,6 +267,7 @@ func (w *Worker) DeleteJobs(ctx context.Context, jobs ...string) error {
 	var all error
 	hasOpenJob := false
 	for _, job := range jobs {
+		job = strings.Clone(job) // The store's write can outlive the call.
 		exists, err := w.engine.PrepareDelete(ctx, job)
 		if exists {
 			err = w.log.Delete(ctx, job)

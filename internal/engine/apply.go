@@ -143,6 +143,7 @@ func (s *resolver) changedSince(head store.Head) bool {
 // would return: the outcome of an action that has expired, for example, or that of an earlier
 // action which is still open.
 func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ *Claim, before *Outcome, err error) {
+	in.Action = strings.Clone(in.Action) // The events keep it. See [Engine.newJournal].
 	job, name := ids.Split(in.Action)
 	if err := checkNames(job, name); err != nil {
 		if !strings.Contains(in.Action, "/") { // WithAction always adds a slash, so it wasn't called.

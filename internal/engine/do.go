@@ -55,7 +55,7 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 	defer unlock()
 	defer j.close()
 
-	j.assume(e.doCache.take(job))
+	j.assume(e.doCache.take(j.job))
 	out, err := j.do(ctx, want)
 
 	// A job with an open action must not be cached. It could be deleted before the next call, whose
@@ -264,7 +264,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	svc, _ := e.Service(ctx, in.Target) // Another worker may know the target.
 	_, refusal := e.requestEvent(ctx, svc, want)
 
-	j.assume(e.enqueueCache.take(job))
+	j.assume(e.enqueueCache.take(j.job))
 	conflicts := 0
 	err = j.update(ctx, func() error {
 		switch a := j.state.Action(in.Action); {

@@ -23,7 +23,6 @@ type jobLocks struct {
 
 // lock is the lock of one job. Calls with a context from [jobLocks.Lock] are nested in it.
 type lock struct {
-	name string
 	in   *lock         // the lock that its caller holds, or nil
 	free chan struct{} // closed when the lock is released
 }
@@ -55,7 +54,7 @@ func (s *jobLocks) LockPatiently(ctx context.Context, name string) (_ context.Co
 
 func (s *jobLocks) lock(ctx context.Context, name string, open <-chan struct{}) (_ context.Context, unlock func(), err error) {
 	outer, _ := ctx.Value(lockKey{}).(*lock)
-	own := &lock{name: name, in: outer, free: make(chan struct{})}
+	own := &lock{in: outer, free: make(chan struct{})}
 	for {
 		s.mu.Lock()
 		other := s.held[name]
@@ -66,7 +65,7 @@ func (s *jobLocks) lock(ctx context.Context, name string, open <-chan struct{}) 
 			}
 			s.held[name] = own
 			s.mu.Unlock()
-			return context.WithValue(ctx, lockKey{}, own), func() { s.unlock(own) }, nil
+			return context.WithValue(ctx, lockKey{}, own), func() { s.unlock(name, own) }, nil
 		}
 
 		if outer != nil {
@@ -117,10 +116,10 @@ func (s *jobLocks) waitsFor(held, mine *lock, seen map[*lock]bool) bool {
 	return false
 }
 
-func (s *jobLocks) unlock(l *lock) {
+func (s *jobLocks) unlock(name string, l *lock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.held, l.name)
+	delete(s.held, name)
 	close(l.free)
 }
 

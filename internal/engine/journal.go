@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -60,9 +61,16 @@ type journal struct {
 	mayRestartJob bool
 }
 
+// newJournal starts a call's journal.
+//
+// It copies the job's ID, because the library must copy whatever it keeps after a call has
+// returned. Go's strings are meant to be immutable, but web frameworks such as Fiber only lend
+// theirs, and overwrite the bytes when the handler returns. By then the ID can be in a cache, in a
+// write that outlives its caller's deadline, or in a span or a log record that isn't exported yet.
+// Events go through an encoding, so only what is kept beside them needs a copy.
 func (e *Engine) newJournal(job string) *journal {
 	now := time.Now()
-	return &journal{engine: e, job: job, id: uuid.NewString(), begun: now, readAt: now}
+	return &journal{engine: e, job: strings.Clone(job), id: uuid.NewString(), begun: now, readAt: now}
 }
 
 // assume starts a call from a guess about its job, so that the common case needs no read. The guess

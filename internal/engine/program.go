@@ -251,11 +251,13 @@ func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, er
 
 	a := &history.Action{ID: ids.Action(j.job, name), Digest: intent.Digest(nil)}
 	canceled := history.Hold{Reason: receipt.ReasonCanceled, Message: decide.Clip(why), By: by, Unsent: true}
+	request := eventAbout(a, store.ActionRequested, "")
+	rejection := eventAbout(a, store.ActionRejected, canceled)
 	_, err = lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {
 		if j.state.Finished || j.state.Action(a.ID) != nil {
 			return none, nil
 		}
-		return none, p.appendClaim(ctx, eventAbout(a, store.ActionRequested, ""), eventAbout(a, store.ActionRejected, canceled))
+		return none, p.appendClaim(ctx, request, rejection)
 	})
 	if err != nil {
 		return Outcome{}, actionError(a.ID, err)

@@ -158,6 +158,23 @@ func Connection(name string) bool {
 // ValidName reports whether name can be sent as the name of a header.
 func ValidName(name string) bool { return httpguts.ValidHeaderFieldName(name) }
 
+// Clone is like [http.Header.Clone], but also copies the bytes of the names and the values.
+func Clone(h http.Header) http.Header {
+	if h == nil {
+		return nil
+	}
+
+	clone := make(http.Header, len(h))
+	for name, values := range h {
+		values = slices.Clone(values)
+		for i, value := range values {
+			values[i] = strings.Clone(value)
+		}
+		clone[strings.Clone(name)] = values
+	}
+	return clone
+}
+
 // Contains reports whether names includes the given header name, ignoring case.
 func Contains(names []string, name string) bool {
 	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(other, name) })

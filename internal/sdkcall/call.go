@@ -16,12 +16,14 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/pattern"
@@ -159,6 +161,10 @@ func (c *Call) perform(req *http.Request, path string) (*http.Response, error) {
 		return nil, err
 	}
 
+	// The request can outlive the SDK's call, whose caller may then reuse its strings.
+	req = cloneRequest(req)
+	path = strings.Clone(path)
+
 	client := httpcall.NewClient(req, body)
 	want := engine.Request{Request: c.Service.Save(req, body, path, slices.Collect(maps.Keys(c.Pattern.Header))), Client: client, Invalid: invalid}
 	want.Target = c.Target
@@ -193,6 +199,21 @@ func (c *Call) perform(req *http.Request, path string) (*http.Response, error) {
 		}
 		return got.resp, got.err
 	}
+}
+
+// cloneRequest returns a copy of req with its own header, and its own bytes for the strings that
+// describe the request.
+func cloneRequest(req *http.Request) *http.Request {
+	clone := req.WithContext(req.Context())
+	clone.Header = headers.Clone(req.Header)
+	clone.Trailer = headers.Clone(req.Trailer)
+
+	u := *req.URL
+	clone.URL = &u
+	for _, s := range []*string{&clone.Method, &clone.Host, &u.Scheme, &u.Opaque, &u.Host, &u.Path, &u.RawPath, &u.RawQuery} {
+		*s = strings.Clone(*s)
+	}
+	return clone
 }
 
 // try passes one of the SDK's attempts to the engine, and returns the response or the error that

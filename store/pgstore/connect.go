@@ -32,9 +32,12 @@ type marks struct {
 }
 
 func (m *marks) written(p *pending) {
+	// If the caller overwrote its IDs, the event would seem lost.
+	last := mark{strings.Clone(p.job), strings.Clone(p.last().EventID), p.last().Step, p.nowMS}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wrote[m.next] = mark{p.job, p.last().EventID, p.last().Step, p.nowMS}
+	m.wrote[m.next] = last
 	m.next = (m.next + 1) % len(m.wrote)
 }
 
