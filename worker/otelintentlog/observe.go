@@ -13,8 +13,9 @@ import (
 )
 
 // maxStatsTime is how long a collection waits for the log before it reports it as unreachable. It
-// is half of Prometheus's default scrape timeout.
-const maxStatsTime = 5 * time.Second
+// must stay below five seconds, a common timeout for scrapes. A scrape that times out loses all
+// metrics, including the one that reports the outage.
+const maxStatsTime = 4 * time.Second
 
 // Observe registers gauges that are read from [worker.Worker.Stats] at each collection. These are
 // reported even if the log is unreachable:

@@ -69,6 +69,14 @@ func pushing(t *testing.T, log store.WorkerStore, opts ...metric.PeriodicReaderO
 	}
 }
 
+// awaitTick waits until the wall clock has moved on, so that what has just happened has an age.
+// Some systems advance it only every 16 ms.
+func awaitTick() {
+	for begun := time.Now().UnixMilli(); time.Now().UnixMilli() <= begun; {
+		time.Sleep(time.Millisecond)
+	}
+}
+
 var whileUnreachable = map[string]float64{"shop.carts": 7, "intentlog.log.reachable": 0, "intentlog.log.regressed": 0}
 
 func TestObserveLogDown(t *testing.T) {
@@ -81,6 +89,7 @@ func TestObserveLogDown(t *testing.T) {
 	require.NoError(t, w.Enqueue(t.Context(), "order-2", "charge", charge))
 	require.NoError(t, w.Enqueue(t.Context(), "order-3", "charge", charge))
 
+	awaitTick()
 	gauges := push()
 	require.Equal(t, 1.0, gauges["intentlog.log.reachable"])
 	require.Equal(t, 1.0, gauges["intentlog.actions.pending"])

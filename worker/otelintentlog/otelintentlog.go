@@ -41,6 +41,9 @@
 //	stored, not_stored                   the result of an append
 //	unknown                              any other result
 //
+// An append with the outcome unknown has the error.type context_canceled if its context had ended,
+// as when the caller of Worker.Enqueue gives up, and otherwise unknown.
+//
 // # Alerts
 //
 // The file [rules.yml] in this module contains alert rules for Prometheus, and the operations guide
@@ -146,7 +149,7 @@ func spanAttributes(s worker.Span) []attribute.KeyValue {
 
 // End implements [worker.Tracer].
 func (t *Tracer) End(ctx context.Context, s worker.Span, err error) {
-	outcome, errorType := outcomeOf(s, err)
+	outcome, errorType := outcomeOf(ctx, s, err)
 	attributes := []attribute.KeyValue{attribute.String("intentlog.outcome", outcome)}
 	if s.Kind != worker.SpanAppend {
 		attributes = append(attributes, attribute.String("intentlog.target", s.Target))

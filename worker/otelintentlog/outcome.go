@@ -37,13 +37,13 @@ var outcomes = []struct {
 }
 
 // outcomeOf returns the intentlog.outcome and the error.type of an operation.
-func outcomeOf(s worker.Span, err error) (outcome, errorType string) {
+func outcomeOf(ctx context.Context, s worker.Span, err error) (outcome, errorType string) {
 	pending, isPending := errors.AsType[*intentlog.PendingError](err)
 	held, isHeld := errors.AsType[*intentlog.HeldError](err)
 	rejected, isRejected := errors.AsType[*intentlog.RejectedError](err)
 	switch {
 	case s.Kind == worker.SpanAppend:
-		return outcomeOfAppend(err)
+		return outcomeOfAppend(ctx, err)
 	case err == nil && s.Kind == worker.SpanRecover && s.Attempt == 0: // the job had no open action
 		return "absent", ""
 	case err == nil:
@@ -72,12 +72,14 @@ func outcomeOf(s worker.Span, err error) (outcome, errorType string) {
 	return "unknown", cmp.Or(string(reason), "_OTHER")
 }
 
-func outcomeOfAppend(err error) (outcome, errorType string) {
+func outcomeOfAppend(ctx context.Context, err error) (outcome, errorType string) {
 	switch {
 	case err == nil:
 		return "stored", ""
 	case errors.Is(err, store.ErrConflict):
 		return "not_stored", "not_stored"
+	case ctx.Err() != nil: // The caller has stopped waiting, which also happens on a healthy log.
+		return "unknown", "context_canceled"
 	}
 	return "unknown", "unknown"
 }

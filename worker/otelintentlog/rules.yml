@@ -1,6 +1,9 @@
 # Prometheus alerts for a program that uses intentlog. If one Prometheus monitors several logs, add
 # the label that tells them apart to each aggregation.
 #
+# The rules need a scrape at least once a minute, with a timeout of at least five seconds. They are
+# silent while scrapes fail, so also alert on up.
+#
 # There is no alert for pending actions. One that exceeds its contract's PendingLimit is held with
 # the reason overdue, which fires IntentlogHeld.
 groups:
@@ -16,10 +19,21 @@ groups:
           description: "No request is sent until the log is back. Check the database."
           runbook_url: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentloglogunreachable
 
-      # Conflicts between replicas are normal. They have the outcome not_stored.
+      # The first case is a log that keeps failing, if only for some jobs. Its window is shorter than
+      # "for", so that a blip doesn't page. It ignores callers that gave up, and conflicts between
+      # replicas, both of which are normal.
+      #
+      # The second is a log that stores nothing, even if calls are rare or all callers give up. Its
+      # window is longer, but one stored append ends it. The last line finds a process's first
+      # stored append, which rate can't see.
       - alert: IntentlogCannotAppend
-        expr: sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="unknown"}[5m])) > 0
-        for: 2m
+        expr: |
+          sum(rate(intentlog_append_duration_seconds_count{error_type="unknown"}[2m])) > 0
+          or
+          sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="unknown"}[5m])) > 0
+            unless sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="stored"}[5m])) > 0
+            unless sum(intentlog_append_duration_seconds_count{intentlog_outcome="stored"} unless intentlog_append_duration_seconds_count offset 5m)
+        for: 3m
         labels:
           severity: page
         annotations:

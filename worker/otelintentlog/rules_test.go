@@ -96,50 +96,99 @@ var scenarios = []scenario{
 
 // scrape runs a scenario, and returns what Prometheus would see if that state lasted for two hours,
 // as input series for promtool: ages and counters keep growing, and other gauges stay as they are.
-func (s scenario) scrape(t *testing.T) (series []map[string]string) {
+func (s scenario) scrape(t *testing.T) (series []object) {
+	file := filepath.Join(t.TempDir(), "intents.db")
+	log, err := sqlitestore.Open(t.Context(), file, s.store)
+	require.NoError(t, err)
+	defer log.Close()
+	w, registry := exporting(t, log, s.target)
+	defer w.Close()
+
+	s.run(t, w, file)
+	awaitTick()
+
+	for name, value := range gather(t, registry) {
+		var perMinute float64
+		switch {
+		case strings.Contains(name, "_count{"):
+			perMinute = value
+		case strings.Contains(name, "_age_seconds{") && value != 0:
+			perMinute = 60
+		}
+		series = append(series, object{"series": name, "values": fmt.Sprintf("%f+%fx120", value, perMinute)})
+	}
+	return series
+}
+
+// exporting opens a worker that exports its metrics for Prometheus.
+func exporting(t *testing.T, log store.WorkerStore, bank intentlog.Target) (*worker.Worker, *prometheus.Registry) {
 	registry := prometheus.NewRegistry()
 	reader, err := exporter.New(exporter.WithRegisterer(registry))
 	require.NoError(t, err)
 	tracer, err := otelintentlog.New(&otelintentlog.Options{MeterProvider: metric.NewMeterProvider(metric.WithReader(reader))})
 	require.NoError(t, err)
 
-	file := filepath.Join(t.TempDir(), "intents.db")
-	log, err := sqlitestore.Open(t.Context(), file, s.store)
+	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": bank}, Tracer: tracer})
 	require.NoError(t, err)
-	defer log.Close()
-	w, err := worker.Open(t.Context(), log, &worker.Options{Targets: intentlog.Targets{"bank": s.target}, Tracer: tracer})
-	require.NoError(t, err)
-	defer w.Close()
 	require.NoError(t, tracer.Observe(w))
+	return w, registry
+}
 
-	s.run(t, w, file)
+// gather returns the value of each series. Of a histogram, it returns only the count.
+func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	families, err := registry.Gather()
 	require.NoError(t, err)
 
+	values := map[string]float64{}
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
 			name := family.GetName()
 			value := m.GetGauge().GetValue()
-			var perMinute uint64
-			switch {
-			case m.GetHistogram() != nil:
+			if m.GetHistogram() != nil {
 				name += "_count"
-				perMinute = m.GetHistogram().GetSampleCount()
-			case strings.HasSuffix(name, "_age_seconds") && value != 0:
-				perMinute = 60
+				value = float64(m.GetHistogram().GetSampleCount())
 			}
 
 			var labels []string
 			for _, label := range m.GetLabel() {
 				labels = append(labels, fmt.Sprintf("%s=%q", label.GetName(), label.GetValue()))
 			}
-			series = append(series, map[string]string{
-				"series": name + "{" + strings.Join(labels, ",") + "}",
-				"values": fmt.Sprintf("%f+%dx120", value, perMinute),
-			})
+			values[name+"{"+strings.Join(labels, ",")+"}"] = value
 		}
 	}
-	return series
+	return values
+}
+
+// object is a part of a test file for promtool.
+type object = map[string]any
+
+func needPromtool(t *testing.T) {
+	testenv.Feature(t, testenv.Promtool, func() error {
+		_, err := exec.LookPath("promtool")
+		return err
+	})
+}
+
+// testRules has promtool run tests on rules.yml, and evaluate the rules at the given interval.
+func testRules(t *testing.T, interval string, tests ...object) {
+	t.Helper()
+	rules, err := filepath.Abs("rules.yml")
+	require.NoError(t, err)
+	text, err := yaml.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": tests})
+	require.NoError(t, err)
+
+	file := filepath.Join(t.TempDir(), "test.yml")
+	require.NoError(t, os.WriteFile(file, text, 0o600))
+	promtool(t, "test", "rules", file)
+}
+
+// expectAlerts returns a check that a query, at the given time, finds exactly the named alerts.
+func expectAlerts(query, at string, alerts ...string) object {
+	var samples []object
+	for _, alert := range alerts {
+		samples = append(samples, object{"labels": fmt.Sprintf("{alertname=%q}", alert), "value": 1})
+	}
+	return object{"expr": "count by (alertname) (" + query + ")", "eval_time": at, "exp_samples": samples}
 }
 
 func promtool(t *testing.T, args ...string) {
@@ -150,31 +199,13 @@ func promtool(t *testing.T, args ...string) {
 
 // Prometheus evaluates rules.yml on the metrics of each scenario, and must fire exactly its alerts.
 func TestRules(t *testing.T) {
-	testenv.Feature(t, testenv.Promtool, func() error {
-		_, err := exec.LookPath("promtool")
-		return err
-	})
-	rules, err := filepath.Abs("rules.yml")
-	require.NoError(t, err)
-	promtool(t, "check", "rules", rules)
+	needPromtool(t)
+	promtool(t, "check", "rules", "rules.yml")
 
-	type object = map[string]any
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
-			var firing []object
-			for _, alert := range s.alerts {
-				firing = append(firing, object{"labels": fmt.Sprintf("{alertname=%q}", alert), "value": 1})
-			}
-			check := object{"expr": `count by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": "2h", "exp_samples": firing}
-			text, err := yaml.Marshal(object{
-				"rule_files": []string{rules},
-				"tests":      []object{{"interval": "1m", "input_series": s.scrape(t), "promql_expr_test": []object{check}}},
-			})
-			require.NoError(t, err)
-
-			file := filepath.Join(t.TempDir(), "test.yml")
-			require.NoError(t, os.WriteFile(file, text, 0o600))
-			promtool(t, "test", "rules", file)
+			check := expectAlerts(`ALERTS{alertstate="firing"}`, "2h", s.alerts...)
+			testRules(t, "1m", object{"interval": "1m", "input_series": s.scrape(t), "promql_expr_test": []object{check}})
 		})
 	}
 }
