@@ -96,6 +96,9 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	ses := sessionOf(c.PgConn())
 	err := c.QueryRow(ctx, expand(checkServerSQL, s.opts.Schema), jobs, steps, events, times).Scan(&id.logID, &lostEvent, &version, &needed, &id.table,
 		&standby, &ses.server, &isolated, &server, &missing)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return emptiedError(s.opts.Schema)
+	}
 	if err != nil {
 		return denied(notFound(err))
 	}
@@ -189,10 +192,19 @@ func hasCode(err error, codes ...string) bool {
 // notFound converts an error about missing tables to [store.ErrNotFound].
 func notFound(err error) error {
 	const undefinedTable, undefinedSchema = "42P01", "3F000"
-	if hasCode(err, undefinedTable, undefinedSchema) || errors.Is(err, pgx.ErrNoRows) {
+	if hasCode(err, undefinedTable, undefinedSchema) {
 		return fmt.Errorf("%w: run pgstore.Migrate: %w", store.ErrNotFound, err)
 	}
 	return err
+}
+
+// emptiedError returns the error for a log whose tables exist, but which has lost the row that
+// identifies it. That row is never added again, because the log has probably lost its events too,
+// and would send their requests a second time.
+func emptiedError(schema string) error {
+	return fmt.Errorf("%w: table %s is empty, as after a TRUNCATE or a dump without data: restore the rows of all the log's tables or, "+
+		"if the database is disposable, run %s and then pgstore.Migrate, which starts a log that doesn't know what was sent",
+		store.ErrNotFound, qualify("{schema}.log", schema), qualify("DROP SCHEMA {schema} CASCADE", schema))
 }
 
 // denied adds a hint to a permission error.

@@ -150,6 +150,9 @@ func applied(ctx context.Context, tx pgx.Tx, schema string) (n int, err error) {
 		return n, err
 	}
 	err = tx.QueryRow(ctx, qualify("SELECT version FROM {schema}.log", schema)).Scan(&n)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return 0, emptiedError(schema)
+	}
 	return n, err
 }
 

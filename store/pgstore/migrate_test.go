@@ -36,6 +36,32 @@ func TestMigrate(t *testing.T) {
 	open(t, asRole(url), "theirs")
 }
 
+// A test's cleanup has truncated every table.
+func TestEmptiedLog(t *testing.T) {
+	t.Parallel()
+	s := share(t)
+	url := s.URL("postgres")
+	schema := migrate(t, s)
+	running := open(t, url, schema)
+	quoted := pgx.Identifier{schema}.Sanitize()
+	exec(t, url, strings.ReplaceAll("TRUNCATE @.log, @.job_events, @.open_jobs, @.workers, @.undelivered_outcomes", "@", quoted))
+
+	migrateErr := pgstore.Migrate(t.Context(), url, &pgstore.MigrateOptions{Schema: schema})
+	_, openErr := pgstore.Open(t.Context(), url, &pgstore.Options{Schema: schema})
+	_, loadErr := running.Load(t.Context(), "order")
+	wayOut := "DROP SCHEMA " + quoted + " CASCADE"
+	for _, err := range []error{migrateErr, openErr, loadErr} {
+		require.ErrorIs(t, err, store.ErrNotFound)
+		require.ErrorContains(t, err, "table "+quoted+".log is empty")
+		require.ErrorContains(t, err, "restore the rows")
+		require.ErrorContains(t, err, wayOut)
+	}
+
+	exec(t, url, wayOut)
+	require.NoError(t, pgstore.Migrate(t.Context(), url, &pgstore.MigrateOptions{Schema: schema}))
+	open(t, url, schema)
+}
+
 // A migration tool has stopped before the last file. The log has a job that waits for an operator's
 // retry.
 func TestMigrateContinues(t *testing.T) {

@@ -64,7 +64,7 @@ var (
 //
 // Open never changes the schema, so call [Migrate] first. Its errors include:
 //
-//   - [store.ErrNotFound] if the database contains no log.
+//   - [store.ErrNotFound] if the database contains no log, or its tables have been emptied.
 //   - [store.ErrVersion] if the log needs a migration, or a newer version of this package.
 //   - [store.ErrReadOnly] if the server is a standby.
 //   - [store.ErrNotDurableEnough] if the server doesn't sync commits, or doesn't meet

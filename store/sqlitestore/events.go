@@ -27,7 +27,7 @@ const (
 	scanOpenSQL   = selectEventsSQL + `intentlog_open_jobs o CROSS JOIN intentlog_job_events e ON e.job_id = o.job_id ORDER BY o.job_id, e.step`
 	resolvedSQL   = allEventsSQL + ` WHERE event_type = 'HOLD_RESOLVED' AND commit_ms >= ? ORDER BY commit_ms DESC`
 	eventlessSQL  = `SELECT job_id FROM intentlog_open_jobs o WHERE NOT EXISTS (SELECT 1 FROM intentlog_job_events WHERE job_id = o.job_id)`
-	absentSQL     = `SELECT deleted_ms, EXISTS (` + eventlessSQL + ` AND job_id = ?) FROM intentlog_log`
+	absentSQL     = `SELECT deleted_ms, EXISTS (` + eventlessSQL + ` AND job_id = ?), true FROM intentlog_log`
 	lastEventSQL  = `(SELECT rowid FROM intentlog_job_events WHERE job_id = ?1 ORDER BY step DESC LIMIT 1)`
 	deleteOpenSQL = `DELETE FROM intentlog_open_jobs WHERE job_id = ?`
 
@@ -172,9 +172,12 @@ func (s *Store) View(ctx context.Context, job string) (_ store.History, err erro
 		return j.finish()
 	}
 	var deletedMS int64
-	var isOpen bool
-	if err := s.read(ctx, into(&deletedMS, &isOpen), absentSQL, job); err != nil {
+	var isOpen, hasLog bool
+	if err := s.read(ctx, into(&deletedMS, &isOpen, &hasLog), absentSQL, job); err != nil {
 		return store.History{}, err
+	}
+	if !hasLog {
+		return store.History{}, emptiedError(store.ErrWrongLog)
 	}
 	if isOpen {
 		return store.History{}, errNoEvents

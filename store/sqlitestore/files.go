@@ -232,6 +232,8 @@ func readAcked(path string) (p position) {
 // checkReached returns an error unless p is in the same log as acked, and at or after it.
 func (p position) checkReached(acked position) error {
 	switch {
+	case p.logID == "":
+		return emptiedError(store.ErrWrongLog)
 	case acked.logID != "" && acked.logID != p.logID:
 		return fmt.Errorf("%w: its ID is %q, but used to be %q", store.ErrWrongLog, p.logID, acked.logID)
 	case acked.commits > p.commits:

@@ -234,6 +234,14 @@ const formatVersion = 2
 
 var errNoTables = fmt.Errorf("%w: the database has no table intentlog_log: check the path, or use sqlitestore.New to add a log to an existing database", store.ErrWrongLog)
 
+// emptiedError returns the error for a log that has lost the row that identifies it, and probably
+// its events too. kind is [store.ErrWrongLog] if the store is already open, because ErrCorrupt
+// would then be taken for the damage of one job.
+func emptiedError(kind error) error {
+	return fmt.Errorf("%w: table intentlog_log is empty, as after a DELETE or a dump without data: restore the rows of all the log's tables or, "+
+		"if the database is disposable, delete it and its -wal, -shm and -acked files, which starts a log that doesn't know what was sent", kind)
+}
+
 // createTables creates the log's tables, unless another process has just done so.
 func createTables(ctx context.Context, db *sql.DB) error {
 	conn, err := db.Conn(ctx)
@@ -288,7 +296,7 @@ func (s *Store) checkLog(ctx context.Context) (at position, err error) {
 	case err != nil:
 		return at, err
 	case at.logID == "":
-		return at, fmt.Errorf("%w: intentlog_log is empty", store.ErrCorrupt)
+		return at, emptiedError(store.ErrCorrupt)
 	case version > formatVersion:
 		return at, fmt.Errorf("%w: the log was written by a newer version (format %d, and this program reads %d): upgrade intentlog", store.ErrVersion, version, formatVersion)
 	case version != formatVersion:

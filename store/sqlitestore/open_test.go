@@ -21,6 +21,39 @@ import (
 	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
+// A test's cleanup has emptied every table.
+func TestOpenEmptiedLog(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "log.db")
+	running, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	defer running.Close()
+	require.NoError(t, shell(path, "DELETE FROM intentlog_log; DELETE FROM intentlog_job_events; DELETE FROM intentlog_open_jobs"))
+
+	event := store.Event{JobID: "order", EventID: "order/1", Attempt: 1, Step: 1, Type: store.Started}
+	_, appendErr := running.Append(t.Context(), "order", store.Head{}, []store.Event{event}, store.Index{})
+	_, loadErr := running.Load(t.Context(), "order")
+	scanErr := running.Scan(t.Context(), false, func(store.History) error { return nil })
+	for _, err := range []error{appendErr, loadErr, scanErr} {
+		require.ErrorIs(t, err, store.ErrWrongLog)
+		require.ErrorContains(t, err, "table intentlog_log is empty")
+	}
+	require.NoError(t, running.Close())
+
+	_, err = sqlitestore.Open(t.Context(), path, nil)
+	require.ErrorIs(t, err, store.ErrCorrupt)
+	require.ErrorContains(t, err, "table intentlog_log is empty")
+	require.ErrorContains(t, err, "restore the rows")
+	require.ErrorContains(t, err, "delete it and its -wal, -shm and -acked files")
+
+	for _, suffix := range []string{"", "-wal", "-shm", "-acked"} {
+		require.NoError(t, os.RemoveAll(path+suffix))
+	}
+	log, err := sqlitestore.Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	require.NoError(t, log.Close())
+}
+
 func TestOpenCreate(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

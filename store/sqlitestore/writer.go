@@ -111,7 +111,8 @@ func (w *writer) checkByReading(ctx context.Context) error {
 
 	// This comes first, because a connection opens the files when it first reads.
 	var at position
-	if err := conn.QueryRowContext(ctx, `SELECT log_id, commits FROM intentlog_log`).Scan(&at.logID, &at.commits); err != nil {
+	err = conn.QueryRowContext(ctx, `SELECT log_id, commits FROM intentlog_log`).Scan(&at.logID, &at.commits)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) { // checkReached reports the missing row
 		return err
 	}
 	return w.keepLoss(cmp.Or(w.wal.check(conn), at.checkReached(w.position)))
