@@ -64,6 +64,9 @@ type Target struct {
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys;
 	// see https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
 	// Defaults to http.DefaultTransport. Claim.Do uses your client instead.
+	//
+	// For its Targets, a Worker reads that default when it is opened. So if a test replaces it, as
+	// httpmock does, it must do that first, or the requests go to the real service.
 	Transport http.RoundTripper
 	// Timeout is how long a request waits without receiving any data from the service. For the Send
 	// function, it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's

@@ -34,7 +34,7 @@ func Example() {
 // With only Create set, a new table gets the cluster's default number of replicas.
 func ExampleOpen_create() {
 	ctx := context.Background()
-	log, err := flussstore.Open(ctx, "localhost:9123", &flussstore.Options{Create: true})
+	log, err := flussstore.Open(ctx, "localhost:9123", &flussstore.Options{Create: true}) // first run only
 	if err != nil {
 		panic(err)
 	}

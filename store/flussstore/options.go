@@ -42,8 +42,12 @@ type Options struct {
 	// Create creates the database, the log's table and all of its side tables, unless they
 	// already exist. An existing table is validated but never changed.
 	//
-	// On a cluster with access control, open the log once with Create as a user who may create
-	// tables. After that, workers need only READ and WRITE, even if they set Create too.
+	// In production, set it only for the first run. If the cluster later loses the table, as it
+	// does with ZooKeeper's data, Create silently starts a new log, and every redelivered request
+	// is sent again. Without it, Open returns store.ErrNotFound.
+	//
+	// On a cluster with access control, that first run needs a user who may create tables. After
+	// that, workers need only READ and WRITE.
 	Create   bool
 	Buckets  int // the number of buckets of a new table; defaults to 1
 	Replicas int // the replication factor of a new table; defaults to the cluster's
