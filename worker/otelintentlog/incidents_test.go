@@ -44,6 +44,8 @@ var incidents = []incident{
 	{name: "appends fail for 10 s", fault: failAppends, lasts: 10 * time.Second, call: do, every: 5 * time.Second},
 	{name: "appends fail for 50 s", fault: failAppends, lasts: 50 * time.Second, call: do, every: 5 * time.Second},
 	{name: "appends fail for 20 s with few calls", fault: failAppends, lasts: 20 * time.Second, call: do, every: 5 * time.Minute},
+	{name: "appends fail for 50 s with few calls", fault: failAppends, lasts: 50 * time.Second, call: do, every: 5 * time.Minute},
+	{name: "appends fail for 20 s and a rare caller gives up", fault: failAppends, lasts: 20 * time.Second, call: impatient(enqueue), every: 5 * time.Minute},
 	{name: "appends fail for the first call", fault: failAppends, lasts: 20 * time.Second, call: do, every: 5 * time.Minute, first: faultBegins},
 	{name: "the server restarts for 50 s", fault: failAll, lasts: 50 * time.Second, call: do, every: 5 * time.Second},
 	{name: "one caller in a hundred hangs up", call: enqueueOrHangUp, every: time.Second},
@@ -53,7 +55,8 @@ var incidents = []incident{
 	{name: "the disk is full with few calls", fault: failAppends, lasts: longFault, call: do, every: 10 * time.Minute, pages: cannotAppend},
 	{name: "one bucket of ten hangs", fault: hangBucket, lasts: longFault, call: do, every: 5 * time.Second, pages: cannotAppend},
 	{name: "appends hang and Do gives up", fault: hangAppends, lasts: longFault, call: impatient(do), every: 5 * time.Second, pages: cannotAppend},
-	{name: "appends hang and Enqueue gives up", fault: hangAppends, lasts: longFault, call: impatient(enqueue), every: 5 * time.Second, pages: cannotAppend},
+	{name: "appends hang and Enqueue gives up", fault: hangAppends, lasts: 7 * time.Minute, call: impatient(enqueue), every: 5 * time.Second, pages: cannotAppend},
+	{name: "appends hang and rare callers give up", fault: hangAppends, lasts: longFault, call: impatient(enqueue), every: 5 * time.Minute, pages: cannotAppend},
 }
 
 // A short fault must not page. A long one must, and the page must end some minutes after it.
@@ -82,7 +85,11 @@ func TestIncidents(t *testing.T) {
 // simulate runs the incident, and returns the result of each scrape. That is nil after a timeout.
 func (in incident) simulate(t *testing.T) (scrapes []map[string]float64) {
 	begun := time.Now()
-	log := &faultyLog{WorkerStore: memstore.New(nil), fault: in.fault, from: begun.Add(faultBegins), until: begun.Add(faultBegins + in.lasts)}
+	log := &faultyLog{WorkerStore: memstore.New(nil), fault: in.fault, lasts: in.lasts, starts: []time.Time{begun.Add(faultBegins)}}
+	if in.pages == nil {
+		// Prometheus can't see a counter's first increase, so a rule may miss only the first fault.
+		log.starts = append(log.starts, begun.Add(faultBegins+15*time.Minute))
+	}
 	w, registry := exporting(t, log, answering(nil))
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -183,11 +190,12 @@ func hangBucket(_, job string) error {
 // roundTrip is how long a faultyLog takes to answer while it is healthy.
 const roundTrip = 10 * time.Millisecond
 
-// faultyLog is a log that has a fault for a while.
+// faultyLog is a log that has a fault for a while after each of starts.
 type faultyLog struct {
 	store.WorkerStore
-	fault       fault
-	from, until time.Time
+	fault  fault
+	starts []time.Time
+	lasts  time.Duration
 }
 
 // reach returns nil once a call has reached the log.
@@ -195,15 +203,20 @@ func (l *faultyLog) reach(ctx context.Context, method, job string) error {
 	if err := sleep(ctx, roundTrip); err != nil {
 		return err
 	}
-	if now := time.Now(); now.Before(l.from) || !now.Before(l.until) {
-		return nil
-	}
 
-	err := l.fault(method, job)
-	if errors.Is(err, errHangs) {
-		return sleep(ctx, time.Until(l.until))
+	for _, start := range l.starts {
+		age := time.Since(start)
+		if age < 0 || age >= l.lasts {
+			continue
+		}
+
+		err := l.fault(method, job)
+		if errors.Is(err, errHangs) {
+			return sleep(ctx, l.lasts-age)
+		}
+		return err
 	}
-	return err
+	return nil
 }
 
 func (l *faultyLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, index store.Index) (time.Time, error) {

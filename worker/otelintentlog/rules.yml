@@ -19,20 +19,25 @@ groups:
           description: "No request is sent until the log is back. Check the database."
           runbook_url: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentloglogunreachable
 
-      # The first case is a log that keeps failing, if only for some jobs. Its window is shorter than
-      # "for", so that a blip doesn't page. It ignores callers that gave up, and conflicts between
-      # replicas, both of which are normal.
+      # Conflicts between replicas are normal, and have the outcome not_stored. It is also normal
+      # that a few callers give up, which has the outcome unknown, but another error_type.
       #
-      # The second is a log that stores nothing, even if calls are rare or all callers give up. Its
-      # window is longer, but one stored append ends it. The last line finds a process's first
-      # stored append, which rate can't see.
+      # The windows of the first two cases are shorter than "for", so that a blip doesn't page. The
+      # third can't tell a blip from an outage if calls are more than about five minutes apart. Its
+      # last line finds a process's first stored append, which rate can't see.
       - alert: IntentlogCannotAppend
         expr: |
+          # Appends keep failing, if only for some jobs.
           sum(rate(intentlog_append_duration_seconds_count{error_type="unknown"}[2m])) > 0
           or
+          # All callers keep giving up.
+          sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="unknown"}[2m])) > 0
+            unless sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="stored"}[2m])) > 0
+          or
+          # Calls are rare, and none succeeds.
           sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="unknown"}[5m])) > 0
-            unless sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="stored"}[5m])) > 0
-            unless sum(intentlog_append_duration_seconds_count{intentlog_outcome="stored"} unless intentlog_append_duration_seconds_count offset 5m)
+            unless sum(rate(intentlog_append_duration_seconds_count{intentlog_outcome="stored"}[9m])) > 0
+            unless sum(intentlog_append_duration_seconds_count{intentlog_outcome="stored"} unless intentlog_append_duration_seconds_count offset 9m)
         for: 3m
         labels:
           severity: page
