@@ -65,8 +65,8 @@ type Target struct {
 	// see https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
 	// Defaults to http.DefaultTransport. Claim.Do uses your client instead.
 	//
-	// For its Targets, a Worker reads that default when it is opened. So if a test replaces it, as
-	// httpmock does, it must do that first, or the requests go to the real service.
+	// A Worker reads http.DefaultTransport for its Targets when it is opened. In a test, activate a
+	// mock such as httpmock before you call Open, or the requests go to the real service.
 	Transport http.RoundTripper
 	// Timeout is how long a request waits without receiving any data from the service. For the Send
 	// function, it limits the whole call. Defaults to 30 seconds, or to 10 minutes for an SDK's

@@ -49,7 +49,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		return err
 	}
 
-	st, err := flussstore.Open(ctx, *bootstrap, &flussstore.Options{Table: *table, Create: true})
+	st, err := flussstore.Open(ctx, *bootstrap, &flussstore.Options{Table: *table, Create: true}) // first run only
 	if err != nil {
 		return err
 	}

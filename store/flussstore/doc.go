@@ -1,6 +1,6 @@
 // Package flussstore keeps the log in an Apache Fluss table, for fleets of workers.
 //
-//	st, err := flussstore.Open(ctx, "fluss:9123", &flussstore.Options{Create: true})
+//	st, err := flussstore.Open(ctx, "fluss:9123", &flussstore.Options{Create: true}) // first run only
 //
 // Pass the store to package recovery or worker. The next two paragraphs describe how it works,
 // which most programs don't need to know.

@@ -202,8 +202,8 @@ func notFound(err error) error {
 // identifies it. That row is never added again, because the log has probably lost its events too,
 // and would send their requests a second time.
 func emptiedError(schema string) error {
-	return fmt.Errorf("%w: table %s is empty, as after a TRUNCATE or a dump without data: restore the rows of all the log's tables or, "+
-		"if the database is disposable, run %s and then pgstore.Migrate, which starts a log that doesn't know what was sent",
+	return fmt.Errorf("%w: table %s is empty, perhaps after a TRUNCATE or a dump without data: restore the rows of all the log's tables or, "+
+		"if the database is disposable, run %s and migrate again, which starts a log that doesn't know what was sent",
 		store.ErrNotFound, qualify("{schema}.log", schema), qualify("DROP SCHEMA {schema} CASCADE", schema))
 }
 
