@@ -76,11 +76,12 @@ var deleteCases = []testCase{
 		for i := range 12 {
 			l.put(fmt.Sprint("job-", i), 2, []store.Index{ended, active, never, ended}[i%4])
 		}
-		time.Sleep(20 * time.Millisecond)
+		const age = 10 * time.Millisecond
+		time.Sleep(age + clockTick)
 		early := get(l.workerStore().Expire(l.ctx, time.Hour))
 		sum := 0
 		for n := -1; n != 0; sum += n {
-			n = get(l.workerStore().Expire(l.ctx, 10*time.Millisecond))
+			n = get(l.workerStore().Expire(l.ctx, age))
 		}
 		if early != 0 || sum != 6 {
 			l.fail("Expire deleted %d and then %d jobs, want 0 and 6", early, sum)

@@ -27,7 +27,7 @@ var dueCases = []testCase{
 				asked = time.Now()
 				return len(get(l.workerStore().Due(l.ctx, store.Enqueued, 9, wait, nil))) > 0
 			})
-			if elapsed := time.Since(begun); elapsed < wait-5*time.Millisecond {
+			if elapsed := time.Since(begun); elapsed < wait-clockTick {
 				l.fail("a job was due after %v, want %v", elapsed, wait)
 			}
 			begun = asked

@@ -29,7 +29,7 @@ var heartbeatCases = []testCase{
 				silent := o.Silent
 				o.Silent = 0
 				o.Locked = false // only some stores can tell
-				if off := silent - asked.Sub(lastSeen[o.ID]); o != open[o.ID] || off < -25*time.Millisecond || off > maxDelay {
+				if off := silent - asked.Sub(lastSeen[o.ID]); o != open[o.ID] || off < -clockTick || off > maxDelay {
 					l.fail("Heartbeat of %s returned %+v, silent for %v (off by %v), want one of %+v", me.ID, o, silent, off, open)
 				}
 			}

@@ -201,6 +201,10 @@ func readDuringWrites(times int, write, read func()) {
 // maxDelay is the longest wait for a delayed result.
 const maxDelay = 10 * time.Second
 
+// clockTick is how much too short a duration may be by the store's clock. Some clocks advance only
+// every 16 ms.
+const clockTick = 25 * time.Millisecond
+
 // await waits until cond returns true. what describes the condition.
 func (l *log) await(what string, cond func() bool) {
 	for begun := time.Now(); !cond(); time.Sleep(max(time.Millisecond, time.Since(begun)/16)) {

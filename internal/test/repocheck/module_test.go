@@ -26,7 +26,7 @@ func userEnv(t *testing.T) (env []string) {
 	}
 	proxy := t.TempDir()
 	serve(t, proxy)
-	settings := strings.Fields(run(t, root, nil, "go", "env", "GOMODCACHE", "GOPROXY"))
+	settings := strings.Split(run(t, root, nil, "go", "env", "GOMODCACHE", "GOPROXY"), "\n")
 	return []string{
 		// The cache may lack what only the tests of other modules need.
 		"GOPROXY=file://" + filepath.ToSlash(proxy) + ",file://" + filepath.ToSlash(filepath.Join(settings[0], "cache", "download")) + "," + settings[1],
