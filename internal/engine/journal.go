@@ -67,7 +67,7 @@ type journal struct {
 // returned. Go's strings are meant to be immutable, but web frameworks such as Fiber only lend
 // theirs, and overwrite the bytes when the handler returns. By then the ID can be in a cache, in a
 // write that outlives its caller's deadline, or in a span or a log record that isn't exported yet.
-// Events go through an encoding, so only what is kept beside them needs a copy.
+// A value that is only encoded into an event's detail needs no copy.
 func (e *Engine) newJournal(job string) *journal {
 	now := time.Now()
 	return &journal{engine: e, job: strings.Clone(job), id: uuid.NewString(), begun: now, readAt: now}
