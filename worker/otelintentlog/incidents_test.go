@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
@@ -96,7 +97,7 @@ func (in incident) simulate(t *testing.T) (scrapes []map[string]float64) {
 	var calls sync.WaitGroup
 	calls.Go(func() { _ = w.Run(ctx) })
 	calls.Go(func() {
-		for n, wait := 0, in.first; sleep(ctx, wait) == nil; n, wait = n+1, in.every {
+		for n, wait := 0, in.first; backoff.Sleep(ctx, wait) == nil; n, wait = n+1, in.every {
 			calls.Go(func() { in.call(ctx, w, n) })
 		}
 	})
@@ -200,7 +201,7 @@ type faultyLog struct {
 
 // reach returns nil once a call has reached the log.
 func (l *faultyLog) reach(ctx context.Context, method, job string) error {
-	if err := sleep(ctx, roundTrip); err != nil {
+	if err := backoff.Sleep(ctx, roundTrip); err != nil {
 		return err
 	}
 
@@ -212,7 +213,7 @@ func (l *faultyLog) reach(ctx context.Context, method, job string) error {
 
 		err := l.fault(method, job)
 		if errors.Is(err, errHangs) {
-			return sleep(ctx, l.lasts-age)
+			return backoff.Sleep(ctx, l.lasts-age)
 		}
 		return err
 	}
@@ -238,12 +239,4 @@ func (l *faultyLog) Count(ctx context.Context, f store.Filter) ([]store.Group, e
 		return nil, err
 	}
 	return l.WorkerStore.Count(ctx, f)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

@@ -110,12 +110,18 @@ var calls = []struct {
 	{name: "Job that fails", want: errors.ErrUnsupported, call: func(ctx context.Context, w *world) error {
 		return w.worker.Job(ctx, w.String(w.job), func(context.Context, *worker.Job) error { return errors.ErrUnsupported })
 	}},
-	{name: "Job with other steps", call: func(ctx context.Context, w *world) error {
-		return errorOf(worker.JobResult(ctx, w.worker, w.String(w.job), func(ctx context.Context, j *worker.Job) (string, error) {
+	{name: "Job with an unanswered step", want: context.Canceled, call: func(ctx context.Context, w *world) error {
+		return w.worker.Job(ctx, w.String(w.job), func(ctx context.Context, j *worker.Job) error {
 			w.keep(j)
 			ended, cancel := context.WithCancel(ctx)
 			cancel()
-			require.Error(w.t, enqueue("bank")(ended, w)) // The run remembers a step without an answer.
+			require.Error(w.t, enqueue("bank")(ended, w)) // The run remembers the step, by its name.
+			return nil
+		})
+	}},
+	{name: "Job with other steps", call: func(ctx context.Context, w *world) error {
+		return errorOf(worker.JobResult(ctx, w.worker, w.String(w.job), func(ctx context.Context, j *worker.Job) (string, error) {
+			w.keep(j)
 			require.NoError(w.t, enqueue("bank")(ctx, w))
 			require.NoError(w.t, w.worker.Cancel(ctx, w.String(w.job), w.String("refund"), w.cancellation()))
 			return worker.Compute(ctx, j, w.String("price"), func(context.Context) (string, error) { return w.String("17.99"), nil })
