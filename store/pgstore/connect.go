@@ -201,9 +201,13 @@ func notFound(err error) error {
 // emptiedError returns the error for a log whose tables exist, but which has lost the row that
 // identifies it. That row is never added again, because the log has probably lost its events too,
 // and would send their requests a second time.
+//
+// The order of the advice matters. An append can be stored in an emptied log even though its call
+// fails. Its rows would then make the restore of the events fail, while that of this row succeeds.
 func emptiedError(schema string) error {
-	return fmt.Errorf("%w: table %s is empty, perhaps after a TRUNCATE or a dump without data: restore the rows of all the log's tables or, "+
-		"if the database is disposable, run %s and migrate again, which starts a log that doesn't know what was sent",
+	return fmt.Errorf("%w: table %s is empty, perhaps after a TRUNCATE or a dump without data: "+
+		"stop all workers, empty the log's other tables, restore the rows in one transaction, and run intentctl restored; "+
+		"or, if the database is disposable, run %s and migrate again, which starts a log that doesn't know what was sent",
 		store.ErrNotFound, qualify("{schema}.log", schema), qualify("DROP SCHEMA {schema} CASCADE", schema))
 }
 

@@ -53,7 +53,7 @@ func TestEmptiedLog(t *testing.T) {
 	for _, err := range []error{migrateErr, openErr, loadErr} {
 		require.ErrorIs(t, err, store.ErrNotFound)
 		require.ErrorContains(t, err, "table "+quoted+".log is empty")
-		require.ErrorContains(t, err, "restore the rows")
+		require.ErrorContains(t, err, "stop all workers, empty the log's other tables, restore the rows in one transaction, and run intentctl restored")
 		require.ErrorContains(t, err, wayOut)
 	}
 

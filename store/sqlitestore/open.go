@@ -238,8 +238,9 @@ var errNoTables = fmt.Errorf("%w: the database has no table intentlog_log: check
 // its events too. kind is [store.ErrWrongLog] if the store is already open, because ErrCorrupt
 // would then be taken for the damage of one job.
 func emptiedError(kind error) error {
-	return fmt.Errorf("%w: table intentlog_log is empty, perhaps after a DELETE or a dump without data: restore the rows of all the log's tables or, "+
-		"if the database is disposable, delete it and its -wal, -shm and -acked files, which starts a log that doesn't know what was sent", kind)
+	return fmt.Errorf("%w: table intentlog_log is empty, perhaps after a DELETE or a dump without data: "+
+		"stop all workers, restore the rows of all the log's tables in one transaction, and run intentctl restored; "+
+		"or, if the database is disposable, delete it and its -wal, -shm and -acked files, which starts a log that doesn't know what was sent", kind)
 }
 
 // createTables creates the log's tables, unless another process has just done so.

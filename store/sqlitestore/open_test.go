@@ -43,7 +43,7 @@ func TestOpenEmptiedLog(t *testing.T) {
 	_, err = sqlitestore.Open(t.Context(), path, nil)
 	require.ErrorIs(t, err, store.ErrCorrupt)
 	require.ErrorContains(t, err, "table intentlog_log is empty")
-	require.ErrorContains(t, err, "restore the rows")
+	require.ErrorContains(t, err, "stop all workers, restore the rows of all the log's tables in one transaction, and run intentctl restored")
 	require.ErrorContains(t, err, "delete it and its -wal, -shm and -acked files")
 
 	for _, suffix := range []string{"", "-wal", "-shm", "-acked"} {
