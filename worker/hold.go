@@ -64,6 +64,7 @@ func (w *Worker) Resolve(ctx context.Context, hold string, r intentlog.Resolutio
 		return err
 	}
 
+	// A handler may keep the record, to export it later.
 	w.logger.InfoContext(ctx, "hold resolved", "hold", strings.Clone(hold), "decision", strings.Clone(string(r.Verdict)), "by", strings.Clone(r.By))
 	w.runner.Wake(store.Retries)
 	w.runner.Wake(store.Enqueued) // The job's next action may be due now.

@@ -165,6 +165,8 @@ func (w *Worker) GiveUp(ctx context.Context, job string, c intentlog.Cancellatio
 	if err := w.engine.GiveUp(ctx, job, c.By, c.Why); err != nil {
 		return err
 	}
+
+	// A handler may keep the record, to export it later.
 	w.logger.InfoContext(ctx, "job given up", "job", strings.Clone(job), "by", strings.Clone(c.By))
 	return nil
 }

@@ -63,7 +63,7 @@ type answers struct {
 
 // set replaces the step's answer. If keep is false, it only removes the previous one.
 func (all *answers) set(a answer, keep bool) {
-	a.name = strings.Clone(a.name)
+	a.name = strings.Clone(a.name) // The run keeps it after the step's call has returned.
 
 	all.mu.Lock()
 	defer all.mu.Unlock()

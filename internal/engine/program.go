@@ -251,6 +251,8 @@ func (p *Program) Cancel(ctx context.Context, name, by, why string) (Outcome, er
 
 	a := &history.Action{ID: ids.Action(j.job, name), Digest: intent.Digest(nil)}
 	canceled := history.Hold{Reason: receipt.ReasonCanceled, Message: decide.Clip(why), By: by, Unsent: true}
+
+	// Encode by and why now, because the transaction can outlive this call.
 	request := eventAbout(a, store.ActionRequested, "")
 	rejection := eventAbout(a, store.ActionRejected, canceled)
 	_, err = lockAndTransact(ctx, p, func(ctx context.Context) (none struct{}, _ error) {

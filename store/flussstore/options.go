@@ -42,9 +42,9 @@ type Options struct {
 	// Create creates the database, the log's table and all of its side tables, unless they
 	// already exist. An existing table is validated but never changed.
 	//
-	// In production, set it only for the first run. If the cluster later loses the table, as it
-	// does with ZooKeeper's data, Create silently starts a new log, and every redelivered request
-	// is sent again. Without it, Open returns store.ErrNotFound.
+	// In production, set it only for the first run. If the table is later lost, for example
+	// because ZooKeeper has lost its data, Create silently starts a new log, and every redelivered
+	// request is sent again. Without Create, Open returns store.ErrNotFound.
 	//
 	// On a cluster with access control, that first run needs a user who may create tables. After
 	// that, workers need only READ and WRITE.
