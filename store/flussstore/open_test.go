@@ -171,7 +171,7 @@ func TestOpenStandbyCoordinator(t *testing.T) {
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Dial: fake.Dial})
 		require.NoError(t, err)
 		require.NoError(t, st.Close())
-		require.Equal(t, 5, fake.Count(wire.API_CREATE_TABLE), "four tables and one retry")
+		require.Equal(t, 6, fake.Count(wire.API_CREATE_TABLE), "four tables, one retry, and one attempt without the database")
 	})
 }
 

@@ -45,6 +45,9 @@ type Fake struct {
 	tableID int64
 	writer  int64
 	skew    time.Duration // of the servers' clocks
+
+	databases  map[string]bool
+	lakeTables map[fluss.Path]bool // the tables in the lakehouse, which outlive those in Fluss
 }
 
 type node struct {
@@ -62,7 +65,8 @@ func NewFake(o FakeOptions) (*Fake, error) {
 	}
 	f := &Fake{
 		opts: o, done: make(chan struct{}), count: map[wire.API]int{}, conns: map[*fakeConn]struct{}{},
-		tables: map[fluss.Path]*fakeTable{},
+		tables: map[fluss.Path]*fakeTable{}, lakeTables: map[fluss.Path]bool{},
+		databases: map[string]bool{"fluss": true}, // every cluster starts with this one
 	}
 
 	for i := range o.Tablets + 1 {

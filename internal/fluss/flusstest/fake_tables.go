@@ -162,6 +162,8 @@ func (f *Fake) administer(n *node, req Request) proto.Message {
 		return response
 	case *wire.MetadataRequest:
 		return f.metadata(m)
+	case *wire.CreateDatabaseRequest:
+		f.databases[m.GetName()] = true
 	case *wire.CreateTableRequest:
 		return f.createTable(m)
 	case *wire.DropTableRequest:
@@ -219,13 +221,31 @@ func (f *Fake) metadata(m *wire.MetadataRequest) proto.Message {
 	return response
 }
 
+// lakeTableAlreadyExists is an error code that the client has no name for.
+const lakeTableAlreadyExists wire.Code = 54
+
 func (f *Fake) createTable(m *wire.CreateTableRequest) proto.Message {
 	var d struct {
-		Buckets int `json:"bucket_count"`
+		Buckets    int               `json:"bucket_count"`
+		Properties map[string]string `json:"properties"`
 	}
 	if json.Unmarshal(m.Json, &d) != nil || d.Buckets < 1 {
 		return refusal(wire.Code_INVALID_TABLE)
 	}
+
+	// A real coordinator creates the lakehouse's table before it looks for the database, and keeps
+	// that table if the request then fails. Iceberg refuses to create it twice, even if the request
+	// says to ignore an existing table.
+	if d.Properties["table.datalake.enabled"] == "true" {
+		if f.lakeTables[pathOf(m.Path)] {
+			return refusal(lakeTableAlreadyExists)
+		}
+		f.lakeTables[pathOf(m.Path)] = true
+	}
+	if !f.databases[m.Path.GetDatabase()] {
+		return refusal(wire.Code_DATABASE_NOT_EXIST)
+	}
+
 	if f.tables[pathOf(m.Path)] == nil {
 		t := &fakeTable{id: f.tableID, versions: [][]byte{m.Json}}
 		for i := range d.Buckets {
