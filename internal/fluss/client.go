@@ -106,16 +106,25 @@ func (c *Client) Close() error {
 // CreateTable creates a table and its database, unless they already exist. The table's buckets may
 // not have leaders yet when it returns.
 func (c *Client) CreateTable(ctx context.Context, path Path, d Descriptor) error {
+	// The coordinator creates the lakehouse's table before it notices that the database is missing,
+	// and Iceberg then refuses a second attempt. So for a lake table, create the database first. A
+	// user who isn't allowed to do that may still create the table if the database exists.
+	if d.Properties["table.datalake.enabled"] == "true" {
+		err := c.createDatabase(ctx, path.Database)
+		if err != nil && CodeOf(err) != wire.Code_AUTHORIZATION {
+			return fmt.Errorf("create table %s: %w", path, err)
+		}
+	}
+
 	req := &wire.CreateTableRequest{Path: path.message(), Json: d.json(), IgnoreIfExists: new(true)}
 	createTable := func() error { return c.CallCoordinator(ctx, wire.API_CREATE_TABLE, req, &wire.Empty{}) }
 	err := c.retryDuringCreation(ctx, createTable)
 
 	// Asking to create a database requires CREATE on the whole cluster, even if the database
-	// exists. So don't ask unless it is missing.
+	// exists. So for other tables, don't ask unless it is missing.
 	if CodeOf(err) == wire.Code_DATABASE_NOT_EXIST {
-		createDatabase := &wire.CreateDatabaseRequest{Name: &path.Database, IgnoreIfExists: new(true)}
-		err = c.CallCoordinator(ctx, wire.API_CREATE_DATABASE, createDatabase, &wire.Empty{})
-		if err == nil || CodeOf(err) == wire.Code_DATABASE_ALREADY_EXIST { // another client was faster
+		err = c.createDatabase(ctx, path.Database)
+		if err == nil {
 			err = c.retryDuringCreation(ctx, createTable)
 		}
 	}
@@ -123,6 +132,16 @@ func (c *Client) CreateTable(ctx context.Context, path Path, d Descriptor) error
 		return fmt.Errorf("create table %s: %w", path, err)
 	}
 	return nil
+}
+
+// createDatabase creates a database, unless it already exists.
+func (c *Client) createDatabase(ctx context.Context, name string) error {
+	req := &wire.CreateDatabaseRequest{Name: &name, IgnoreIfExists: new(true)}
+	err := c.CallCoordinator(ctx, wire.API_CREATE_DATABASE, req, &wire.Empty{})
+	if CodeOf(err) == wire.Code_DATABASE_ALREADY_EXIST { // another client was faster
+		return nil
+	}
+	return err
 }
 
 // DropTable drops a table, if it exists.

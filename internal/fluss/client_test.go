@@ -41,6 +41,55 @@ func TestCreateTable(t *testing.T) {
 	}
 }
 
+var lakeTable = fluss.Descriptor{Schema: schema, Buckets: 1, Properties: map[string]string{"table.datalake.enabled": "true"}}
+
+// With Iceberg, an attempt to create a lake table in a missing database can't be repeated.
+func TestCreateTableInNewDatabase(t *testing.T) {
+	for name, row := range map[string]struct {
+		descriptor     fluss.Descriptor
+		createDatabase flusstest.Action
+	}{
+		"plain table":                          {descriptor: oneBucket},
+		"lake table":                           {descriptor: lakeTable},
+		"lake table, another client is faster": {lakeTable, flusstest.Action{Code: wire.Code_DATABASE_ALREADY_EXIST}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+				p := fluss.Path{Database: "new", Table: "events"}
+				fake.SetHook(nth(wire.API_CREATE_DATABASE, 1, always, row.createDatabase))
+				require.NoError(t, c.CreateTable(t.Context(), p, row.descriptor))
+				_, err := c.OpenTable(t.Context(), p)
+				require.NoError(t, err)
+			})
+		})
+	}
+}
+
+// A user who may create tables in a database is still refused when asking to create that database.
+func TestCreateLakeTableWithoutClusterRights(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		fake.SetHook(nth(wire.API_CREATE_DATABASE, 1, always, flusstest.Action{Skip: true, Code: wire.Code_AUTHORIZATION}))
+		require.NoError(t, c.CreateTable(t.Context(), path, lakeTable), "the database exists")
+		_, err := c.OpenTable(t.Context(), path)
+		require.NoError(t, err)
+
+		err = c.CreateTable(t.Context(), fluss.Path{Database: "new", Table: "events"}, lakeTable)
+		require.Equal(t, wire.Code_AUTHORIZATION, fluss.CodeOf(err))
+	})
+}
+
+// Any other failure to create the database must leave the lakehouse untouched.
+func TestCreateLakeTableAfterFailure(t *testing.T) {
+	onFake(t, func(t *testing.T, fake *flusstest.Fake, c *fluss.Client) {
+		p := fluss.Path{Database: "new", Table: "events"}
+		fake.SetHook(nth(wire.API_CREATE_DATABASE, 1, always, flusstest.Action{Skip: true, Code: wire.Code_UNKNOWN_SERVER_ERROR}))
+		require.Equal(t, wire.Code_UNKNOWN_SERVER_ERROR, fluss.CodeOf(c.CreateTable(t.Context(), p, lakeTable)))
+
+		fake.SetHook(nil)
+		require.NoError(t, c.CreateTable(t.Context(), p, lakeTable))
+	})
+}
+
 // While another client's table is half created, Fluss refuses both to describe it and to create it.
 // The durations are those of the synctest bubble.
 func TestConcurrentCreation(t *testing.T) {
