@@ -68,6 +68,26 @@ func TestJavaLookupWithLakehouse(t *testing.T) {
 	require.Equal(t, events[:1], got)
 }
 
+// Unlike Paimon, Iceberg refuses a second attempt to create a table, so the first one must not fail
+// for lack of a database.
+func TestCreateWithIceberg(t *testing.T) {
+	testenv.Long(t)
+	c := flusstest.NewCluster(t, flusstest.ClusterOptions{Lake: true, QuickStart: true, Config: map[string]string{
+		"datalake.format": "iceberg", "datalake.iceberg.type": "hadoop", "datalake.iceberg.warehouse": t.TempDir(),
+		"zookeeper.client.session-timeout": "20s",
+	}})
+	log := newRealLog(t, c, flussstore.Options{Lake: true, SQLTables: true}) // in a new database
+	require.Equal(t, "iceberg", log.table(log.options.Table).Info().Properties["table.datalake.format"])
+
+	const job = "job"
+	st := log.open()
+	finish(t, st, job, begin(t, st, job))
+	n, err := st.FillSQLTables(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, 1, n)
+	require.Equal(t, "ended", jobRow(t, c.Bootstrap(), log.options, job)[1])
+}
+
 // upsert writes a row back by the Java client, and returns what a column had before.
 func upsert(t *testing.T, c *flusstest.Cluster, o flussstore.Options, table, key, column, value string, more ...string) string {
 	t.Helper()

@@ -10,6 +10,7 @@
 package flusstest
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -54,7 +55,8 @@ type ClusterOptions struct {
 	// Config has additional settings for every server, such as "log.segment.file-size":
 	// "64kb". They override the cluster's defaults.
 	Config map[string]string
-	// Lake gives the cluster a lakehouse: a Paimon warehouse in a directory.
+	// Lake gives the cluster a lakehouse: a Paimon warehouse in a directory. For an Iceberg
+	// warehouse, also set datalake.format and the catalog's settings in Config.
 	Lake bool
 	// S3 adds the servers' plugin for S3. Config must have remote.data.dir and its settings.
 	S3 bool
@@ -98,7 +100,7 @@ func StartCluster(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	}
 	var plugins []javatest.Bundle
 	if o.Lake {
-		plugins = append(plugins, lakeJars)
+		plugins = append(plugins, o.lakeJars())
 	}
 	if o.S3 {
 		plugins = append(plugins, s3Jars)
@@ -253,7 +255,11 @@ func (c *Cluster) Close() {
 //go:embed cluster_lake_pom.xml
 var lakePOM []byte
 
-var lakeJars = javatest.Bundle{Name: "fluss-lake", POM: lakePOM, Standalone: []string{"org.apache.fluss:fluss-lake-paimon:" + Version}}
+// lakeJars returns the servers' plugin for the lakehouse, and the jars that it needs.
+func (o ClusterOptions) lakeJars() javatest.Bundle {
+	format := cmp.Or(o.Config["datalake.format"], "paimon")
+	return javatest.Bundle{Name: "fluss-lake", POM: lakePOM, Standalone: []string{"org.apache.fluss:fluss-lake-" + format + ":" + Version}}
+}
 
 // LakeDir returns the directory of the warehouse: see ClusterOptions.Lake.
 func (c *Cluster) LakeDir() string { return filepath.Join(c.dir, "lake") }
@@ -272,7 +278,7 @@ func NewCluster(tb testing.TB, o ClusterOptions) *Cluster {
 	tb.Helper()
 	RequireCluster(tb)
 	if o.Lake {
-		testenv.Feature(tb, testenv.Fluss, func() error { return lakeJars.Available(tb.Context()) })
+		testenv.Feature(tb, testenv.Fluss, func() error { return o.lakeJars().Available(tb.Context()) })
 	}
 	c, err := StartCluster(tb.Context(), o)
 	if err != nil {
