@@ -12,13 +12,13 @@ import (
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// The first process creates the log's table, with three copies of each event. That takes a cluster
+// The first run creates the log's table, with three copies of each event. That takes a cluster
 // of at least three tablet servers.
 func Example() {
 	ctx := context.Background()
 	bootstrap := "localhost:9123" // the host and port of any server in the cluster
 
-	log, err := flussstore.Open(ctx, bootstrap, &flussstore.Options{Create: true, Replicas: 3})
+	log, err := flussstore.Open(ctx, bootstrap, &flussstore.Options{Create: true, Replicas: 3}) // first run only
 	if err != nil {
 		panic(err)
 	}
@@ -45,7 +45,8 @@ func ExampleOpen_create() {
 // acknowledged. Open refuses a cluster that promises less.
 func ExampleOpen() {
 	log, err := flussstore.Open(context.Background(), "localhost:9123", &flussstore.Options{
-		Create: true, Buckets: 3, Replicas: 3,
+		Create:  true, // first run only
+		Buckets: 3, Replicas: 3,
 		Require: flussstore.Durability{Replicas: 3, MinISR: 2},
 	})
 	if errors.Is(err, store.ErrNotDurableEnough) {

@@ -142,7 +142,7 @@ func TestOpenMissingTable(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
 		require.ErrorIs(t, err, store.ErrNotFound)
-		require.ErrorContains(t, err, "Options.Create")
+		require.ErrorContains(t, err, "Options.Create if this is the log's first run")
 		require.Zero(t, fake.Count(wire.API_CREATE_TABLE))
 	})
 }

@@ -272,7 +272,7 @@ func OpenProjection(ctx context.Context, bootstrap string, opts *Options) (*Proj
 		err = storeError(t.AwaitLeader(ctx))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open projection %s: %w", path, suggestCreate(err)), c.Close())
+		return nil, errors.Join(fmt.Errorf("open projection %s: %w", path, suggestCreate(err, "to create the table")), c.Close())
 	}
 	return &Projection{c, t}, nil
 }

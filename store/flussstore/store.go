@@ -119,7 +119,7 @@ func open(ctx context.Context, c client, o Options) (*Store, error) {
 func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	s.log, err = openTable(ctx, s.client, fluss.Path{Database: o.Database, Table: o.Table}, logDescriptor(o), o.Create)
 	if err != nil {
-		return suggestCreate(err)
+		return suggestCreate(err, "if this is the log's first run; don't use it to replace a lost log, or redelivered requests are sent again")
 	}
 	info := s.log.Info()
 	s.retention, err = retentionOf(info, o.Retention)

@@ -220,10 +220,10 @@ func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descripto
 }
 
 // suggestCreate adds advice to the error for a table that the caller has named and that doesn't
-// exist.
-func suggestCreate(err error) error {
+// exist. rest ends the sentence, and says when or why to set Options.Create.
+func suggestCreate(err error, rest string) error {
 	if errors.Is(err, store.ErrNotFound) {
-		return fmt.Errorf("%w; check the name, or set flussstore.Options.Create to create the table", err)
+		return fmt.Errorf("%w; check the name, or set flussstore.Options.Create %s", err, rest)
 	}
 	return err
 }
