@@ -20,6 +20,9 @@ import (
 // survives the loss of any one server. If all servers with a copy are killed at once, the log loses
 // up to CheckpointEvery worth of appends, regardless of FlushEvery. With one replica, that happens
 // whenever its server is killed.
+//
+// The store can't detect whether the servers' disks are persistent. With Fluss's Helm chart, set
+// tablet.storage.enabled, or a rolling upgrade can empty the log.
 type Durability struct {
 	Replicas int // copies of each record
 	MinISR   int // copies that must have a record before it is acknowledged

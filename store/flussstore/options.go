@@ -55,7 +55,7 @@ type Options struct {
 	// Retention is how long the log keeps a job after it has ended. It defaults to the table's
 	// retention; a new table then keeps all jobs forever, and also the row that each [Store.Load]
 	// appends. Any other value must be at least 61 seconds, and should outlast redeliveries and
-	// every KeyTTL. On Fluss 0.9.1, it frees no disk space without remote storage.
+	// every KeyTTL. On Fluss 0.9.1, it frees no disk space without ReadRemote.
 	//
 	// A new table records the value, and gets a TTL three times as long. Open refuses a table with
 	// a different retention or a shorter TTL, and worker.Open refuses a worker with a different
@@ -65,6 +65,9 @@ type Options struct {
 	// ReadRemote reads segments that the cluster has moved to remote storage; see [RemoteDir].
 	// If nil, the table must keep all segments on the servers' disks. On Fluss 0.9.1, leave it nil
 	// for a table with several replicas: a change of leader can make remote segments unreadable.
+	//
+	// Even if it is nil, the servers copy full segments to their remote.data.dir, and a new leader
+	// must be able to read that directory.
 	ReadRemote ReadRemote
 
 	// Lake lets the cluster copy a new table to its lakehouse. The table must have a single bucket,

@@ -159,8 +159,8 @@ func (s *Server) config(o ClusterOptions) []byte {
 		"zookeeper.client.session-timeout": "6s",
 		"default.bucket.number":            "1",
 		"default.replication.factor":       strconv.Itoa(o.ReplicationFactor),
-		// An append to an idle table waits for the followers' long poll, which takes half a second
-		// by default.
+		// With several replicas, every append waits for the followers' long poll, which takes half
+		// a second by default.
 		"log.replica.fetch.wait-max-time":         "10ms",
 		"log.replica.min-in-sync-replicas-number": strconv.Itoa(o.MinISR),
 		"remote.data.dir":                         s.cluster.RemoteDir(),
