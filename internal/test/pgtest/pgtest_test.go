@@ -55,6 +55,13 @@ func TestStartAfterStop(t *testing.T) {
 	require.Error(t, s.Start(t.Context()), "it runs already")
 }
 
+func TestServerSortsLikeEnglish(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Run(t, nil)
+	s.DatabaseIn(t, "en_US") // skips where there is no such locale
+	require.Equal(t, "t", query(t, s, "SELECT 'a' < 'B'"))
+}
+
 func TestStandby(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

@@ -63,12 +63,21 @@ var fresh = sync.OnceValues(func() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = s.fill(context.Background(), filepath.Join(s.bin, "initdb"),
-		"--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "--pgdata")
-	if err != nil {
-		return nil, errors.Join(err, s.Close())
+
+	// Most databases sort text by the rules of a language, as Docker's image does, and the "C" locale
+	// would hide any dependence on that. Messages stay in English.
+	for _, locale := range [][]string{
+		{"--lc-collate=en_US.UTF-8", "--lc-ctype=en_US.UTF-8"},
+		{"--locale-provider=icu", "--icu-locale=en-US"},
+		nil,
+	} {
+		err = s.fill(context.Background(), filepath.Join(s.bin, "initdb"),
+			append(locale, "--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "--pgdata")...)
+		if err == nil {
+			return s, nil
+		}
 	}
-	return s, nil
+	return nil, errors.Join(err, s.Close())
 })
 
 // start creates a server, running the given program to initialize its data directory.

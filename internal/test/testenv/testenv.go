@@ -45,6 +45,7 @@ const (
 	PyFluss  Name = "pyfluss"  // the official Python client of Fluss
 	Python   Name = "python"   // python3 with the packages requests and psycopg2
 	Postgres Name = "postgres" // a PostgreSQL server
+	Locales  Name = "locales"  // English and Turkish for PostgreSQL, from the system or from ICU
 	MariaDB  Name = "mariadb"  // a MariaDB server
 	Gitea    Name = "gitea"    // the issue tracker, as a real service without idempotency keys
 	Chromium Name = "chromium" // the browser, for pages that are tested in it
@@ -54,7 +55,7 @@ const (
 	Time     Name = "time"     // more than some seconds; see Long
 )
 
-var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, MariaDB, Gitea, Chromium, Promtool, Root, Ptrace, Time}
+var all = []Name{Fluss, Flink, Java, PyFluss, Python, Postgres, Locales, MariaDB, Gitea, Chromium, Promtool, Root, Ptrace, Time}
 
 // Feature skips the test if probe returns an error, or fails it if the feature is
 // required. With -short it skips optional features without probing, because a probe may
