@@ -64,7 +64,7 @@ type identity struct {
 // checkServerSQL reads the server's settings and the log's version, and lists the marked events
 // that are missing. Events old enough to have been deleted don't count.
 const checkServerSQL = `SELECT log_id::text, lost_event, version, min_version, {table}::regclass::oid::text, pg_is_in_recovery(), {server},
-  current_setting('default_transaction_isolation'), current_setting('server_version_num')::int,
+  current_setting('default_transaction_isolation'), current_setting('session_replication_role'), current_setting('server_version_num')::int,
   ARRAY(SELECT event FROM unnest($1::text[], $2::int[], $3::text[], $4::bigint[]) AS m(job, step, event, ms)
     WHERE ms > deleted_ms AND NOT EXISTS (SELECT FROM {schema}.job_events WHERE job_id = job AND step = m.step AND event_id = event))
 FROM {schema}.log`
@@ -76,6 +76,7 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 		version, needed, server int
 		standby                 bool
 		lostEvent, isolated     string
+		replicationRole         string
 		missing, jobs, events   []string
 		steps                   []int32
 		times                   []int64
@@ -95,7 +96,7 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 
 	ses := sessionOf(c.PgConn())
 	err := c.QueryRow(ctx, expand(checkServerSQL, s.opts.Schema), jobs, steps, events, times).Scan(&id.logID, &lostEvent, &version, &needed, &id.table,
-		&standby, &ses.server, &isolated, &server, &missing)
+		&standby, &ses.server, &isolated, &replicationRole, &server, &missing)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return emptiedError(s.opts.Schema)
 	}
@@ -122,6 +123,10 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 		return tooWeak
 	case isolated != "read committed":
 		return fmt.Errorf("default_transaction_isolation is %q: add default_transaction_isolation=read%%20committed to the URL or, behind a pooler, set it for the role", isolated)
+	case replicationRole == "replica":
+		// This applies even without Options.OnOutcome, because another process may have set it.
+		return errors.New("session_replication_role is replica, which turns off the trigger that queues outcomes for OnOutcome: " +
+			"reset it for the role, database or server, and use SET LOCAL in the transactions that need it")
 	}
 
 	s.identity.CompareAndSwap(nil, &id)
@@ -202,12 +207,14 @@ func notFound(err error) error {
 // identifies it. That row is never added again, because the log has probably lost its events too,
 // and would send their requests a second time.
 //
+// Row-level security can make an intact table look the same, so that cause comes first.
+//
 // The order of the advice matters. An append can be stored in an emptied log even though its call
 // fails. Its rows would then make the restore of the events fail, while that of this row succeeds.
 func emptiedError(schema string) error {
-	return fmt.Errorf("%w: table %s is empty, perhaps after a TRUNCATE or a dump without data: "+
-		"stop all workers, empty the log's other tables, restore the rows in one transaction, and run intentctl restored; "+
-		"or, if the database is disposable, run %s and migrate again, which starts a log that doesn't know what was sent",
+	return fmt.Errorf("%w: table %s is empty, or its row is hidden: if row-level security is on for the log's tables, disable it; "+
+		"after a TRUNCATE or a dump without data, stop all workers, empty the log's other tables, restore the rows in one transaction, and run intentctl restored; "+
+		"or, if the database is disposable, run %s and migrate again, which drops everything in that schema, and starts a log that doesn't know what was sent",
 		store.ErrNotFound, qualify("{schema}.log", schema), qualify("DROP SCHEMA {schema} CASCADE", schema))
 }
 

@@ -58,12 +58,15 @@
 // from SQL needs just USAGE on the schema and EXECUTE on the function enqueue; see the guide to
 // [other languages] for what that allows.
 //
+// Your default privileges (ALTER DEFAULT PRIVILEGES) apply to the log's objects too. If they give
+// other roles access to everything new in a schema such as public, keep the log out of that schema.
+//
 // # PgBouncer
 //
 // Behind any pooler, use session or transaction mode, and set [Options.PgBouncer]. Without it, a
 // pooler either refuses the store's session settings, or passes them on to your own queries. With
 // it, the role's default_transaction_isolation must be read committed, which is PostgreSQL's
-// default.
+// default. The pooler must not balance reads over replicas, as Pgpool-II does by default.
 //
 // [other languages]: https://github.com/intentlog/intentlog/blob/main/docs/other-languages.md#by-sql
 package pgstore

@@ -1,6 +1,8 @@
 package pgstore
 
 import (
+	"encoding/base64"
+
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 )
@@ -35,5 +37,9 @@ func Enqueue(schema, job, name string, in intent.Intent) (query string, args []a
 	if err != nil {
 		return "", nil, err
 	}
-	return qualify("SELECT {schema}.enqueue_request($1, $2, $3, $4, $5)", schema), []any{job, name, in.Target, intent.Digest(in.Payload), request}, nil
+
+	// As text, the request would be converted to the database's encoding, or mistaken for it. Base64
+	// passes through every driver and encoding unchanged.
+	query = qualify("SELECT {schema}.enqueue_request($1, $2, $3, $4, pg_catalog.decode($5, 'base64'))", schema)
+	return query, []any{job, name, in.Target, intent.Digest(in.Payload), base64.StdEncoding.EncodeToString([]byte(request))}, nil
 }

@@ -65,13 +65,24 @@ func Migrations(schema string) []Migration {
 
 // Grants returns the GRANT statements that [Migrate] runs for [MigrateOptions.Role]. mayDelete
 // corresponds to MigrateOptions.Delete. An empty schema means [DefaultSchema].
+//
+// Apart from USAGE on the schema, they name only the log's own objects, so the schema may also
+// contain yours.
 func Grants(schema, role string, mayDelete bool) string {
 	grants := `GRANT USAGE ON SCHEMA {schema} TO {role};
-GRANT SELECT ON ALL TABLES IN SCHEMA {schema} TO {role};
+GRANT SELECT ON {schema}.log, {schema}.job_events, {schema}.open_jobs, {schema}.workers, {schema}.undelivered_outcomes,
+  {schema}.jobs, {schema}.actions TO {role};
 GRANT INSERT ON {schema}.job_events TO {role};
 GRANT INSERT, UPDATE, DELETE ON {schema}.open_jobs, {schema}.workers, {schema}.undelivered_outcomes TO {role};
 GRANT UPDATE (on_outcome, lost_event) ON {schema}.log TO {role};
-GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema} TO {role};
+GRANT EXECUTE ON FUNCTION
+  {schema}.enqueue(text, text, text, text, text, text, jsonb, timestamptz),
+  {schema}.enqueue(text, text, text, text, text, jsonb, jsonb, timestamptz),
+  {schema}.enqueue_request(text, text, text, text, bytea),
+  {schema}.add_event(text, uuid, int, int, text, text, text, bytea, bigint),
+  {schema}.request_head(bytea),
+  {schema}.lock_last_event(text),
+  {schema}.fill_in_last_event(text) TO {role};
 `
 	if mayDelete {
 		grants += `GRANT DELETE ON {schema}.job_events TO {role};

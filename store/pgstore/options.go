@@ -68,6 +68,10 @@ type Options struct {
 	// calls run concurrently, but a job's outcomes arrive in order. An action has a second outcome
 	// only if it is confirmed after it was rejected or abandoned.
 	//
+	// ctx is not the context of the call that recorded the outcome, and has none of its values. If
+	// you use row-level security, and a hook of your pool takes the tenant from the context, set
+	// the tenant in tx yourself, in every call. Otherwise an UPDATE silently matches no rows.
+	//
 	// tx uses the settings of your URL or pool, at the read committed isolation level. Outcomes of
 	// several jobs may share it, each under its own savepoint, so a SET LOCAL can outlast the call.
 	// Don't commit tx or roll it back; return an error to undo your writes. To avoid deadlocks,

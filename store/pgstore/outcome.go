@@ -145,7 +145,10 @@ func (b *batch) take(ctx context.Context, limit int, onlyRetries bool) (err erro
 
 	jobs, steps := keysOf(b.due)
 	actions := column(b.due, func(d sqlstore.Delivery) string { return ids.Action(d.Job, d.Action) })
-	rows, _ = b.tx.Query(ctx, b.s.text(actionEventsSQL), pgx.QueryExecModeExec, jobs, steps, actions)
+
+	// Unlike QueryExecModeExec, this mode gets binary results. As text, the column detail would
+	// depend on the setting bytea_output, and pgx can read only one of its formats.
+	rows, _ = b.tx.Query(ctx, b.s.text(actionEventsSQL), pgx.QueryExecModeDescribeExec, jobs, steps, actions)
 	defer rows.Close()
 
 	b.events = map[string][]eventRow{}

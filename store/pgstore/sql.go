@@ -19,11 +19,13 @@ var parts = map[string]string{
 	// Results start with this column, so that an open connection notices a change of its server,
 	// even behind a pooler. It has three lines.
 	//
-	// The first changes after a failover, after a restore, and when any process records a loss. The
-	// WAL's timeline would survive a restart, but some hosted servers refuse the functions that
-	// return it. The other two are the settings with which a reload can lower the durability.
+	// The first changes after a failover, after a restore, when any process records a loss, and when
+	// a reload turns triggers off. The WAL's timeline would survive a restart, but some hosted
+	// servers refuse the functions that return it. The other two are the settings with which a
+	// reload can lower the durability.
 	"server": `(SELECT concat_ws(chr(10),
-  concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), {table}::regclass::oid, (SELECT lost_event FROM {schema}.log)),
+  concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), {table}::regclass::oid, (SELECT lost_event FROM {schema}.log),
+    current_setting('session_replication_role') = 'replica'),
   current_setting('fsync'), current_setting('synchronous_standby_names')))`,
 
 	// A read-only transaction commits immediately, even on the old primary of a split brain, so its

@@ -60,7 +60,8 @@ var (
 )
 
 // Open connects to the log in a PostgreSQL database. url is a URL or a list of key=value pairs, as
-// accepted by libpq. opts may be nil.
+// accepted by [pgxpool.ParseConfig]. Some of libpq's parameters, such as keepalives, gssencmode and
+// hostaddr, make it fail. opts may be nil.
 //
 // Open never changes the schema, so call [Migrate] first. Its errors include:
 //
@@ -70,6 +71,9 @@ var (
 //   - [store.ErrNotDurableEnough] if the server doesn't sync commits, or doesn't meet
 //     [Options.Require].
 //   - [store.ErrLogRegressed] if a process has found that the log lost events.
+//
+// Open also refuses a session_replication_role of replica, with which outcomes would never reach
+// [Options.OnOutcome]. Your own transactions may set it, and still use [Enqueue].
 //
 // The store uses up to two connections for writing, and a pool for reading whose size is set by
 // pool_max_conns in the URL (by default the number of CPUs, but at least 4). Appends to a job that

@@ -5,12 +5,14 @@ package ormtest
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"os"
 	"testing"
 
 	entdialect "entgo.io/ent/dialect"
 	entsql "entgo.io/ent/dialect/sql"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
 	"github.com/stretchr/testify/require"
 	"github.com/uptrace/bun"
 	"github.com/uptrace/bun/dialect/pgdialect"
@@ -20,6 +22,7 @@ import (
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/test/ormtest/shop"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
+	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
@@ -83,5 +86,39 @@ func TestEnqueue(t *testing.T) {
 			require.NoError(t, db.QueryRowContext(t.Context(), "SELECT state FROM intentlog.jobs WHERE job_id = $1", name).Scan(&state))
 			require.Equal(t, "active", state)
 		})
+	}
+}
+
+// lib/pq asks the server to convert text from UTF-8, and pgx doesn't.
+func TestDriversInAnyEncoding(t *testing.T) {
+	s := pgtest.Run(t, nil)
+	for _, encoding := range []string{"UTF8", "LATIN1", "EUC_JP"} {
+		url := s.Database(t, encoding)
+		require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
+		log, err := pgstore.Open(t.Context(), url, nil)
+		require.NoError(t, err)
+		defer log.Close()
+
+		for _, driver := range []string{"pgx", "postgres"} {
+			t.Run(encoding+"/"+driver, func(t *testing.T) {
+				db, err := sql.Open(driver, url)
+				require.NoError(t, err)
+				defer db.Close()
+
+				for i, name := range []string{"Zoë", "Łucja", "¦", "山田"} {
+					job := fmt.Sprint(driver, i)
+					query, args, err := pgstore.Enqueue("", job, "mail", intent.POST("mail", "/messages", []byte(name)))
+					require.NoError(t, err)
+					for range 2 {
+						_, err = db.ExecContext(t.Context(), query, args...)
+						require.NoError(t, err)
+					}
+
+					recorded, err := sqltest.JobOf(t, log, job).Actions[0].Request()
+					require.NoError(t, err)
+					require.Equal(t, name, string(recorded.Payload))
+				}
+			})
+		}
 	}
 }

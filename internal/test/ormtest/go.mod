@@ -8,6 +8,7 @@ require (
 	entgo.io/ent v0.14.6
 	github.com/intentlog/intentlog v0.0.0-00010101000000-000000000000
 	github.com/jackc/pgx/v5 v5.14.1
+	github.com/lib/pq v1.12.3
 	github.com/stretchr/testify v1.12.1
 	github.com/uptrace/bun v1.3.0
 	github.com/uptrace/bun/dialect/pgdialect v1.3.0

@@ -2,17 +2,25 @@
 -- The function enqueue adds an intent in the caller's own transaction. It checks its arguments,
 -- and runs with the rights of its owner, so a role that may call it needs no other rights. The
 -- other functions here are internal.
+--
+-- They run in other people's databases and sessions, so they must not depend on the encoding, the
+-- locale or the settings. Requests are handled as UTF-8 in bytea, text is compared in the "C"
+-- collation, and a string with a backslash is written as E'...' or in dollar quotes.
+--
+-- In calls between them, each argument must have the exact type of its parameter, and only one for
+-- text may be a bare literal. Otherwise another role that can create functions in the schema could
+-- add an overload that fits better, which would then run with the owner's rights.
 
 -- Finds an action's request. Most requests are at step 2, where the primary key finds them instead.
 CREATE INDEX job_events_action ON intentlog.job_events (action_id) WHERE event_type = 'ACTION_REQUESTED' AND step > 2;
 
 -- +goose StatementBegin
-CREATE FUNCTION intentlog.add_event(job text, call uuid, attempt int, step int, type text, action text, digest text, detail text, commit_ms bigint)
+CREATE FUNCTION intentlog.add_event(job text, call uuid, attempt int, step int, type text, action text, digest text, detail bytea, commit_ms bigint)
 RETURNS boolean LANGUAGE plpgsql AS $plpgsql$
 BEGIN
   INSERT INTO intentlog.job_events (job_id, event_id, attempt, step, event_type, action_id, payload_digest, emitted_at_ms, commit_ms, checksum, detail)
-  SELECT $1, id, $3, $4, $5, $6, $7, $9, $9, ('x' || left(encode(sha256(convert_to(concat_ws(E'\n', $1, id, $3, $4, $5, $6, $7, $9, $8), 'UTF8')), 'hex'), 16))::bit(64)::bigint,
-    convert_to($8, 'UTF8')
+  SELECT $1, id, $3, $4, $5, $6, $7, $9, $9,
+    ('x' || left(encode(sha256(convert_to(concat_ws(E'\n', $1, id, $3, $4, $5, $6, $7, $9, ''), 'UTF8') || $8), 'hex'), 16))::bit(64)::bigint, $8
   FROM concat($1, '/', $3, '.', $2, '/', $4) id
   ON CONFLICT DO NOTHING;
   RETURN FOUND;
@@ -21,11 +29,12 @@ $plpgsql$;
 -- +goose StatementEnd
 
 -- request_head returns the part of a request that, together with the body, defines its identity:
--- the method, target, path and significant headers.
+-- the method, target, path and significant headers. Bytes that aren't ASCII are escaped.
 -- +goose StatementBegin
-CREATE FUNCTION intentlog.request_head(request text) RETURNS text[] LANGUAGE sql IMMUTABLE AS $sql$
+CREATE FUNCTION intentlog.request_head(request bytea) RETURNS text[] LANGUAGE sql IMMUTABLE AS $sql$
   SELECT ARRAY(SELECT lower(split_part(line, ' ', 1)) || substr(line, strpos(line, ' '))
-    FROM string_to_table(split_part(request, E'\n\n', 1), E'\n') line WHERE line !~ ('^~|^intent' || 'log-') ORDER BY 1)
+    FROM string_to_table(split_part(encode(request, 'escape') COLLATE "C", E'\n\n', 1), E'\n') line
+    WHERE line !~ ('^~|^intent' || 'log-') ORDER BY 1)
 $sql$;
 -- +goose StatementEnd
 
@@ -38,11 +47,24 @@ SET search_path = pg_catalog, pg_temp AS $sql$
 $sql$;
 -- +goose StatementEnd
 
+-- fill_in_last_event makes a job's row in open_jobs refer to the job's last event, if the row is
+-- marked with the tag 0. See the trigger name_last_event.
+-- +goose StatementBegin
+CREATE FUNCTION intentlog.fill_in_last_event(job text) RETURNS void LANGUAGE plpgsql AS $plpgsql$
+BEGIN
+  UPDATE intentlog.open_jobs o SET step = l.step, commit_ms = l.commit_ms,
+    tag = ('x' || left(encode(sha256(convert_to(l.event_id, 'UTF8')), 'hex'), 16))::bit(64)::bigint
+  FROM (SELECT e.step, e.commit_ms, e.event_id FROM intentlog.job_events e WHERE e.job_id = $1 ORDER BY e.step DESC LIMIT 1) l
+  WHERE o.job_id = $1 AND o.tag = 0;
+END
+$plpgsql$;
+-- +goose StatementEnd
+
 -- enqueue_request takes a request in the log's own format: see docs/formats.md. It returns false
 -- if the action is already recorded. It can't check that format, and a malformed request makes its
 -- whole job unreadable. So it runs with the caller's rights, which must allow appending events.
 -- +goose StatementBegin
-CREATE FUNCTION intentlog.enqueue_request(job text, action text, target text, digest text, request text)
+CREATE FUNCTION intentlog.enqueue_request(job text, action text, target text, digest text, request bytea)
 RETURNS boolean LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $plpgsql$
 #variable_conflict use_variable
@@ -51,6 +73,7 @@ DECLARE
   call uuid := gen_random_uuid();
   now_ms bigint := (extract(epoch FROM clock_timestamp()) * 1000)::bigint;
   first boolean := false; -- the job has ended, and has no row of open_jobs
+  triggers_off boolean := current_setting('session_replication_role') = 'replica'; -- as in an import
   last record;
   entry record;
   known record;
@@ -68,10 +91,13 @@ BEGIN
       EXIT;
     END IF;
     IF NOT EXISTS (SELECT FROM intentlog.job_events e WHERE e.job_id = job AND e.step = 1) THEN
-      CONTINUE WHEN NOT intentlog.add_event(job, call, 1, 1, 'STARTED', '', '', '{}', now_ms);
+      CONTINUE WHEN NOT intentlog.add_event(job, call, 1, 1, 'STARTED', '', '', '{}'::bytea, now_ms);
       PERFORM intentlog.add_event(job, call, 1, 2, 'ACTION_REQUESTED', id, digest, request, now_ms);
       INSERT INTO intentlog.open_jobs (job_id, step, tag, commit_ms, since_ms, due_ms, state, worker, target, reason)
       VALUES (job, 2, 0, now_ms, now_ms, now_ms, 'active', '', target, '');
+      IF triggers_off THEN
+        PERFORM intentlog.fill_in_last_event(job);
+      END IF;
       RETURN true;
     END IF;
     -- The job has ended. This lock keeps others from deleting it, or adding to it.
@@ -86,7 +112,7 @@ BEGIN
   IF NOT FOUND THEN
     SELECT e.payload_digest, e.detail INTO known FROM intentlog.job_events e WHERE e.action_id = id AND e.event_type = 'ACTION_REQUESTED' AND e.step > 2;
   END IF;
-  IF FOUND AND known.payload_digest = digest AND intentlog.request_head(convert_from(known.detail, 'UTF8')) = intentlog.request_head(request) THEN
+  IF FOUND AND known.payload_digest = digest AND intentlog.request_head(known.detail) = intentlog.request_head(request) THEN
     RETURN false;
   ELSIF FOUND THEN
     RAISE 'action % is already recorded with a different request: do not repeat it unless it was rejected', id USING ERRCODE = 'unique_violation';
@@ -104,6 +130,9 @@ BEGIN
   ELSIF entry.tag <> 0 THEN -- an earlier action is still open, and keeps its schedule
     UPDATE intentlog.open_jobs e SET tag = 0, due_ms = CASE e.reason WHEN 'duplicate_effect' THEN now_ms ELSE e.due_ms END WHERE e.job_id = job;
   END IF;
+  IF triggers_off THEN
+    PERFORM intentlog.fill_in_last_event(job);
+  END IF;
   RETURN true;
 END
 $plpgsql$;
@@ -112,14 +141,15 @@ $plpgsql$;
 -- A transaction may add thousands of intents to one job, and updating the job's row in open_jobs
 -- each time would be slow. Instead the row is marked once with the tag 0, and this trigger fills in
 -- the last event at commit.
+--
+-- If session_replication_role is replica, the trigger doesn't fire, and enqueue_request fills in the
+-- row itself. ENABLE ALWAYS would also fire it on a logical subscriber, where a deferred trigger can
+-- stop all replication.
 -- +goose StatementBegin
 CREATE FUNCTION intentlog.name_last_event() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $plpgsql$
 BEGIN
-  UPDATE intentlog.open_jobs o SET step = l.step, commit_ms = l.commit_ms,
-    tag = ('x' || left(encode(sha256(convert_to(l.event_id, 'UTF8')), 'hex'), 16))::bit(64)::bigint
-  FROM (SELECT e.step, e.commit_ms, e.event_id FROM intentlog.job_events e WHERE e.job_id = NEW.job_id ORDER BY e.step DESC LIMIT 1) l
-  WHERE o.job_id = NEW.job_id AND o.tag = 0;
+  PERFORM intentlog.fill_in_last_event(NEW.job_id);
   RETURN NULL;
 END
 $plpgsql$;
@@ -150,22 +180,23 @@ END
 $plpgsql$;
 -- +goose StatementEnd
 
--- enqueue records an intent as an action of a job. A worker sends it after the caller's transaction
--- commits, but never starts a request after expires. enqueue returns false if the same request is
--- already recorded. It doesn't know the contract's SecretFields, so the whole body is stored.
+-- check_and_enqueue does the work of enqueue. One of its arguments must be in the "C" collation,
+-- which then applies to all of its parameters and variables.
 -- +goose StatementBegin
-CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body text DEFAULT '', headers jsonb DEFAULT '{}',
-  expires timestamptz DEFAULT NULL)
-RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $plpgsql$
+CREATE FUNCTION intentlog.check_and_enqueue(job text, action text, target text, method text, path text, body text, headers jsonb, expires timestamptz)
+RETURNS boolean LANGUAGE plpgsql AS $plpgsql$
 DECLARE
   lines text := ''; -- of the headers
   plain_path text := split_part(path, '?', 1);
   query text := substr(path, length(plain_path) + 2);
-  digest text := encode(sha256(convert_to(body, 'UTF8')), 'hex');
+  payload bytea := convert_to(body, 'UTF8');
+  head_size int;
   name text;
   value text;
-  -- What Go's reader counts as white space. \s and [[:cntrl:]] depend on the locale.
-  space constant text := '[ \u00a0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]';
+  -- What Go's reader counts as control characters and as white space, as UTF-8 in hex. A pattern of
+  -- characters would mean something else in each encoding.
+  control constant text := '([01].|7f|c2[89].)';
+  space constant text := '(20|c2a0|e19a80|e2808[0-9a]|e280a[89f]|e2819f|e38080)';
 BEGIN
   IF num_nulls(job, action, target, method, path, body, headers) > 0 THEN
     RAISE 'job %, action %: an argument is NULL', job, action USING ERRCODE = 'null_value_not_allowed';
@@ -173,23 +204,24 @@ BEGIN
     RAISE 'invalid method %: use an upper-case HTTP method other than CONNECT and TRACE', method USING ERRCODE = 'invalid_parameter_value';
   ELSIF plain_path ~ $re$^[^/]|^//|[^]A-Za-z0-9._~:/[@!$&'()*+,;=%-]|%(?![0-9A-Fa-f]{2})$re$ OR query ~ '[^!-~]|#' THEN
     RAISE 'invalid path %: begin with a single slash, and percent-encode special characters', plain_path USING ERRCODE = 'invalid_parameter_value';
-  ELSIF intentlog.unescape(plain_path) ~ '[/\\;]\.\.?([/\\;]|$)' THEN
+  ELSIF intentlog.unescape(plain_path) ~ $re$[/\\;]\.\.?([/\\;]|$)$re$ THEN
     RAISE 'invalid path %: remove the . or .. segment', plain_path USING ERRCODE = 'invalid_parameter_value';
   ELSIF expires < '1970-01-01Z' OR expires >= '10000-01-01Z' THEN
     RAISE 'expires %: want a year from 1970 to 9999, or NULL', expires USING ERRCODE = 'invalid_parameter_value';
-  ELSIF octet_length(body) > 1048576 THEN
-    RAISE 'the body has % bytes, and the limit is 1048576', octet_length(body) USING ERRCODE = 'program_limit_exceeded';
+  ELSIF octet_length(payload) > 1048576 THEN
+    RAISE 'the body has % bytes, and the limit is 1048576', octet_length(payload) USING ERRCODE = 'program_limit_exceeded';
   END IF;
   FOR name, value IN SELECT intentlog.unescape(split_part(p, '=', 1)), substring(p FROM '=(.*)') FROM regexp_split_to_table(query, '[&;]') p LOOP
     IF intentlog.may_be_secret(name) OR lower(name) = 'code' AND length(value) >= 40 THEN
       RAISE 'query parameter % may carry a credential: the target''s Auth must add it', name USING ERRCODE = 'invalid_parameter_value';
     END IF;
   END LOOP;
-  IF method <> '' AND body <> '' AND NOT EXISTS (SELECT FROM jsonb_object_keys(headers) k WHERE lower(k) = 'content-type') THEN
+  IF method <> '' AND body <> '' AND NOT EXISTS (SELECT FROM jsonb_object_keys(headers) k WHERE lower(k COLLATE "C") = 'content-type') THEN
     headers := headers || '{"Content-Type": "application/json"}';
   END IF;
-  FOR name, value IN SELECT initcap(h.key), h.value FROM jsonb_each_text(headers) h ORDER BY 1 LOOP
-    IF name !~ '^[A-Za-z0-9._-]+$' OR value IS NULL OR value ~ ('[\u0001-\u001f\u007f-\u009f]|^' || space || '|' || space || '$') OR name ~* ('^intent' || 'log-')
+  FOR name, value IN SELECT initcap(h.key COLLATE "C"), h.value FROM jsonb_each_text(headers) h ORDER BY 1 LOOP
+    IF name !~ '^[A-Za-z0-9._-]+$' OR value IS NULL OR name ~* ('^intent' || 'log-')
+      OR encode(convert_to(value, 'UTF8'), 'hex') ~ ('^(..)*' || control || '|^' || space || '|' || space || '$')
       OR name ~* '^(connection|content-length|expect|host|http2-settings|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade)$' THEN
       RAISE 'invalid header %: the name is malformed or reserved, or the value has control characters or surrounding spaces', name USING ERRCODE = 'invalid_parameter_value';
     ELSIF intentlog.may_be_secret(name) THEN
@@ -197,24 +229,52 @@ BEGIN
     END IF;
     lines := lines || name || ': ' || value || E'\n';
   END LOOP;
-  IF octet_length(method || path || lines) > 65536 THEN
-    RAISE 'the method, path and headers have % bytes, and the limit is 65536', octet_length(method || path || lines) USING ERRCODE = 'program_limit_exceeded';
+  head_size := octet_length(convert_to(method || path || lines, 'UTF8'));
+  IF head_size > 65536 THEN
+    RAISE 'the method, path and headers have % bytes, and the limit is 65536', head_size USING ERRCODE = 'program_limit_exceeded';
   END IF;
   IF expires IS NOT NULL THEN
-    lines := lines || 'intent' || 'log-expires: ' || floor(extract(epoch FROM expires) * 1000) || E'\n';
+    lines := lines || 'intent' || 'log-expires: ' || floor(extract(epoch FROM expires) * 1000)::text || E'\n';
   END IF;
-  RETURN intentlog.enqueue_request(job, action, target, digest,
-    format(E'%s %s %s %s\n%s\n%s', 'intent' || 'log/1', coalesce(nullif(method, ''), '-'), target, coalesce(nullif(path, ''), '-'), lines, body));
+  RETURN intentlog.enqueue_request(job, action, target, encode(sha256(payload), 'hex'),
+    convert_to(format(E'%s %s %s %s\n%s\n', 'intent' || 'log/1', coalesce(nullif(method, ''), '-'), target, coalesce(nullif(path, ''), '-'), lines), 'UTF8') || payload);
+END
+$plpgsql$;
+
+-- enqueue records an intent as an action of a job. A worker sends it after the caller's transaction
+-- commits, but never starts a request after expires. enqueue returns false if the same request is
+-- already recorded. It doesn't know the contract's SecretFields, so the whole body is stored.
+CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body text DEFAULT '', headers jsonb DEFAULT '{}',
+  expires timestamptz DEFAULT NULL)
+RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $plpgsql$
+BEGIN
+  RETURN intentlog.check_and_enqueue($1 COLLATE "C", $2, $3, $4, $5, $6, $7, $8);
 END
 $plpgsql$;
 
 -- This overload takes the body as jsonb.
 CREATE FUNCTION intentlog.enqueue(job text, action text, target text, method text, path text, body jsonb, headers jsonb DEFAULT '{}',
   expires timestamptz DEFAULT NULL)
-RETURNS boolean LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $sql$
-  SELECT intentlog.enqueue($1, $2, $3, $4, $5, $6::text, $7, $8)
-$sql$;
+RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $plpgsql$
+BEGIN
+  RETURN intentlog.check_and_enqueue($1 COLLATE "C", $2, $3, $4, $5, $6::text, $7, $8);
+END
+$plpgsql$;
 -- +goose StatementEnd
 
-REVOKE ALL ON ALL FUNCTIONS IN SCHEMA intentlog FROM PUBLIC;
+-- Each function is named, because the schema may also contain the program's own.
+REVOKE ALL ON FUNCTION
+  intentlog.queue_outcome(),
+  intentlog.add_event(text, uuid, int, int, text, text, text, bytea, bigint),
+  intentlog.request_head(bytea),
+  intentlog.lock_last_event(text),
+  intentlog.fill_in_last_event(text),
+  intentlog.enqueue_request(text, text, text, text, bytea),
+  intentlog.name_last_event(),
+  intentlog.may_be_secret(text),
+  intentlog.unescape(text),
+  intentlog.check_and_enqueue(text, text, text, text, text, text, jsonb, timestamptz),
+  intentlog.enqueue(text, text, text, text, text, text, jsonb, timestamptz),
+  intentlog.enqueue(text, text, text, text, text, jsonb, jsonb, timestamptz)
+FROM PUBLIC;
 UPDATE intentlog.log SET version = 3;

@@ -19,7 +19,6 @@ import (
 	"testing"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
@@ -28,6 +27,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -100,20 +100,20 @@ func inputs() (all []input) {
 	add("method", accepted, "") // with no path either, for a target that doesn't use HTTP
 	all[len(all)-1].path = ""
 
-	add("path", accepted, "", "/", "?a=b", "/a//b", "/a/", "/a%2Fb", "/%C3%BC", "/.well-known/x", "/...", "/a;b=.", "/[x]@!$&'()*+,=:~",
+	add("path", accepted, "", "/", "/v1/tickets", "?a=b", "/a//b", "/a/", "/a%2Fb", "/%C3%BC", "/.well-known/x", "/...", "/a;b=.", "/[x]@!$&'()*+,=:~",
 		"/a?b=c&d=%20", "/a?b=/../c", "/a?b=100%", "/a?b=\"<>\\^`{|}?")
 	add("path", refused, "charges", "//host/x", "/a%2", "/a%zz", "/a b", "/ü", "/a?b=ü", "/a#b", "/a\n", "/a%2Fb|c", "/{id}",
-		"/../x", "/a/..", "/a/.", "/a/%2E%2e/b", "/a/..%2Fb", "/a%5C..", "/a/..;/b")
+		"/../x", "/a/..", "/a/.", "/a/%2E%2e/b", "/a/..%2Fb", "/a%5C..", "/a%5C..%5Cb", "/a/..;/b")
 	add("path", accepted, "/a?idempotency_key=1", "/a?sort_key=1", "/a?author=1", "/a?%61=1", "/a?%00=1", "/a?code="+x(39))
-	add("path", leftOut, "/a?token=1", "/a?%74oken=1", "/a?x%2Dsig=1", "/a?b=?&token=1", "/a?b=1&api_key=1", "/a?API_KEY", "/a?code="+x(40))
+	add("path", leftOut, "/a?token=1", "/a?%74oken=1", "/a?x%2Dsig=1", "/a?b=?&token=1", "/a?b=1&api_key=1", "/a?API_KEY", "/a?SESSION=1", "/a?code="+x(40))
 	add("path", refused, "/a?b=1;token=1") // services differ in where this parameter ends
 
-	add("header", accepted, "Accept", "x-lower", "X_Foo", "X.9", "Author", "X-Design", "Partition-Key", "Surrogate-Key", "X-Kms-Key-Id", "X-Idempotency-Token")
-	add("header", refused, "", "a b", "Ü", "A!", "intentlog-trace", "Intentlog-Body")
+	add("header", accepted, "Accept", "x-lower", "x-request-id", "X-REQUEST-ID", "X_Foo", "X.9", "Author", "X-Design", "Partition-Key", "Surrogate-Key", "X-Kms-Key-Id", "X-Idempotency-Token")
+	add("header", refused, "", "a b", "Ü", "A!", "intentlog-trace", "Intentlog-Body", "INTENTLOG-BODY")
 	add("header", leftOut, "Authorization", "X-Api-Key", "X-Tenant-Key", "Cookie", "Private-Token", "CB-ACCESS-SIGN", "X-GitHub-OTP", "x_session")
 	add("header", leftOut, "te", "Keep-Alive", "Proxy-Connection") // they belong to one connection
 
-	add("value", accepted, "", "ä", "a: b", "a  b", `"\`, "\uFFFD")
+	add("value", accepted, "", "ä", "€", "山田", "a: b", "a  b", `"\`, "\uFFFD")
 	add("value", refused, "\xff", "a\x00b", "a\r\nB: c")
 	for c := rune(1); c <= 0x3000; c++ { // the last white space
 		edges := []string{string(c) + "a", "a" + string(c)}
@@ -135,7 +135,7 @@ func inputs() (all []input) {
 	add("path", accepted, "/charges"+x(head))
 	add("path", refused, "/charges"+x(head+1))
 	add("body", accepted, "", "ä\n\nx", "intentlog/1 - - -", `{"password":"p"}`, "\x00\xff", x(intent.MaxPayload), strings.Repeat("\xff", intent.MaxPayload))
-	add("body", refused, x(intent.MaxPayload+1), x(intent.MaxPayload-1)+"ä")
+	add("body", refused, x(intent.MaxPayload+1), x(intent.MaxPayload-1)+"ä", x(intent.MaxPayload-2)+"山")
 
 	add("expires", accepted, "1970-01-01T00:00:00Z", "2200-01-02T03:04:05.678+02:00", "9999-12-31T23:59:59.999Z")
 	add("expires", refused, "1969-12-31T23:59:59.999Z", "9999-12-31T23:00:00-01:00")
@@ -197,26 +197,28 @@ func TestAllWaysAcceptTheSame(t *testing.T) {
 		},
 		"sqlitestore.Enqueue": bySQLiteEnqueue,
 		"pgstore.Enqueue":     byPostgresEnqueue,
-		"SQL":                 bySQL,
+		"SQL":                 func(t *testing.T) way { return bySQL(t, pgtest.Run(t, nil).URL("postgres"), "", callEnqueue) },
 		"proxy":               func(t *testing.T) way { return byProxy(t, strings.Join(targetsJSON, ",")) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			way := open(t)
-			for _, in := range inputs() {
-				if way.cannotExpress != nil && way.cannotExpress(in) {
-					continue
-				}
-				if in.want == leftOut && !way.leavesOut {
-					in.want = refused
-				}
-				before := requests.Load()
-				isRefused, err := way.submit(in)
-				if assert.NoError(t, err, in.what) && assert.Equal(t, in.want, verdictOf(t, way.log, in), in.what) {
-					assert.Equal(t, in.want == refused, isRefused, in.what)
-					assert.False(t, isRefused && requests.Load() > before, "%s was sent", in.what)
-				}
-			}
-		})
+		t.Run(name, func(t *testing.T) { checkInputs(t, open(t), &requests) })
+	}
+}
+
+// checkInputs submits each input. requests counts those that reach the service.
+func checkInputs(t *testing.T, way way, requests *atomic.Int32) {
+	for _, in := range inputs() {
+		if way.cannotExpress != nil && way.cannotExpress(in) {
+			continue
+		}
+		if in.want == leftOut && !way.leavesOut {
+			in.want = refused
+		}
+		before := requests.Load()
+		isRefused, err := way.submit(in)
+		if assert.NoError(t, err, in.what) && assert.Equal(t, in.want, verdictOf(t, way.log, in), in.what) {
+			assert.Equal(t, in.want == refused, isRefused, in.what)
+			assert.False(t, isRefused && requests.Load() > before, "%s was sent", in.what)
+		}
 	}
 }
 
@@ -297,25 +299,78 @@ func byPostgresEnqueue(t *testing.T) way {
 	}}
 }
 
-func bySQL(t *testing.T) way {
-	log, conn := openPostgres(t)
+// callEnqueue calls SQL's enqueue with the fields of an input.
+const callEnqueue = `SELECT intentlog.enqueue($1, $2, $3, $4, $5, $6::text, $7, $8)`
+
+// bySQL uses an empty database. It runs the statements in setup, and then call for each input.
+func bySQL(t *testing.T, url, setup, call string) way {
+	log, conn := openPostgresAt(t, url+"&client_encoding=UTF8")
+	_, err := conn.Exec(t.Context(), setup)
+	require.NoError(t, err)
+
 	return way{
 		log: log,
-		cannotExpress: func(in input) bool { // the type text is UTF-8 without NUL
-			return !utf8.ValidString(in.value+in.body) || strings.Contains(in.value+in.body, "\x00")
+		cannotExpress: func(in input) bool { // the type text has only the encoding's characters, and no NUL
+			all := strings.Join([]string{in.job, in.name, in.target, in.path, in.header, in.value, in.body}, " ")
+			var same bool
+			err := conn.QueryRow(t.Context(), `SELECT convert_to($1, 'UTF8') = $2`, all, []byte(all)).Scan(&same)
+			const notInRepertoire, untranslatable = "22021", "22P05"
+			if !hasCode(err, notInRepertoire, untranslatable) {
+				require.NoError(t, err)
+			}
+			return !same
 		},
 		submit: func(in input) (bool, error) {
 			headers, err := json.Marshal(map[string]string{in.header: in.value, "Content-Type": "text/plain"})
 			require.NoError(t, err)
-			_, err = conn.Exec(t.Context(), `SELECT intentlog.enqueue($1, $2, $3, $4, $5, $6::text, $7, $8)`,
+			_, err = conn.Exec(t.Context(), call,
 				in.job, in.name, in.target, in.method, in.path, in.body, headers, sql.NullTime{Time: in.expires, Valid: !in.expires.IsZero()})
 			const invalidParameter, limitExceeded = "22023", "54000"
-			if failure, ok := errors.AsType[*pgconn.PgError](err); ok && slices.Contains([]string{invalidParameter, limitExceeded}, failure.Code) {
+			if hasCode(err, invalidParameter, limitExceeded) {
 				return true, nil
 			}
 			return false, err
 		},
 	}
+}
+
+func hasCode(err error, codes ...string) bool {
+	failure, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.Contains(codes, failure.Code)
+}
+
+// SQL's enqueue runs in the program's database and session.
+func TestSQLAcceptsTheSameEverywhere(t *testing.T) {
+	s := pgtest.Run(t, &pgtest.Options{Conf: []string{"synchronous_commit = off"}})
+	check := func(t *testing.T, url, setup, call string) {
+		checkInputs(t, bySQL(t, url, setup, call), new(atomic.Int32))
+	}
+
+	t.Run("Turkish", func(t *testing.T) { check(t, s.DatabaseIn(t, "tr_TR"), "", callEnqueue) })
+	for _, encoding := range []string{"LATIN1", "WIN1252", "EUC_JP"} {
+		t.Run(encoding, func(t *testing.T) { check(t, s.Database(t, encoding), "", callEnqueue) })
+	}
+	t.Run("old_strings", func(t *testing.T) {
+		check(t, s.Database(t, "UTF8"), "SET standard_conforming_strings = off; SET bytea_output = escape; SET DateStyle = 'SQL, DMY'", callEnqueue)
+	})
+	t.Run("implicit_casts", func(t *testing.T) {
+		var casts string
+		for _, from := range []string{"numeric", "int", "bigint", "uuid", "bytea"} {
+			casts += "CREATE CAST (" + from + " AS text) WITH INOUT AS IMPLICIT;"
+		}
+		check(t, s.Database(t, "UTF8"), casts, callEnqueue)
+	})
+
+	// A column's collation follows its value into the function.
+	const fromColumn = `SELECT intentlog.enqueue(job, $2, $3, $4, $5, %s, $7, $8) FROM (SELECT $1::text COLLATE "POSIX" AS job) orders`
+	t.Run("column_with_collation", func(t *testing.T) {
+		url := s.Database(t, "UTF8")
+		check(t, url, "", fmt.Sprintf(fromColumn, "$6::text"))
+
+		_, conn := openPostgresAt(t, url)
+		_, err := conn.Exec(t.Context(), fmt.Sprintf(fromColumn, "$6::jsonb"), "jsonb", "charge", "payments", "POST", "/charges", "{}", "{}", nil)
+		require.NoError(t, err)
+	})
 }
 
 // byProxy writes its requests itself, since a client would correct or refuse many of them.

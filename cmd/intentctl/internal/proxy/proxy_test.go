@@ -434,7 +434,11 @@ func TestPythonByHTTP(t *testing.T) {
 // openPostgres returns a new log, and a connection to its database.
 func openPostgres(t *testing.T) (*pgstore.Store, *pgx.Conn) {
 	t.Helper()
-	url := pgtest.Run(t, nil).URL("postgres")
+	return openPostgresAt(t, pgtest.Run(t, nil).URL("postgres"))
+}
+
+func openPostgresAt(t *testing.T, url string) (*pgstore.Store, *pgx.Conn) {
+	t.Helper()
 	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 	log, err := pgstore.Open(t.Context(), url, nil)
 	require.NoError(t, err)
