@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"modernc.org/sqlite"
 
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -58,6 +59,13 @@ func write(job string) {
 	first, _ := strconv.Atoi(part[0])
 	count, _ := strconv.Atoi(part[1])
 	ctx := context.Background()
+
+	// Many programs do this for their own database. It must not cost the log a sync.
+	sqlite.RegisterConnectionHook(func(conn sqlite.ExecQuerierContext, _ string) error {
+		_, err := conn.ExecContext(ctx, "PRAGMA synchronous = NORMAL", nil)
+		return err
+	})
+
 	st, err := sqlitestore.Open(ctx, part[2], &sqlitestore.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		fmt.Printf("end %q\n", fmt.Sprint(err))
