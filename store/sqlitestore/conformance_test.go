@@ -61,7 +61,7 @@ func TestConformance(t *testing.T) {
 
 func TestNew(t *testing.T) {
 	t.Parallel()
-	sqlitetest.Run(t, "sqlite")
+	sqlitetest.Run(t, "sqlite", sqlitetest.Settings)
 }
 
 // A process that has died is gone from the next heartbeat, and its active jobs are due.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/gofrs/flock"
 
@@ -34,8 +36,10 @@ import (
 //   - [store.ErrNotDurableEnough] if the file itself is a mount point, unless it is opened
 //     read-only. Mount its directory instead.
 //
-// By default, Open uses modernc.org/sqlite. If your process also opens the file with another
-// driver, use New, because two copies of SQLite in one process break each other's locks.
+// By default, Open uses modernc.org/sqlite. Its connections have only the store's settings, and
+// none of the hooks, functions or collations that your program has registered with that package.
+// So use New for a database with your own tables. Also use New if your process opens the file with
+// another driver, because two copies of SQLite in one process break each other's locks.
 func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error) {
 	defer wrap(&err, "open log %s", path)
 	s := newStore(opts)
@@ -50,17 +54,28 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 // store doesn't close db. Prefer SQLite 3.51.3 or later, which fixes a rare corruption known as the
 // WAL-reset bug.
 //
-// Every connection of db needs a busy timeout, WAL mode and synchronous=FULL. With
-// modernc.org/sqlite or github.com/ncruces/go-sqlite3, use this data source name:
+// Every connection of db needs a busy timeout, WAL mode and synchronous=FULL. Set them in the data
+// source name, because a PRAGMA statement reaches only one connection of the pool. With
+// modernc.org/sqlite or github.com/ncruces/go-sqlite3, use:
 //
 //	file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)
 //
-// Without a busy timeout, New returns an error. Without WAL mode or synchronous=FULL, it returns
-// [store.ErrNotDurableEnough], as does any later append that gets such a connection. New also
-// checks the database's files and directory in the same way as [Open], and returns the same errors.
+// With github.com/mattn/go-sqlite3, which GORM's driver uses, the same settings are:
+//
+//	file:shop.db?_busy_timeout=5000&_journal_mode=WAL&_synchronous=FULL
+//
+// Don't add cache=shared. With mattn's driver, your own writes then fail with "database table is
+// locked" whenever the log is writing.
+//
+// New checks two connections, unless the pool is limited to one or no second one is free within a
+// second. Without a busy timeout, it returns an error. Without WAL mode or synchronous=FULL, it
+// returns [store.ErrNotDurableEnough], as does any later append that gets such a connection. New
+// also checks the database's files and directory in the same way as [Open], and returns the same
+// errors.
 //
 // If no temporary directory is writable, as in a container with a read-only root file system, add
-// _pragma=temp_store(MEMORY). Otherwise large queries fail with "disk I/O error (6410)".
+// _pragma=temp_store(MEMORY). Otherwise large queries fail with "disk I/O error (6410)". mattn's
+// driver ignores _pragma, so set temp_store in its ConnectHook.
 //
 // The store holds a connection only for one transaction or query at a time, so a pool of one
 // connection works, as long as the callback of Scan doesn't use db.
@@ -175,9 +190,8 @@ func (s *Store) openReaders(ctx context.Context) error {
 func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 	s.reader.db = db
 	var encoding string
-	var busyTimeout int
-	err := eachRow(ctx, &s.reader, into(&s.path, &encoding, &busyTimeout),
-		`SELECT file, encoding, timeout FROM pragma_database_list, pragma_encoding, pragma_busy_timeout WHERE name = 'main'`)
+	err := eachRow(ctx, &s.reader, into(&s.path, &encoding),
+		`SELECT file, encoding FROM pragma_database_list, pragma_encoding WHERE name = 'main'`)
 	switch {
 	case err != nil:
 		return err
@@ -185,8 +199,6 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 		return fmt.Errorf("%w: the database is in memory: use a file, or package memstore for tests", store.ErrNotDurableEnough)
 	case encoding != "UTF-8":
 		return fmt.Errorf("%w: the database's encoding is %s, want UTF-8", store.ErrWrongLog, encoding)
-	case busyTimeout == 0:
-		return errors.New("busy_timeout is 0, so your own writes would fail whenever intentlog writes: set it, for example to 5000")
 	}
 
 	// SQLite follows a symbolic link to the database, and keeps its other files next to the target.
@@ -200,10 +212,8 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 
-	if !s.opts.ReadOnly {
-		if err := checkDurable(ctx, &s.reader); err != nil {
-			return err
-		}
+	if err := s.checkPool(ctx, db); err != nil {
+		return err
 	}
 	if err := checkFiles(s.path, s.opts.ReadOnly); err != nil {
 		return err
@@ -225,6 +235,54 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 	}
 	return s.startWriter(ctx, db, at)
 }
+
+// checkPool checks the settings of two connections at once. If the program has executed a PRAGMA
+// statement, only one of them has its setting. The log would then work until the pool grows.
+func (s *Store) checkPool(ctx context.Context, db *sql.DB) error {
+	first, err := db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer first.Close()
+
+	if err := s.checkSettings(ctx, connection{first}); err != nil || db.Stats().MaxOpenConnections == 1 {
+		return err
+	}
+
+	waiting, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+
+	before := db.Stats().OpenConnections
+	second, err := db.Conn(waiting)
+	if err != nil {
+		return ctx.Err() // The program may be using all the others, which is no reason to refuse.
+	}
+	defer second.Close()
+
+	// A connection that was opened only for this check is discarded. In the pool, it could displace
+	// the one that the program has set up, for example with PRAGMA foreign_keys.
+	if db.Stats().OpenConnections > before {
+		defer second.Raw(func(any) error { return driver.ErrBadConn })
+	}
+	return s.checkSettings(ctx, connection{second})
+}
+
+// checkSettings returns an error unless a connection has the settings that [New] asks for.
+func (s *Store) checkSettings(ctx context.Context, c connection) error {
+	var busyTimeout int
+	switch err := eachRow(ctx, c, into(&busyTimeout), `PRAGMA busy_timeout`); {
+	case err != nil:
+		return err
+	case busyTimeout == 0:
+		return errors.New("busy_timeout is 0, so your own writes would fail whenever intentlog writes: set it, for example to 5000, " + inDataSource)
+	case s.opts.ReadOnly:
+		return nil
+	}
+	return checkDurable(ctx, c)
+}
+
+// inDataSource ends the errors about a connection's settings.
+const inDataSource = "in the data source name, so that every connection has it (see sqlitestore.New)"
 
 //go:embed schema.sql
 var schema string

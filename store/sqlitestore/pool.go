@@ -35,7 +35,7 @@ func (p *pool) closeStatements() {
 	}
 }
 
-// querier runs a query. It is a [pool] or a [transaction].
+// querier runs a query. It is a [pool], a [connection] or a [transaction].
 type querier interface {
 	query(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
@@ -46,6 +46,13 @@ func (p *pool) query(ctx context.Context, query string, args ...any) (*sql.Rows,
 		return stmt.QueryContext(ctx, args...)
 	}
 	return p.db.QueryContext(ctx, query, args...)
+}
+
+// connection is one connection of a pool.
+type connection struct{ conn *sql.Conn }
+
+func (c connection) query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return c.conn.QueryContext(ctx, query, args...)
 }
 
 // eachRow calls fn for each row of a query, until it returns an error.

@@ -406,9 +406,9 @@ func checkDurable(ctx context.Context, q querier) error {
 	case err != nil:
 		return err
 	case journal != "wal":
-		return fmt.Errorf("%w: journal_mode is %s: set it to WAL", store.ErrNotDurableEnough, journal)
+		return fmt.Errorf("%w: journal_mode is %s: set it to WAL %s", store.ErrNotDurableEnough, journal, inDataSource)
 	case synchronous < full:
-		return fmt.Errorf("%w: synchronous is %d: set it to FULL for every connection", store.ErrNotDurableEnough, synchronous)
+		return fmt.Errorf("%w: synchronous is %d: set it to FULL %s", store.ErrNotDurableEnough, synchronous, inDataSource)
 	}
 	return nil
 }

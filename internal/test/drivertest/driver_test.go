@@ -16,4 +16,4 @@ import (
 
 func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
-func TestNew(t *testing.T) { sqlitetest.Run(t, "sqlite3") }
+func TestNew(t *testing.T) { sqlitetest.Run(t, "sqlite3", sqlitetest.Settings) }

@@ -7,6 +7,7 @@ replace github.com/intentlog/intentlog => ../../..
 require (
 	github.com/glebarez/sqlite v1.11.0
 	github.com/intentlog/intentlog v0.0.0-00010101000000-000000000000
+	github.com/mattn/go-sqlite3 v1.14.53
 	github.com/ncruces/go-sqlite3 v0.39.0
 	github.com/stretchr/testify v1.12.1
 )

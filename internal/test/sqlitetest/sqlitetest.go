@@ -24,19 +24,25 @@ import (
 	"github.com/intentlog/intentlog/store/storetest"
 )
 
-// Settings are the connection parameters that sqlitestore.New documents.
-const Settings = "_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+// The connection parameters that sqlitestore.New documents.
+const (
+	Settings      = "_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+	MattnSettings = "_busy_timeout=5000&_journal_mode=WAL&_synchronous=FULL"
+)
 
-// driver is the name of a SQLite driver.
-type driver string
+// foreignKeys turns on foreign keys, in the syntax of each driver.
+const foreignKeys = "&_pragma=foreign_keys(ON)&_foreign_keys=on"
+
+// driver is a SQLite driver, and the connection parameters for it.
+type driver struct{ name, settings string }
 
 // Run tests sqlitestore.New with a driver.
-func Run(t *testing.T, name string) {
-	d := driver(name)
+func Run(t *testing.T, name, settings string) {
+	d := driver{name, settings}
 	for name, test := range map[string]func(*testing.T){
 		"conformance": d.conformance, "outcomes": d.outcomes, "unsafe_settings": d.unsafeSettings, "own_tables": d.ownTables,
 		"long_transaction": d.longTransaction, "deferred_transaction": d.deferredTransaction, "busy_log": d.busyLog,
-		"full_disk": d.fullDisk, "commit_refused": d.commitRefused,
+		"full_disk": d.fullDisk, "commit_refused": d.commitRefused, "settings_by_statement": d.settingsByStatement, "pool_in_use": d.poolInUse,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -62,7 +68,7 @@ func tempFile(t *testing.T) string { return filepath.Join(t.TempDir(), "shop.db"
 
 // open opens a program's database, with at most the given number of connections.
 func (d driver) open(t *testing.T, path, settings string, connections int) *sql.DB {
-	db, err := sql.Open(string(d), "file:"+filepath.ToSlash(path)+"?"+settings)
+	db, err := sql.Open(d.name, "file:"+filepath.ToSlash(path)+"?"+settings)
 	require.NoError(t, err)
 	db.SetMaxOpenConns(connections)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -108,7 +114,7 @@ func (d driver) conformance(t *testing.T) {
 			storetest.Run(t, func(t *testing.T) storetest.Harness {
 				path := tempFile(t)
 				open := func() (store.Store, error) {
-					return sqlitestore.New(t.Context(), d.open(t, path, Settings, connections), nil)
+					return sqlitestore.New(t.Context(), d.open(t, path, d.settings, connections), nil)
 				}
 				st, err := open()
 				require.NoError(t, err)
@@ -121,7 +127,7 @@ func (d driver) conformance(t *testing.T) {
 func (d driver) outcomes(t *testing.T) {
 	sqltest.Run(t, func(t *testing.T) sqltest.Log {
 		path := tempFile(t)
-		db := d.open(t, path, Settings, 1)
+		db := d.open(t, path, d.settings, 1)
 		exec(t, db, `CREATE TABLE customers (id TEXT PRIMARY KEY);
 			CREATE TABLE orders (id TEXT, customer TEXT REFERENCES customers DEFERRABLE INITIALLY DEFERRED)`)
 		transactions := &sqltest.Transactions{}
@@ -139,7 +145,7 @@ func (d driver) outcomes(t *testing.T) {
 						}, o)
 					}
 				}
-				return newStore(t, d.open(t, path, Settings+"&_pragma=foreign_keys(ON)", 1), opts)
+				return newStore(t, d.open(t, path, d.settings+foreignKeys, 1), opts)
 			},
 			Rows: func() []string {
 				var all string
@@ -153,17 +159,17 @@ func (d driver) outcomes(t *testing.T) {
 
 func (d driver) unsafeSettings(t *testing.T) {
 	for settings, want := range map[string]string{
-		strings.Replace(Settings, "FULL", "NORMAL", 1): "synchronous is 1",
-		strings.Replace(Settings, "FULL", "OFF", 1):    "synchronous is 0",
-		strings.Replace(Settings, "WAL", "DELETE", 1):  "journal_mode is delete",
-		strings.Replace(Settings, "5000", "0", 1):      "busy_timeout is 0",
-		Settings + "&mode=memory":                      "is in memory",
+		strings.Replace(d.settings, "FULL", "NORMAL", 1): "synchronous is 1",
+		strings.Replace(d.settings, "FULL", "OFF", 1):    "synchronous is 0",
+		strings.Replace(d.settings, "WAL", "DELETE", 1):  "journal_mode is delete",
+		strings.Replace(d.settings, "5000", "0", 1):      "busy_timeout is 0",
+		d.settings + "&mode=memory":                      "is in memory",
 	} {
 		_, err := sqlitestore.New(t.Context(), d.open(t, tempFile(t), settings, 1), nil)
 		require.ErrorContains(t, err, want)
 	}
 
-	db := d.open(t, tempFile(t), Settings, 1)
+	db := d.open(t, tempFile(t), d.settings, 1)
 	st := newStore(t, db, nil)
 	require.NoError(t, begin(t.Context(), st, "before", ""))
 	exec(t, db, "PRAGMA synchronous = OFF") // as for a bulk import
@@ -172,9 +178,50 @@ func (d driver) unsafeSettings(t *testing.T) {
 	require.NoError(t, begin(t.Context(), st, "job", ""))
 }
 
+// A PRAGMA statement sets up one connection, and the others come from the data source name.
+func (d driver) settingsByStatement(t *testing.T) {
+	for _, tt := range []struct{ settings, statement, want string }{
+		{strings.Replace(d.settings, "FULL", "NORMAL", 1), "PRAGMA synchronous = FULL", "synchronous is 1"},
+		{strings.Replace(d.settings, "5000", "0", 1), "PRAGMA busy_timeout = 5000", "busy_timeout is 0"},
+	} {
+		for _, connections := range []int{0, 1, 2} { // 0 means no limit
+			db := d.open(t, tempFile(t), tt.settings, connections)
+			exec(t, db, tt.statement)
+			if connections == 1 {
+				require.NoError(t, begin(t.Context(), newStore(t, db, nil), "job", ""))
+				continue
+			}
+
+			_, err := sqlitestore.New(t.Context(), db, nil)
+			require.ErrorContains(t, err, tt.want)
+			require.ErrorContains(t, err, "in the data source name")
+			require.Zero(t, db.Stats().InUse)
+		}
+	}
+
+	// A program that only ever needed one connection still gets the one that it has set up.
+	for _, idle := range []int{1, 2} {
+		db := d.open(t, tempFile(t), d.settings, 0)
+		db.SetMaxIdleConns(idle)
+		exec(t, db, "CREATE TEMP TABLE mine (id)")
+		newStore(t, db, nil)
+		exec(t, db, "DELETE FROM mine")
+	}
+}
+
+// New doesn't insist on a second connection.
+func (d driver) poolInUse(t *testing.T) {
+	db := d.open(t, tempFile(t), d.settings, 2)
+	held, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer held.Close()
+
+	require.NoError(t, begin(t.Context(), newStore(t, db, nil), "job", ""))
+}
+
 func (d driver) ownTables(t *testing.T) {
 	path := tempFile(t)
-	db := d.open(t, path, Settings, 2)
+	db := d.open(t, path, d.settings, 2)
 	exec(t, db, "CREATE TABLE job_events (id TEXT); INSERT INTO job_events VALUES ('mine'); PRAGMA user_version = 7")
 	_, err := sqlitestore.New(t.Context(), db, &sqlitestore.Options{MustExist: true})
 	require.ErrorIs(t, err, store.ErrNotFound)
@@ -183,7 +230,7 @@ func (d driver) ownTables(t *testing.T) {
 	copied := tempFile(t)
 	require.NoError(t, st.Backup(t.Context(), copied))
 	require.NoError(t, st.Close())
-	for _, db := range []*sql.DB{db, d.open(t, copied, Settings, 1)} {
+	for _, db := range []*sql.DB{db, d.open(t, copied, d.settings, 1)} {
 		var mine string
 		require.NoError(t, db.QueryRow("SELECT id || user_version FROM job_events, pragma_user_version").Scan(&mine))
 		require.Equal(t, "mine7", mine)
@@ -195,7 +242,7 @@ func (d driver) ownTables(t *testing.T) {
 	acked, err := os.ReadFile(path + "-acked")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(lost+"-acked", acked, 0o600))
-	_, err = sqlitestore.New(t.Context(), d.open(t, lost, Settings, 1), nil)
+	_, err = sqlitestore.New(t.Context(), d.open(t, lost, d.settings, 1), nil)
 	require.ErrorIs(t, err, store.ErrNotFound)
 }
 
@@ -204,7 +251,7 @@ func (d driver) longTransaction(t *testing.T) {
 	for connections, want := range map[int]string{1: "all connections of the sql.DB were in use", 4: "another transaction kept the database locked"} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
-			db := d.open(t, tempFile(t), Settings, connections)
+			db := d.open(t, tempFile(t), d.settings, connections)
 			st := newStore(t, db, nil)
 			tx, err := db.Begin()
 			require.NoError(t, err)
@@ -221,7 +268,7 @@ func (d driver) longTransaction(t *testing.T) {
 }
 
 func (d driver) deferredTransaction(t *testing.T) {
-	db := d.open(t, tempFile(t), Settings+"&_txlock=deferred", 4)
+	db := d.open(t, tempFile(t), d.settings+"&_txlock=deferred", 4)
 	st := newStore(t, db, nil)
 	for _, readsFirst := range []bool{true, false} {
 		tx, err := db.Begin()
@@ -244,7 +291,7 @@ func (d driver) deferredTransaction(t *testing.T) {
 
 // The program's own writes aren't starved by continuous appends.
 func (d driver) busyLog(t *testing.T) {
-	db := d.open(t, tempFile(t), strings.Replace(Settings, "5000", "30000", 1), 4)
+	db := d.open(t, tempFile(t), strings.Replace(d.settings, "5000", "30000", 1), 4)
 	st := newStore(t, db, nil)
 	var done atomic.Bool
 	var appends atomic.Int64
@@ -268,7 +315,7 @@ func (d driver) busyLog(t *testing.T) {
 
 // An append that doesn't fit says why, and fails no other append of its group.
 func (d driver) fullDisk(t *testing.T) {
-	db := d.open(t, tempFile(t), Settings, 1)
+	db := d.open(t, tempFile(t), d.settings, 1)
 	st := newStore(t, db, nil)
 	exec(t, db, "PRAGMA max_page_count = 1") // SQLite raises it to the current size
 	large := strings.Repeat("x", 100_000)
@@ -286,7 +333,7 @@ func (d driver) fullDisk(t *testing.T) {
 
 // A constraint that fails only at the commit is a failure of OnOutcome, and no fault of the disk.
 func (d driver) commitRefused(t *testing.T) {
-	db := d.open(t, tempFile(t), Settings+"&_pragma=foreign_keys(ON)", 1)
+	db := d.open(t, tempFile(t), d.settings+foreignKeys, 1)
 	exec(t, db, "CREATE TABLE orders (id TEXT PRIMARY KEY); CREATE TABLE payments (id TEXT REFERENCES orders DEFERRABLE INITIALLY DEFERRED)")
 	var logged sqltest.LockedText
 	st := newStore(t, db, &sqlitestore.Options{Logger: slog.New(slog.NewTextHandler(&logged, nil)), OnOutcome: func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {

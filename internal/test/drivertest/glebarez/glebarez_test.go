@@ -29,7 +29,7 @@ import (
 
 func TestMain(m *testing.M) { testenv.IOBound(m, 4) }
 
-func TestNew(t *testing.T) { sqlitetest.Run(t, "sqlite") }
+func TestNew(t *testing.T) { sqlitetest.Run(t, "sqlite", sqlitetest.Settings) }
 
 func TestOpen(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
