@@ -15,7 +15,7 @@ issues:
 
 linters:
   default: standard
-  enable: [depguard, misspell, nolintlint, revive, unconvert]
+  enable: [depguard, forbidigo, misspell, nolintlint, revive, unconvert]
   exclusions:
     presets: [std-error-handling]
     rules:
@@ -24,6 +24,8 @@ linters:
         source: '^\s*(defer|go) '
       - linters: [errcheck]
         path: _test\.go$
+      - linters: [forbidigo]
+        path: _test\.go$|^internal/test/
       # Services spell their statuses as they like.
       - linters: [misspell]
         path: ^receipt/provider/
@@ -31,6 +33,12 @@ linters:
     staticcheck:
       # QF are suggestions for editors. An error may begin with the name of a field.
       checks: [all, -QF*, -ST1005]
+    forbidigo:
+      analyze-types: true
+      forbid:
+        # The functions that are left take their bytes from their arguments.
+        - pattern: ^uuid\.(New|NewString|NewRandom|NewUUID|NewV\d+|NewDCE\w+)$
+          msg: it depends on state that the program can change, as with uuid.SetRand; use ids.Random
     misspell:
       locale: US
     revive:
@@ -53,6 +61,7 @@ linters:
             - $gostd
             - github.com/intentlog/intentlog/internal/headers
             - github.com/intentlog/intentlog/internal/ids
+            - github.com/google/uuid
             - golang.org/x/net/http/httpguts
         # Neither does the Fluss client.
         fluss:
@@ -129,7 +138,6 @@ linters:
             - github.com/intentlog/intentlog/internal/fluss/record
             - github.com/intentlog/intentlog/internal/fluss/wire
             - github.com/gofrs/flock # which workers of a SQLite log are alive
-            - github.com/google/uuid
             - github.com/jackc/pgx/v5
             - github.com/tidwall/btree # the due jobs of a Fluss log
             - golang.org/x/sys/unix # whether a SQLite file is a mount point
@@ -159,7 +167,6 @@ linters:
             - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/limit
             - github.com/intentlog/intentlog/internal/engine
-            - github.com/google/uuid
             - golang.org/x/sync
         # Package recovery drives the engine itself, without package worker.
         recovery:

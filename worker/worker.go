@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/engine"
@@ -172,7 +170,7 @@ func open(ctx context.Context, log store.WorkerStore, id string, opts *Options) 
 		limits:   limits,
 		lifetime: newLifetime(),
 	}
-	me := store.Incarnation{Worker: id, ID: uuid.NewString()}
+	me := store.Incarnation{Worker: id, ID: ids.Random()}
 	takeoverAfter := cmp.Or(opts.TakeoverAfter, time.Minute)
 	w.heartbeat = &engine.Heartbeat{
 		Log:      w.log,

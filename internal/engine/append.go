@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
@@ -210,7 +208,7 @@ func (j *journal) checkFailedAppend(ctx context.Context, first store.Event, fail
 	// The events may still be stored later, for up to store.MaxAppendDelay. If the call appended
 	// other events under the same IDs, it couldn't tell which of the two it finds in the log.
 	j.formerIDs = append(j.formerIDs, j.id)
-	j.id = uuid.NewString()
+	j.id = ids.Random()
 	j.hasStrayAppend = true
 
 	// If the job is still empty, any events that it gets will be recent enough.

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -70,7 +69,7 @@ type journal struct {
 // A value that is only encoded into an event's detail needs no copy.
 func (e *Engine) newJournal(job string) *journal {
 	now := time.Now()
-	return &journal{engine: e, job: strings.Clone(job), id: uuid.NewString(), begun: now, readAt: now}
+	return &journal{engine: e, job: strings.Clone(job), id: ids.Random(), begun: now, readAt: now}
 }
 
 // assume starts a call from a guess about its job, so that the common case needs no read. The guess

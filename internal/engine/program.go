@@ -9,8 +9,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
@@ -142,7 +140,7 @@ func (p *Program) appendClaim(ctx context.Context, events ...event) error {
 	if err := j.appendWithClaim(context.WithoutCancel(ctx), history.Claim{Program: true}, events); err != nil {
 		return err
 	}
-	j.id = uuid.NewString() // The run's next event needs a claim that names its worker.
+	j.id = ids.Random() // The run's next event needs a claim that names its worker.
 	return nil
 }
 

@@ -3,9 +3,12 @@
 package ids
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/google/uuid"
 )
 
 // Maximum lengths, in bytes.
@@ -81,6 +84,14 @@ func Name(job, action string) (name string, ok bool) {
 		return "", false
 	}
 	return name, true
+}
+
+// Random returns a new random UUID. It is the source of all the library's UUIDs that must be unique.
+//
+// uuid.New would read whatever the program has passed to uuid.SetRand. With a fixed seed, two
+// processes would make the same IDs, and each would take the other's claim for its own.
+func Random() string {
+	return uuid.Must(uuid.NewRandomFromReader(rand.Reader)).String()
 }
 
 // Event returns an event ID of the form JOB/ATTEMPT.OWNER/STEP. owner is the UUID of the call that

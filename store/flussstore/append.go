@@ -9,11 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/fluss/wire"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -128,7 +127,7 @@ func (s *Store) appendMark(ctx context.Context, b *bucket, eventType, detail str
 	if err := s.follow(ctx, b, 0); err != nil {
 		return time.Time{}, err
 	}
-	id := strings.ToLower(eventType) + "/" + uuid.NewString()
+	id := strings.ToLower(eventType) + "/" + ids.Random()
 	return s.submit(ctx, b, &appendCall{events: []store.Event{{EventID: id, Type: eventType, EmittedAtMS: time.Now().UnixMilli(), Detail: detail}}})
 }
 

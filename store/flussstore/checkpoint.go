@@ -13,10 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -451,7 +450,7 @@ func (s *Store) writeCheckpoint(ctx context.Context, b *bucket, next int64, cont
 	parts := slices.Collect(slices.Chunk(content, partSize))
 	sum := checksum(content)
 	return s.checkpoints.use(ctx, true, func(t table) error {
-		id := uuid.NewString()
+		id := ids.Random()
 		first := int64(-1)
 		for i, data := range parts {
 			offset, err := t.Append(ctx, b.id, []record.Row{{

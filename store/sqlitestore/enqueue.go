@@ -3,8 +3,6 @@ package sqlitestore
 import (
 	"strings"
 
-	"github.com/google/uuid"
-
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/sqlstore"
@@ -44,7 +42,7 @@ func Enqueue(job, name string, in intent.Intent) (query string, args []any, err 
 		return "", nil, err
 	}
 
-	call := uuid.NewString()
+	call := ids.Random()
 	started := store.Event{JobID: job, Type: store.Started, Detail: "{}"}
 	requested := store.Event{
 		JobID: job, Type: store.ActionRequested, ActionID: ids.Action(job, name), PayloadDigest: intent.Digest(in.Payload), Detail: request,
