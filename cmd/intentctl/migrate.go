@@ -85,6 +85,9 @@ func addMigrations(t *tool, schema, dir string) error {
 	present := map[string]bool{}
 	for _, file := range files {
 		digits, name, found := strings.Cut(file.Name(), "_")
+		if !found { // Atlas makes the name optional, as in 20260101120000.sql.
+			digits, found = strings.CutSuffix(file.Name(), ".sql")
+		}
 		number, err := strconv.ParseUint(digits, 10, 64)
 		if !found || err != nil {
 			continue

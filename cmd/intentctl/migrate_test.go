@@ -29,6 +29,28 @@ func TestMigrateWithoutServer(t *testing.T) {
 	require.Contains(t, out.String(), pgstore.Grants(pgstore.DefaultSchema, "shop", false))
 }
 
+// Atlas applies the files that sort after the last one that it has applied.
+func TestMigrateAfterFileWithoutName(t *testing.T) {
+	for _, theirs := range []string{"20260101120000.sql", "20991231235959.sql", "0007.sql"} {
+		dir := t.TempDir()
+		for _, name := range []string{theirs, "atlas.sum"} {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o644))
+		}
+
+		var out strings.Builder
+		for range 2 {
+			require.Equal(t, exitOK, run(t.Context(), []string{"migrate", "--dir", dir}, &out, &out), out.String())
+		}
+		sorted, err := filepath.Glob(filepath.Join(dir, "*.sql"))
+		require.NoError(t, err)
+		require.Len(t, sorted, 1+len(pgstore.Migrations("")))
+		require.Equal(t, theirs, filepath.Base(sorted[0]))
+		for i, m := range pgstore.Migrations("") {
+			require.True(t, strings.HasSuffix(sorted[i+1], m.Name), sorted[i+1])
+		}
+	}
+}
+
 // migrateUp follows the rules of golang-migrate: versions are unique, and only those above the
 // database's current version are applied. It returns the new current version.
 func migrateUp(t *testing.T, conn *pgx.Conn, dir string, current uint64) uint64 {
