@@ -85,7 +85,7 @@ func TestRetentionShorterThanKeyTTL(t *testing.T) {
 				_, err := w.Do(t.Context(), tenant, "charge", intent.POST(tenant, "/payments", 1))
 				require.NoError(t, err)
 			}
-			require.Equal(t, min(int(row.retention), 1), strings.Count(logged.String(), warning))
+			require.Equal(t, int(min(row.retention, 1)), strings.Count(logged.String(), warning))
 		})
 	}
 }

@@ -36,7 +36,12 @@ func (r *rng) chance(in int) bool {
 	return !r.calm && r.rand.IntN(in) == 0
 }
 
-func (r *rng) upTo(d time.Duration) time.Duration { return time.Duration(1 + r.intN(int(d))) }
+// upTo returns a duration in (0, d].
+func (r *rng) upTo(d time.Duration) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Duration(1 + r.rand.Int64N(int64(d)))
+}
 
 // pause sleeps for a random time, rarely up to limit. It always sleeps, so that each
 // step of a process has its own timestamp.

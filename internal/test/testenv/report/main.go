@@ -14,6 +14,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -35,6 +36,9 @@ type event struct {
 	Action, Package, Test, Output string
 }
 
+// message matches the first line of a message that a test has logged.
+var message = regexp.MustCompile(`^\s+\S+\.go:\d+: (.*)`)
+
 // want is a feature that the machine lacks.
 type want struct {
 	tests    int
@@ -44,7 +48,8 @@ type want struct {
 
 func run(in io.Reader, out io.Writer) (ok bool, err error) {
 	ok = true
-	output := map[string]string{} // by package: its output, until it ends
+	output := map[string]string{}    // by package: its output, until it ends
+	logged := map[[2]string]string{} // by package and test: its last message, which says why if it is skipped
 	wants := map[string]*want{}
 	lines := bufio.NewReader(in)
 	for {
@@ -60,11 +65,16 @@ func run(in io.Reader, out io.Writer) (ok bool, err error) {
 			fmt.Fprint(out, line) // of the go command itself
 			continue
 		}
+		test := [2]string{e.Package, e.Test}
 		switch {
 		case e.Action == "output" || e.Action == "build-output":
 			output[e.Package] += e.Output
-			if _, rest, found := strings.Cut(e.Output, ": "+testenv.Missing); found {
-				note(wants, e.Package, strings.TrimSpace(rest))
+			if m := message.FindStringSubmatch(e.Output); m != nil {
+				logged[test] = m[1]
+			}
+		case e.Action == "skip" && e.Test != "":
+			if rest, found := strings.CutPrefix(logged[test], testenv.Missing); found {
+				note(wants, e.Package, rest)
 			}
 		case e.Action == "build-fail":
 			ok = false

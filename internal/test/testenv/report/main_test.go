@@ -22,6 +22,11 @@ func TestProbes(t *testing.T) {
 		testenv.Feature(t, testenv.Root, func() error { return errors.New("not permitted") })
 	})
 	t.Run("sound", func(t *testing.T) { t.Log("output to hide") })
+	t.Run("similar_message", func(t *testing.T) { t.Log("missing colon: in a test that passes") })
+	t.Run("other_skip", func(t *testing.T) {
+		t.Log("missing colon: before a skip")
+		t.Skip("malformed header: missing colon: in a skip")
+	})
 	if mode == "fail" {
 		t.Error("output to show")
 	}
