@@ -28,13 +28,13 @@ var (
 	// name only if every attempt so far has ended in ErrNoEffect. Claim.Do also returns it for an
 	// http.Request that doesn't match its claim, and the action then stays open.
 	ErrMismatch = errors.New("already recorded with a different request")
-	// ErrJobDeleted reports that the job was deleted during the call, or lost events
-	// because an older copy of the log was restored.
+	// ErrJobDeleted reports that the job may have been deleted during the call, or may have lost
+	// events because an older copy of the log was restored.
 	//
-	// It is also returned if a deletion can't be ruled out: the call was delayed for more than a
-	// minute before it could record anything, and some job that was active in that time has been
-	// deleted already.
-	ErrJobDeleted = errors.New("job was deleted")
+	// It doesn't prove either. A call that stalls for over a minute before it records anything also
+	// gets this error if another job that was active in that time has been deleted, because the log
+	// doesn't remember which one it was.
+	ErrJobDeleted = errors.New("job may have been deleted")
 	// ErrJobDone reports that the job has already finished, as it does when the function of
 	// Worker.Job returns nil. The call sent nothing. Unless the error also matches [ErrGivenUp],
 	// use a new job ID for the new action only, because rerunning the whole job under it would

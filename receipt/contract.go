@@ -105,10 +105,14 @@ const Forever time.Duration = 1<<63 - 1
 // gets only the guarantees that both versions declare. But it gets the new Lookup, which must still
 // find the requests of earlier releases, or SettlesWithin would repeat them.
 type Contract struct {
-	// KeyTTL is how long the service remembers an idempotency key, counted from the first
-	// request that carries it. Set it if the service documents that a request with a known key
-	// never creates a second object, even if the first object has failed. Use [Forever] if keys
+	// KeyTTL is how long the service remembers an idempotency key, counted from the first request
+	// with that key that it processes. Set it if the service documents that a request with a known
+	// key never creates a second object, even if the first object has failed. Use [Forever] if keys
 	// don't expire.
+	//
+	// The library doesn't count from a request that is known to be unprocessed, as after a 429 or
+	// [ErrUnprocessed]. So the service must remember the key for the whole KeyTTL after it processes
+	// a request, even if it has turned the same key away before.
 	//
 	// Check whose keys the service remembers. If it keeps them for each device, session or API key,
 	// a retry from another one takes effect again, so a new login must not change that identity.

@@ -36,7 +36,7 @@ type HTTP struct {
 	// Key converts an action ID, such as "order-1729/charge", to the idempotency key that is sent.
 	// By default the key is the action ID itself. Set it if the service restricts the length or the
 	// format of keys; [UUIDKey] satisfies most services. Set it too if your program already passes
-	// keys to an SDK, because Worker.Call replaces those.
+	// keys to an SDK that sends them in KeyHeader, because Worker.Call replaces those.
 	//
 	// If Key is set, a key in the body must come from [Contract.Key].
 	//

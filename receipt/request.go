@@ -53,8 +53,9 @@ type Request struct {
 	// it can't attribute the object to this request.
 	Reported bool `json:"reported,omitempty"`
 
-	// Deadline is when the idempotency key stops making a retry safe: the time of the first
-	// request, plus KeyTTL, minus Margin. It is zero if KeyTTL is zero or [Forever].
+	// Deadline is when the idempotency key stops making a retry safe: the time of the first request
+	// that may have been processed, plus KeyTTL, minus Margin. A request that is known to be
+	// unprocessed, as after a 429, doesn't count. Deadline is zero if KeyTTL is zero or [Forever].
 	Deadline time.Time `json:"deadline,omitzero"`
 
 	// Get sends a GET request to the action's service, with the target's credentials and the

@@ -35,9 +35,11 @@ const OutcomeHeader = "Intentlog-Outcome"
 // redelivery, make the same call again. If the action has already completed, nothing is sent and
 // the SDK receives the recorded response.
 //
-// Call replaces the SDK's idempotency key, even one that you chose. If your program already sends
-// its own keys, make the contract's HTTP.Key return them. Otherwise work that an earlier release
-// has started can take effect twice.
+// Call replaces the SDK's idempotency key in the header HTTP.KeyHeader, even one that you chose. If
+// your program already sends its own keys there, make the contract's HTTP.Key return them.
+// Otherwise work that an earlier release has started can take effect twice. A key in the body is
+// sent as it is, so derive it from the job ID. With a random one, a redelivery gets
+// [intentlog.ErrMismatch].
 //
 // # Requests
 //
