@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"modernc.org/sqlite"
 
-	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/sqlitestore"
@@ -60,16 +59,10 @@ func TestOpenIgnoresHooks(t *testing.T) {
 // Backup verifies its copy through Open, whose connections lack what the program has registered.
 func TestBackupWithProgramsCollation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "shop.db")
-	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(path)+"?"+sqlitetest.Settings)
-	require.NoError(t, err)
-	defer db.Close()
-
-	_, err = db.Exec(`CREATE TABLE orders (id TEXT COLLATE backward PRIMARY KEY, paid CHECK (paid OR block())) WITHOUT ROWID;
+	st, db := openShared(t, path, nil)
+	_, err := db.Exec(`CREATE TABLE orders (id TEXT COLLATE backward PRIMARY KEY, paid CHECK (paid OR block())) WITHOUT ROWID;
 		INSERT INTO orders VALUES ('a', true), ('b', true)`)
 	require.NoError(t, err)
-	st, err := sqlitestore.New(t.Context(), db, nil)
-	require.NoError(t, err)
-	defer st.Close()
 
 	add(t, st, "job", 1)
 	require.NoError(t, st.Backup(t.Context(), path+".backup"))

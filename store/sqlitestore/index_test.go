@@ -22,13 +22,13 @@ import (
 )
 
 // openShared opens a log on a single connection, which the test can use too.
-func openShared(t *testing.T, path string) (*sqlitestore.Store, *sql.DB) {
+func openShared(t *testing.T, path string, opts *sqlitestore.Options) (*sqlitestore.Store, *sql.DB) {
 	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(path)+"?"+sqlitetest.Settings)
 	require.NoError(t, err)
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { db.Close() })
 
-	st, err := sqlitestore.New(t.Context(), db, nil)
+	st, err := sqlitestore.New(t.Context(), db, opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { st.Close() })
 	return st, db
@@ -57,7 +57,7 @@ func pagesRead(t *testing.T, db *sql.DB) (pages int) {
 func TestDueCost(t *testing.T) {
 	testenv.Sweep(t)
 	t.Parallel()
-	st, db := openShared(t, filepath.Join(t.TempDir(), "log.db"))
+	st, db := openShared(t, filepath.Join(t.TempDir(), "log.db"), nil)
 	add := func(target string, from, to, dueMS int) {
 		_, err := db.Exec(`WITH RECURSIVE s (n) AS (VALUES (?2) UNION ALL SELECT n + 1 FROM s WHERE n < ?3)
 			INSERT INTO intentlog_open_jobs SELECT ?1 || n, 1, CASE n % 3 WHEN 0 THEN 'active' WHEN 1 THEN 'held' ELSE 'pending' END, '', ?1, '', n, ?4 + n FROM s`,
@@ -103,7 +103,7 @@ const pageSize = 4096
 
 func newPaidOrders(t *testing.T) *paidOrders {
 	path := filepath.Join(t.TempDir(), "log.db")
-	st, db := openShared(t, path)
+	st, db := openShared(t, path, nil)
 	p := &paidOrders{}
 	for i := range 100 {
 		p.jobs = append(p.jobs, fmt.Sprint("order-", i))
@@ -135,7 +135,7 @@ func (p *paidOrders) hiddenJobs(t *testing.T, damage func(file []byte)) (hidden 
 	path := filepath.Join(t.TempDir(), "log.db")
 	require.NoError(t, os.WriteFile(path, file, 0o600))
 
-	st, db := openShared(t, path)
+	st, db := openShared(t, path, nil)
 	defer db.Close()
 	defer st.Close()
 

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"modernc.org/sqlite"
 
-	"github.com/intentlog/intentlog/internal/test/sqlitetest"
 	"github.com/intentlog/intentlog/internal/test/sqltest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
@@ -46,18 +45,13 @@ func TestOnOutcomeStatementHangs(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "log.db")
 	logged := make(lines, 1)
-	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(path)+"?"+sqlitetest.Settings) // Open's connections don't have block()
-	require.NoError(t, err)
-	defer db.Close()
-
-	st, err := sqlitestore.New(t.Context(), db, &sqlitestore.Options{
+	st, _ := openShared(t, path, &sqlitestore.Options{ // Open's connections don't have block()
 		Logger: slog.New(slog.NewTextHandler(logged, nil)),
 		OnOutcome: func(_ context.Context, tx *sql.Tx, _ store.Outcome) error {
 			_, err := tx.Exec("SELECT block()")
 			return err
 		},
 	})
-	require.NoError(t, err)
 	sqltest.Confirm(t, st, "order")
 
 	require.Contains(t, <-logged, "OnOutcome did not return")
