@@ -207,12 +207,13 @@ func notFound(err error) error {
 // identifies it. That row is never added again, because the log has probably lost its events too,
 // and would send their requests a second time.
 //
-// Row-level security can make an intact table look the same, so that cause comes first.
+// Row-level security can make an intact table look the same, so that cause comes first. The advice
+// isn't to disable it, because it may be all that keeps other roles out of a shared schema.
 //
 // The order of the advice matters. An append can be stored in an emptied log even though its call
 // fails. Its rows would then make the restore of the events fail, while that of this row succeeds.
 func emptiedError(schema string) error {
-	return fmt.Errorf("%w: table %s is empty, or its row is hidden: if row-level security is on for the log's tables, disable it; "+
+	return fmt.Errorf("%w: table %s is empty, or its row is hidden: if row-level security is on for the log's tables, give this role a policy for all of their rows; "+
 		"after a TRUNCATE or a dump without data, stop all workers, empty the log's other tables, restore the rows in one transaction, and run intentctl restored; "+
 		"or, if the database is disposable, run %s and migrate again, which drops everything in that schema, and starts a log that doesn't know what was sent",
 		store.ErrNotFound, qualify("{schema}.log", schema), qualify("DROP SCHEMA {schema} CASCADE", schema))

@@ -89,7 +89,7 @@ func TestPrivilegesInSharedSchema(t *testing.T) {
 			assert.Empty(t, texts(t, c, ours+`kind IN ('r', 'v') AND NOT has_table_privilege('app', oid, 'SELECT')`, theirs))
 			exec(t, strings.Replace(url, "postgres@", "web@", 1), "INSERT INTO orders DEFAULT VALUES")
 
-			// Between them, these calls use every function that the role needs.
+			// The role can still enqueue, in Go and in SQL.
 			st := open(t, asRole(url), "public")
 			put(t, st, "ended", store.Head{}, 1, store.Ended)
 			app := connect(t, asRole(url))
@@ -348,6 +348,15 @@ func TestLogHiddenByRowLevelSecurity(t *testing.T) {
 	_, err := pgstore.Open(t.Context(), asRole(s.URL("postgres")), &pgstore.Options{Schema: schema})
 	require.ErrorIs(t, err, store.ErrNotFound)
 	require.Regexp(t, "row-level security .* DROP SCHEMA", err.Error())
+
+	// The error's advice works.
+	exec(t, s.URL("postgres"), fmt.Sprintf("CREATE POLICY all_rows ON %q.log TO app USING (true)", schema))
+	for _, table := range []string{"job_events", "open_jobs", "workers", "undelivered_outcomes"} {
+		exec(t, s.URL("postgres"), fmt.Sprintf("ALTER TABLE %[1]q.%[2]s ENABLE ROW LEVEL SECURITY; CREATE POLICY all_rows ON %[1]q.%[2]s TO app USING (true)", schema, table))
+	}
+	_, err = enqueue(t, connect(t, asRole(s.URL("postgres"))), schema, "order", "charge", payment)
+	require.NoError(t, err)
+	require.Len(t, sendEnqueued(t, open(t, asRole(s.URL("postgres")), schema), true), 1)
 
 	exec(t, s.URL("postgres"), fmt.Sprintf("ALTER TABLE %q.log DISABLE ROW LEVEL SECURITY", schema))
 	open(t, asRole(s.URL("postgres")), schema)
