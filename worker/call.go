@@ -38,8 +38,8 @@ const OutcomeHeader = "Intentlog-Outcome"
 // Call replaces the SDK's idempotency key in the header HTTP.KeyHeader, even one that you chose. If
 // your program already sends its own keys there, make the contract's HTTP.Key return them.
 // Otherwise work that an earlier release has started can take effect twice. A key in the body is
-// sent as it is, so derive it from the job ID. With a random one, a redelivery gets
-// [intentlog.ErrMismatch].
+// sent as it is, so with a random one, a redelivery gets [intentlog.ErrMismatch]. Use the one that
+// Contract.Key returns for the action.
 //
 // # Requests
 //

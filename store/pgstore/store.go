@@ -73,7 +73,9 @@ var (
 //   - [store.ErrLogRegressed] if a process has found that the log lost events.
 //
 // Open also refuses a session_replication_role of replica, with which outcomes would never reach
-// [Options.OnOutcome]. Your own transactions may set it, and still use [Enqueue].
+// [Options.OnOutcome]. Your own transactions may set it, and still use [Enqueue]. If a reload sets
+// it for the whole server, an open store stops until that is undone. OnOutcome can then miss the
+// outcomes that were being recorded at that moment, so look for them in the actions view.
 //
 // The store uses up to two connections for writing, and a pool for reading whose size is set by
 // pool_max_conns in the URL (by default the number of CPUs, but at least 4). Appends to a job that

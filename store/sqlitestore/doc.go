@@ -33,7 +33,7 @@
 //
 // Build and test it with -tags intentlog_nosqlitedriver, which leaves our driver out. [Open] and
 // [Store.Backup] then use yours, which must support _pragma parameters in the data source name.
-// Its connection hooks then run for the log too, and must not change its settings.
+// If it has connection hooks, they run for the log too, and must not change the log's settings.
 //
 // # Durability
 //

@@ -3,13 +3,14 @@
 -- and runs with the rights of its owner, so a role that may call it needs no other rights. The
 -- other functions here are internal.
 --
--- They run in other people's databases and sessions, so they must not depend on the encoding, the
--- locale or the settings. Requests are handled as UTF-8 in bytea, text is compared in the "C"
--- collation, and a string with a backslash is written as E'...' or in dollar quotes.
+-- None of them may depend on the database's encoding or locale, or on the session's settings.
+-- Requests are handled as UTF-8 in bytea, text is compared in the "C" collation, and a string with
+-- a backslash is written as E'...' or in dollar quotes.
 --
--- In calls between them, each argument must have the exact type of its parameter, and only one for
--- text may be a bare literal. Otherwise another role that can create functions in the schema could
--- add an overload that fits better, which would then run with the owner's rights.
+-- When one of these functions calls another, each argument must have the exact type of its
+-- parameter, so a string literal needs a cast unless the parameter is text. Otherwise another role
+-- that can create functions in the schema could add an overload that fits better, which would then
+-- run with the owner's rights.
 
 -- Finds an action's request. Most requests are at step 2, where the primary key finds them instead.
 CREATE INDEX job_events_action ON intentlog.job_events (action_id) WHERE event_type = 'ACTION_REQUESTED' AND step > 2;
