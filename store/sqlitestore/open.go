@@ -17,6 +17,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/intentlog/intentlog/internal/backoff"
 	"github.com/intentlog/intentlog/internal/faillog"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/internal/storeadmin"
@@ -67,11 +68,11 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 // Don't add cache=shared. With mattn's driver, your own writes then fail with "database table is
 // locked" whenever the log is writing.
 //
-// New checks two connections, unless the pool is limited to one or no second one is free within a
-// second. Without a busy timeout, it returns an error. Without WAL mode or synchronous=FULL, it
-// returns [store.ErrNotDurableEnough], as does any later append that gets such a connection. New
-// also checks the database's files and directory in the same way as [Open], and returns the same
-// errors.
+// New checks two connections, or only one if the pool is limited to one or stays busy during a wait
+// of at most a second. Without a busy timeout, it returns an error. Without WAL mode or
+// synchronous=FULL, it returns [store.ErrNotDurableEnough], as does any later append that gets such
+// a connection. New also checks the database's files and directory in the same way as [Open], and
+// returns the same errors.
 //
 // If no temporary directory is writable, as in a container with a read-only root file system, add
 // _pragma=temp_store(MEMORY). Otherwise large queries fail with "disk I/O error (6410)". mattn's
@@ -249,7 +250,7 @@ func (s *Store) checkPool(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 
-	waiting, cancel := context.WithTimeout(ctx, time.Second)
+	waiting, cancel := context.WithTimeout(ctx, backoff.Affordable(ctx, time.Second))
 	defer cancel()
 
 	before := db.Stats().OpenConnections

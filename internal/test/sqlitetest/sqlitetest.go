@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -217,6 +218,21 @@ func (d driver) poolInUse(t *testing.T) {
 	defer held.Close()
 
 	require.NoError(t, begin(t.Context(), newStore(t, db, nil), "job", ""))
+
+	// Nor does it use up a short deadline while it waits for one. The bubble's clock stands still
+	// during I/O, so a slow machine can't do that either.
+	synctest.Test(t, func(t *testing.T) {
+		db := d.open(t, tempFile(t), d.settings, 2)
+		held, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer held.Close()
+
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		st, err := sqlitestore.New(ctx, db, nil)
+		require.NoError(t, err)
+		require.NoError(t, st.Close())
+	})
 }
 
 func (d driver) ownTables(t *testing.T) {
