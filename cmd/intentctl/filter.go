@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -83,7 +82,7 @@ func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision stri
 	if err := approved.pinHolds(ctx, log, &q, f.older); err != nil {
 		return nil, err
 	}
-	s, err := q.Select(ctx, log, decision, math.MaxInt64)
+	s, err := q.Select(ctx, log, decision)
 	if err == nil && len(s.Holds)+s.Skipped == 0 {
 		err = errors.New("no held request matches: intentctl list shows what is on hold")
 	}

@@ -124,7 +124,7 @@ func TestSelectByFailure(t *testing.T) {
 	for failure, want := range map[string]int{"502": 0, "503": 0, "disconnected": 0, "503+disconnected": 1, "disconnected+503": 1} {
 		q := explain.Query{Failure: failure}
 		require.NoError(t, q.Check())
-		s, err := q.Select(t.Context(), w.Log(), "retry", time.Now().Add(time.Hour).UnixMilli())
+		s, err := q.Select(t.Context(), w.Log(), "retry")
 		require.NoError(t, err)
 		require.Len(t, s.Holds, want, failure)
 	}

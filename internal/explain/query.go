@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -32,9 +31,12 @@ type Query struct {
 	// failures, so [Query.Entries] and [Query.Count] ignore this field.
 	Failure string
 
-	// Seen is the time of a dry run, by the log's clock. If it is set, [Query.Select] and
+	// Seen is the time of a dry run or a list, by the log's clock. If it is set, [Query.Select] and
 	// [Query.Unsent] omit whatever didn't match then, since the operator hasn't seen it.
 	Seen time.Time
+
+	// NotSentSince also omits a hold if another of its requests may have arrived since Seen.
+	NotSentSince bool
 
 	onlyTarget string // if set, the one target that Target is known to select, so that the store can filter by it
 }
@@ -237,12 +239,11 @@ func (q Query) eachIndexed(ctx context.Context, log store.WorkerStore, fn func(*
 	})
 }
 
-// Select returns the matching holds, to apply a decision or [CheckNow] to them. It omits holds that
-// began after until (Unix milliseconds, by the log's clock), since the operator hasn't seen those.
-func (q Query) Select(ctx context.Context, log store.WorkerStore, decision string, until int64) (*Selection, error) {
+// Select returns the matching holds, to apply a decision or [CheckNow] to them.
+func (q Query) Select(ctx context.Context, log store.WorkerStore, decision string) (*Selection, error) {
 	s := &Selection{Decision: decision}
 	err := q.Each(ctx, log, func(t *Timeline) error {
-		if c := CaseOf(t); c != nil && c.Since.UnixMilli() <= until && q.wasSeen(t) {
+		if c := CaseOf(t); c != nil && q.wasSeen(t) {
 			s.Add(t, c)
 		}
 		return nil
@@ -250,23 +251,33 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, decision strin
 	return s, err
 }
 
-// wasSeen reports whether a job's hold already matched the query at q.Seen.
+// wasSeen reports whether a job already matched the query at q.Seen, with the hold that it has now.
 //
-// During an outage, workers keep retrying, and each failure renews the hold. That still counts as
-// the same hold, or no bulk decision could ever be made. One that follows an operator's retry
-// doesn't, so repeating a command never sends its requests once more.
+// The hold's own time doesn't settle that. After a restore, all of a job's actions are put on hold
+// at once, but the operator sees only the first. And during an outage, workers keep retrying, and
+// each failure renews the hold. That still counts as the same hold, or no bulk decision could ever
+// be made.
+//
+// A job that has had a decision since then never counts, so a bulk decision can be repeated safely.
 func (q Query) wasSeen(t *Timeline) bool {
 	a := t.Subject()
-	seenMS := q.Seen.UnixMilli()
-	if q.Seen.IsZero() || a == nil || a.HeldMS <= seenMS {
+	newer := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.CommitMS > q.Seen.UnixMilli() })
+	if q.Seen.IsZero() || a == nil || newer < 0 {
 		return true
 	}
-
-	newer := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.CommitMS > seenMS })
-	then := NewTimeline(store.History{Job: t.ID, Records: t.Records[:newer], Now: q.Seen})
-	old := then.Job.Action(a.ID)
-	if old == nil || old.Status != history.Held || a.Contradiction != nil {
+	if slices.ContainsFunc(t.Records[newer:], func(r store.Record) bool { return decisionOf(&r) != nil }) {
 		return false
 	}
-	return old.Hold.Reason == a.Hold.Reason && old.OperatorRetries == a.OperatorRetries && q.matchesFailure(then.Failure())
+
+	then := NewTimeline(store.History{Job: t.ID, Records: t.Records[:newer], Now: q.Seen})
+	old := then.Subject()
+	switch {
+	case old == nil || old.ID != a.ID || old.CurrentHold() == nil:
+		return false
+	case old.HoldID == a.HoldID:
+		return true
+	case a.Contradiction != nil, q.NotSentSince && a.Requests() > old.Requests():
+		return false
+	}
+	return old.Hold.Reason == a.Hold.Reason && q.matchesFailure(then.Failure())
 }

@@ -153,6 +153,10 @@ func (t *Tally) String() string {
 	return text
 }
 
+// MayBeSaved qualifies the news that a bulk decision has found its holds changed. After a double
+// click, the operator sees only the answer to the second one.
+const MayBeSaved = "If it was submitted twice, the decision may already be saved."
+
 // Notes explains why any holds were left unchanged, and what happens next.
 func (t *Tally) Notes() (notes []string) {
 	s := t.selection
@@ -163,6 +167,9 @@ func (t *Tally) Notes() (notes []string) {
 	}
 	if t.changed > 0 {
 		notes = append(notes, Count(t.changed, "hold has", "holds have")+" changed in the meantime. Review the list again: those requests may now be on hold for another reason.")
+	}
+	if t.changed > 0 && s.Decision != CheckNow {
+		notes = append(notes, MayBeSaved)
 	}
 	if t.failed > 0 {
 		notes = append(notes, "Some of the failed ones may have been saved anyway, so check what is still on hold. The error was: "+Line(t.err.Error(), 300)+".")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"strings"
 	"time"
@@ -208,9 +207,11 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 	case f.Scope != scopeAll:
 		s, err = srv.selectHolds(r.Context(), &f)
 	case f.Decision == explain.CheckNow:
-		s, err = q.Select(r.Context(), srv.log, f.Decision, math.MaxInt64)
+		s, err = q.Select(r.Context(), srv.log, f.Decision)
 	default:
-		s, err = q.Select(r.Context(), srv.log, f.Decision, f.until)
+		q.Seen = time.UnixMilli(f.until)
+		q.NotSentSince = true
+		s, err = q.Select(r.Context(), srv.log, f.Decision)
 	}
 	if err != nil {
 		srv.noteReadError(r.Context(), &f, err)
