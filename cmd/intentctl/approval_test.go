@@ -56,6 +56,14 @@ func (m *mailer) enqueue(prefix string, n int, target string) (jobs []string) {
 	return jobs
 }
 
+// enqueueAs adds another email to each job.
+func (m *mailer) enqueueAs(name string, jobs ...string) {
+	time.Sleep(time.Millisecond)
+	for _, job := range jobs {
+		require.NoError(m.t, m.worker.Enqueue(m.t.Context(), job, name, intent.POST("mail", "/", nil)))
+	}
+}
+
 func (m *mailer) send(result error, jobs ...string) {
 	time.Sleep(time.Second)
 	m.result = result

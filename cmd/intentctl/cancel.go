@@ -100,6 +100,16 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 		return fmt.Errorf("action %q: %w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", actions[i].ID, intentlog.ErrTooLate)
 	}
 
+	// A command from the shell's history would cancel what the program has recorded since, such as a
+	// refund. One that has failed halfway can still be run again.
+	newest := actions[len(actions)-1]
+	for i := range all {
+		d := explain.Cancellation(&all[i])
+		if d.SameAs(history.Resolution{Decision: explain.Cancel, By: c.by, Reason: c.why}) && newest.Status.Open() && newest.RequestedMS > d.At.UnixMilli() {
+			return repeatedError(args[0], args[0], d)
+		}
+	}
+
 	// Start with the last action. Canceling the first would let a worker send the second.
 	e := engine.New(log, engine.Options{})
 	for _, a := range slices.Backward(actions) {

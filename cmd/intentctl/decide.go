@@ -26,6 +26,10 @@ import (
 
 const byUsage = "your name, to record in the log"
 
+// mayBeSaved follows the news that the holds of a dry run have changed. A new dry run could show the
+// same number of requests, although they are the jobs' next ones.
+const mayBeSaved = "if this command has run before, its decisions may be saved already: see intentctl find --decided 24h"
+
 // resolver implements the confirm, reject and retry commands.
 type resolver struct {
 	*tool
@@ -50,12 +54,13 @@ Decisions are final. Each is recorded with your name and reason.
 
 Name the jobs, or select them with a filter such as --target. With a filter, the command first does
 a dry run and shows how many requests match. To apply the decision, run it again with the --count and
---until that it prints. Newer holds are left alone. The dry run also shows whether the requests
-failed in different ways, such as with a 503 or a broken connection. Use --failure to decide only
-those that failed in one way.
+--until that it prints. Newer holds are left alone, as are jobs that have had a decision since. The
+dry run also shows whether the requests failed in different ways, such as with a 503 or a broken
+connection. Use --failure to decide only those that failed in one way.
 
 You can also name an action, or a hold ID from "intentctl trace". If you use a hold ID, nothing is
-recorded if the hold has changed since you looked at it.`,
+recorded if the hold has changed since you looked at it. Without one, the command refuses to repeat
+the last decision on that job or action with the same --by and --why.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
 			RunE: t.run(func(ctx context.Context, args []string) error {
 				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
@@ -81,7 +86,10 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	if err := r.approval.check(args); err != nil {
 		return err
 	}
-	s, err := r.holds(ctx, log, r.resolution.Decision, args, &r.approval)
+	s, err := r.holds(ctx, log, r.resolution, args, &r.approval)
+	if errors.Is(err, errNoMatch) && r.count > 0 {
+		return fmt.Errorf("%w\n%s", err, mayBeSaved)
+	}
 	if err != nil {
 		return err
 	}
@@ -112,7 +120,8 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		r.printDryRun(r.tool, n)
 		return nil
 	case r.count != 0 && r.count != n:
-		return fmt.Errorf("%s now, not %s: review the holds with intentctl list, and repeat the dry run", explain.Count(n, "request matches", "requests match"), explain.Number(r.count))
+		return fmt.Errorf("%s now, not %s: review the holds with intentctl list, and repeat the dry run\n%s",
+			explain.Count(n, "request matches", "requests match"), explain.Number(r.count), mayBeSaved)
 	case r.resolution.By == "" || r.resolution.Reason == "":
 		return usageErrorf(`a decision needs a name and a reason: add --by ada --why "on the statement"`)
 	}
@@ -162,7 +171,7 @@ with intentctl retry --failure 401.`,
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			yes = yes || len(args) > 0
 			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error {
-				s, err := f.holds(ctx, log, explain.CheckNow, args, &approval{}) // A check is harmless, even for a new hold.
+				s, err := f.holds(ctx, log, history.Resolution{Decision: explain.CheckNow}, args, &approval{}) // A check is harmless, even for a new hold.
 				if err != nil {
 					return err
 				}

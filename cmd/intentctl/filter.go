@@ -12,6 +12,7 @@ import (
 
 	"github.com/intentlog/intentlog/cmd/intentctl/internal/proxy"
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
@@ -65,14 +66,16 @@ func (f *filter) checkExclusive(args []string) error {
 	return nil
 }
 
-// holds returns the holds named in args, or those that match the filter, and did so at the approved
-// time.
-func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision string, args []string, approved *approval) (*explain.Selection, error) {
+var errNoMatch = errors.New("no held request matches: intentctl list shows what is on hold")
+
+// holds returns the holds to apply r to: those named in args, or those that match the filter, and
+// did so at the approved time.
+func (f *filter) holds(ctx context.Context, log store.WorkerStore, r history.Resolution, args []string, approved *approval) (*explain.Selection, error) {
 	if err := f.checkExclusive(args); err != nil {
 		return nil, err
 	}
 	if len(args) > 0 {
-		return namedHolds(ctx, log, decision, args)
+		return namedHolds(ctx, log, r, args)
 	}
 
 	q, _, err := f.query(ctx, log)
@@ -82,21 +85,21 @@ func (f *filter) holds(ctx context.Context, log store.WorkerStore, decision stri
 	if err := approved.pinHolds(ctx, log, &q, f.older); err != nil {
 		return nil, err
 	}
-	s, err := q.Select(ctx, log, decision)
+	s, err := q.Select(ctx, log, r.Decision)
 	if err == nil && len(s.Holds)+s.Skipped == 0 {
-		err = errors.New("no held request matches: intentctl list shows what is on hold")
+		err = errNoMatch
 	}
 	return s, err
 }
 
 // namedHolds returns the holds with the given job, action or hold IDs. It fails if any of them
 // isn't on hold or doesn't allow the decision, so that nothing is applied halfway.
-func namedHolds(ctx context.Context, log store.WorkerStore, decision string, names []string) (*explain.Selection, error) {
-	s := &explain.Selection{Decision: decision}
+func namedHolds(ctx context.Context, log store.WorkerStore, r history.Resolution, names []string) (*explain.Selection, error) {
+	s := &explain.Selection{Decision: r.Decision}
 	for batch := range slices.Chunk(names, 200) {
 		// Most names are job IDs, which are much faster to read in batches.
 		for i, t := range explain.ReadAll(ctx, log, batch...) {
-			if err := addNamedHold(ctx, log, s, batch[i], t); err != nil {
+			if err := addNamedHold(ctx, log, s, r, batch[i], t); err != nil {
 				return nil, err
 			}
 		}
@@ -105,7 +108,7 @@ func namedHolds(ctx context.Context, log store.WorkerStore, decision string, nam
 }
 
 // addNamedHold adds a hold to s. t is the result of reading name as a job ID.
-func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selection, name string, t *explain.Timeline) error {
+func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selection, r history.Resolution, name string, t *explain.Timeline) error {
 	err := explain.ReadError([]*explain.Timeline{t})
 	if errors.Is(t.Err, explain.ErrNoJob) {
 		t, err = findJob(ctx, log, name) // It may be an action ID.
@@ -133,6 +136,12 @@ func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selecti
 		return withNextStep(fmt.Errorf("%q is not on hold", name), t)
 	case !c.Allows(s.Decision) && s.Decision != explain.CheckNow:
 		return withNextStep(fmt.Errorf("%q: %s", name, cmp.Or(c.NoReject, c.NoRetry)), t)
+	}
+
+	// A command from the shell's history would decide a hold that the operator has never seen: the
+	// job's next request, or the same request after its retry has failed too.
+	if last := t.LastDecision(name); !isHoldID && last.SameAs(r) {
+		return repeatedError(name, t.ID, last)
 	}
 
 	s.Add(t, c)

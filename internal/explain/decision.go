@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -9,7 +10,13 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Decision is an operator's resolution of a hold.
+// The decisions that withdraw work. Unlike those of package history, they resolve no hold.
+const (
+	Cancel = "cancel"
+	GiveUp = "give-up"
+)
+
+// Decision is an operator's resolution of a hold, or a [Cancel] or [GiveUp].
 type Decision struct {
 	history.Resolution
 	At     time.Time
@@ -20,8 +27,8 @@ type Decision struct {
 	closesDuplicate bool
 }
 
-// decisionOf returns the decision that r records. It returns nil for other events, and for holds
-// that were resolved automatically.
+// decisionOf returns the decision about a hold that r records. It returns nil for other events, and
+// for holds that were resolved automatically.
 func decisionOf(r *store.Record) *Decision {
 	if r.Type != store.HoldResolved {
 		return nil
@@ -31,6 +38,70 @@ func decisionOf(r *store.Record) *Decision {
 		return nil
 	}
 	return d
+}
+
+// Decision returns the latest decision that an operator made about the subject's holds, or nil.
+func (t *Timeline) Decision() *Decision {
+	if t.decision != nil || t.Subject() == nil {
+		return t.decision
+	}
+	return t.LastDecision(t.Subject().ID)
+}
+
+// LastDecision returns the latest decision that an operator made about a hold of the job or action
+// with the given ID, or nil.
+func (t *Timeline) LastDecision(id string) *Decision {
+	for i := range slices.Backward(t.Records) {
+		if d := decisionOf(&t.Records[i]); d != nil && (id == t.ID || id == d.action) {
+			return d.withHold(t.Records)
+		}
+	}
+	return nil
+}
+
+// DecisionAfter returns the decision that an operator made about a hold, or about one that has
+// replaced it. It returns nil if there is none.
+func (t *Timeline) DecisionAfter(hold string) *Decision {
+	held := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.EventID == hold })
+	if held < 0 {
+		return nil
+	}
+
+	for i := held; i < len(t.Records); i++ {
+		if d := decisionOf(&t.Records[i]); d != nil && d.action == t.Records[held].ActionID {
+			return d.withHold(t.Records)
+		}
+	}
+	return nil
+}
+
+// Cancellation returns the decision that canceled an action, or nil. a may be nil. If the program
+// canceled the action, the decision may have no name.
+func Cancellation(a *history.Action) *Decision {
+	if a == nil || StateOf(a) != Canceled {
+		return nil
+	}
+	r := history.Resolution{Decision: Cancel, By: a.By, Reason: a.Hold.Message}
+	return &Decision{Resolution: r, At: time.UnixMilli(a.SettledMS).UTC(), action: a.ID}
+}
+
+// GivingUp returns the decision that gave up the job, or nil. If the program gave it up, the
+// decision may have no name.
+func (t *Timeline) GivingUp() *Decision {
+	end := t.Job.End
+	if !end.GivenUp {
+		return nil
+	}
+	return &Decision{Resolution: history.Resolution{Decision: GiveUp, By: end.By, Reason: end.Message}, At: t.finishedAt().UTC()}
+}
+
+// SameAs reports whether r is the same decision, by the same operator and for the same reason.
+// d may be nil.
+//
+// The reference doesn't count. Someone who submits a decision again with a corrected reference
+// still means the request that they decided before.
+func (d *Decision) SameAs(r history.Resolution) bool {
+	return d != nil && d.Decision == r.Decision && d.By == r.By && d.Reason == r.Reason
 }
 
 // withHold returns a copy of d that takes into account the hold that it resolved, which is among
@@ -50,11 +121,13 @@ func (d *Decision) withHold(records []store.Record) *Decision {
 
 // String says who decided what, when and why.
 func (d *Decision) String() string {
-	verb := map[string]string{history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed"}[d.Decision]
+	verb := map[string]string{
+		history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed", Cancel: "Canceled", GiveUp: "Given up",
+	}[d.Decision]
 	if d.closesDuplicate {
 		verb = "Hold closed"
 	}
-	return verb + " by " + Line(d.By, 100) + ", " + d.At.Format("2 January 15:04 UTC") + ": “" + Line(d.Reason, 200) + "”"
+	return verb + " by " + cmp.Or(Line(d.By, 100), "the program") + ", " + d.At.Format("2 January 15:04 UTC") + ": “" + Line(d.Reason, 200) + "”"
 }
 
 // IfWrong says what to do if the decision turns out to be wrong.

@@ -28,11 +28,11 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 			row[column] = at.UTC().Format(time.RFC3339)
 		}
 	}
-	setDecision := func(decision, by, why string, at time.Time) {
-		row["decision"] = decision
-		row["decided_by"] = by
-		row["why"] = why
-		setTime("decided_at", at)
+	setDecision := func(d *Decision) {
+		row["decision"] = d.Decision
+		row["decided_by"] = d.By
+		row["why"] = d.Reason
+		setTime("decided_at", d.At)
 	}
 
 	if a := t.Subject(); a != nil {
@@ -55,8 +55,8 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 				setTime("next_check", t.entry.Due)
 			}
 		}
-		if StateOf(a) == Canceled {
-			setDecision("cancel", a.By, a.Hold.Message, outcome.Since)
+		if d := Cancellation(a); d != nil {
+			setDecision(d)
 		}
 
 		if !hide {
@@ -71,12 +71,12 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 		}
 	}
 
-	if end := t.Job.End; t.State() == GivenUp && end.By != "" {
-		setDecision("give-up", end.By, end.Message, t.finishedAt())
+	if d := t.GivingUp(); t.State() == GivenUp && d.By != "" {
+		setDecision(d)
 	}
 	// A decision that a search has found takes precedence over a cancellation or a give-up.
 	if d := t.Decision(); d != nil && (d == t.decision || row["decision"] == "") {
-		setDecision(d.Decision, d.By, d.Reason, d.At)
+		setDecision(d)
 	}
 	if t.Err != nil {
 		row["message"] = t.Err.Error()

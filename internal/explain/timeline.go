@@ -388,16 +388,3 @@ func (t *Timeline) finishedAt() time.Time {
 	}
 	return time.Time{}
 }
-
-// Decision returns the latest decision that an operator made about the subject, or nil.
-func (t *Timeline) Decision() *Decision {
-	if t.decision != nil || t.Subject() == nil {
-		return t.decision
-	}
-	for i := range slices.Backward(t.Records) {
-		if d := decisionOf(&t.Records[i]); d != nil && d.action == t.Subject().ID {
-			return d.withHold(t.Records)
-		}
-	}
-	return nil
-}
