@@ -122,16 +122,12 @@ func (srv *server) decide(w http.ResponseWriter, r *http.Request, f form) error 
 
 	// If a disconnecting browser canceled the write, nobody would know whether it was saved.
 	ctx := context.WithoutCancel(r.Context())
-	oneLine := strings.Join(strings.Fields(f.Why), " ") // Only a resolution's reason can have several.
 
 	var err error
-	switch name, cancels := f.canceledAction(); {
-	case cancels:
-		err = srv.cancel(ctx, f.Job, name, srv.user(r), oneLine)
-	case f.Decision == giveUp:
-		err = srv.giveUp(ctx, f.Job, srv.user(r), oneLine)
-	default:
-		err = srv.resolveOne(ctx, &f, srv.user(r))
+	if f.withdraws() {
+		err = srv.withdraw(ctx, f)
+	} else {
+		err = srv.resolveOne(ctx, &f)
 	}
 	f.noteError(err)
 	if f.Error != "" {
@@ -143,6 +139,32 @@ func (srv *server) decide(w http.ResponseWriter, r *http.Request, f form) error 
 		srv.recoverNow(ctx, f.Job)
 	}
 	redirect(w, jobLink(f.Job)+"&saved=1")
+	return nil
+}
+
+// withdraw cancels an action or gives up a job. Both also succeed if there is nothing left to do, so
+// withdraw reads the job to find out whether this form's decision is the one that was saved.
+func (srv *server) withdraw(ctx context.Context, f form) error {
+	before, err := explain.Find(ctx, srv.log, f.Job)
+	if err == nil && f.isWithdrawn(before) {
+		return errChanged
+	}
+
+	r := f.resolution()
+	if name, cancels := f.canceledAction(); cancels {
+		err = srv.cancel(ctx, f.Job, name, r.By, r.Reason)
+	} else {
+		err = srv.giveUp(ctx, f.Job, r.By, r.Reason)
+	}
+	if err != nil {
+		return err
+	}
+
+	// A cancellation waits for a request in flight, which the service may have refused.
+	after, err := explain.Find(ctx, srv.log, f.Job)
+	if err == nil && f.isWithdrawn(after) && !f.recorded(after).SameAs(r) {
+		return errChanged
+	}
 	return nil
 }
 
@@ -172,7 +194,7 @@ func (srv *server) selectHolds(ctx context.Context, f *form) (*explain.Selection
 
 // resolveOne records the decision for a single hold. If the decision is refused before anything is
 // written, it sets the form's error and returns nil. A non-nil error comes from the write.
-func (srv *server) resolveOne(ctx context.Context, f *form, user string) error {
+func (srv *server) resolveOne(ctx context.Context, f *form) error {
 	s, err := srv.selectHolds(ctx, f)
 	if err != nil {
 		srv.noteReadError(ctx, f, err)
@@ -182,7 +204,10 @@ func (srv *server) resolveOne(ctx context.Context, f *form, user string) error {
 	if f.Error != "" {
 		return nil
 	}
-	return srv.resolve(ctx, history.Resolution{Decision: f.Decision, Hold: f.Holds[0], By: user, Reason: f.Why, Reference: f.Reference})
+
+	r := f.resolution()
+	r.Hold = f.Holds[0]
+	return srv.resolve(ctx, r)
 }
 
 // noteReadError tells the operator that nothing was done because the log couldn't be read.
@@ -193,8 +218,10 @@ func (srv *server) noteReadError(ctx context.Context, f *form, err error) {
 
 // applyToList applies a decision or a check to the selected holds of a list, or to all of them.
 func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) error {
+	// After a typo, the next page keeps the time of a whole list, so the comparison can wait. But it
+	// would silently drop any selected holds that have changed, so those are compared now.
 	f.validateScope()
-	if f.Error != "" {
+	if f.Error != "" && f.Scope == scopeAll {
 		return srv.list(w, r, f)
 	}
 	q, err := queryOf(r)
@@ -229,7 +256,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		if f.Decision == explain.CheckNow {
 			v.Tally = s.MakeDue(ctx, srv.log, done)
 		} else {
-			v.Tally = s.Resolve(ctx, srv.resolve, history.Resolution{By: srv.user(r), Reason: f.Why}, done)
+			v.Tally = s.Resolve(ctx, srv.resolve, f.resolution(), done)
 		}
 	})
 	srv.stream(w, r, http.StatusOK, "work", v)

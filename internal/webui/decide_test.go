@@ -79,7 +79,7 @@ func TestDecideJobMovedOn(t *testing.T) {
 	_, page := ask(t, w, "/job?id=j", nil)
 	ask(t, w, "/decide", formOf(page, "decision", "confirm"))
 	hold("bank", "j", "fee")
-	status, page := ask(t, w, "/decide", formOf(page, "decision", "confirm"))
+	status, page := ask(t, w, "/decide", formOf(page, "decision", "reject"))
 	require.Equal(t, http.StatusConflict, status)
 	require.NotContains(t, page, " checked>")
 	require.Contains(t, page, "asked the service")

@@ -10,15 +10,16 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
 const (
 	scopeAll     = "all"     // the form applies to every hold in the list, not just the selected ones
 	cancelPrefix = "cancel/" // followed by an action's name, the decision to cancel that action
-	giveUp       = "give-up" // the decision to give up the job
 )
 
 // form holds an operator's input and any error in it, so that the page can show both again.
@@ -27,6 +28,7 @@ type form struct {
 	Job                      string   // on the page of a job
 	Scope, Count             string   // on a list
 	Holds                    []string // the selected ones
+	by                       string   // the operator
 
 	// What the page showed to the operator.
 	shown  int    // number of holds in the list
@@ -39,13 +41,14 @@ type form struct {
 	Mix          explain.Mix // failures of the holds that a bulk decision would apply to
 	Notice       string      // result of a check
 	status       int         // HTTP status of the response; zero means 200
+	outdated     bool        // the list's holds were found to have changed
 }
 
-func formOf(r *http.Request) form {
+func formOf(r *http.Request, user string) form {
 	text := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
 	f := form{
 		Decision: text("decision"), Why: text("why"), Reference: text("reference"), Job: text("id"),
-		Scope: text("scope"), Count: text("count"), Holds: r.Form["hold"], warned: text("warned"), mix: text("mix"),
+		Scope: text("scope"), Count: text("count"), Holds: r.Form["hold"], warned: text("warned"), mix: text("mix"), by: user,
 	}
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
 	f.until, _ = strconv.ParseInt(text("until"), 10, 64)
@@ -71,7 +74,42 @@ func (f form) canceledAction() (name string, ok bool) {
 // resolving a hold.
 func (f form) withdraws() bool {
 	_, cancels := f.canceledAction()
-	return cancels || f.Decision == giveUp
+	return cancels || f.Decision == explain.GiveUp
+}
+
+// resolution returns the decision as the log would record it, apart from its hold.
+func (f form) resolution() history.Resolution {
+	r := history.Resolution{Decision: f.Decision, By: f.by, Reason: f.Why, Reference: f.Reference}
+	if _, cancels := f.canceledAction(); cancels {
+		r.Decision = explain.Cancel
+	}
+	if f.withdraws() { // Only the reason for resolving a hold can have several lines.
+		r.Reason = decide.Clip(strings.Join(strings.Fields(f.Why), " "))
+	}
+	return r
+}
+
+// recorded returns the decision that somebody has made about the form's subject, or nil.
+func (f form) recorded(t *explain.Timeline) *explain.Decision {
+	switch name, cancels := f.canceledAction(); {
+	case cancels:
+		return explain.Cancellation(t.Job.Action(ids.Action(t.ID, name)))
+	case f.Decision == explain.GiveUp:
+		return t.GivingUp()
+	case len(f.Holds) == 1:
+		return t.DecisionAfter(f.Holds[0])
+	}
+	return nil
+}
+
+// isWithdrawn reports whether the action to cancel, or the job to give up, has already ended without
+// success, for whatever reason.
+func (f form) isWithdrawn(t *explain.Timeline) bool {
+	if name, cancels := f.canceledAction(); cancels {
+		a := t.Job.Action(ids.Action(t.ID, name))
+		return a != nil && a.Status == history.Rejected && !a.Disputed()
+	}
+	return t.Job.End.GivenUp
 }
 
 // refuse records why nothing was done. Only the first error is kept.
@@ -140,8 +178,10 @@ func (f *form) checkSelection(s *explain.Selection) {
 	case f.Scope == "" && s.Skipped > 0:
 		f.refuse(http.StatusConflict, "decision", "This decision is no longer possible for the request. Choose one of the remaining options.")
 	case current != f.expected():
-		f.Count = ""
-		f.invalid("scope", "You saw "+explain.Requests(f.expected())+", and "+explain.Count(current, "is", "are")+" unchanged. Review the list, then save again.")
+		f.refuseOutdated(current)
+	}
+	if f.Error != "" {
+		return // A warning counts as seen once it is on the page, so it must not appear unannounced.
 	}
 
 	f.Risks = slices.Collect(maps.Keys(s.Risks))
@@ -163,12 +203,66 @@ func (f *form) checkSelection(s *explain.Selection) {
 	}
 }
 
+// refuseOutdated refuses a decision for a list of which only some holds are unchanged. That matters
+// more than a typo, so it replaces any other error. The operator has to choose the decision again,
+// because the next page has other holds.
+func (f *form) refuseOutdated(unchanged int) {
+	f.outdated = true
+	f.Decision = ""
+	f.Count = ""
+
+	f.status = http.StatusUnprocessableEntity
+	f.Field = "scope"
+	f.Error = "You saw " + explain.Requests(f.expected()) + ", and " + explain.Count(unchanged, "is", "are") + " unchanged. " +
+		explain.MayBeSaved + " Nothing new was saved. Look under “Decisions”, and review the list before you decide again."
+}
+
+// explainRefusal corrects the answer to a single decision that wasn't saved, given the job as the
+// page will show it.
+//
+// A form is often submitted twice: by a double click, by a reload, or by a browser whose connection
+// was closed. The operator then sees only the second answer. If it said that nothing was done, they
+// would decide again, and a retry would be sent once more.
+func (f *form) explainRefusal(t *explain.Timeline) {
+	if f.Error == "" {
+		return
+	}
+
+	c := explain.CaseOf(t)
+	isReplaced := len(f.Holds) == 1 && (c == nil || c.ID != f.Holds[0])
+	switch d := f.recorded(t); {
+	case d.SameAs(f.resolution()):
+		notice := "This decision was already saved. "
+		if f.Reference != "" && f.Reference != d.Reference {
+			notice = "This decision was already saved, but not with the ID that you typed. "
+		}
+		*f = form{Notice: notice + d.String()}
+	case d != nil:
+		f.Error = ""
+		f.refuse(http.StatusConflict, "decision", f.changed()+d.String()+". Review the job.")
+	case isReplaced && f.status == http.StatusUnprocessableEntity: // That matters more than a typo.
+		f.Error = ""
+		f.noteError(intentlog.ErrNotHeld)
+	}
+}
+
+// changed returns a sentence that says that the form's subject has changed.
+func (f form) changed() string {
+	if f.withdraws() {
+		return "The job has changed since you opened the page. "
+	}
+	return "The hold has changed since you opened the page. "
+}
+
+// errChanged reports that there is nothing left to cancel or give up.
+var errChanged = errors.New("the job has changed")
+
 // noteError turns the error from saving a single decision into a message for the operator.
 func (f *form) noteError(err error) {
 	switch {
 	case err == nil:
-	case errors.Is(err, intentlog.ErrNotHeld):
-		f.refuse(http.StatusConflict, "decision", "The hold has changed since you opened the page. Review the job.")
+	case errors.Is(err, intentlog.ErrNotHeld), errors.Is(err, errChanged):
+		f.refuse(http.StatusConflict, "decision", f.changed()+"Review the job.")
 	case errors.Is(err, intentlog.ErrTooLate):
 		f.refuse(http.StatusConflict, "decision", "It is too late to cancel: a request may have arrived. Wait for its result. If it is put on hold, you can decide on this page.")
 	case errors.Is(err, store.ErrJobOpen), errors.Is(err, intentlog.ErrJobDone):

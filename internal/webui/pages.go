@@ -140,6 +140,8 @@ func (srv *server) job(w http.ResponseWriter, r *http.Request, id string, f form
 	if err != nil {
 		return err
 	}
+
+	f.explainRefusal(t)
 	v := newJobView(srv.frame(r, "", "Job "+explain.Plain(t.ID)), t, f, srv.HidePayloads)
 	if r.FormValue("saved") != "" && r.Method == http.MethodGet {
 		v.Notice = "Your decision was saved."

@@ -122,7 +122,11 @@ func (srv *server) forOperators(serve func(http.ResponseWriter, *http.Request, f
 		if err := r.ParseForm(); err != nil {
 			return nothingDone(http.StatusBadRequest, "The form could not be read. Reload the page and try again.")
 		}
-		return serve(w, r, formOf(r))
+
+		// A check or a retry can take longer than the server's WriteTimeout. The connection would
+		// then be closed without an answer, and Chromium would submit the form again.
+		extendDeadline(w)
+		return serve(w, r, formOf(r, user))
 	})
 }
 

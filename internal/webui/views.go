@@ -141,7 +141,8 @@ type listView struct {
 	Group    *explain.Group // set if all jobs belong to one
 	Rows     []row
 	More     string      // link to the next page
-	Until    int64       // time of the read, by the log's clock; later holds were not shown
+	Shown    int         // holds to which a decision for the whole list applies
+	Until    int64       // when the list had those holds, by the log's clock
 	Mix      explain.Mix // of the Indexed jobs if Progress is set, and otherwise of Rows
 	Choices  []explain.Choice
 	CanCheck bool
@@ -180,6 +181,14 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 	}
 
 	v.offerChoices(l.Jobs, rows)
+
+	// A decision for the whole list that comes back with an error still refers to the holds that the
+	// operator saw when they chose it. With this page's time, it would carry over to newer ones.
+	v.Shown = v.Count
+	if f := v.Form; f.Scope == scopeAll && f.Error != "" && !f.outdated {
+		v.Shown = f.shown
+		v.Until = f.until
+	}
 }
 
 // offerChoices sets the decisions that the bulk form offers. The form warns about every risk of a
@@ -350,12 +359,16 @@ func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
 		v.Choices = append(v.Choices, choice)
 	}
 	if t.CanGiveUp() {
-		v.Choices = append(v.Choices, explain.Choice{Value: giveUp, Label: "Give up the job", Button: "Give up the job", Effect: explain.GiveUpEffect})
+		v.Choices = append(v.Choices, explain.Choice{Value: explain.GiveUp, Label: "Give up the job", Button: "Give up the job", Effect: explain.GiveUpEffect})
 	}
 
-	if f.Error != "" && !v.stillOffers(f, t) {
+	switch {
+	case f.Error == "":
+	case !v.stillOffers(f, t):
 		v.Form = form{}
 		v.Notice = f.Error + " You had typed: “" + explain.Line(f.Why, 2000) + "”"
+	case v.Case != nil && !slices.Contains(f.Holds, v.Case.ID):
+		v.Form.Decision = "" // It was chosen for another hold.
 	}
 
 	subject := t.Subject()
