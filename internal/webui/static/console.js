@@ -22,6 +22,13 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+// whenShown calls update now, and again after Back or Forward has restored the page. WebKit then
+// resets the form, without an event of its own.
+function whenShown(update) {
+  update();
+  addEventListener("pageshow", () => setTimeout(update));
+}
+
 // Add a "select all" checkbox and a count of the selected rows.
 const boxes = [...document.querySelectorAll("[name=hold]:enabled")].filter((box) => box.type === "checkbox");
 const all = document.querySelector("[data-all]");
@@ -40,14 +47,20 @@ if (all) {
     if (scope && event.target.type === "checkbox") scope.checked = true;
     count();
   });
-  count();
+  whenShown(count);
 }
 
 // Label the submit button with the chosen decision.
 for (const button of document.querySelectorAll("[data-save]")) {
-  button.form.addEventListener("change", (event) => {
-    button.textContent = event.target.dataset.button || button.textContent;
-  });
+  const undecided = button.textContent;
+  const label = () => {
+    // Pressing the button ends the input in a field, which is a change too. WebKit drops the click
+    // if the button's text is replaced before the mouse is released, even with the same text.
+    const text = button.form.querySelector("[data-button]:checked")?.dataset.button ?? undecided;
+    if (button.textContent !== text) button.textContent = text;
+  };
+  button.form.addEventListener("change", label);
+  whenShown(label);
 }
 
 // Show the result of a slow operation in the tab's title.

@@ -192,6 +192,8 @@ func (w *world) testNews(t *testing.T) {
 	const inSight = `(r => r.top >= 0 && r.top < innerHeight)(document.querySelector("[role=alert]").getBoundingClientRect())`
 	require.Eventually(t, func() bool { return eval[bool](t, w.ctx, inSight) }, patience, 20*time.Millisecond)
 	picture(t, w.ctx, "error")
+	require.Empty(t, eval[[]string](t, w.ctx, chosen), "the decision was for another hold")
+	do(t, w.ctx, chromedp.Click(chromedp.CSS("[value=confirm]")))
 	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[data-save]"))
 	require.Contains(t, w.text(t), "ada decided that it happened: “seen in the statement”")
 	r, err := w.worker.Receipt(t.Context(), "b1", "pay")
@@ -206,8 +208,9 @@ func (w *world) testTabs(t *testing.T) {
 		do(t, ctx, chromedp.EmulateViewport(1280, 900), chromedp.Navigate(w.page+"job?id=c1"), chromedp.Click(chromedp.CSS("[value=reject]")), chromedp.SendKeys(chromedp.CSS("textarea"), "not in the book"))
 	}
 	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[data-save]"))
+	do(t, two, chromedp.Click(chromedp.CSS("[value=retry]")))
 	require.EqualValues(t, http.StatusConflict, submit(t, two, "[data-save]"))
-	require.Contains(t, eval[string](t, two, `document.querySelector("main").innerText`), "Nothing was done. The hold has changed")
+	require.Regexp(t, "Nothing was done. The hold has changed.*Rejected by ada", eval[string](t, two, `document.querySelector("main").innerText`))
 }
 
 func (w *world) testCheck(t *testing.T) {
