@@ -91,6 +91,9 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 // Export writes jobs to w as CSV, or as a JSON array of objects. The function each supplies the
 // jobs by calling its argument once for each of them. If hide is true, Export omits everything that
 // comes from the body of a request or response.
+//
+// If each fails before the first job, Export writes nothing. If it fails later, the output ends with
+// a line that says so, because whoever opens the file may never see the error.
 func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) error) error {
 	if asJSON {
 		return exportJSON(w, hide, each)
@@ -98,10 +101,13 @@ func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) err
 	return exportCSV(w, hide, each)
 }
 
+// incomplete returns the last line of an export that has failed.
+func incomplete(err error) string { return "This export is incomplete: " + Line(err.Error(), 300) }
+
 // exportJSON leaves the array unclosed after an error, so that a partial export doesn't parse.
 func exportJSON(w io.Writer, hide bool, each func(func(*Timeline) error) error) error {
 	separator := "[\n"
-	end := "[]\n"
+	hasRows := false
 	err := each(func(t *Timeline) error {
 		text, err := history.Encode(exportRow(t, hide))
 		if err != nil {
@@ -109,31 +115,44 @@ func exportJSON(w io.Writer, hide bool, each func(func(*Timeline) error) error) 
 		}
 		_, err = io.WriteString(w, separator+text)
 		separator = ",\n"
-		end = "\n]\n"
+		hasRows = true
 		return err
 	})
-	if err != nil {
-		return err
-	}
 
-	_, err = io.WriteString(w, end)
+	switch {
+	case err == nil && hasRows:
+		_, err = io.WriteString(w, "\n]\n")
+	case err == nil:
+		_, err = io.WriteString(w, "[]\n")
+	case hasRows:
+		_, _ = io.WriteString(w, "\n"+incomplete(err)+"\n") // The first error is the one to report.
+	}
 	return err
 }
 
 func exportCSV(w io.Writer, hide bool, each func(func(*Timeline) error) error) error {
-	table := csv.NewWriter(w)
+	table := csv.NewWriter(w) // It buffers the header until there are rows, or until Flush.
 	if err := table.Write(columns); err != nil {
 		return err
 	}
 
+	hasRows := false
 	err := each(func(t *Timeline) error {
 		row := exportRow(t, hide)
 		cells := make([]string, len(columns))
 		for i, name := range columns {
 			cells[i] = escapeFormula(row[name])
 		}
+		hasRows = true
 		return table.Write(cells)
 	})
+	if err != nil && !hasRows {
+		return err
+	}
+
+	if err != nil {
+		_ = table.Write([]string{incomplete(err)}) // table.Error reports a failure.
+	}
 	table.Flush()
 	return errors.Join(err, table.Error())
 }

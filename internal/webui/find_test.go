@@ -62,5 +62,4 @@ func TestFindIncomplete(t *testing.T) {
 	require.Contains(t, early, "Atelier Ferrand", "results appear during the search")
 	require.Contains(t, res.Body.String(), "The search is incomplete")
 	require.Contains(t, res.Body.String(), "stopped after 2,100 jobs")
-	require.PanicsWithValue(t, http.ErrAbortHandler, func() { ask(t, d, "/find?text=ferrand&as=csv", nil) })
 }

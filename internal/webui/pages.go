@@ -179,8 +179,7 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	if r.FormValue("as") != "" {
-		srv.download(w, r, strings.ToLower(v.Title), s.Each)
-		return nil
+		return srv.download(w, r, strings.ToLower(v.Title), s.Each)
 	}
 
 	v.Link = "find?" + r.URL.Query().Encode()
@@ -202,14 +201,15 @@ func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
 
 func (srv *server) export(w http.ResponseWriter, r *http.Request) error {
 	q, _, err := srv.query(r)
-	if err == nil {
-		srv.download(w, r, "requests", q.Each)
+	if err != nil {
+		return err
 	}
-	return err
+	return srv.download(w, r, "requests", q.Each)
 }
 
-// download sends jobs as a CSV file, or as JSON if the parameter "as" is "json".
-func (srv *server) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.WorkerStore, func(*explain.Timeline) error) error) {
+// download sends jobs as a CSV file, or as JSON if the parameter "as" is "json". It returns an
+// error only if it hasn't begun the response.
+func (srv *server) download(w http.ResponseWriter, r *http.Request, name string, each func(context.Context, store.WorkerStore, func(*explain.Timeline) error) error) error {
 	format := "csv"
 	contentType := "text/csv; charset=utf-8"
 	if r.FormValue("as") == "json" {
@@ -219,21 +219,37 @@ func (srv *server) download(w http.ResponseWriter, r *http.Request, name string,
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+"."+format+`"`)
 
+	extendDeadline(w)
 	defer srv.acquire(r.Context())()
 	rows := 0
 	err := explain.Export(w, format == "json", srv.HidePayloads, func(write func(*explain.Timeline) error) error {
 		return each(r.Context(), srv.log, func(t *explain.Timeline) error {
 			rows++
+			if rows == 1 {
+				w.WriteHeader(http.StatusOK) // Compressing middleware sets its headers here, but not in Flush.
+			}
 			if rows%1000 == 1 {
 				flush(w)
 			}
 			return write(t)
 		})
 	})
-	if err != nil {
-		srv.Logger.WarnContext(r.Context(), "export aborted", "error", err)
-		panic(http.ErrAbortHandler) // a truncated file must not look complete
+	if err == nil {
+		return nil
 	}
+	if rows == 0 {
+		w.Header().Del("Content-Disposition")
+		return err
+	}
+
+	// Breaking the connection makes the download fail, unless middleware or a proxy hides that, so
+	// the file's last line is sent first. Only net/http's server is sure to recover from the panic.
+	srv.Logger.WarnContext(r.Context(), "export aborted", "error", err)
+	flush(w)
+	if r.Context().Value(http.ServerContextKey) != nil {
+		panic(http.ErrAbortHandler)
+	}
+	return nil
 }
 
 // acquire waits for permission to start a long read, or until ctx is canceled. The console shares
