@@ -7,6 +7,8 @@
 //
 //	http.Handle("/holds/", http.StripPrefix("/holds", console.Handler(w, &console.Options{User: signedIn})))
 //
+// Every router needs that StripPrefix, including those that can mount a handler under a path.
+//
 // The console has no authentication of its own. Put it behind yours, because it displays request
 // bodies and its buttons can cause requests to be sent. Anyone who can reach it can view it. Users
 // for whom [Options.User] returns a name can also run checks and make decisions, and each decision
@@ -16,8 +18,12 @@
 // An outage therefore appears as one group, even if each tenant has its own target, such as
 // bank/tenant-17.
 //
-// The console works without JavaScript and rejects cross-site form submissions. To use it without
-// changing your program, run "intentctl serve".
+// The console rejects cross-site form submissions by itself, and its forms have no CSRF token, so
+// middleware that requires one must exempt it. Without HTTPS, it recognizes its own forms by the
+// headers Host and Origin, which a reverse proxy must then pass on unchanged.
+//
+// The console works without JavaScript. To use it without changing your program, run
+// "intentctl serve".
 package console
 
 import (
