@@ -99,6 +99,9 @@ type Target struct {
 	// although their bytes differ. Set it if a release changes how a body is encoded, which would
 	// otherwise cause [ErrMismatch]. It is always the recorded bytes that are sent. Defaults to
 	// requiring equal requests.
+	//
+	// It is also called if the targets differ, so compare those too. If it accepts another tenant's
+	// request, the call returns that tenant's outcome, and its own request is never sent.
 	Equivalent func(saved, now intent.Intent) bool
 
 	// InDoubt (Worker only) says what to do with an action whose outcome can't be determined.

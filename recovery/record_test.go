@@ -174,6 +174,38 @@ func TestRecordRefuses(t *testing.T) {
 	}
 }
 
+// Two shops have their own accounts and targets, and both have an order 1001. If the second one
+// followed the usual advice, Receipt and Equivalent would give it the first one's receipt.
+func TestMismatchOfTenants(t *testing.T) {
+	log := memstore.New(nil)
+	var sent []string
+	target := intentlog.Target{Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+		sent = append(sent, r.Intent.Target)
+		return &receipt.Receipt{}, nil
+	}}
+	refund := func(job, shop, amount string) error {
+		in := intent.Intent{Target: shop, Payload: []byte(amount)}.WithAction(job, "refund")
+		_, err := recovery.Send(t.Context(), log, in, target, nil)
+		return err
+	}
+	require.NoError(t, refund("order-1001", "shop/a", "5"))
+
+	for _, amount := range []string{"5", "7"} {
+		err := refund("order-1001", "shop/b", amount)
+		require.ErrorIs(t, err, intentlog.ErrMismatch)
+		require.Regexp(t, `"shop/a".*"shop/b".*tenant in the job ID.*is sent again.*don't repeat it.*renamed, set Target.Equivalent`, err.Error())
+	}
+
+	err := refund("order-1001", "shop/a", "7")
+	require.ErrorIs(t, err, intentlog.ErrMismatch)
+	require.NotContains(t, err.Error(), "tenant")
+
+	// The second shop follows the advice, and the first one's message is redelivered.
+	require.NoError(t, refund("b/order-1001", "shop/b", "5"))
+	require.NoError(t, refund("order-1001", "shop/a", "5"))
+	require.Equal(t, []string{"shop/a", "shop/b"}, sent)
+}
+
 func TestRecordSuggestsWithAction(t *testing.T) {
 	refusal := func(in intent.Intent) string {
 		_, err := recovery.Record(t.Context(), memstore.New(nil), in, intentlog.Target{Contract: keys}, nil)

@@ -169,6 +169,45 @@ func TestDoMismatch(t *testing.T) {
 	})
 }
 
+// Another tenant, whose target is "bank", has already used the ID.
+func TestMismatchOfTenants(t *testing.T) {
+	svc := answering(reply(200, "{}"))
+	target := svc.target(receipt.Contract{})
+	st := memstore.New(nil)
+	_, err := open(t, st.Reopen(), "first", target).Do(t.Context(), "order", "charge", pay(1))
+	require.NoError(t, err)
+
+	w := open(t, st.Reopen(), "second", target, func(o *worker.Options) { o.Targets = intentlog.Targets{"bank/b": target} })
+	in := pay(2)
+	in.Target = "bank/b"
+	call := func(bodies ...string) error {
+		return w.Call(t.Context(), "order", "charge", intent.Match(in.Target, "POST /payments"), func(ctx context.Context) error {
+			for _, body := range bodies {
+				if err := send(ctx, w, "POST /payments", body); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+
+	errs := map[string]error{}
+	_, errs["Do"] = w.Do(t.Context(), "order", "charge", in)
+	errs["Enqueue"] = w.Enqueue(t.Context(), "order", "charge", in)
+	errs["Call"] = call("{}")
+	errs["Call with an invalid request"] = call(strings.Repeat("x", intent.MaxPayload+1))
+	errs["Call without a request"] = call()
+	errs["Job"] = w.Job(t.Context(), "order", func(ctx context.Context, j *worker.Job) error {
+		_, err := j.Do(ctx, "charge", in)
+		return err
+	})
+	for method, err := range errs {
+		require.ErrorIs(t, err, intentlog.ErrMismatch, method)
+		require.Regexp(t, `"bank".*"bank/b".*tenant in the job ID.*is sent again`, err.Error(), method)
+	}
+	require.Len(t, svc.received(), 1)
+}
+
 func TestDoAlreadyConfirmed(t *testing.T) {
 	runBubble(t, "invalid_intent", func(t *testing.T) {
 		svc := &fakeService{}

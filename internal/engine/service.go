@@ -188,7 +188,7 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 		return nil
 	}
 	if want.Invalid != nil {
-		return fmt.Errorf("action %q: %w: the new one is invalid (%v); %s", a.ID, intentlog.ErrMismatch, want.Invalid, adviceFor(a))
+		return fmt.Errorf("action %q: %w: the new one is invalid (%v); %s", a.ID, intentlog.ErrMismatch, want.Invalid, adviceFor(a, want))
 	}
 
 	saved, err := a.Request()
@@ -211,15 +211,31 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 	}
 
 	remedy := "if the difference doesn't matter, set Target.Equivalent"
+	if saved.Target != want.Target {
+		remedy = "if the target was only renamed, set Target.Equivalent to accept its old name"
+	}
 	if s != nil && a.Status != history.Rejected && !slices.Equal(httpcall.KeysIn(s.Contract, saved.Header), httpcall.KeysIn(s.Contract, want.Header)) {
 		remedy = "an action keeps its first idempotency key, so pass the same one on every delivery"
 	}
-	return fmt.Errorf("action %q: %w: %s differs; %s; %s", a.ID, intentlog.ErrMismatch, difference, adviceFor(a), remedy)
+	return fmt.Errorf("action %q: %w: %s differs; %s; %s", a.ID, intentlog.ErrMismatch, difference, adviceFor(a, want), remedy)
 }
 
-// adviceFor says what to do after a mismatch with a recorded action. The caller may be trying to
-// pay with another card, so it suggests a new name only if that can't cause a second effect.
-func adviceFor(a *history.Action) string {
+// adviceFor says what to do after a mismatch with a recorded action.
+//
+// If the targets differ, two tenants may each have an order 1001. That cause comes first, because
+// the usual advice would have the second tenant take the first one's receipt, or cancel its action.
+func adviceFor(a *history.Action, want *Request) string {
+	if a.Target() == want.Target {
+		return adviceOnRepeating(a)
+	}
+	return fmt.Sprintf("the recorded action is for target %q, not %q; if it is another tenant's, don't call Receipt or Cancel for it, "+
+		"but put the tenant in the job ID of this and future actions (not of earlier ones, because a job whose ID changes is sent again); "+
+		"otherwise, %s", a.Target(), want.Target, adviceOnRepeating(a))
+}
+
+// adviceOnRepeating says whether a recorded action may be repeated. The caller may be trying to pay
+// with another card, so it suggests a new name only if that can't cause a second effect.
+func adviceOnRepeating(a *history.Action) string {
 	switch {
 	case a.Status == history.Confirmed:
 		return "the recorded request is confirmed, so don't repeat it"

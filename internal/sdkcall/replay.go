@@ -125,6 +125,13 @@ func (c *Call) CheckRecorded(in intent.Intent) error {
 	if in.Target == c.Target && p.Match(recorded) {
 		return nil
 	}
-	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; correct the pattern, or get the recorded outcome from Worker.Receipt",
-		c.Action, intentlog.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target)
+
+	advice := "correct the pattern, or get the recorded outcome from Worker.Receipt"
+	if in.Target != c.Target { // Receipt could return another tenant's outcome.
+		advice = "if the recorded action is another tenant's, don't call Receipt or Cancel for it, " +
+			"but put the tenant in the job ID of this and future actions (not of earlier ones, because a job whose ID changes is sent again); " +
+			"otherwise, " + advice
+	}
+	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; %s",
+		c.Action, intentlog.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target, advice)
 }

@@ -243,6 +243,7 @@ func TestExchanges(t *testing.T) {
 			{request: "POST /plain 1/hook", want: "200 confirmed", contains: "/hidden?code=1 Bearer plain {}", sends: 1},
 			{request: "POST /plain 1/hook", want: "200 confirmed", contains: "/hidden?code=1 Bearer plain {}"},
 			{request: "POST /plain 1/hook", body: `{"a":1}`, want: "409 mismatch"},
+			{request: "POST /tenant%2Fb 1/hook", want: "409 mismatch", contains: "put the tenant in the job ID"},
 			{request: "GET /plain/send 1/get", want: "200 confirmed", sends: 1},
 			{request: "GET /plain/send 1/get", want: "200 confirmed"},
 			{request: "POST /plain/search 1/search", want: "200 confirmed", sends: 1},
