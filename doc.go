@@ -42,6 +42,10 @@
 // By default, the service receives the action's ID, order-1729/charge, as the idempotency key. A
 // job's actions run one at a time: the next one isn't sent until the previous one has an outcome.
 //
+// A job ID must be unique in the log, whatever its actions' targets, so if you have tenants,
+// include the tenant, as in acme/order-1729. Otherwise one tenant can get another's outcome, or
+// cancel its action. An action's key must also be unique in your account at the service.
+//
 // Job IDs and action names may contain the characters A-Z a-z 0-9 . _ : and -, and job IDs may also
 // contain slashes. A job ID can be up to 200 bytes long, and an action name up to 100.
 //

@@ -168,6 +168,9 @@ func newRequest(method, target, path string, body any) Intent {
 
 // WithAction returns a copy of the intent whose Action is job + "/" + name.
 //
+// That ID must be unique in your log, even across targets, and in your account at the service. If
+// you have tenants, include the tenant in job, as in acme/order-1729.
+//
 // job may have up to 200 bytes and name up to 100. Both consist of ASCII letters, digits and the
 // characters . _ : - and job may also contain slashes. Otherwise [Intent.Check] returns an error.
 func (in Intent) WithAction(job, name string) Intent {

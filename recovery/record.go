@@ -63,8 +63,7 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 //
 //   - If the action is already recorded, a [*RecordedError] holds its outcome, even if it
 //     succeeded.
-//   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch]. See
-//     Target.Equivalent.
+//   - If it is recorded with a different request, the error matches [intentlog.ErrMismatch].
 //   - If an earlier action of the job is still open, the error is that action's
 //     [intentlog.HeldError] or [intentlog.PendingError], with Waiting set.
 //   - If the intent is invalid or has expired, the error matches [intentlog.ErrNoEffect].

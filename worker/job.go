@@ -54,8 +54,8 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // The job finishes when no action is open and fn returns nil, an error from [GiveUp], or the
 // [intentlog.RejectedError] or [intentlog.ErrAbandoned] of one of the job's own actions. Later
-// calls return the same result without running fn. After any other error the job is unfinished, and
-// you must call Job again.
+// calls return the same result without running fn, even those for another tenant, so include the
+// tenant in the job ID. After any other error the job is unfinished, and you must call Job again.
 //
 // If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and
 // returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action

@@ -18,9 +18,9 @@ import (
 // your API key in the X-API-Key header.
 //
 // Adyen keeps the idempotency key of a POST for at least 7 days, per company account and region,
-// and replays its response. The keys come from [receipt.UUIDKey], so job IDs must be unique across
-// all programs that use the account. A response with another reference than the request's is held
-// as a conflict.
+// and replays its response. The keys come from [receipt.UUIDKey], so job IDs must be unique not
+// only in your log, but across all programs that use the account. A response with another reference
+// than the request's is held as a conflict.
 //
 // A payment that is Refused or Cancelled is rejected, even though its status is 200, and so is a
 // request that fails with the errorType "validation". An Authorised or PartiallyAuthorised payment
