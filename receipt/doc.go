@@ -12,10 +12,15 @@
 //		HTTP:      receipt.HTTP{FinalStatuses: []int{402}}, // a declined card isn't charged
 //	}
 //
-// The zero Contract is safe with any service. It guarantees nothing, so a request that may have
-// arrived isn't safe to send again. By default, the action (one named request of a job) is instead
-// put on hold, which means that nothing more is sent until an operator has reviewed it. The more a
-// contract declares, the fewer failures need manual review.
+// The zero Contract declares no guarantees, so a request that may have arrived isn't safe to send
+// again. By default, the action (one named request of a job) is instead put on hold, which means
+// that nothing more is sent until an operator has reviewed it. The more a contract declares, the
+// fewer failures need manual review.
+//
+// Even the zero Contract trusts some statuses. It takes a 2xx for a success, and a 401, 407 or 429
+// as proof that the request wasn't processed and can be sent again. A Worker also follows a 307 or
+// 308. If your service reports errors with status 200, set HTTP.ParseResponse, and if it can answer
+// 401, 407 or 429 after doing the work, set HTTP.RetryStatuses.
 //
 // The library trusts the contract, so declare only what the service documents. Package
 // [github.com/intentlog/intentlog/receipt/provider] has built-in contracts for common services, and
