@@ -53,7 +53,8 @@
 // a response's. If the contract can't attribute the object to the action's request, as with the
 // result of an earlier attempt to pay, Report leaves the action unchanged and returns an error that
 // matches [receipt.ReasonUnexpectedResponse]. For Stripe and PayPal, log that error and acknowledge
-// the webhook, because recovery finds the outcome by a retry or by polling.
+// the webhook. Recovery usually finds the outcome by a retry or a lookup. If it can't, as when
+// Stripe keeps replaying a 500, the action needs manual review.
 //
 // [failures that need manual review]: https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#what-will-need-manual-review
 package provider

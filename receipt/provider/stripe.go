@@ -78,8 +78,8 @@ import (
 // Pass an event's data.object to recovery.Report or Worker.Report. Reports are accepted for the
 // requests listed above and for those that create a searchable object. Report returns an error for
 // an event that can't be attributed to the request, such as payment_intent.created, invoice.paid or
-// some payment_intent.payment_failed events. The response, a retry or polling then determines the
-// outcome.
+// some payment_intent.payment_failed events. The action then needs manual review, unless the
+// response, a retry or a lookup determines its outcome.
 //
 // Sources: https://docs.stripe.com/api/idempotent_requests,
 // https://docs.stripe.com/error-low-level, https://docs.stripe.com/error-codes,
