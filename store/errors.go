@@ -32,7 +32,8 @@ var (
 	// ErrTooLarge reports an append that exceeds [MaxEvents] or [MaxDetail].
 	ErrTooLarge = errors.New("append is too large")
 	// ErrCorrupt reports that events are missing, altered or inconsistent. With the stores of this
-	// module, run intentctl verify to find out which jobs are affected.
+	// module, run intentctl verify to find out which jobs are affected. On PostgreSQL, it may name
+	// only the first.
 	ErrCorrupt = errors.New("events are missing or damaged")
 	// ErrLogRegressed reports that the log has lost acknowledged events, for example because it was
 	// replaced by an older copy. A worker that continues with such a log can repeat requests, so

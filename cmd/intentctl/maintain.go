@@ -45,6 +45,7 @@ func verifyCommand(t *tool) *cobra.Command {
 		Use:   "verify",
 		Args:  cobra.NoArgs,
 		Short: "Check every job in the log for damage, and count the jobs by state",
+		Long:  "Check every job in the log for damage, and count the jobs by state.\nOn PostgreSQL, the command stops at the first missing event or bad checksum, so run it again after you have dealt with that job.",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			return t.withLog(ctx, readOnly, func(log store.WorkerStore) error { return verify(ctx, t, log) })
 		}),
