@@ -20,7 +20,8 @@ import (
 
 var (
 	// ErrUnfit reports a table that could lose, hide or misplace events. The error message names
-	// the table, the property that is wrong, and the value that it needs.
+	// the table and what is wrong with it. For a property with the wrong value, it also gives the
+	// value that is needed.
 	ErrUnfit = errors.New("table is unfit for an intent log")
 
 	// ErrNoLeader reports that the coordinator missed the creation of a table, which occasionally
