@@ -63,17 +63,18 @@
 // after any trouble with the disk. Don't use a driver that adds page checksums: if a SQLite shell
 // without them reads the file after a crash, the log can no longer be opened.
 //
-// A small file next to the database counts acknowledged commits. It lets Open and New refuse a
-// database that was replaced by an older copy, or that has lost part of its write-ahead log. After
-// a power cut the count may be a few seconds behind, so it can miss a loss, but it never reports
-// one that didn't happen.
+// A small file next to the database counts the store's acknowledged commits. It lets Open and New
+// refuse a database that was replaced by an older copy, or that has lost part of its write-ahead
+// log. After a power cut the count may be a few seconds behind, so it can miss a loss, but it never
+// reports one that didn't happen. It also leaves out your own transactions, so the loss of an
+// [Enqueue] goes unnoticed unless the store has committed something since.
 //
 // # Files
 //
 // A log in x.db consists of these files:
 //
 //   - x.db, x.db-wal and x.db-shm belong to SQLite.
-//   - x.db-acked holds the count of commits.
+//   - x.db-acked holds the count of the store's commits.
 //   - x.db-worker-… is locked by a running Worker, so that others notice at once if it dies.
 //   - x.db-new exists only while Open is creating the log.
 //

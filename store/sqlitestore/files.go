@@ -201,7 +201,8 @@ func openDB(path string, params ...string) (*sql.DB, error) {
 	return sqlitedriver.Open(uri.String())
 }
 
-// position identifies a log and counts its commits.
+// position identifies a log and counts the store's commits to it. The program's own transactions
+// don't count, even if they enqueue an action.
 //
 // SQLite treats a missing or damaged write-ahead log as a shorter one, and so can lose commits
 // without an error. To detect that, the store also writes its position to x.db-acked after each
