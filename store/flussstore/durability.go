@@ -22,7 +22,8 @@ import (
 // whenever its server is killed.
 //
 // The store can't detect whether the servers' disks are persistent. With Fluss's Helm chart, set
-// tablet.storage.enabled, or a rolling upgrade can empty the log.
+// tablet.storage.enabled, or a rolling upgrade can empty the log. Also raise tablet.storage.size,
+// whose default of 1 GiB is the size of one segment.
 type Durability struct {
 	Replicas int // copies of each record
 	MinISR   int // copies that must have a record before it is acknowledged
