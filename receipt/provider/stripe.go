@@ -328,7 +328,7 @@ func parseStripeObject(r receipt.Request, object []byte) (string, error) {
 	case kind.isIntent():
 		return "", judgeStripeIntent(r, object)
 	case matches(r, payInvoice) && r.Reported && field(object, "status") != "void":
-		return "", errors.New("the invoice doesn't show which payment attempt the event is about; recovery polls for the result")
+		return "", errors.New("the invoice doesn't show which payment attempt the event is about; a retry, a lookup or a manual review will decide")
 	}
 
 	_, err := receipt.ByField("status", kind.outcomes)(r, object)
