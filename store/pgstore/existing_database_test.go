@@ -85,7 +85,7 @@ func TestPrivilegesInSharedSchema(t *testing.T) {
 			install(t, url)
 			assert.Equal(t, before, texts(t, c, privileges, theirs))
 			assert.NotEmpty(t, texts(t, c, ours+`kind = 'function'`, theirs))
-			assert.Empty(t, texts(t, c, ours+`kind = 'function' AND has_function_privilege('public', oid, 'EXECUTE')`, theirs))
+			assert.Equal(t, []string{"barrier()"}, texts(t, c, ours+`kind = 'function' AND has_function_privilege('public', oid, 'EXECUTE')`, theirs))
 			assert.Empty(t, texts(t, c, ours+`kind IN ('r', 'v') AND NOT has_table_privilege('app', oid, 'SELECT')`, theirs))
 			exec(t, strings.Replace(url, "postgres@", "web@", 1), "INSERT INTO orders DEFAULT VALUES")
 

@@ -105,6 +105,106 @@ func TestCommitEveryShape(t *testing.T) {
 	}
 }
 
+// The trigger skips events that look restored. If it took a new one for that, the outcome would be
+// lost without an error.
+func TestEveryAppendQueuesOutcomes(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []struct {
+		alone            int // if set, each append is committed by itself, with this many events
+		bouncer, setBack bool
+	}{{}, {alone: 1}, {alone: 2}, {bouncer: true}, {alone: 2, bouncer: true}, {setBack: true}, {alone: 1, setBack: true}} {
+		ctx := t.Context()
+		s := openEmpty(t, mode.bouncer)
+		count := func(sql string) (n int) {
+			require.NoError(t, s.run(ctx, s.readers, func(r row) error { return r.scan(&n) }, step{sql: sql}))
+			return n
+		}
+		count(`UPDATE {schema}.log SET on_outcome = true RETURNING NULL, 0`)
+
+		commit := func(group []*pending) {
+			for _, p := range group {
+				for i := range p.events {
+					p.events[i].Type = []string{store.ActionConfirmed, store.ActionRejected, store.HoldResolved}[i%3]
+				}
+			}
+			s.commit(ctx, s.writer, group)
+			for _, p := range group {
+				require.NoError(t, p.err)
+			}
+		}
+		for sh := range shape(len(groupStatements)) {
+			before, group := groupOf(sh)
+			commit(before)
+			if mode.setBack { // The server's clock is now behind the events.
+				count(`UPDATE {schema}.open_jobs SET commit_ms = commit_ms + 60000 RETURNING NULL, 0`)
+				count(`UPDATE {schema}.job_events SET commit_ms = commit_ms + 60000 RETURNING NULL, 0`)
+			}
+
+			if mode.alone == 0 {
+				commit(group)
+				continue
+			}
+			for _, p := range group {
+				commit([]*pending{appendOf(p.job, p.guard, p.after, mode.alone, p.index.State)})
+			}
+		}
+
+		require.Positive(t, count(`SELECT NULL, count(*) FROM {schema}.job_events WHERE step > 4`), "%+v", mode)
+		require.Equal(t, count(`SELECT NULL, count(*) FROM {schema}.job_events`), count(`SELECT NULL, count(*) FROM {schema}.undelivered_outcomes`), "%+v", mode)
+	}
+}
+
+// Each statement that stores nothing must still wait for the disk and for a standby, or its answer
+// could come from the old primary of a split brain.
+func TestEveryBarrierWaits(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	url := pgtest.Run(t, &pgtest.Options{Conf: []string{"synchronous_standby_names = 'missing'", "wal_writer_delay = 10s", "autovacuum = off"}}).URL("postgres")
+	require.NoError(t, Migrate(ctx, url+"&synchronous_commit=local", nil))
+	s, err := Open(ctx, url, nil)
+	require.NoError(t, err)
+	defer s.Close()
+
+	commit := func(group ...*pending) {
+		require.NoError(t, s.run(ctx, s.writer, ignore, step{sql: localCommitSQL}, step{groupStatements[shapeOf(group)], groupParams(group)}))
+	}
+
+	statements := []step{{loadSQL, []any{"job"}}, {headSQL, []any{"job"}}, {sql: barrierSQL}}
+	commit(appendOf("job", newJob, store.Head{}, 1, store.Active))
+	for n := 1; n <= 2; n++ {
+		for _, sql := range singleStatements[newJob][n] {
+			statements = append(statements, step{sql, appendOf("job", newJob, store.Head{}, n, store.Active).params()})
+		}
+	}
+	for sh := range shape(len(groupStatements)) {
+		before, group := groupOf(sh)
+		if len(group) > 0 {
+			commit(before...)
+			commit(group...) // From now on, all of them are refused.
+			statements = append(statements, step{groupStatements[sh], groupParams(group)})
+		}
+	}
+
+	admin, err := pgx.Connect(ctx, url)
+	require.NoError(t, err)
+	defer admin.Close(ctx)
+
+	for _, st := range statements {
+		var before string
+		require.NoError(t, admin.QueryRow(ctx, "SELECT pg_current_wal_insert_lsn()::text").Scan(&before))
+		result := make(chan error, 1)
+		go func() { result <- s.run(ctx, s.writer, ignore, st) }()
+
+		var canceled, flushed bool
+		for !canceled && len(result) == 0 {
+			require.NoError(t, admin.QueryRow(ctx, `SELECT count(pg_cancel_backend(pid)) > 0, pg_current_wal_flush_lsn() > $1::text::pg_lsn
+				FROM pg_stat_activity WHERE wait_event = 'SyncRep'`, before).Scan(&canceled, &flushed))
+		}
+		require.ErrorContains(t, <-result, "canceling wait for synchronous replication", st.sql)
+		require.True(t, flushed, st.sql)
+	}
+}
+
 // contents returns the events and the index entry of each job.
 func contents(t *testing.T, log store.WorkerStore) map[string][]any {
 	all := map[string][]any{}

@@ -76,6 +76,7 @@ GRANT INSERT ON {schema}.job_events TO {role};
 GRANT INSERT, UPDATE, DELETE ON {schema}.open_jobs, {schema}.workers, {schema}.undelivered_outcomes TO {role};
 GRANT UPDATE (on_outcome, lost_event) ON {schema}.log TO {role};
 GRANT EXECUTE ON FUNCTION
+  {schema}.barrier(),
   {schema}.enqueue(text, text, text, text, text, text, jsonb, timestamptz),
   {schema}.enqueue(text, text, text, text, text, jsonb, jsonb, timestamptz),
   {schema}.enqueue_request(text, text, text, text, bytea),

@@ -11,6 +11,7 @@ import (
 
 // parts are SQL fragments that [expand] substitutes for placeholders such as {now}.
 var parts = map[string]string{
+	// The trigger queue_outcome has the same expression, and skips an event with an older commit_ms.
 	"now": `(date_part('epoch', statement_timestamp()) * 1000)::bigint`,
 
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,
@@ -31,7 +32,7 @@ var parts = map[string]string{
 	// A read-only transaction commits immediately, even on the old primary of a split brain, so its
 	// result could be stale. This call writes to the WAL, which makes the commit wait for the disk
 	// and for synchronous standbys. Only then can the result be trusted.
-	"barrier": `pg_logical_emit_message(true, 'intentlog', '')`,
+	"barrier": `{schema}.barrier()`,
 }
 
 // settings are the session settings of the store's connections. Most scans are disabled because

@@ -150,8 +150,6 @@ func dumpPostgres(t *testing.T) (dump string) {
 		UPDATE intentlog.log SET deleted_ms = %[1]d`, epoch.UnixMilli()))
 	require.NoError(t, err)
 
-	// In alphabetical order, the events come before the row in log that makes a trigger queue
-	// outcomes.
 	dump = "DELETE FROM intentlog.log;\n"
 	for _, table := range texts(t, db, "SELECT tablename FROM pg_tables WHERE schemaname = 'intentlog' ORDER BY 1") {
 		columns := texts(t, db, "SELECT column_name FROM information_schema.columns WHERE table_schema = 'intentlog' AND table_name = $1 ORDER BY ordinal_position", table)

@@ -91,5 +91,27 @@ BEGIN
 END
 $plpgsql$;
 -- +goose StatementEnd
+-- A restore of the data alone inserts old events, whose outcomes were delivered long ago or are in
+-- the restored queue. An append's commit_ms is never older than its statement. The expression here
+-- must be the one that appends use, because with other rounding it would skip new outcomes.
 CREATE TRIGGER queue_outcome AFTER INSERT ON intentlog.job_events FOR EACH ROW
-WHEN (NEW.event_type IN ('ACTION_CONFIRMED', 'ACTION_REJECTED', 'HOLD_RESOLVED')) EXECUTE FUNCTION intentlog.queue_outcome();
+WHEN (NEW.event_type IN ('ACTION_CONFIRMED', 'ACTION_REJECTED', 'HOLD_RESOLVED')
+  AND NEW.commit_ms >= (date_part('epoch', statement_timestamp()) * 1000)::bigint)
+EXECUTE FUNCTION intentlog.queue_outcome();
+
+-- barrier writes to the WAL, so that its transaction's commit waits for the disk and for synchronous
+-- standbys. It changes nothing, and roles that only read the log need it too.
+--
+-- A message reaches readers of logical decoding whichever tables they have asked for, and some of
+-- them fail on it. So it is rolled back, which leaves it in the WAL but hides it from them.
+-- +goose StatementBegin
+CREATE FUNCTION intentlog.barrier() RETURNS boolean LANGUAGE plpgsql AS $plpgsql$
+BEGIN
+  PERFORM pg_catalog.pg_logical_emit_message(true, 'barrier', '');
+  RAISE SQLSTATE 'IL000';
+EXCEPTION WHEN SQLSTATE 'IL000' THEN -- Any other error means that nothing was written.
+  RETURN true;
+END
+$plpgsql$;
+-- +goose StatementEnd
+GRANT EXECUTE ON FUNCTION intentlog.barrier() TO PUBLIC;
