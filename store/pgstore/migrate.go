@@ -98,6 +98,10 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 //
 // Call it when you deploy, as a user who may create tables; workers don't need that privilege. It
 // is safe to call repeatedly, and concurrent calls run one at a time.
+//
+// Also call it after restoring a dump without its privileges (--no-acl), as the owner and with Role
+// set. Such a restore lets every role that can use the schema enqueue requests. Migrate revokes
+// PUBLIC's right to do so, and fails if it can't. Grant enqueue again to other roles that need it.
 func Migrate(ctx context.Context, url string, opts *MigrateOptions) error {
 	var o MigrateOptions
 	if opts != nil {
@@ -141,12 +145,60 @@ func migrate(ctx context.Context, url string, o *MigrateOptions) (err error) {
 				return fmt.Errorf("%s: %w", m.Name, err)
 			}
 		}
+		if err := revokePublic(ctx, tx, o.Schema); err != nil {
+			return err
+		}
+
 		if o.Role == "" {
 			return nil
 		}
 		_, err = tx.Exec(ctx, Grants(o.Schema, o.Role, o.Delete), pgx.QueryExecModeSimpleProtocol)
 		return err
 	})
+}
+
+// ownerFunctions are the functions that run with the rights of their owner.
+var ownerFunctions = []string{
+	"{schema}.enqueue(text, text, text, text, text, text, jsonb, timestamptz)",
+	"{schema}.enqueue(text, text, text, text, text, jsonb, jsonb, timestamptz)",
+	"{schema}.lock_last_event(text)",
+	"{schema}.name_last_event()",
+}
+
+// revokePublic repeats what the migrations do for ownerFunctions. A restore without privileges gives
+// PUBLIC its default right to call them, and the program would then send a read-only role's requests.
+//
+// It checks before it revokes, so that a user other than the owner can still migrate a log that is up
+// to date. And it checks afterward, because that user's REVOKE would only draw a warning.
+func revokePublic(ctx context.Context, tx pgx.Tx, schema string) error {
+	for _, function := range ownerFunctions {
+		function = qualify(function, schema)
+		isPublic := func() (yes bool, err error) {
+			err = tx.QueryRow(ctx, "SELECT coalesce(has_function_privilege('public', to_regprocedure($1), 'EXECUTE'), false)", function).Scan(&yes)
+			return yes, err
+		}
+
+		wasPublic, err := isPublic()
+		if err != nil {
+			return err
+		}
+		if !wasPublic {
+			continue
+		}
+
+		if _, err := tx.Exec(ctx, "REVOKE ALL ON FUNCTION "+function+" FROM PUBLIC"); err != nil {
+			return err
+		}
+		stillPublic, err := isPublic()
+		if err != nil {
+			return err
+		}
+		if stillPublic {
+			return fmt.Errorf("every role may call %s, as after a restore with --no-acl, and this user can't revoke that: "+
+				"migrate as the function's owner, with MigrateOptions.Role or intentctl migrate --role", function)
+		}
+	}
+	return nil
 }
 
 // applied returns the number of migrations that have been applied. An existing schema counts as the
@@ -161,9 +213,14 @@ func applied(ctx context.Context, tx pgx.Tx, schema string) (n int, err error) {
 	if err := tx.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL", qualify("{schema}.log", schema)).Scan(&there); err != nil || !there {
 		return n, err
 	}
-	err = tx.QueryRow(ctx, qualify("SELECT version FROM {schema}.log", schema)).Scan(&n)
-	if errors.Is(err, pgx.ErrNoRows) {
+
+	rows, _ := tx.Query(ctx, qualify("SELECT version FROM {schema}.log", schema)) // rows has the error
+	n, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[int])
+	switch {
+	case errors.Is(err, pgx.ErrNoRows):
 		return 0, emptiedError(schema)
+	case errors.Is(err, pgx.ErrTooManyRows):
+		return 0, mergedError(schema)
 	}
 	return n, err
 }

@@ -65,7 +65,8 @@ var (
 //
 // Open never changes the schema, so call [Migrate] first. Its errors include:
 //
-//   - [store.ErrNotFound] if the database contains no log, or its tables have been emptied.
+//   - [store.ErrNotFound] if the database contains no log, if its tables have been emptied, or if
+//     another log's rows have been copied into them.
 //   - [store.ErrVersion] if the log needs a migration, or a newer version of this package.
 //   - [store.ErrReadOnly] if the server is a standby.
 //   - [store.ErrNotDurableEnough] if the server doesn't sync commits, or doesn't meet
