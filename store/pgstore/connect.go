@@ -94,13 +94,14 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 		}
 	}
 
+	const cardinalityViolation = "21000"
 	ses := sessionOf(c.PgConn())
 	err := c.QueryRow(ctx, expand(checkServerSQL, s.opts.Schema), jobs, steps, events, times).Scan(&id.logID, &lostEvent, &version, &needed, &id.table,
 		&standby, &ses.server, &isolated, &replicationRole, &server, &missing)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return emptiedError(s.opts.Schema)
-	case isMerged(err):
+	case hasCode(err, cardinalityViolation): // from the subquery in {server}
 		return mergedError(s.opts.Schema)
 	case err != nil:
 		return denied(notFound(err))
@@ -221,21 +222,14 @@ func emptiedError(schema string) error {
 		store.ErrNotFound, qualify("{schema}.log", schema), qualify("DROP SCHEMA {schema} CASCADE", schema))
 }
 
-// isMerged reports whether a statement of the store has failed because the table log has several
-// rows. All of its other subqueries select by a primary key.
-func isMerged(err error) bool {
-	const cardinalityViolation = "21000"
-	return hasCode(err, cardinalityViolation)
-}
-
 // mergedError returns the error for a database that was migrated, and then got another log's rows.
 //
 // Deleting one row of log isn't enough. If a program has already used the new log, the two may have
 // a job ID in common. The copy of all events then fails, while that of this row succeeds.
 func mergedError(schema string) error {
 	return fmt.Errorf("%w: table %s has several rows, as when a log's data is copied into a database that was already migrated; "+
-		"don't just delete a row, because the copy of the events may have failed: stop all workers, note any jobs that ran only in this database, "+
-		"empty all of the log's tables, restore the rows in one transaction, run intentctl restored, and don't redeliver the jobs that you noted",
+		"don't just delete a row, because the copy of the events may have failed: stop all workers, note any jobs that ran only in this database (see the view jobs), "+
+		"empty all of the log's tables, restore just those tables in one transaction, run intentctl restored, and don't redeliver the jobs that you noted",
 		store.ErrNotFound, qualify("{schema}.log", schema))
 }
 

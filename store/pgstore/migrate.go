@@ -99,9 +99,9 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 // Call it when you deploy, as a user who may create tables; workers don't need that privilege. It
 // is safe to call repeatedly, and concurrent calls run one at a time.
 //
-// Also call it after restoring a dump without its privileges (--no-acl), as the owner and with Role
-// set. Such a restore lets every role that can use the schema enqueue requests. Migrate revokes
-// PUBLIC's right to do so, and fails if it can't. Grant enqueue again to other roles that need it.
+// Each call revokes any right of PUBLIC to the SQL function enqueue, and fails if it can't. A
+// restore with --no-acl gives PUBLIC that right, so call Migrate afterward, as the owner and with
+// your usual options. Then repeat your own grants to other roles.
 func Migrate(ctx context.Context, url string, opts *MigrateOptions) error {
 	var o MigrateOptions
 	if opts != nil {
@@ -165,11 +165,12 @@ var ownerFunctions = []string{
 	"{schema}.name_last_event()",
 }
 
-// revokePublic repeats what the migrations do for ownerFunctions. A restore without privileges gives
-// PUBLIC its default right to call them, and the program would then send a read-only role's requests.
+// revokePublic repeats what the migrations do for ownerFunctions. A restore without privileges
+// gives PUBLIC its default right to call them, and the program would then send a read-only role's
+// requests.
 //
-// It checks before it revokes, so that a user other than the owner can still migrate a log that is up
-// to date. And it checks afterward, because that user's REVOKE would only draw a warning.
+// It checks before it revokes, so that a user other than the owner can still migrate a log that is
+// up to date. And it checks afterward, because that user's REVOKE would only draw a warning.
 func revokePublic(ctx context.Context, tx pgx.Tx, schema string) error {
 	for _, function := range ownerFunctions {
 		function = qualify(function, schema)

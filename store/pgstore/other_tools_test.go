@@ -160,22 +160,22 @@ func TestDataCopiedIntoMigratedLog(t *testing.T) {
 	for _, url := range []string{from, to} {
 		require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
 		pay(t, url, nil, "both")
+		exec(t, url, "CREATE TABLE orders (id int PRIMARY KEY)")
 	}
+	exec(t, from, "INSERT INTO orders VALUES (1)")
 	pay(t, from, nil, "old")
 	file := dump(t, from)
-	running := open(t, to, pgstore.DefaultSchema)
-	put(t, running, "connected", store.Head{}, 1, store.Ended)
 
 	require.ErrorContains(t, tool(t, "pg_restore", "--data-only", "--dbname="+to, file), "job_events_pkey")
 	_, openErr := pgstore.Open(t.Context(), to, nil)
-	for _, err := range []error{openErr, pgstore.Migrate(t.Context(), to, nil), add(t.Context(), running, "job", store.Head{})} {
+	for _, err := range []error{openErr, pgstore.Migrate(t.Context(), to, nil)} {
 		require.ErrorIs(t, err, store.ErrNotFound)
 		require.ErrorContains(t, err, `table "intentlog".log has several rows`)
-		require.ErrorContains(t, err, "empty all of the log's tables, restore the rows in one transaction, run intentctl restored")
+		require.ErrorContains(t, err, "empty all of the log's tables, restore just those tables in one transaction, run intentctl restored")
 	}
 
 	exec(t, to, strings.ReplaceAll("TRUNCATE @.log, @.job_events, @.open_jobs, @.workers, @.undelivered_outcomes", "@", pgstore.DefaultSchema))
-	require.NoError(t, tool(t, "pg_restore", "--data-only", "--single-transaction", "--dbname="+to, file))
+	require.NoError(t, tool(t, "pg_restore", "--data-only", "--schema=intentlog", "--single-transaction", "--dbname="+to, file))
 	_, err := recovery.Receipt(t.Context(), open(t, to, pgstore.DefaultSchema), "old", "pay")
 	require.NoError(t, err)
 }

@@ -154,8 +154,6 @@ func (s *Store) runOn(ctx context.Context, c *pgxpool.Conn, fn func(row) error, 
 	case isReadOnly(err):
 		s.resetPools()
 		return err
-	case isMerged(err):
-		return mergedError(s.opts.Schema)
 	case err != nil:
 		return denied(err)
 	case ses.warning != nil:

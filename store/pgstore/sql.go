@@ -11,7 +11,8 @@ import (
 
 // parts are SQL fragments that [expand] substitutes for placeholders such as {now}.
 var parts = map[string]string{
-	// The trigger queue_outcome has the same expression, and skips an event with an older commit_ms.
+	// The trigger queue_outcome has the same expression, and skips an event with an older
+	// commit_ms.
 	"now": `(date_part('epoch', statement_timestamp()) * 1000)::bigint`,
 
 	"event": `job_id, step, event_id, attempt, event_type, action_id, payload_digest, emitted_at_ms, detail, checksum, commit_ms`,

@@ -99,11 +99,12 @@ WHEN (NEW.event_type IN ('ACTION_CONFIRMED', 'ACTION_REJECTED', 'HOLD_RESOLVED')
   AND NEW.commit_ms >= (date_part('epoch', statement_timestamp()) * 1000)::bigint)
 EXECUTE FUNCTION intentlog.queue_outcome();
 
--- barrier writes to the WAL, so that its transaction's commit waits for the disk and for synchronous
--- standbys. It changes nothing, and roles that only read the log need it too.
+-- barrier writes to the WAL, so that its transaction's commit waits for the disk and for
+-- synchronous standbys. It changes nothing, and roles that only read the log need it too.
 --
 -- A message reaches readers of logical decoding whichever tables they have asked for, and some of
--- them fail on it. So it is rolled back, which leaves it in the WAL but hides it from them.
+-- them fail on it. So it is rolled back, which leaves it in the WAL. Only a reader that streams
+-- unfinished transactions may still see it, followed by the rollback.
 -- +goose StatementBegin
 CREATE FUNCTION intentlog.barrier() RETURNS boolean LANGUAGE plpgsql AS $plpgsql$
 BEGIN
