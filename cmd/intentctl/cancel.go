@@ -35,7 +35,8 @@ func cancelCommand(t *tool) *cobra.Command {
 		Args:  cobra.MaximumNArgs(2),
 		Short: "Cancel requests that haven't reached their service",
 		Long: `Cancel one action, or all open actions of a job, so that they are never sent. This can't be undone.
-The command fails if a request may already have reached the service.
+The command fails if a request may already have reached the service, or if it repeats an earlier
+cancellation word for word although the job has recorded an action since.
 
 To withdraw a batch, select its requests with a filter such as --target. The command first does a dry
 run and shows how many match. To cancel them, run it again with the --count and --until that it
@@ -100,12 +101,13 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 		return fmt.Errorf("action %q: %w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", actions[i].ID, intentlog.ErrTooLate)
 	}
 
-	// A command from the shell's history would cancel what the program has recorded since, such as a
-	// refund. One that has failed halfway can still be run again.
+	// A command from the shell's history would cancel what the program has recorded since, such as
+	// a refund. One that has failed halfway can still be run again.
+	command := history.Resolution{Decision: explain.Cancel, By: c.by, Reason: c.why}
 	newest := actions[len(actions)-1]
 	for i := range all {
 		d := explain.Cancellation(&all[i])
-		if d.SameAs(history.Resolution{Decision: explain.Cancel, By: c.by, Reason: c.why}) && newest.Status.Open() && newest.RequestedMS > d.At.UnixMilli() {
+		if d.SameAs(command) && newest.Status.Open() && newest.RequestedMS > d.At.UnixMilli() {
 			return repeatedError(args[0], args[0], d)
 		}
 	}

@@ -26,8 +26,8 @@ import (
 
 const byUsage = "your name, to record in the log"
 
-// mayBeSaved follows the news that the holds of a dry run have changed. A new dry run could show the
-// same number of requests, although they are the jobs' next ones.
+// mayBeSaved follows the news that the holds of a dry run have changed. A new dry run could show
+// the same number of requests, although they are the jobs' next ones.
 const mayBeSaved = "if this command has run before, its decisions may be saved already: see intentctl find --decided 24h"
 
 // resolver implements the confirm, reject and retry commands.

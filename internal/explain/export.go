@@ -92,8 +92,8 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 // jobs by calling its argument once for each of them. If hide is true, Export omits everything that
 // comes from the body of a request or response.
 //
-// If each fails before the first job, Export writes nothing. If it fails later, the output ends with
-// a line that says so, because whoever opens the file may never see the error.
+// If each fails before the first job, Export writes nothing. If it fails later, the output ends
+// with a line that says so, because whoever opens the file may never see the error.
 func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) error) error {
 	if asJSON {
 		return exportJSON(w, hide, each)

@@ -142,8 +142,8 @@ func (srv *server) decide(w http.ResponseWriter, r *http.Request, f form) error 
 	return nil
 }
 
-// withdraw cancels an action or gives up a job. Both also succeed if there is nothing left to do, so
-// withdraw reads the job to find out whether this form's decision is the one that was saved.
+// withdraw cancels an action or gives up a job. Both also succeed if there is nothing left to do,
+// so withdraw reads the job to find out whether this form's decision is the one that was saved.
 func (srv *server) withdraw(ctx context.Context, f form) error {
 	before, err := explain.Find(ctx, srv.log, f.Job)
 	if err == nil && f.isWithdrawn(before) {
@@ -218,8 +218,8 @@ func (srv *server) noteReadError(ctx context.Context, f *form, err error) {
 
 // applyToList applies a decision or a check to the selected holds of a list, or to all of them.
 func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) error {
-	// After a typo, the next page keeps the time of a whole list, so the comparison can wait. But it
-	// would silently drop any selected holds that have changed, so those are compared now.
+	// After a typo, the next page keeps the time of a whole list, so the comparison can wait. But
+	// it would silently drop any selected holds that have changed, so those are compared now.
 	f.validateScope()
 	if f.Error != "" && f.Scope == scopeAll {
 		return srv.list(w, r, f)

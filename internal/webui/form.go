@@ -102,8 +102,8 @@ func (f form) recorded(t *explain.Timeline) *explain.Decision {
 	return nil
 }
 
-// isWithdrawn reports whether the action to cancel, or the job to give up, has already ended without
-// success, for whatever reason.
+// isWithdrawn reports whether the action to cancel, or the job to give up, has already ended
+// without success, for whatever reason.
 func (f form) isWithdrawn(t *explain.Timeline) bool {
 	if name, cancels := f.canceledAction(); cancels {
 		a := t.Job.Action(ids.Action(t.ID, name))

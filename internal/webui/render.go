@@ -59,8 +59,8 @@ func flush(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).Flush()
 }
 
-// extendDeadline keeps the server's WriteTimeout from cutting off a slow response, if w allows that.
-// Call it before the slow work, because a deadline that has passed can't be extended.
+// extendDeadline keeps the server's WriteTimeout from cutting off a slow response, if w allows
+// that. Call it before the slow work, because a deadline that has passed can't be extended.
 func extendDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(5 * time.Minute))
 }

@@ -343,7 +343,8 @@ func TestDecideListAfterRestore(t *testing.T) {
 	}
 }
 
-// Workers renew the holds while the operator types. That matters only if a request may have arrived.
+// Workers renew the holds while the operator types. That matters only if a request may have
+// arrived.
 func TestDecideListDuringOutage(t *testing.T) {
 	for result, want := range map[error]string{receipt.ErrUnprocessed: "1 decision saved</h1>", io.ErrUnexpectedEOF: "0 are unchanged"} {
 		withBank(t, func(t *testing.T, b *bank) {

@@ -182,8 +182,9 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 
 	v.offerChoices(l.Jobs, rows)
 
-	// A decision for the whole list that comes back with an error still refers to the holds that the
-	// operator saw when they chose it. With this page's time, it would carry over to newer ones.
+	// A decision for the whole list that comes back with an error still refers to the holds that
+	// the operator saw when they chose it. With this page's time, it would carry over to newer
+	// ones.
 	v.Shown = v.Count
 	if f := v.Form; f.Scope == scopeAll && f.Error != "" && !f.outdated {
 		v.Shown = f.shown
