@@ -219,7 +219,7 @@ func (srv *server) download(w http.ResponseWriter, r *http.Request, name string,
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+"."+format+`"`)
 
-	extendDeadline(w)
+	liftDeadline(w)
 	defer srv.acquire(r.Context())()
 	rows := 0
 	err := explain.Export(w, format == "json", srv.HidePayloads, func(write func(*explain.Timeline) error) error {

@@ -55,14 +55,15 @@ func (srv *server) withProgress(w http.ResponseWriter, work func(report func(pro
 
 // flush sends buffered output to the browser. If w can't flush, the page arrives all at once.
 func flush(w http.ResponseWriter) {
-	extendDeadline(w)
-	_ = http.NewResponseController(w).Flush()
+	control := http.NewResponseController(w)
+	_ = control.SetWriteDeadline(time.Now().Add(5 * time.Minute)) // the server's WriteTimeout would cut off the result
+	_ = control.Flush()
 }
 
-// extendDeadline keeps the server's WriteTimeout from cutting off a slow response, if w allows
-// that. Call it before the slow work, because a deadline that has passed can't be extended.
-func extendDeadline(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(5 * time.Minute))
+// liftDeadline keeps the server's WriteTimeout from cutting off a response that begins late, if w
+// allows that. Call it before the slow work, because a deadline that has passed can't be extended.
+func liftDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 }
 
 // redirect sends the browser to a relative URL. It avoids http.Redirect, which would make the URL

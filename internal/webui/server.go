@@ -125,7 +125,7 @@ func (srv *server) forOperators(serve func(http.ResponseWriter, *http.Request, f
 
 		// A check or a retry can take longer than the server's WriteTimeout. The connection would
 		// then be closed without an answer, and Chromium would submit the form again.
-		extendDeadline(w)
+		liftDeadline(w)
 		return serve(w, r, formOf(r, user))
 	})
 }
