@@ -108,7 +108,7 @@ func (c *canceler) cancelNamed(ctx context.Context, log store.WorkerStore, args 
 	for i := range all {
 		d := explain.Cancellation(&all[i])
 		if d.SameAs(command) && newest.Status.Open() && newest.RequestedMS > d.At.UnixMilli() {
-			return repeatedError(args[0], args[0], d)
+			return repeatedError(args[0], args[0], command, d)
 		}
 	}
 

@@ -88,7 +88,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 	}
 	s, err := r.holds(ctx, log, r.resolution, args, &r.approval)
 	if errors.Is(err, errNoMatch) && r.count > 0 {
-		return fmt.Errorf("%w\n%s", err, mayBeSaved)
+		return errors.New("no hold from the dry run matches now: intentctl list shows what is on hold\n" + mayBeSaved)
 	}
 	if err != nil {
 		return err

@@ -141,7 +141,7 @@ func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selecti
 	// A command from the shell's history would decide a hold that the operator has never seen: the
 	// job's next request, or the same request after its retry has failed too.
 	if last := t.LastDecision(name); !isHoldID && last.SameAs(r) {
-		return repeatedError(name, t.ID, last)
+		return repeatedError(name, t.ID, r, last)
 	}
 
 	s.Add(t, c)

@@ -41,7 +41,7 @@ func TestSameWordsForAnotherHold(t *testing.T) {
 		m.send(receipt.ReasonTransport, orders...)
 
 		// A forgotten reference belongs to the first request. One refusal stops the whole command.
-		m.run(t.Context(), exitFailure, "confirm order-0 --reference tx_7"+signature)
+		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-0 --reference tx_7"+signature), "not with the ID that you typed")
 		m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature)
 
 		hold := regexp.MustCompile(`intentctl confirm (\S+)`).FindStringSubmatch(m.run(t.Context(), exitOK, "trace order-0"))[1]

@@ -60,19 +60,20 @@ func (t *Timeline) LastDecision(id string) *Decision {
 }
 
 // DecisionAfter returns the decision that an operator made about a hold, or about one that has
-// replaced it. It returns nil if there is none.
+// replaced it, or else the cancellation of its action. It returns nil if there is neither.
 func (t *Timeline) DecisionAfter(hold string) *Decision {
 	held := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.EventID == hold })
 	if held < 0 {
 		return nil
 	}
 
+	action := t.Records[held].ActionID
 	for i := held; i < len(t.Records); i++ {
-		if d := decisionOf(&t.Records[i]); d != nil && d.action == t.Records[held].ActionID {
+		if d := decisionOf(&t.Records[i]); d != nil && d.action == action {
 			return d.withHold(t.Records)
 		}
 	}
-	return nil
+	return Cancellation(t.Job.Action(action))
 }
 
 // Cancellation returns the decision that canceled an action, or nil. a may be nil. If the program
@@ -85,14 +86,19 @@ func Cancellation(a *history.Action) *Decision {
 	return &Decision{Resolution: r, At: time.UnixMilli(a.SettledMS).UTC(), action: a.ID}
 }
 
-// GivingUp returns the decision that gave up the job, or nil. If the program gave it up, the
-// decision may have no name.
+// GivingUp returns the decision that gave up the job, or nil. If the job's own code gave it up, the
+// decision has no name and no reason, because the code's error counts as payload.
 func (t *Timeline) GivingUp() *Decision {
 	end := t.Job.End
 	if !end.GivenUp {
 		return nil
 	}
-	return &Decision{Resolution: history.Resolution{Decision: GiveUp, By: end.By, Reason: end.Message}, At: t.finishedAt().UTC()}
+
+	d := &Decision{Resolution: history.Resolution{Decision: GiveUp, By: end.By}, At: t.finishedAt().UTC()}
+	if end.By != "" {
+		d.Reason = end.Message
+	}
+	return d
 }
 
 // SameAs reports whether r is the same decision, by the same operator and for the same reason.
@@ -102,6 +108,15 @@ func (t *Timeline) GivingUp() *Decision {
 // still means the request that they decided before.
 func (d *Decision) SameAs(r history.Resolution) bool {
 	return d != nil && d.Decision == r.Decision && d.By == r.By && d.Reason == r.Reason
+}
+
+// AlreadySaved returns a phrase for r, which is the same decision as d, that says how much of it is
+// in the log.
+func (d *Decision) AlreadySaved(r history.Resolution) string {
+	if r.Reference != "" && r.Reference != d.Reference {
+		return "already saved, but not with the ID that you typed"
+	}
+	return "already saved"
 }
 
 // withHold returns a copy of d that takes into account the hold that it resolved, which is among
@@ -127,7 +142,12 @@ func (d *Decision) String() string {
 	if d.closesDuplicate {
 		verb = "Hold closed"
 	}
-	return verb + " by " + cmp.Or(Line(d.By, 100), "the program") + ", " + d.At.Format("2 January 15:04 UTC") + ": “" + Line(d.Reason, 200) + "”"
+
+	text := verb + " by " + cmp.Or(Line(d.By, 100), "the program") + ", " + d.At.Format("2 January 15:04 UTC")
+	if d.Reason == "" {
+		return text
+	}
+	return text + ": “" + Line(d.Reason, 200) + "”"
 }
 
 // IfWrong says what to do if the decision turns out to be wrong.
