@@ -35,8 +35,9 @@ type Query struct {
 	// [Query.Unsent] omit whatever didn't match then, since the operator hasn't seen it.
 	Seen time.Time
 
-	// NotSentSince also omits a hold if another of its requests may have arrived since Seen.
-	NotSentSince bool
+	// OmitResent also omits a hold if its request was sent again since Seen, to a service that
+	// isn't known to detect duplicates.
+	OmitResent bool
 
 	onlyTarget string // if set, the one target that Target is known to select, so that the store can filter by it
 }
@@ -276,7 +277,9 @@ func (q Query) wasSeen(t *Timeline) bool {
 		return false
 	case old.HoldID == a.HoldID:
 		return true
-	case a.Contradiction != nil, q.NotSentSince && a.Requests() > old.Requests():
+	case a.Contradiction != nil:
+		return false
+	case q.OmitResent && a.Requests() > old.Requests() && CaseOf(t).Risk != "":
 		return false
 	}
 	return old.Hold.Reason == a.Hold.Reason && q.matchesFailure(then.Failure())

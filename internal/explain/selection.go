@@ -155,7 +155,7 @@ func (t *Tally) String() string {
 
 // MayBeSaved qualifies the news that a bulk decision has found its holds changed. After a double
 // click, the operator sees only the answer to the second one.
-const MayBeSaved = "If it was submitted twice, the decision may already be saved."
+const MayBeSaved = "The decision may already be saved, if you submitted it twice."
 
 // Notes explains why any holds were left unchanged, and what happens next.
 func (t *Tally) Notes() (notes []string) {

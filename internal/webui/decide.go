@@ -237,7 +237,7 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		s, err = q.Select(r.Context(), srv.log, f.Decision)
 	default:
 		q.Seen = time.UnixMilli(f.until)
-		q.NotSentSince = true
+		q.OmitResent = true
 		s, err = q.Select(r.Context(), srv.log, f.Decision)
 	}
 	if err != nil {

@@ -214,7 +214,7 @@ func (f *form) refuseOutdated(unchanged int) {
 	f.status = http.StatusUnprocessableEntity
 	f.Field = "scope"
 	f.Error = "You saw " + explain.Requests(f.expected()) + ", and " + explain.Count(unchanged, "is", "are") + " unchanged. " +
-		explain.MayBeSaved + " Nothing new was saved. Look under “Decisions”, and review the list before you decide again."
+		"This attempt had no effect. " + explain.MayBeSaved + " Look under “Decisions”, and review the list before you decide again."
 }
 
 // explainRefusal corrects the answer to a single decision that wasn't saved, given the job as the
@@ -232,11 +232,7 @@ func (f *form) explainRefusal(t *explain.Timeline) {
 	isReplaced := len(f.Holds) == 1 && (c == nil || c.ID != f.Holds[0])
 	switch d := f.recorded(t); {
 	case d.SameAs(f.resolution()):
-		notice := "This decision was already saved. "
-		if f.Reference != "" && f.Reference != d.Reference {
-			notice = "This decision was already saved, but not with the ID that you typed. "
-		}
-		*f = form{Notice: notice + d.String()}
+		*f = form{Notice: "This decision was " + d.AlreadySaved(f.resolution()) + ". " + d.String()}
 	case d != nil:
 		f.Error = ""
 		f.refuse(http.StatusConflict, "decision", f.changed()+d.String()+". Review the job.")

@@ -2,6 +2,7 @@ package webui_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -43,11 +44,13 @@ func withBank(t *testing.T, test func(*testing.T, *bank)) {
 				b.payments++
 				return nil, b.result
 			}
+			absent := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
 
 			var err error
 			b.worker, err = worker.Open(t.Context(), memstore.New(nil), &worker.Options{Targets: intentlog.Targets{
 				"bank":  {Send: pay, MaxSends: 1, BreakerThreshold: -1, Parallel: 1},
 				"cards": {Send: pay, MaxSends: 1, BreakerThreshold: -1, Contract: receipt.Contract{KeyTTL: 24 * time.Hour}},
+				"post":  {Send: pay, MaxSends: 1, BreakerThreshold: -1, Contract: receipt.Contract{Lookup: absent, SettlesWithin: 30 * time.Second}},
 			}})
 			require.NoError(t, err)
 			defer b.worker.Close()
@@ -259,6 +262,26 @@ func TestWithdrawTwice(t *testing.T) {
 	}
 }
 
+func TestDecideAfterCancellation(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		b.result = receipt.ErrUnprocessed
+		b.hold("j")
+		_, page := b.ask("/job?id=j", nil)
+		require.NoError(t, b.worker.Cancel(t.Context(), "j", "pay", intentlog.Cancellation{By: "bob", Why: "late"}))
+		_, page = b.ask("/decide", formOf(page, "decision", "confirm"))
+		require.Regexp(t, "Nothing was done.*Canceled by bob", page)
+	})
+}
+
+func TestRefusalHidesProgramsError(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		require.Error(t, b.worker.Job(t.Context(), "j", func(context.Context, *worker.Job) error { return worker.GiveUp(errors.New("Okafor's card")) }))
+		_, page := askWith(t, b.console, webui.Options{HidePayloads: true}, "/decide", formOf("", "id", "j", "decision", "give-up"))
+		require.Contains(t, page, "Given up by the program")
+		require.NotContains(t, page, "Okafor")
+	})
+}
+
 func TestDecideListTwice(t *testing.T) {
 	for _, scope := range []string{"all", "selected"} {
 		withBank(t, func(t *testing.T, b *bank) {
@@ -269,7 +292,7 @@ func TestDecideListTwice(t *testing.T) {
 
 			for range 2 { // The list is empty, and then has the new hold.
 				_, page = b.ask("/decide", form)
-				require.Contains(t, page, "the decision may already be saved")
+				require.Contains(t, page, "The decision may already be saved")
 				require.NotContains(t, page, "Nothing was done")
 				require.Contains(t, page, "asked the service")
 				require.NotRegexp(t, preselected, page)
@@ -290,11 +313,13 @@ func TestListTypoAfterColleague(t *testing.T) {
 		require.Contains(t, page, "You saw 1 request, and 0 are unchanged.")
 		require.NotRegexp(t, preselected, page)
 
-		_, page = b.ask("/decide", formOf(list, "scope", "all", "decision", "retry", "count", "22"))
-		require.Contains(t, page, "Type that number")
-		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "retry"))
-		require.Contains(t, page, "You saw 2 requests, and 1 is unchanged.")
-		require.NotRegexp(t, preselected, page)
+		for scope, typo := range map[string]string{"all": "Type that number", "selected": "Select at least one"} {
+			_, page = b.ask("/decide", formOf(list, "scope", scope, "decision", "retry", "count", "22"))
+			require.Contains(t, page, typo)
+			_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "retry"))
+			require.Contains(t, page, "You saw 2 requests, and 1 is unchanged.")
+			require.NotRegexp(t, preselected, page)
+		}
 
 		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "retry"))
 		require.Contains(t, page, "2 decisions saved</h1>")
@@ -344,12 +369,20 @@ func TestDecideListAfterRestore(t *testing.T) {
 }
 
 // Workers renew the holds while the operator types. That matters only if a request may have
-// arrived.
+// arrived, and another one could take effect twice.
 func TestDecideListDuringOutage(t *testing.T) {
-	for result, want := range map[error]string{receipt.ErrUnprocessed: "1 decision saved</h1>", io.ErrUnexpectedEOF: "0 are unchanged"} {
+	for _, c := range []struct {
+		target string
+		result error
+		want   string
+	}{
+		{"bank", receipt.ErrUnprocessed, "1 decision saved</h1>"},
+		{"cards", io.ErrUnexpectedEOF, "1 decision saved</h1>"},
+		{"post", io.ErrUnexpectedEOF, "0 are unchanged"},
+	} {
 		withBank(t, func(t *testing.T, b *bank) {
-			b.result = result
-			b.enqueue("j", "cards", "pay")
+			b.result = c.result
+			b.enqueue("j", c.target, "pay")
 			b.work("j")
 			_, page := b.ask("/list", nil)
 			time.Sleep(time.Minute)
@@ -357,7 +390,7 @@ func TestDecideListDuringOutage(t *testing.T) {
 			require.Equal(t, 2, b.payments)
 
 			_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "reject"))
-			require.Contains(t, page, want)
+			require.Contains(t, page, c.want, c.target)
 		})
 	}
 }

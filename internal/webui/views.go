@@ -182,11 +182,11 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 
 	v.offerChoices(l.Jobs, rows)
 
-	// A decision for the whole list that comes back with an error still refers to the holds that
-	// the operator saw when they chose it. With this page's time, it would carry over to newer
-	// ones.
+	// A decision that comes back with an error still refers to the holds that the operator saw when
+	// they chose it. With this page's time, it would carry over to newer ones. That goes for either
+	// scope, because the typo may be that they forgot to choose all.
 	v.Shown = v.Count
-	if f := v.Form; f.Scope == scopeAll && f.Error != "" && !f.outdated {
+	if f := v.Form; f.Error != "" && !f.outdated {
 		v.Shown = f.shown
 		v.Until = f.until
 	}
