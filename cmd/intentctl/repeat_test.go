@@ -31,6 +31,16 @@ func TestRepeatedDecisionByName(t *testing.T) {
 	}
 }
 
+func TestRepeatedDecisionInLatin1(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		orders := m.enqueue("order", 1, "mail")
+		for _, want := range []exitStatus{exitOK, exitFailure} {
+			m.send(receipt.ReasonTransport, orders...)
+			require.Contains(t, m.run(t.Context(), want, "retry order-0 --by ada --why gr\xfc\xdfe"), "saved")
+		}
+	})
+}
+
 func TestSameWordsForAnotherHold(t *testing.T) {
 	const signature = " --by ada --why statement"
 	withMailer(t, func(t *testing.T, m *mailer) {

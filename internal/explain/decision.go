@@ -107,7 +107,10 @@ func (t *Timeline) GivingUp() *Decision {
 // The reference doesn't count. Someone who submits a decision again with a corrected reference
 // still means the request that they decided before.
 func (d *Decision) SameAs(r history.Resolution) bool {
-	return d != nil && d.Decision == r.Decision && d.By == r.By && d.Reason == r.Reason
+	// The log stores each byte that isn't UTF-8 as U+FFFD, and so does this conversion. Without it,
+	// a reason from a Latin-1 terminal would never match.
+	reason := string([]rune(r.Reason))
+	return d != nil && d.Decision == r.Decision && d.By == r.By && d.Reason == reason
 }
 
 // AlreadySaved returns a phrase for r, which is the same decision as d, that says how much of it is
