@@ -228,10 +228,13 @@ func adviceFor(a *history.Action, want *Request) string {
 	if a.Target() == want.Target {
 		return adviceOnRepeating(a)
 	}
-	return fmt.Sprintf("the recorded action is for target %q, not %q; if it is another tenant's, don't call Receipt or Cancel for it, "+
-		"but put the tenant in the job ID of this and future actions (not of earlier ones, because a job whose ID changes is sent again); "+
-		"otherwise, %s", a.Target(), want.Target, adviceOnRepeating(a))
+	return fmt.Sprintf("the recorded action is for target %q, not %q; if it is another tenant's, %s; otherwise, %s",
+		a.Target(), want.Target, TenantAdvice, adviceOnRepeating(a))
 }
+
+// TenantAdvice says what to do if an action's ID is already used by another tenant.
+const TenantAdvice = "don't call Receipt or Cancel for it, but put the tenant in the job ID of this and future actions " +
+	"(not of earlier ones, because a job whose ID changes is sent again)"
 
 // adviceOnRepeating says whether a recorded action may be repeated. The caller may be trying to pay
 // with another card, so it suggests a new name only if that can't cause a second effect.

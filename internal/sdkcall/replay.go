@@ -128,9 +128,7 @@ func (c *Call) CheckRecorded(in intent.Intent) error {
 
 	advice := "correct the pattern, or get the recorded outcome from Worker.Receipt"
 	if in.Target != c.Target { // Receipt could return another tenant's outcome.
-		advice = "if the recorded action is another tenant's, don't call Receipt or Cancel for it, " +
-			"but put the tenant in the job ID of this and future actions (not of earlier ones, because a job whose ID changes is sent again); " +
-			"otherwise, " + advice
+		advice = "if the recorded action is another tenant's, " + engine.TenantAdvice + "; otherwise, " + advice
 	}
 	return fmt.Errorf("action %q: %w: %s for target %q doesn't match %q for target %q; %s",
 		c.Action, intentlog.ErrMismatch, recorded.Describe([]string{p.String()}, secretFields), in.Target, p, c.Target, advice)
