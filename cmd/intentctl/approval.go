@@ -21,6 +21,10 @@ type approval struct {
 	until instant
 }
 
+// mayHaveRun is added to an error if the holds of a dry run have changed. Otherwise the operator
+// might just repeat the dry run, and approve the jobs' next requests because the count is the same.
+const mayHaveRun = "if this command has run before, its decisions may be saved already: see intentctl find --decided 24h"
+
 func (a *approval) register(cmd *cobra.Command, countUsage string) {
 	cmd.Flags().IntVar(&a.count, "count", 0, countUsage)
 	cmd.Flags().Var(&a.until, "until", "leave out whatever is newer than this time, which the dry run prints")

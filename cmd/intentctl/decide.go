@@ -26,10 +26,6 @@ import (
 
 const byUsage = "your name, to record in the log"
 
-// mayBeSaved follows the news that the holds of a dry run have changed. A new dry run could show
-// the same number of requests, although they are the jobs' next ones.
-const mayBeSaved = "if this command has run before, its decisions may be saved already: see intentctl find --decided 24h"
-
 // resolver implements the confirm, reject and retry commands.
 type resolver struct {
 	*tool
@@ -87,9 +83,6 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		return err
 	}
 	s, err := r.holds(ctx, log, r.resolution, args, &r.approval)
-	if errors.Is(err, errNoMatch) && r.count > 0 {
-		return errors.New("no hold from the dry run matches now: intentctl list shows what is on hold\n" + mayBeSaved)
-	}
 	if err != nil {
 		return err
 	}
@@ -121,7 +114,7 @@ func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []st
 		return nil
 	case r.count != 0 && r.count != n:
 		return fmt.Errorf("%s now, not %s: review the holds with intentctl list, and repeat the dry run\n%s",
-			explain.Count(n, "request matches", "requests match"), explain.Number(r.count), mayBeSaved)
+			explain.Count(n, "request matches", "requests match"), explain.Number(r.count), mayHaveRun)
 	case r.resolution.By == "" || r.resolution.Reason == "":
 		return usageErrorf(`a decision needs a name and a reason: add --by ada --why "on the statement"`)
 	}

@@ -66,8 +66,6 @@ func (f *filter) checkExclusive(args []string) error {
 	return nil
 }
 
-var errNoMatch = errors.New("no held request matches: intentctl list shows what is on hold")
-
 // holds returns the holds to apply r to: those named in args, or those that match the filter, and
 // did so at the approved time.
 func (f *filter) holds(ctx context.Context, log store.WorkerStore, r history.Resolution, args []string, approved *approval) (*explain.Selection, error) {
@@ -86,10 +84,13 @@ func (f *filter) holds(ctx context.Context, log store.WorkerStore, r history.Res
 		return nil, err
 	}
 	s, err := q.Select(ctx, log, r.Decision)
-	if err == nil && len(s.Holds)+s.Skipped == 0 {
-		err = errNoMatch
+	switch {
+	case err != nil || len(s.Holds)+s.Skipped > 0:
+		return s, err
+	case approved.count > 0:
+		return nil, errors.New("no hold from the dry run matches now: intentctl list shows what is on hold\n" + mayHaveRun)
 	}
-	return s, err
+	return nil, errors.New("no held request matches: intentctl list shows what is on hold")
 }
 
 // namedHolds returns the holds with the given job, action or hold IDs. It fails if any of them
