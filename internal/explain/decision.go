@@ -113,8 +113,8 @@ func (d *Decision) SameAs(r history.Resolution) bool {
 	return d != nil && d.Decision == r.Decision && d.By == r.By && d.Reason == reason
 }
 
-// AlreadySaved returns a phrase for r, which is the same decision as d, that says how much of it is
-// in the log.
+// AlreadySaved returns the phrase that tells an operator that r repeats d. It mentions if r has a
+// reference that wasn't saved.
 func (d *Decision) AlreadySaved(r history.Resolution) string {
 	if r.Reference != "" && r.Reference != d.Reference {
 		return "already saved, but not with the ID that you typed"

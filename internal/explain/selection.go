@@ -153,8 +153,8 @@ func (t *Tally) String() string {
 	return text
 }
 
-// MayBeSaved qualifies the news that a bulk decision has found its holds changed. After a double
-// click, the operator sees only the answer to the second one.
+// MayBeSaved is shown if the holds of a bulk decision have changed. The cause may be a double
+// click, of which the operator sees only the second answer.
 const MayBeSaved = "The decision may already be saved, if you submitted it twice."
 
 // Notes explains why any holds were left unchanged, and what happens next.

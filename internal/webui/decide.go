@@ -218,8 +218,9 @@ func (srv *server) noteReadError(ctx context.Context, f *form, err error) {
 
 // applyToList applies a decision or a check to the selected holds of a list, or to all of them.
 func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) error {
-	// After a typo, the next page keeps the time of a whole list, so the comparison can wait. But
-	// it would silently drop any selected holds that have changed, so those are compared now.
+	// If a decision for the whole list has a typo, checking its holds can wait, because the form
+	// keeps its time. Selected holds are checked now, or the next page would silently untick those
+	// that have changed.
 	f.validateScope()
 	if f.Error != "" && f.Scope == scopeAll {
 		return srv.list(w, r, f)
