@@ -56,7 +56,7 @@ connection. Use --failure to decide only those that failed in one way.
 
 You can also name an action, or a hold ID from "intentctl trace". If you use a hold ID, nothing is
 recorded if the hold has changed since you looked at it. Without one, the command refuses to repeat
-the last decision on that job or action with the same --by and --why.`,
+an earlier decision on that job or action with the same --by and --why.`,
 			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
 			RunE: t.run(func(ctx context.Context, args []string) error {
 				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })

@@ -100,7 +100,13 @@ func namedHolds(ctx context.Context, log store.WorkerStore, r history.Resolution
 	for batch := range slices.Chunk(names, 200) {
 		// Most names are job IDs, which are much faster to read in batches.
 		for i, t := range explain.ReadAll(ctx, log, batch...) {
-			if err := addNamedHold(ctx, log, s, r, batch[i], t); err != nil {
+			err := addNamedHold(ctx, log, s, r, batch[i], t)
+			if errors.Is(err, errRepeated) && len(names) > 1 {
+				// Another --why for the whole command would decide all the earlier names again.
+				return nil, fmt.Errorf("%w\nthis command saved nothing for the other names either; "+
+					"before you run it again, remove every name that you have already decided", err)
+			}
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -141,8 +147,8 @@ func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selecti
 
 	// A command from the shell's history would decide a hold that the operator has never seen: the
 	// job's next request, or the same request after its retry has failed too.
-	if last := t.LastDecision(name); !isHoldID && last.SameAs(r) {
-		return repeatedError(name, t.ID, r, last)
+	if saved := t.SameDecision(name, r); !isHoldID && saved != nil {
+		return repeatedError(name, t.ID, r, saved)
 	}
 
 	s.Add(t, c)

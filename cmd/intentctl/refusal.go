@@ -68,11 +68,14 @@ func explainRefusal(ctx context.Context, log store.WorkerStore, job string, err 
 	return withNextStep(err, t)
 }
 
+// errRepeated is matched by the errors of [repeatedError].
+var errRepeated = errors.New("not applied again")
+
 // repeatedError refuses a command that repeats a decision about the job or action with the given
 // name. It doesn't advise a hold ID, because trace doesn't print one for every decision.
 func repeatedError(name, job string, r history.Resolution, saved *explain.Decision) error {
-	return fmt.Errorf("%q: this decision was %s, and is not applied again. %s\n"+
-		"see what is open now with intentctl trace %s; to decide that in the same way, use another --why", name, saved.AlreadySaved(r), saved, job)
+	return fmt.Errorf("%q: this decision was %s, and is %w. %s\n"+
+		"see what is open now with intentctl trace %s; to decide that in the same way, use another --why", name, saved.AlreadySaved(r), errRepeated, saved, job)
 }
 
 // findJob is like [explain.Find], but says how to search if the job isn't found.

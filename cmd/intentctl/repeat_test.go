@@ -31,6 +31,25 @@ func TestRepeatedDecisionByName(t *testing.T) {
 	}
 }
 
+// The command is no longer the job's last one.
+func TestRepeatedDecisionAfterAnother(t *testing.T) {
+	const command = "retry order-0 --by ada --why statement"
+	for _, another := range []string{"retry order-0 --by bob --why urgent", "confirm order-0 --by ada --why found"} {
+		withMailer(t, func(t *testing.T, m *mailer) {
+			orders := m.enqueue("order", 1, "mail")
+			m.enqueueAs("second", orders...)
+			for _, c := range []string{command, another} {
+				m.send(receipt.ReasonTransport, orders...)
+				m.run(t.Context(), exitOK, c)
+			}
+
+			m.send(receipt.ReasonTransport, orders...)
+			require.Regexp(t, "already saved.*Retry allowed by ada", m.run(t.Context(), exitFailure, command))
+			m.run(t.Context(), exitOK, command+"s")
+		})
+	}
+}
+
 func TestRepeatedDecisionInLatin1(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 1, "mail")
@@ -52,7 +71,7 @@ func TestSameWordsForAnotherHold(t *testing.T) {
 
 		// A forgotten reference belongs to the first request. One refusal stops the whole command.
 		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-0 --reference tx_7"+signature), "not with the ID that you typed")
-		m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature)
+		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature), "remove every name that you have already decided")
 
 		hold := regexp.MustCompile(`intentctl confirm (\S+)`).FindStringSubmatch(m.run(t.Context(), exitOK, "trace order-0"))[1]
 		m.run(t.Context(), exitOK, "confirm "+hold+signature)

@@ -45,14 +45,24 @@ func (t *Timeline) Decision() *Decision {
 	if t.decision != nil || t.Subject() == nil {
 		return t.decision
 	}
-	return t.LastDecision(t.Subject().ID)
+	return t.lastDecision(func(d *Decision) bool { return d.action == t.Subject().ID })
 }
 
-// LastDecision returns the latest decision that an operator made about a hold of the job or action
-// with the given ID, or nil.
-func (t *Timeline) LastDecision(id string) *Decision {
+// SameDecision returns the decision about a hold that r would repeat, or nil. It searches the job
+// or the action with the given ID.
+func (t *Timeline) SameDecision(id string, r history.Resolution) *Decision {
+	return t.lastDecision(func(d *Decision) bool { return (id == t.ID || id == d.action) && d.SameAs(r) })
+}
+
+// DecidedSince reports whether an operator has resolved any hold of the job after the given time.
+func (t *Timeline) DecidedSince(seen time.Time) bool {
+	return t.lastDecision(func(d *Decision) bool { return d.At.After(seen) }) != nil
+}
+
+// lastDecision returns the latest matching decision about a hold, or nil.
+func (t *Timeline) lastDecision(matches func(*Decision) bool) *Decision {
 	for i := range slices.Backward(t.Records) {
-		if d := decisionOf(&t.Records[i]); d != nil && (id == t.ID || id == d.action) {
+		if d := decisionOf(&t.Records[i]); d != nil && matches(d) {
 			return d.withHold(t.Records)
 		}
 	}

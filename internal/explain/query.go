@@ -257,7 +257,7 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, decision strin
 // The hold's own time doesn't settle that. After a restore, all of a job's actions are put on hold
 // at once, but the operator sees only the first. And during an outage, workers keep retrying, and
 // each failure renews the hold. That still counts as the same hold, or no bulk decision could ever
-// be made.
+// be made. The exception is a request that hadn't arrived then, and may have now.
 //
 // A job that has had a decision since then never counts, so a bulk decision can be repeated safely.
 func (q Query) wasSeen(t *Timeline) bool {
@@ -266,7 +266,7 @@ func (q Query) wasSeen(t *Timeline) bool {
 	if q.Seen.IsZero() || a == nil || newer < 0 {
 		return true
 	}
-	if slices.ContainsFunc(t.Records[newer:], func(r store.Record) bool { return decisionOf(&r) != nil }) {
+	if t.DecidedSince(q.Seen) {
 		return false
 	}
 
@@ -277,7 +277,7 @@ func (q Query) wasSeen(t *Timeline) bool {
 		return false
 	case old.HoldID == a.HoldID:
 		return true
-	case a.Contradiction != nil:
+	case a.Contradiction != nil, a.MayHaveArrived() && !old.MayHaveArrived():
 		return false
 	case q.OmitResent && a.Requests() > old.Requests() && CaseOf(t).Risk != "":
 		return false

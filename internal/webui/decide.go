@@ -181,9 +181,14 @@ func (srv *server) selectHolds(ctx context.Context, f *form) (*explain.Selection
 		return nil, err
 	}
 
+	// A list that came back with a typo has the old decision and the old time, but its checkboxes
+	// name the current holds. Their IDs therefore don't reveal that a colleague has decided since.
+	decidesList := f.Scope != "" && f.Decision != explain.CheckNow
+
 	s := &explain.Selection{Decision: f.Decision}
 	for i, t := range timelines {
-		if c := explain.CaseOf(t); c != nil && c.ID == f.Holds[i] {
+		isOvertaken := decidesList && t.DecidedSince(time.UnixMilli(f.until))
+		if c := explain.CaseOf(t); c != nil && c.ID == f.Holds[i] && !isOvertaken {
 			s.Add(t, c)
 		} else {
 			s.Changed++

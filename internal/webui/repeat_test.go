@@ -326,6 +326,24 @@ func TestListTypoAfterColleague(t *testing.T) {
 	})
 }
 
+// The operator forgets to select anything. The list that comes back has the new hold's checkbox.
+func TestListSelectedAfterTypo(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		b.hold("j")
+		_, page := b.ask("/list", nil)
+		b.bobRetries("j")
+		_, page = b.ask("/decide", formOf(page, "scope", "selected", "decision", "retry"))
+		require.Contains(t, page, "Select at least one")
+
+		_, page = b.ask("/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "retry"))
+		require.Contains(t, page, "You saw 1 request, and 0 are unchanged.")
+		require.NotRegexp(t, preselected, page)
+
+		_, page = b.ask("/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "retry"))
+		require.Contains(t, page, "1 decision saved</h1>")
+	})
+}
+
 func TestListTypoAfterNewHold(t *testing.T) {
 	withBank(t, func(t *testing.T, b *bank) {
 		b.hold("j", "k")
@@ -393,6 +411,28 @@ func TestDecideListDuringOutage(t *testing.T) {
 			require.Contains(t, page, c.want, c.target)
 		})
 	}
+}
+
+// The list showed a request that had never arrived. The hold's reason is still the same, but one
+// retry in between has lost its response.
+func TestDecideListAfterNewDoubt(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		b.result = receipt.ErrUnprocessed
+		b.enqueue("j", "cards", "pay")
+		b.work("j")
+		_, page := b.ask("/list", nil)
+		for _, result := range []error{io.ErrUnexpectedEOF, receipt.ErrUnprocessed} {
+			b.result = result
+			time.Sleep(time.Minute)
+			b.work("j")
+		}
+		require.Equal(t, 3, b.payments)
+
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "reject"))
+		require.Contains(t, page, "0 are unchanged")
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "reject"))
+		require.Contains(t, page, "1 decision saved</h1>")
+	})
 }
 
 // The service takes longer than the server's WriteTimeout.
