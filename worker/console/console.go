@@ -20,7 +20,7 @@
 //
 // The console rejects cross-site form submissions by itself, and its forms have no CSRF token, so
 // middleware that requires one must exempt it. Without HTTPS, it recognizes its own forms by the
-// headers Host and Origin, which a reverse proxy must then pass on unchanged.
+// headers Host and Origin, which a reverse proxy must then pass on unchanged, including the port.
 //
 // The console works without JavaScript. To use it without changing your program, run
 // "intentctl serve".
