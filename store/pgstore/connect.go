@@ -228,8 +228,10 @@ func emptiedError(schema string) error {
 // a job ID in common. The copy of all events then fails, while that of this row succeeds.
 func mergedError(schema string) error {
 	return fmt.Errorf("%w: table %s has several rows, as when a log's data is copied into a database that was already migrated; "+
-		"don't just delete a row, because the copy of the events may have failed: stop all workers, note any jobs that ran only in this database (see the view jobs), "+
-		"empty all of the log's tables, restore just those tables in one transaction, run intentctl restored, and don't redeliver the jobs that you noted",
+		"don't just delete a row, because the copy of the events may have failed: stop all workers, back up this database, "+
+		"note any jobs that aren't in the original log (compare the view jobs in both), "+
+		"empty all of the log's tables, restore just those tables in one transaction, run intentctl restored, "+
+		"and finish the noted jobs by hand, because the log won't know them, and would send a redelivered one again",
 		store.ErrNotFound, qualify("{schema}.log", schema))
 }
 
