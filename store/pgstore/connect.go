@@ -237,8 +237,13 @@ func mergedError(schema string) error {
 
 // denied adds a hint to a permission error.
 func denied(err error) error {
-	if hasCode(err, "42501") {
-		return fmt.Errorf("%w: grant the privileges with MigrateOptions.Role, or intentctl migrate --role", err)
+	if !hasCode(err, "42501") {
+		return err
 	}
-	return err
+
+	hint := "grant the privileges with MigrateOptions.Role, or intentctl migrate --role"
+	if strings.Contains(err.Error(), "barrier") { // That advice would also let a read-only role write.
+		hint += "; if this role should only read the log, grant it just EXECUTE on the function barrier instead"
+	}
+	return fmt.Errorf("%w: %s", err, hint)
 }

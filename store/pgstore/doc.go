@@ -56,7 +56,8 @@
 // The user who runs [Migrate] owns the tables. The role named in [MigrateOptions] can append events
 // but can't change them, and can delete them only if Delete is set. A program that only enqueues
 // from SQL needs just USAGE on the schema and EXECUTE on the function enqueue; see the guide to
-// [other languages] for what that allows.
+// [other languages] for what that allows. A role that only reads the log through this package needs
+// EXECUTE on the function barrier, which PUBLIC has unless you revoke it.
 //
 // Your default privileges (ALTER DEFAULT PRIVILEGES) apply to the log's objects too. If they give
 // other roles access to everything new in a schema such as public, keep the log out of that schema.

@@ -113,6 +113,13 @@ func TestPrivilegesForBarrier(t *testing.T) {
 	exec(t, url, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA intentlog FROM PUBLIC")
 	pay(t, asRole(url), nil, "order")
 
+	readOnly := open(t, reader, pgstore.DefaultSchema)
+	_, err = readOnly.Load(t.Context(), "job")
+	require.ErrorContains(t, err, "grant it just EXECUTE on the function barrier")
+	exec(t, url, "GRANT EXECUTE ON FUNCTION intentlog.barrier() TO reader")
+	_, err = readOnly.Load(t.Context(), "job")
+	require.NoError(t, err)
+
 	// A barrier that can't write must fail, rather than let the commit through.
 	exec(t, url, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pg_catalog FROM PUBLIC")
 	_, err = connect(t, asRole(url)).Exec(t.Context(), "SELECT intentlog.barrier()")
