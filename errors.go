@@ -28,9 +28,10 @@ var (
 	// name only if every attempt so far has ended in ErrNoEffect. Claim.Do also returns it for an
 	// http.Request that doesn't match its claim, and the action then stays open.
 	//
-	// If the targets differ, two tenants may be using the same ID. Receipt and Cancel would then
-	// act on the other tenant's action. Put the tenant in the job ID of this and future actions,
-	// but not of earlier ones, because a job whose ID changes is sent again.
+	// If the targets differ, or a header that names an account, two tenants may be using the same
+	// ID. Receipt and Cancel would then act on the other tenant's action. Put the tenant in the job
+	// ID of this and future actions, but not of earlier ones, because a job whose ID changes is
+	// sent again.
 	ErrMismatch = errors.New("already recorded with a different request")
 	// ErrJobDeleted reports that the job may have been deleted during the call, or may have lost
 	// events because an older copy of the log was restored.

@@ -101,8 +101,9 @@ type Target struct {
 	// otherwise cause [ErrMismatch]. It is always the recorded bytes that are sent. Defaults to
 	// requiring equal requests.
 	//
-	// It is also called if the targets differ, so compare those too. If it accepts another tenant's
-	// request, the call returns that tenant's outcome, and its own request is never sent.
+	// It is also called if the targets or the headers differ, so compare the targets and any header
+	// that names an account. If it accepts another tenant's request, the call returns that tenant's
+	// outcome, and its own request is never sent.
 	Equivalent func(saved, now intent.Intent) bool
 
 	// InDoubt (Worker only) says what to do with an action whose outcome can't be determined.

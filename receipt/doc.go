@@ -17,7 +17,7 @@
 // that nothing more is sent until an operator has reviewed it. The more a contract declares, the
 // fewer failures need manual review.
 //
-// Even the zero Contract trusts some statuses. It takes a 2xx for a success, and a 401, 407 or 429
+// Even the zero Contract trusts some statuses. It treats a 2xx as a success, and a 401, 407 or 429
 // as proof that the request wasn't processed and can be sent again. A Worker also follows a 307 or
 // 308. If your service reports errors with status 200, set HTTP.ParseResponse, and if it can answer
 // 401, 407 or 429 after doing the work, set HTTP.RetryStatuses.

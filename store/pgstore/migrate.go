@@ -99,7 +99,7 @@ GRANT UPDATE (deleted_ms) ON {schema}.log TO {role};
 // Call it when you deploy, as a user who may create tables; workers don't need that privilege. It
 // is safe to call repeatedly, and concurrent calls run one at a time.
 //
-// Each call revokes any right of PUBLIC to the SQL function enqueue, and fails if it can't. A
+// Each call revokes EXECUTE on the SQL function enqueue from PUBLIC, and fails if it can't. A
 // restore with --no-acl gives PUBLIC that right, so call Migrate afterward, as the owner and with
 // your usual options. Then repeat your own grants to other roles.
 func Migrate(ctx context.Context, url string, opts *MigrateOptions) error {
