@@ -229,9 +229,9 @@ func emptiedError(schema string) error {
 func mergedError(schema string) error {
 	return fmt.Errorf("%w: table %s has several rows, as when a log's data is copied into a database that was already migrated; "+
 		"don't just delete a row, because the copy of the events may have failed: stop all workers, back up this database, "+
-		"note any jobs that aren't in the original log (compare the view jobs in both), "+
+		"note any jobs that are missing from the original log or got further here (compare the views jobs and actions, and the table undelivered_outcomes), "+
 		"empty all of the log's tables, restore just those tables in one transaction, run intentctl restored, "+
-		"and finish the noted jobs by hand, because the log won't know them, and would send a redelivered one again",
+		"and finish the noted jobs by hand, because the log won't know what they did here, and would send it again if you redelivered them",
 		store.ErrNotFound, qualify("{schema}.log", schema))
 }
 
