@@ -102,9 +102,8 @@ func namedHolds(ctx context.Context, log store.WorkerStore, r history.Resolution
 		for i, t := range explain.ReadAll(ctx, log, batch...) {
 			err := addNamedHold(ctx, log, s, r, batch[i], t)
 			if errors.Is(err, errRepeated) && len(names) > 1 {
-				// Another --why for the whole command would decide all the earlier names again.
-				return nil, fmt.Errorf("%w\nthis command saved nothing for the other names either; "+
-					"before you run it again, remove every name that you have already decided", err)
+				return nil, fmt.Errorf("%w\nthis command saved nothing for its other names either; "+
+					"another --why would apply to all of them, so first remove every name that you don't mean to decide again", err)
 			}
 			if err != nil {
 				return nil, err

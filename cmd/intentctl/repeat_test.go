@@ -71,7 +71,7 @@ func TestSameWordsForAnotherHold(t *testing.T) {
 
 		// A forgotten reference belongs to the first request. One refusal stops the whole command.
 		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-0 --reference tx_7"+signature), "not with the ID that you typed")
-		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature), "remove every name that you have already decided")
+		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature), "remove every name that you don't mean to decide again")
 
 		hold := regexp.MustCompile(`intentctl confirm (\S+)`).FindStringSubmatch(m.run(t.Context(), exitOK, "trace order-0"))[1]
 		m.run(t.Context(), exitOK, "confirm "+hold+signature)
