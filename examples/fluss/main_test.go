@@ -23,9 +23,12 @@ import (
 
 func TestRunTwice(t *testing.T) {
 	testenv.Long(t)
-	args := []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.NewString()[:8]}
+	var args []string
 	var out bytes.Buffer
-	require.NoError(t, run(t.Context(), args, &out))
+	flusstest.RetryMissedTables(t, func() error {
+		args = []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.NewString()[:8]}
+		return run(t.Context(), args, &out)
+	})
 	require.Equal(t, `the payment service received a request with key order-1729/charge
 no outcome yet: action order-1729/charge is held (transport): status 504, but not from the service: the contract's HTTP.FromService doesn't accept it
 decided: order-1729/charge: Reconcile

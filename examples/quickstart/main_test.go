@@ -63,9 +63,12 @@ func TestTranscript(t *testing.T) {
 
 func TestTranscriptOnFluss(t *testing.T) {
 	restoreGlobals(t)
-	opts := &flussstore.Options{Table: "t" + strings.ToLower(rand.Text()[:8]), Create: true}
-	log, err := flussstore.Open(t.Context(), flusstest.SharedCluster(t).Bootstrap(), opts)
-	require.NoError(t, err)
+	var log *flussstore.Store
+	flusstest.RetryMissedTables(t, func() (err error) {
+		opts := &flussstore.Options{Table: "t" + strings.ToLower(rand.Text()[:8]), Create: true}
+		log, err = flussstore.Open(t.Context(), flusstest.SharedCluster(t).Bootstrap(), opts)
+		return err
+	})
 	defer log.Close()
 
 	var out strings.Builder

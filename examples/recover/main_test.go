@@ -99,7 +99,10 @@ func TestRun(t *testing.T) {
 func TestRunOnFluss(t *testing.T) {
 	testenv.Long(t)
 	var out strings.Builder
-	require.NoError(t, run(t.Context(), []string{"-fluss", flusstest.SharedCluster(t).Bootstrap()}, &out))
+	flusstest.RetryMissedTables(t, func() error {
+		out.Reset()
+		return run(t.Context(), []string{"-fluss", flusstest.SharedCluster(t).Bootstrap()}, &out)
+	})
 	require.Equal(t, wantOutput, out.String())
 }
 

@@ -86,25 +86,22 @@ func (s indexRecorder) Append(ctx context.Context, job string, after store.Head,
 	return s.Store.Append(ctx, job, after, events, index)
 }
 
-// newTable creates a log in a new database, and returns options that name it. Under load, the
-// coordinator of Fluss 0.9.1 misses about one in several hundred new tables, which then never gets
-// a leader. In that case newTable tries another name.
+// newTable creates a log in a new database, and returns options that name it.
 func newTable(t *testing.T, bootstrap string, o flussstore.Options) flussstore.Options {
 	t.Helper()
 	o.Create = true
-	for {
+	flusstest.RetryMissedTables(t, func() error {
 		o.Database = "d" + uuid.NewString()[:8]
 		o.Table = "t" + uuid.NewString()[:8]
 		st, err := flussstore.OpenUnchecked(t.Context(), bootstrap, &o)
-		if errors.Is(err, flussstore.ErrNoLeader) {
-			t.Log(err)
-			continue
+		if err != nil {
+			return err
 		}
-		require.NoError(t, err)
-		require.NoError(t, st.Close())
-		if o.Retention < history.MinRetention {
-			o.Retention = 0 // Open would refuse it, and the table has recorded it.
-		}
-		return o
+		return st.Close()
+	})
+
+	if o.Retention < history.MinRetention {
+		o.Retention = 0 // Open would refuse it, and the table has recorded it.
 	}
+	return o
 }

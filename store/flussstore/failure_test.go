@@ -2,7 +2,6 @@ package flussstore
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -16,6 +15,17 @@ import (
 	"github.com/intentlog/intentlog/internal/test/testenv"
 	"github.com/intentlog/intentlog/store"
 )
+
+// createLog opens a log in a new table, and sets o.Table to its name.
+func createLog(t *testing.T, cluster *flusstest.Cluster, o *Options) (st *Store) {
+	t.Helper()
+	flusstest.RetryMissedTables(t, func() (err error) {
+		o.Table = "t" + uuid.NewString()[:13]
+		st, err = Open(t.Context(), cluster.Bootstrap(), o)
+		return err
+	})
+	return st
+}
 
 // Servers are killed and connections cut while three processes append.
 func TestAppendServerFailures(t *testing.T) {
@@ -35,16 +45,7 @@ func TestAppendServerFailures(t *testing.T) {
 		t.Cleanup(func() { _ = st.Close() })
 		return st
 	}
-	for { // a table that the coordinator missed gets another name
-		o.Table = "t" + uuid.NewString()[:13]
-		st, err := Open(t.Context(), cluster.Bootstrap(), &o)
-		if errors.Is(err, ErrNoLeader) {
-			continue
-		}
-		require.NoError(t, err)
-		require.NoError(t, st.Close())
-		break
-	}
+	require.NoError(t, createLog(t, cluster, &o).Close())
 	var c contenders
 	var wg sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
@@ -91,18 +92,10 @@ func TestStartupDuringFailoverOnFluss(t *testing.T) {
 		Config: map[string]string{"zookeeper.client.session-timeout": "20s"},
 	})
 	o := Options{Create: true}
-	for { // a table that the coordinator missed gets another name
-		o.Table = "t" + uuid.NewString()[:13]
-		st, err := Open(t.Context(), cluster.Bootstrap(), &o)
-		if errors.Is(err, ErrNoLeader) {
-			continue
-		}
-		require.NoError(t, err)
-		_, err = st.Heartbeat(t.Context(), store.Incarnation{Worker: "w", ID: "before"})
-		require.NoError(t, err)
-		require.NoError(t, st.Close())
-		break
-	}
+	before := createLog(t, cluster, &o)
+	_, err := before.Heartbeat(t.Context(), store.Incarnation{Worker: "w", ID: "before"})
+	require.NoError(t, err)
+	require.NoError(t, before.Close())
 
 	cluster.TabletServer(0).Kill()
 	killedAt := time.Now()
@@ -122,14 +115,14 @@ func TestLoadAfterServerLostEvents(t *testing.T) {
 	cluster := flusstest.NewCluster(t, flusstest.ClusterOptions{QuickStart: true, Config: map[string]string{
 		"log.replica.high-watermark.checkpoint-interval": "1 h",
 	}})
-	st, err := Open(t.Context(), cluster.Bootstrap(), &Options{Create: true})
-	require.NoError(t, err)
+	o := Options{Create: true}
+	st := createLog(t, cluster, &o)
 	defer st.Close()
 	var c contenders
 	c.write(t.Context(), st, 20)
 	cluster.TabletServer(0).Kill()
 	require.NoError(t, cluster.TabletServer(0).Restart(t.Context()))
-	other, err := Open(t.Context(), cluster.Bootstrap(), nil)
+	other, err := Open(t.Context(), cluster.Bootstrap(), &Options{Table: o.Table})
 	require.NoError(t, err)
 	defer other.Close()
 	c.write(t.Context(), other, 40)

@@ -189,6 +189,12 @@ func TestForeignRows(t *testing.T) {
 }
 
 func TestRecreatedLog(t *testing.T) {
+	flusstest.RetryMissedTables(t, func() error { return checkRecreatedLog(t) })
+}
+
+// checkRecreatedLog returns an unexpected error of any Open after the drop. If a table replaces one
+// with the same name, it may be only the second Open that finds that the coordinator missed it.
+func checkRecreatedLog(t *testing.T) error {
 	l := newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{Retention: time.Hour, SQLTables: true})
 	st := l.open()
 	begin(t, st, "old")
@@ -201,11 +207,18 @@ func TestRecreatedLog(t *testing.T) {
 	l.options.Buckets = 3
 	for _, table := range []string{"events_by_id", "jobs"} { // they would tell the old log's story
 		_, err = flussstore.Open(t.Context(), l.bootstrap, &l.options)
+		if errors.Is(err, flussstore.ErrNoLeader) {
+			return err
+		}
 		require.ErrorIs(t, err, flussstore.ErrUnfit)
 		require.ErrorContains(t, err, table)
 		require.NoError(t, l.client.DropTable(t.Context(), l.path(table)))
 	}
-	st = l.open()
+
+	st, err = flussstore.Open(t.Context(), l.bootstrap, &l.options)
+	if err != nil {
+		return err
+	}
 	begin(t, st, "new")
 	others, err := st.Heartbeat(t.Context(), store.Incarnation{ID: "new"})
 	require.NoError(t, errors.Join(err, st.Close()))
@@ -215,7 +228,13 @@ func TestRecreatedLog(t *testing.T) {
 	end, err := checkpoints.End(t.Context(), flussstore.BucketFor("new", 3))
 	require.NoError(t, err)
 	require.Positive(t, end)
-	require.Len(t, scan(t, l.open()), 1)
+
+	st, err = flussstore.Open(t.Context(), l.bootstrap, &l.options)
+	if err != nil {
+		return err
+	}
+	require.Len(t, scan(t, st), 1)
+	return st.Close()
 }
 
 // errorCounter counts the errors that are logged.
@@ -264,7 +283,13 @@ func TestCheckpointsKeepFailing(t *testing.T) {
 	require.ErrorIs(t, restarted.Close(), flussstore.ErrUnfit)
 
 	require.NoError(t, l.client.DropTable(t.Context(), obstacle))
-	require.Eventually(t, func() bool { return do(t.Context(), w, "new", "pay") == nil }, time.Minute, 100*time.Millisecond)
+	require.Eventually(t, func() bool {
+		err := do(t.Context(), w, "new", "pay")
+		if errors.Is(err, flussstore.ErrNoLeader) { // The coordinator missed the store's new table.
+			assert.NoError(t, l.client.DropTable(t.Context(), obstacle))
+		}
+		return err == nil
+	}, time.Minute, 100*time.Millisecond)
 }
 
 func TestRedeliveryWritesNoVoidRows(t *testing.T) {

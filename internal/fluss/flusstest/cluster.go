@@ -24,6 +24,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/test/javatest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
 )
@@ -162,14 +163,14 @@ func (c *Cluster) start(ctx context.Context, classPath string, o ClusterOptions)
 		return err
 	}
 
-	fluss := append([]*Server{c.coord}, c.tablets...)
-	for _, s := range fluss {
+	servers := append([]*Server{c.coord}, c.tablets...)
+	for _, s := range servers {
 		if err := s.launch(); err != nil {
 			return err
 		}
 	}
 
-	for _, s := range fluss {
+	for _, s := range servers {
 		if err := s.awaitReady(ctx, len(c.tablets)); err != nil {
 			return err
 		}
@@ -311,6 +312,21 @@ var shared = sync.OnceValues(func() (*Cluster, error) {
 		Config: map[string]string{"zookeeper.client.session-timeout": "20s"},
 	})
 })
+
+// RetryMissedTables calls create, and fails the test if that returns an error. On a busy machine,
+// the coordinator of Fluss 0.9.1 sometimes misses a new table, which then never gets a leader. In
+// that case only, create is called again, so each call must use new names.
+func RetryMissedTables(tb testing.TB, create func() error) {
+	tb.Helper()
+	err := create()
+	for errors.Is(err, fluss.ErrNoLeader) {
+		tb.Log(err)
+		err = create()
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
 
 // RequireCluster skips or fails the test if Java is missing or Maven can't download
 // the jars. The first download is 86 MB. With go test -short, nothing is downloaded.
