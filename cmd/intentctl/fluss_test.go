@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http/httptest"
@@ -18,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -203,8 +203,8 @@ func TestFlussAccessControl(t *testing.T) {
 			Database: database, User: user, Password: password, Create: true, SQLTables: true, Retention: time.Hour,
 		})
 	}
-	for n := 0; ; n++ {
-		database = fmt.Sprint("shop", n)
+	flusstest.RetryMissedTables(t, func() error {
+		database = "shop" + uuid.NewString()[:8]
 		createDatabase := &wire.CreateDatabaseRequest{Name: &database, IgnoreIfExists: new(true)}
 		require.NoError(t, admin.CallCoordinator(t.Context(), wire.API_CREATE_DATABASE, createDatabase, &wire.Empty{}))
 		admin.Grant("owner", database, "CREATE", "READ", "WRITE")
@@ -214,13 +214,11 @@ func TestFlussAccessControl(t *testing.T) {
 		_, err := open("worker")
 		require.ErrorContains(t, err, "as a user who has the CREATE permission")
 		st, err := open("owner")
-		if errors.Is(err, flussstore.ErrNoLeader) { // the coordinator missed a table
-			continue
+		if err != nil {
+			return err
 		}
-		require.NoError(t, err)
-		require.NoError(t, st.Close())
-		break
-	}
+		return st.Close()
+	})
 	as := func(user string) string { return "fluss://" + user + "@" + host + "/" + database + ".job_events" }
 
 	st, err := open("worker")

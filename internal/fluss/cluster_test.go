@@ -31,19 +31,19 @@ func onCluster(t *testing.T, o fluss.Options) (*fluss.Client, fluss.Path) {
 }
 
 // newTable creates a table that has a leader. It tries again if the coordinator misses it.
-func newTable(t *testing.T, c *fluss.Client, p fluss.Path, d fluss.Descriptor) *fluss.Table {
+func newTable(t *testing.T, c *fluss.Client, p fluss.Path, d fluss.Descriptor) (table *fluss.Table) {
 	t.Helper()
-	for {
+	flusstest.RetryMissedTables(t, func() (err error) {
 		require.NoError(t, c.CreateTable(t.Context(), p, d))
-		table, err := c.OpenTable(t.Context(), p)
+		table, err = c.OpenTable(t.Context(), p)
 		require.NoError(t, err)
 		err = table.AwaitLeader(t.Context())
-		if !errors.Is(err, fluss.ErrNoLeader) {
-			require.NoError(t, err)
-			return table
+		if errors.Is(err, fluss.ErrNoLeader) {
+			require.NoError(t, c.DropTable(t.Context(), p))
 		}
-		require.NoError(t, c.DropTable(t.Context(), p))
-	}
+		return err
+	})
+	return table
 }
 
 // appendAndRead appends n records, and checks that each is stored once.

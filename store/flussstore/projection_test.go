@@ -1,7 +1,6 @@
 package flussstore_test
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
@@ -37,29 +36,31 @@ func TestProjectionOnTheFake(t *testing.T) {
 
 func TestProjectionOnFluss(t *testing.T) {
 	c := flusstest.SharedCluster(t)
-	for {
+	var st *flussstore.Store
+	var sink *flussstore.Projection
+	flusstest.RetryMissedTables(t, func() (err error) {
 		o := flussstore.Options{Database: "p" + uuid.NewString()[:8], Create: true}
-		st, err := flussstore.Open(t.Context(), c.Bootstrap(), &o)
-		var sink *flussstore.Projection
-		if err == nil {
-			defer st.Close()
-			sink, err = flussstore.OpenProjection(t.Context(), c.Bootstrap(), &o)
+		st, err = flussstore.Open(t.Context(), c.Bootstrap(), &o)
+		if err != nil {
+			return err
 		}
-		if errors.Is(err, flussstore.ErrNoLeader) {
-			continue
+		sink, err = flussstore.OpenProjection(t.Context(), c.Bootstrap(), &o)
+		if err != nil {
+			_ = st.Close()
 		}
-		require.NoError(t, err)
-		defer sink.Close()
-		want := project(t, st, sink)[0]
-		// A later row doesn't replace the first.
-		forged := want
-		forged.Detail = "another"
-		require.NoError(t, sink.Put(t.Context(), []store.Event{forged}))
-		got, err := sink.Get(t.Context(), []string{want.EventID})
-		require.NoError(t, err)
-		require.Equal(t, []store.Event{want}, got)
-		return
-	}
+		return err
+	})
+	defer st.Close()
+	defer sink.Close()
+	want := project(t, st, sink)[0]
+
+	// A later row doesn't replace the first.
+	forged := want
+	forged.Detail = "another"
+	require.NoError(t, sink.Put(t.Context(), []store.Event{forged}))
+	got, err := sink.Get(t.Context(), []string{want.EventID})
+	require.NoError(t, err)
+	require.Equal(t, []store.Event{want}, got)
 }
 
 // project fills the table from a log, twice, and returns the rows.

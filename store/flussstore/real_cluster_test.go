@@ -192,8 +192,9 @@ func TestRecreatedLog(t *testing.T) {
 	flusstest.RetryMissedTables(t, func() error { return checkRecreatedLog(t) })
 }
 
-// checkRecreatedLog returns an unexpected error of any Open after the drop. If a table replaces one
-// with the same name, it may be only the second Open that finds that the coordinator missed it.
+// checkRecreatedLog drops a log and creates it again. It returns an error if Open then fails
+// unexpectedly, so that the test can start over. That applies to every Open, because the first one
+// may not notice that the coordinator missed a table whose name was used before.
 func checkRecreatedLog(t *testing.T) error {
 	l := newRealLog(t, flusstest.SharedCluster(t), flussstore.Options{Retention: time.Hour, SQLTables: true})
 	st := l.open()

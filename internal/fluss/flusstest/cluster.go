@@ -315,11 +315,13 @@ var shared = sync.OnceValues(func() (*Cluster, error) {
 
 // RetryMissedTables calls create, and fails the test if that returns an error. On a busy machine,
 // the coordinator of Fluss 0.9.1 sometimes misses a new table, which then never gets a leader. In
-// that case only, create is called again, so each call must use new names.
+// that case only, create is called again, so it must use new names or drop the table.
 func RetryMissedTables(tb testing.TB, create func() error) {
 	tb.Helper()
+	const maxTries = 20 // Under load, a test that creates many tables can lose four tries in ten.
+
 	err := create()
-	for errors.Is(err, fluss.ErrNoLeader) {
+	for try := 1; try < maxTries && errors.Is(err, fluss.ErrNoLeader); try++ {
 		tb.Log(err)
 		err = create()
 	}
