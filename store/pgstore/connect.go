@@ -242,7 +242,9 @@ func denied(err error) error {
 	}
 
 	hint := "grant the privileges with MigrateOptions.Role, or intentctl migrate --role"
-	if strings.Contains(err.Error(), "barrier") { // That advice would also let a read-only role write.
+
+	// Reading needs the function barrier too, and --role would let a read-only role write.
+	if strings.Contains(err.Error(), "barrier") {
 		hint += "; if this role should only read the log, grant it just EXECUTE on the function barrier instead"
 	}
 	return fmt.Errorf("%w: %s", err, hint)
