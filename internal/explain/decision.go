@@ -54,8 +54,8 @@ func (t *Timeline) SameDecision(id string, r history.Resolution) *Decision {
 	return t.lastDecision(func(d *Decision) bool { return (id == t.ID || id == d.action) && d.SameAs(r) })
 }
 
-// DecidedSince reports whether an operator has resolved any hold of the job after the given time.
-func (t *Timeline) DecidedSince(seen time.Time) bool {
+// decidedSince reports whether an operator has resolved any hold of the job after the given time.
+func (t *Timeline) decidedSince(seen time.Time) bool {
 	return t.lastDecision(func(d *Decision) bool { return d.At.After(seen) }) != nil
 }
 

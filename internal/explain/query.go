@@ -244,7 +244,7 @@ func (q Query) eachIndexed(ctx context.Context, log store.WorkerStore, fn func(*
 func (q Query) Select(ctx context.Context, log store.WorkerStore, decision string) (*Selection, error) {
 	s := &Selection{Decision: decision}
 	err := q.Each(ctx, log, func(t *Timeline) error {
-		if c := CaseOf(t); c != nil && q.wasSeen(t) {
+		if c := CaseOf(t); c != nil && q.WasSeen(t) {
 			s.Add(t, c)
 		}
 		return nil
@@ -252,7 +252,7 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, decision strin
 	return s, err
 }
 
-// wasSeen reports whether a job already matched the query at q.Seen, with the hold that it has now.
+// WasSeen reports whether a job already matched the query at q.Seen, with the hold that it has now.
 //
 // The hold's own time doesn't settle that. After a restore, all of a job's actions are put on hold
 // at once, but the operator sees only the first. And during an outage, workers keep retrying, and
@@ -260,13 +260,13 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, decision strin
 // be made. The exception is a request that hadn't arrived then, and may have now.
 //
 // A job that has had a decision since then never counts, so a bulk decision can be repeated safely.
-func (q Query) wasSeen(t *Timeline) bool {
+func (q Query) WasSeen(t *Timeline) bool {
 	a := t.Subject()
 	newer := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.CommitMS > q.Seen.UnixMilli() })
 	if q.Seen.IsZero() || a == nil || newer < 0 {
 		return true
 	}
-	if t.DecidedSince(q.Seen) {
+	if t.decidedSince(q.Seen) {
 		return false
 	}
 

@@ -95,5 +95,5 @@ func (q Query) matchesAction(t *Timeline, a *history.Action) bool {
 	}
 
 	isHeld := a.Status == history.Held && a == t.Subject()
-	return isHeld && (q.Reason == "" || q.Reason == string(a.Hold.Reason)) && q.matchesFailure(t.Failure()) && q.wasSeen(t)
+	return isHeld && (q.Reason == "" || q.Reason == string(a.Hold.Reason)) && q.matchesFailure(t.Failure()) && q.WasSeen(t)
 }

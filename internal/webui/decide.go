@@ -38,7 +38,7 @@ func (srv *server) check(w http.ResponseWriter, r *http.Request, f form) error {
 		return srv.applyToList(w, r, f)
 	}
 
-	s, err := srv.selectHolds(r.Context(), &f)
+	s, err := srv.selectHolds(r.Context(), &f, explain.Query{})
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,10 @@ func (srv *server) withdraw(ctx context.Context, f form) error {
 
 // selectHolds returns the form's holds that are still current. It fails if a job can't be read,
 // because it then can't tell whether that job's hold is current.
-func (srv *server) selectHolds(ctx context.Context, f *form) (*explain.Selection, error) {
+//
+// A list that came back with a typo has the old decision and the old time, but its checkboxes name
+// the current holds. So a hold must also have been seen at the time of the list's query, if any.
+func (srv *server) selectHolds(ctx context.Context, f *form, list explain.Query) (*explain.Selection, error) {
 	var jobs []string
 	for _, hold := range f.Holds {
 		job, _ := ids.Job(hold)
@@ -181,14 +184,9 @@ func (srv *server) selectHolds(ctx context.Context, f *form) (*explain.Selection
 		return nil, err
 	}
 
-	// A list that came back with a typo has the old decision and the old time, but its checkboxes
-	// name the current holds. Their IDs therefore don't reveal that a colleague has decided since.
-	decidesList := f.Scope != "" && f.Decision != explain.CheckNow
-
 	s := &explain.Selection{Decision: f.Decision}
 	for i, t := range timelines {
-		isOvertaken := decidesList && t.DecidedSince(time.UnixMilli(f.until))
-		if c := explain.CaseOf(t); c != nil && c.ID == f.Holds[i] && !isOvertaken {
+		if c := explain.CaseOf(t); c != nil && c.ID == f.Holds[i] && list.WasSeen(t) {
 			s.Add(t, c)
 		} else {
 			s.Changed++
@@ -200,7 +198,7 @@ func (srv *server) selectHolds(ctx context.Context, f *form) (*explain.Selection
 // resolveOne records the decision for a single hold. If the decision is refused before anything is
 // written, it sets the form's error and returns nil. A non-nil error comes from the write.
 func (srv *server) resolveOne(ctx context.Context, f *form) error {
-	s, err := srv.selectHolds(ctx, f)
+	s, err := srv.selectHolds(ctx, f, explain.Query{})
 	if err != nil {
 		srv.noteReadError(ctx, f, err)
 		return nil
@@ -235,16 +233,15 @@ func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) e
 		return err
 	}
 
-	var s *explain.Selection
-	switch {
-	case f.Scope != scopeAll:
-		s, err = srv.selectHolds(r.Context(), &f)
-	case f.Decision == explain.CheckNow:
-		s, err = q.Select(r.Context(), srv.log, f.Decision)
-	default:
+	if f.Decision != explain.CheckNow {
 		q.Seen = time.UnixMilli(f.until)
 		q.OmitResent = true
+	}
+	var s *explain.Selection
+	if f.Scope == scopeAll {
 		s, err = q.Select(r.Context(), srv.log, f.Decision)
+	} else {
+		s, err = srv.selectHolds(r.Context(), &f, q)
 	}
 	if err != nil {
 		srv.noteReadError(r.Context(), &f, err)
