@@ -186,6 +186,52 @@ func TestDecideTwiceAtOnce(t *testing.T) {
 	}
 }
 
+// failingLog commits one append, and fails from then on, starting with that append's answer.
+type failingLog struct {
+	store.WorkerStore
+	isDown atomic.Bool
+}
+
+func (l *failingLog) Append(ctx context.Context, job string, after store.Head, events []store.Event, x store.Index) (time.Time, error) {
+	if !l.isDown.Swap(true) {
+		_, _ = l.WorkerStore.Append(ctx, job, after, events, x)
+	}
+	return time.Time{}, io.ErrClosedPipe
+}
+
+func (l *failingLog) Load(ctx context.Context, job string) (store.History, error) {
+	if l.isDown.Load() {
+		return store.History{}, io.ErrClosedPipe
+	}
+	return l.WorkerStore.Load(ctx, job)
+}
+
+func (l *failingLog) View(ctx context.Context, job string) (store.History, error) {
+	return l.Load(ctx, job)
+}
+
+func TestLogFailsAfterDecision(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		b.hold("j")
+		_, page := b.ask("/job?id=j", nil)
+		form := formOf(page, "decision", "retry")
+		failing := &bareLog{&failingLog{WorkerStore: b.worker.Log()}}
+
+		for range 2 { // The operator reloads the answer.
+			status, page := ask(t, failing, "/decide", form)
+			require.Equal(t, http.StatusServiceUnavailable, status)
+			require.Contains(t, page, "Your decision may have been saved.")
+		}
+		_, page = ask(t, failing, "/job?id=j&saved=1", nil)
+		require.Contains(t, page, "Your decision may have been saved.")
+		_, page = ask(t, failing, "/job?id=j", nil)
+		require.NotContains(t, page, "Your decision")
+
+		_, page = b.ask("/decide", form)
+		require.Contains(t, page, "This decision was already saved.")
+	})
+}
+
 func TestDecideAfterColleague(t *testing.T) {
 	for _, typo := range []string{"", "tx_7"} { // A retry takes no reference.
 		withBank(t, func(t *testing.T, b *bank) {

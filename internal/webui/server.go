@@ -101,7 +101,7 @@ func (srv *server) showingErrors(serve func(http.ResponseWriter, *http.Request) 
 			shown = &problem{http.StatusNotFound, "Target not found", explain.Plain(err.Error())}
 		default:
 			srv.Logger.WarnContext(r.Context(), "log unavailable", "error", err)
-			shown = &problem{http.StatusServiceUnavailable, "The log cannot be read now", explain.Line(err.Error(), 300)}
+			shown = unreadableLog(r, err)
 		}
 		srv.show(w, r, shown.status, "problem", problemView{srv.frame(r, "", shown.title), shown.text})
 	})
@@ -147,6 +147,16 @@ type problem struct {
 func (p *problem) Error() string { return p.text }
 
 func nothingDone(status int, text string) error { return &problem{status, "Nothing was done", text} }
+
+// unreadableLog reports that the log has failed. That may have happened just after it saved a
+// decision, so the answer to one must not leave the impression that nothing was done.
+func unreadableLog(r *http.Request, err error) *problem {
+	text := explain.Line(err.Error(), 300)
+	if r.URL.Path == "/decide" || r.FormValue("saved") != "" {
+		text = "Your decision may have been saved. Check the job's history before you decide again. The error was: " + text
+	}
+	return &problem{http.StatusServiceUnavailable, "The log cannot be read now", text}
+}
 
 func badAddress(text string) error {
 	return &problem{http.StatusBadRequest, "This address is invalid", text}
