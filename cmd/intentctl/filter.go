@@ -102,8 +102,8 @@ func namedHolds(ctx context.Context, log store.WorkerStore, r history.Resolution
 		for i, t := range explain.ReadAll(ctx, log, batch...) {
 			err := addNamedHold(ctx, log, s, r, batch[i], t)
 			if errors.Is(err, errRepeated) && len(names) > 1 {
-				return nil, fmt.Errorf("%w\nthis command saved nothing for its other names either; "+
-					"another --why would apply to all of them, so first remove every name that you don't mean to decide again", err)
+				return nil, fmt.Errorf("%w\nthis run saved nothing, but an earlier one may have: intentctl find --decided 24h lists recent decisions\n"+
+					"another --why would apply to all names, so first remove each one that you don't mean to decide again", err)
 			}
 			if err != nil {
 				return nil, err

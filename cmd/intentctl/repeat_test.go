@@ -71,13 +71,33 @@ func TestSameWordsForAnotherHold(t *testing.T) {
 
 		// A forgotten reference belongs to the first request. One refusal stops the whole command.
 		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-0 --reference tx_7"+signature), "not with the ID that you typed")
-		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature), "remove every name that you don't mean to decide again")
+		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature), "remove each one that you don't mean to decide again")
 
 		hold := regexp.MustCompile(`intentctl confirm (\S+)`).FindStringSubmatch(m.run(t.Context(), exitOK, "trace order-0"))[1]
 		m.run(t.Context(), exitOK, "confirm "+hold+signature)
 		m.run(t.Context(), exitOK, "confirm order-1/second"+signature)
 		m.run(t.Context(), exitOK, "confirm order-2 --by bob --why statement")
 		m.run(t.Context(), exitOK, "confirm order-3"+signature)
+	})
+}
+
+// The first run was killed after it had saved two of its decisions.
+func TestRepeatedCommandAfterKill(t *testing.T) {
+	const signature = " --by ada --why statement"
+	withMailer(t, func(t *testing.T, m *mailer) {
+		orders := m.enqueue("order", 3, "mail")
+		m.send(receipt.ReasonTransport, orders...)
+		m.run(t.Context(), exitOK, "retry order-0 order-1"+signature)
+		m.send(receipt.ReasonTransport, "order-0", "order-1")
+
+		out := m.run(t.Context(), exitFailure, "retry order-0 order-1 order-2"+signature)
+		require.Regexp(t, `(?s)already saved.*intentctl find --decided 24h`, out)
+
+		decided := m.run(t.Context(), exitOK, "find --decided 24h")
+		require.Contains(t, decided, "order-0")
+		require.Contains(t, decided, "order-1")
+		require.NotContains(t, decided, "order-2")
+		m.run(t.Context(), exitOK, "retry order-2"+signature)
 	})
 }
 
