@@ -102,7 +102,8 @@ func namedHolds(ctx context.Context, log store.WorkerStore, r history.Resolution
 		for i, t := range explain.ReadAll(ctx, log, batch...) {
 			err := addNamedHold(ctx, log, s, r, batch[i], t)
 			if errors.Is(err, errRepeated) && len(names) > 1 {
-				return nil, fmt.Errorf("%w\nthis run saved nothing, but an earlier one may have: intentctl find --decided 24h lists recent decisions\n"+
+				return nil, fmt.Errorf("%w\nthis run saved nothing, but an earlier one may have decided other names too: "+
+					"intentctl find --decided 24h --csv lists the last day's decisions\n"+
 					"another --why would apply to all names, so first remove each one that you don't mean to decide again", err)
 			}
 			if err != nil {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,23 +83,21 @@ func TestSameWordsForAnotherHold(t *testing.T) {
 	})
 }
 
-// The first run was killed after it had saved two of its decisions.
+// The first run was killed before it had saved its last decision.
 func TestRepeatedCommandAfterKill(t *testing.T) {
-	const signature = " --by ada --why statement"
+	retry := func(jobs []string) string { return "retry " + strings.Join(jobs, " ") + " --by ada --why statement" }
 	withMailer(t, func(t *testing.T, m *mailer) {
-		orders := m.enqueue("order", 3, "mail")
+		orders := m.enqueue("order", 9, "mail")
+		saved := orders[:8]
 		m.send(receipt.ReasonTransport, orders...)
-		m.run(t.Context(), exitOK, "retry order-0 order-1"+signature)
-		m.send(receipt.ReasonTransport, "order-0", "order-1")
+		m.run(t.Context(), exitOK, retry(saved))
+		m.send(receipt.ReasonTransport, saved...)
 
-		out := m.run(t.Context(), exitFailure, "retry order-0 order-1 order-2"+signature)
-		require.Regexp(t, `(?s)already saved.*intentctl find --decided 24h`, out)
-
-		decided := m.run(t.Context(), exitOK, "find --decided 24h")
-		require.Contains(t, decided, "order-0")
-		require.Contains(t, decided, "order-1")
-		require.NotContains(t, decided, "order-2")
-		m.run(t.Context(), exitOK, "retry order-2"+signature)
+		advice := regexp.MustCompile(`intentctl (find .*) lists`).FindStringSubmatch(m.run(t.Context(), exitFailure, retry(orders)))
+		require.NotNil(t, advice)
+		decided := m.run(t.Context(), exitOK, advice[1])
+		rest := slices.DeleteFunc(orders, func(job string) bool { return strings.Contains(decided, job) })
+		require.Contains(t, m.run(t.Context(), exitOK, retry(rest)), "1 decision saved")
 	})
 }
 
