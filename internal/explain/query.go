@@ -252,7 +252,8 @@ func (q Query) Select(ctx context.Context, log store.WorkerStore, decision strin
 	return s, err
 }
 
-// WasSeen reports whether a job already matched the query at q.Seen, with the hold that it has now.
+// WasSeen reports whether a job that matches the query already did so at q.Seen, with the hold that
+// it has now. It is always true if q.Seen is zero.
 //
 // The hold's own time doesn't settle that. After a restore, all of a job's actions are put on hold
 // at once, but the operator sees only the first. And during an outage, workers keep retrying, and

@@ -172,7 +172,7 @@ func (srv *server) withdraw(ctx context.Context, f form) error {
 // because it then can't tell whether that job's hold is current.
 //
 // A list that came back with a typo has the old decision and the old time, but its checkboxes name
-// the current holds. So a hold must also have been seen at the time of the list's query, if any.
+// the current holds. So if list.Seen is set, the operator must also have seen the hold by then.
 func (srv *server) selectHolds(ctx context.Context, f *form, list explain.Query) (*explain.Selection, error) {
 	var jobs []string
 	for _, hold := range f.Holds {

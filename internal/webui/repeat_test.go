@@ -406,7 +406,7 @@ func TestListSelectedAfterTypo(t *testing.T) {
 	}
 }
 
-// A hold that a worker has merely renewed still counts.
+// A worker has merely renewed the hold, so its new checkbox counts in the list that comes back.
 func TestListSelectedAfterTypoDuringOutage(t *testing.T) {
 	withBank(t, func(t *testing.T, b *bank) {
 		b.result = receipt.ErrUnprocessed
@@ -419,6 +419,21 @@ func TestListSelectedAfterTypoDuringOutage(t *testing.T) {
 		_, page = b.ask("/decide", formOf(page, "scope", "selected", "decision", "reject"))
 		_, page = b.ask("/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "reject"))
 		require.Contains(t, page, "1 decision saved</h1>")
+	})
+}
+
+// A check carries no decision into the list that comes back, so all of that list's holds count.
+func TestListAfterFailedCheck(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		b.hold("j")
+		_, page := b.ask("/list", nil)
+		b.hold("new")
+		_, page = b.ask("/check", formOf(page, "scope", "selected"))
+		require.Contains(t, page, "Select at least one")
+		require.NotRegexp(t, preselected, page)
+
+		_, page = b.ask("/decide", formOf(page, "scope", "all", "decision", "confirm"))
+		require.Contains(t, page, "2 decisions saved</h1>")
 	})
 }
 

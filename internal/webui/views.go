@@ -186,7 +186,7 @@ func (v *listView) fill(l *explain.Listing, rows []row) {
 	// they chose it. With this page's time, it would carry over to newer ones. That goes for either
 	// scope, because the typo may be that they forgot to choose all.
 	v.Shown = v.Count
-	if f := v.Form; f.Error != "" && !f.outdated {
+	if f := v.Form; f.Error != "" && !f.outdated && f.Decision != explain.CheckNow {
 		v.Shown = f.shown
 		v.Until = f.until
 	}
