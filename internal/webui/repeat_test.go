@@ -374,9 +374,27 @@ func TestListTypoAfterColleague(t *testing.T) {
 
 // The operator forgets to select anything. The list that comes back has the new hold's checkbox.
 func TestListSelectedAfterTypo(t *testing.T) {
+	withBank(t, func(t *testing.T, b *bank) {
+		b.hold("j")
+		_, page := b.ask("/list", nil)
+		b.bobRetries("j")
+		_, page = b.ask("/decide", formOf(page, "scope", "selected", "decision", "retry"))
+		require.Contains(t, page, "Select at least one")
+
+		_, page = b.ask("/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "retry"))
+		require.Contains(t, page, "You saw 1 request, and 0 are unchanged.")
+		require.NotRegexp(t, preselected, page)
+
+		_, page = b.ask("/decide", formOf(page, "scope", "selected", "hold", firstHold(page), "decision", "retry"))
+		require.Contains(t, page, "1 decision saved</h1>")
+	})
+}
+
+// Each of these changes is enough by itself to keep a decision from the new hold's checkbox.
+func TestListSelectedAfterTypoAndChange(t *testing.T) {
 	for name, change := range map[string]func(*bank){
 		"a colleague's retry": func(b *bank) { b.bobRetries("j") },
-		"a lost response":     func(*bank) {},
+		"a lost response":     func(b *bank) { b.result = io.ErrUnexpectedEOF },
 		"the next request": func(b *bank) {
 			require.NoError(b.t, b.worker.Cancel(b.t.Context(), "j", "pay", intentlog.Cancellation{By: "bob", Why: "late"}))
 		},
@@ -389,7 +407,6 @@ func TestListSelectedAfterTypo(t *testing.T) {
 				_, page := b.ask("/list", nil)
 
 				time.Sleep(time.Minute)
-				b.result = io.ErrUnexpectedEOF
 				change(b)
 				b.work("j")
 				_, page = b.ask("/decide", formOf(page, "scope", "selected", "decision", "reject"))
