@@ -153,7 +153,8 @@ func nothingDone(status int, text string) error { return &problem{status, "Nothi
 func unreadableLog(r *http.Request, err error) *problem {
 	text := explain.Line(err.Error(), 300)
 	if r.URL.Path == "/decide" || r.FormValue("saved") != "" {
-		text = "Your decision may have been saved. Look under “Decisions” before you decide again. The error was: " + text
+		text = "Your decision may have been saved. Before you decide again, check the job's history, or “Decisions” if you decided in a list. " +
+			"The error was: " + text
 	}
 	return &problem{http.StatusServiceUnavailable, "The log cannot be read now", text}
 }
