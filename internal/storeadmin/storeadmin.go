@@ -45,6 +45,10 @@ type Extras struct {
 	// are missing.
 	Reindex func(ctx context.Context, derive func(store.History) (store.Index, error)) error
 
+	// Loss returns an error that matches [store.ErrLogRegressed] if the log is marked as having lost
+	// events, and nil if it isn't. It never writes to the log.
+	Loss func(ctx context.Context) error
+
 	// AcceptLoss makes a log usable again after a process has recorded that it lost events. First
 	// put the requests on hold that may have been sent already, or a worker would send them again.
 	AcceptLoss func(ctx context.Context) error
