@@ -98,9 +98,8 @@ func (l *lister) list(ctx context.Context, log store.WorkerStore) error {
 	wantsWarnings := q.Job == "" && (q.Reason == "" || q.Reason == string(receipt.ReasonCorruptHistory))
 	if err == nil && wantsWarnings {
 		warnings, err = o.Warnings(ctx, log, q.Target)
-	}
-	if l.log.loss != nil {
-		warnings = append(warnings, "The log has lost events, and workers refuse to use it. Stop them all, then run intentctl restored.")
+	} else {
+		warnings = explain.LossWarning(ctx, log)
 	}
 	for _, warning := range warnings {
 		printf(warningsOut, "%s\n", warning)

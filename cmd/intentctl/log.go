@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/pgstore"
@@ -43,9 +44,6 @@ type logFlags struct {
 	// logger receives what the store logs. Only the proxy sets it, so other commands print just the
 	// warnings.
 	logger *slog.Logger
-
-	// loss is set by open if the log is marked as having lost events.
-	loss error
 }
 
 func (l *logFlags) register(flags *pflag.FlagSet) {
@@ -73,7 +71,9 @@ func (l *logFlags) isFile() bool {
 	return l.address() != "" && !strings.Contains(l.address(), "://") && !l.isPostgres()
 }
 
-// open opens the log with the store that its address calls for.
+// open opens the log with the store that its address calls for. It accepts a log that has lost
+// events, because an operator needs intentctl to inspect and repair it. The exception is the proxy,
+// which sends requests.
 func (l *logFlags) open(ctx context.Context, mode access) (log store.WorkerStore, err error) {
 	switch {
 	case l.address() == "":
@@ -91,28 +91,24 @@ func (l *logFlags) open(ctx context.Context, mode access) (log store.WorkerStore
 	if err != nil {
 		return nil, err
 	}
+
+	if ignoreLoss := storeadmin.Of(log).IgnoreLoss; ignoreLoss != nil && mode != runWorker {
+		ignoreLoss()
+	}
 	return log, nil
 }
 
-// openPostgres also opens a log that has lost events, or whose server runs with fsync=off, because
-// an operator needs intentctl to inspect and repair it. The exception is the proxy, which sends
-// requests.
+// openPostgres also opens a log whose server runs with fsync=off, except for the proxy.
 //
 // It always sets PgBouncer, because some poolers can't be recognized, and would pass the store's
 // session settings on to other programs.
 func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Store, error) {
-	opts := &pgstore.Options{Schema: l.schema, Logger: l.logger, PgBouncer: true, UnsafeNoFsync: mode != runWorker}
+	opts := &pgstore.Options{Schema: l.schema, Logger: l.logger, PgBouncer: true, UnsafeNoFsync: mode != runWorker, AllowRegressed: mode != runWorker}
 	log, err := pgstore.Open(ctx, l.address(), opts)
 	if errors.Is(err, store.ErrNotDurableEnough) { // The store's advice names an option that the proxy lacks.
 		return nil, fmt.Errorf("%w: the proxy needs a server with fsync=on; turn that on, or give the proxy a SQLite log", store.ErrNotDurableEnough)
 	}
-	if !errors.Is(err, store.ErrLogRegressed) || mode == runWorker {
-		return log, err
-	}
-
-	l.loss = err
-	opts.AllowRegressed = true
-	return pgstore.Open(ctx, l.address(), opts)
+	return log, err
 }
 
 func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {

@@ -163,8 +163,8 @@ func (t *tool) withLog(ctx context.Context, mode access, fn func(store.WorkerSto
 		return err
 	}
 
-	if t.log.loss != nil {
-		printf(t.stderr, "intentctl: warning: %s\n", t.log.redact(t.log.loss.Error()))
+	if loss := explain.RecordedLoss(ctx, log); loss != nil && mode != runWorker {
+		printf(t.stderr, "intentctl: warning: %s\n", t.log.redact(loss.Error()))
 	}
 	return errors.Join(fn(log), log.Close())
 }

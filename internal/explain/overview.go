@@ -149,15 +149,15 @@ const maxWarnings = 10
 // late is how far a worker may fall behind before an operator is warned.
 const late = 5 * time.Minute
 
-// Warnings describes work that isn't making progress although it needs no decision: open circuit
-// breakers, requests that no worker is processing, and undelivered outcomes. Pending requests never
-// cause a warning.
+// Warnings describes work that isn't making progress although it needs no decision: a log that has
+// lost events, open circuit breakers, requests that no worker is processing, and undelivered
+// outcomes. Pending requests never cause a warning.
 //
 // target filters the warnings as in a [Query]. Undelivered outcomes are only included if it is
 // empty.
 func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target string) ([]string, error) {
 	breakers, err := openBreakers(ctx, log, Query{Target: target})
-	warnings := o.describeBreakers(breakers)
+	warnings := append(LossWarning(ctx, log), o.describeBreakers(breakers)...)
 	if err != nil {
 		// The rest of the overview doesn't depend on heartbeats, so it is still worth showing.
 		warnings = append(warnings, "The workers' heartbeats could not be read, so open circuit breakers are not shown, and running jobs may count as waiting: "+Line(err.Error(), 256))

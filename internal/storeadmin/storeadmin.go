@@ -49,6 +49,11 @@ type Extras struct {
 	// events, and nil if it isn't. It never writes to the log.
 	Loss func(ctx context.Context) error
 
+	// IgnoreLoss lets this store, and no other, write to a log that is marked as having lost events,
+	// so that an operator can repair it. Call it before any write, and never for a store through
+	// which requests are sent. A store that has an option for this doesn't set it.
+	IgnoreLoss func()
+
 	// AcceptLoss makes a log usable again after a process has recorded that it lost events. First
 	// put the requests on hold that may have been sent already, or a worker would send them again.
 	AcceptLoss func(ctx context.Context) error

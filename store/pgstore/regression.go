@@ -21,6 +21,7 @@ const (
 	localCommitSQL = `SELECT set_config('synchronous_commit', 'local', true)`
 	recordLossSQL  = `UPDATE {schema}.log SET lost_event = $1 WHERE lost_event = ''`
 
+	readLossSQL   = `SELECT {server}, lost_event FROM {schema}.log`
 	acceptLossSQL = `UPDATE {schema}.log SET lost_event = '' RETURNING {server}`
 )
 
@@ -41,6 +42,16 @@ func (s *Store) recordLoss(ctx context.Context, c *pgx.Conn, event string) error
 
 func lossError(event string) error {
 	return fmt.Errorf("%w: event %q is missing", store.ErrLogRegressed, event)
+}
+
+// readLoss is the Loss of [storeadmin.Extras].
+func (s *Store) readLoss(ctx context.Context) error {
+	var event string
+	err := s.run(ctx, s.readers, func(r row) error { return r.scan(&event) }, step{sql: readLossSQL})
+	if err != nil || event == "" {
+		return err
+	}
+	return lossError(event)
 }
 
 // acceptLoss is the AcceptLoss of [storeadmin.Extras]. The store must have been opened with
