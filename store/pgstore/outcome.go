@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/multitracer"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/intentlog/intentlog/internal/ids"
@@ -73,6 +74,12 @@ func (s *Store) startDispatcher(ctx context.Context, config *pgxpool.Config) (er
 	if mode := &config.ConnConfig.DefaultQueryExecMode; s.opts.PgBouncer && *mode == pgx.QueryExecModeCacheStatement {
 		*mode = pgx.QueryExecModeCacheDescribe
 	}
+
+	tracers := []pgx.QueryTracer{updateTracer{}}
+	if theirs := config.ConnConfig.Tracer; theirs != nil {
+		tracers = []pgx.QueryTracer{theirs, updateTracer{}}
+	}
+	config.ConnConfig.Tracer = multitracer.New(tracers...)
 
 	s.callbacks, err = pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
@@ -202,7 +209,7 @@ func (b *batch) Start(ctx context.Context, d sqlstore.Delivery) ([]store.Record,
 
 func (b *batch) OnOutcome(ctx context.Context, o store.Outcome) error {
 	holdsLocks := len(b.delivered) > 0
-	err := b.s.opts.OnOutcome(ctx, sharedTx{b.tx}, o)
+	err := watchUpdates(b.tx.Conn(), func() error { return b.s.opts.OnOutcome(ctx, sharedTx{b.tx}, o) })
 	if holdsLocks && !sqlstore.IsNilPointer(err) && isLocked(err) {
 		return sqlstore.ErrYield
 	}
