@@ -103,6 +103,8 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 		return emptiedError(s.opts.Schema)
 	case hasCode(err, cardinalityViolation): // from the subquery in {server}
 		return mergedError(s.opts.Schema)
+	case hasCode(err, undefinedColumn):
+		return errTooOld
 	case err != nil:
 		return denied(notFound(err))
 	}
@@ -115,7 +117,7 @@ func (s *Store) checkServer(ctx context.Context, c *pgx.Conn) error {
 	case needed > lastMigration:
 		return fmt.Errorf("%w: the log requires migration %d, this program supports %d: upgrade intentlog", store.ErrVersion, needed, lastMigration)
 	case version < lastMigration:
-		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run pgstore.Migrate", store.ErrVersion, version, lastMigration)
+		return fmt.Errorf("%w: the log has migration %d, this program needs %d: run intentctl migrate, or call pgstore.Migrate", store.ErrVersion, version, lastMigration)
 	case standby && s.identity.Load() != nil:
 		// A standby answers during a switchover. Calls wait out an outage, but would give up on
 		// ErrReadOnly.
@@ -197,11 +199,22 @@ func hasCode(err error, codes ...string) bool {
 	return ok && slices.Contains(codes, e.Code)
 }
 
-// notFound converts an error about missing tables to [store.ErrNotFound].
+const undefinedColumn = "42703"
+
+// errTooOld is the error for a log from before the oldest format that the migrations know. Migration
+// 4 fails with the same words, and the code tooOld.
+var errTooOld = fmt.Errorf("%w: the log is too old to upgrade, because it was written by a version from before 2026-12-27: "+
+	"finish its jobs with that version, and start a new log in another schema once they can no longer be redelivered", store.ErrVersion)
+
+const tooOld = "IL001"
+
+// notFound converts an error about missing tables to [store.ErrNotFound]. Restoring comes first in
+// its advice, because Migrate would replace a lost log with an empty one.
 func notFound(err error) error {
 	const undefinedTable, undefinedSchema = "42P01", "3F000"
 	if hasCode(err, undefinedTable, undefinedSchema) {
-		return fmt.Errorf("%w: run pgstore.Migrate: %w", store.ErrNotFound, err)
+		return fmt.Errorf("%w: if this program has sent requests before, check the URL and the schema, or restore the log's schema, which a dump with -n public omits; "+
+			"otherwise run intentctl migrate or call pgstore.Migrate, which starts a log that doesn't know what was sent: %w", store.ErrNotFound, err)
 	}
 	return err
 }

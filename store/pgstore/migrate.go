@@ -141,7 +141,10 @@ func migrate(ctx context.Context, url string, o *MigrateOptions) (err error) {
 
 		steps := Migrations(o.Schema)
 		for _, m := range steps[min(done, len(steps)):] { // a newer release may have applied more than we know
-			if _, err := tx.Exec(ctx, m.SQL, pgx.QueryExecModeSimpleProtocol); err != nil {
+			switch _, err := tx.Exec(ctx, m.SQL, pgx.QueryExecModeSimpleProtocol); {
+			case hasCode(err, tooOld):
+				return errTooOld
+			case err != nil:
 				return fmt.Errorf("%s: %w", m.Name, err)
 			}
 		}
@@ -222,6 +225,8 @@ func applied(ctx context.Context, tx pgx.Tx, schema string) (n int, err error) {
 		return 0, emptiedError(schema)
 	case errors.Is(err, pgx.ErrTooManyRows):
 		return 0, mergedError(schema)
+	case hasCode(err, undefinedColumn):
+		return 0, errTooOld
 	}
 	return n, err
 }

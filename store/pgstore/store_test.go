@@ -32,10 +32,10 @@ func TestOpenRefused(t *testing.T) {
 		require.ErrorIs(t, err, want)
 		require.ErrorContains(t, err, text)
 	}
-	refused(store.ErrNotFound, "run pgstore.Migrate", pgstore.Options{})
+	refused(store.ErrNotFound, "restore the log's schema, which a dump with -n public omits; otherwise run intentctl migrate", pgstore.Options{})
 	refused(store.ErrNotDurableEnough, "waits for 0 standbys, but Options.Require asks for 1", pgstore.Options{Schema: schema, Require: pgstore.Durability{Standbys: 1}})
 	exec(t, admin, fmt.Sprintf("UPDATE %q.log SET version = 1", schema))
-	refused(store.ErrVersion, "run pgstore.Migrate", pgstore.Options{Schema: schema})
+	refused(store.ErrVersion, "run intentctl migrate, or call pgstore.Migrate", pgstore.Options{Schema: schema})
 	exec(t, admin, fmt.Sprintf("UPDATE %q.log SET version = 99, min_version = 98", schema))
 	refused(store.ErrVersion, "requires migration 98", pgstore.Options{Schema: schema})
 	exec(t, admin, fmt.Sprintf("UPDATE %q.log SET min_version = 2", schema))

@@ -1,8 +1,26 @@
 -- +goose Up
+-- Logs of version 3 differ: some already have the views below, and some lack the primary key of
+-- the table log, without which the UPDATE at the end fails in a publication.
+-- +goose StatementBegin
+DO $plpgsql$
+BEGIN
+  IF pg_catalog.to_regclass($name$intentlog.open_jobs_target$name$) IS NULL
+    OR pg_catalog.strpos(pg_catalog.pg_get_viewdef(pg_catalog.to_regclass($name$intentlog.actions$name$)::oid), 'HOLD_RESOLVED') = 0 THEN
+    RAISE 'the log is too old to upgrade, because it was written by a version from before 2026-12-27: finish its jobs with that version, and start a new log in another schema once they can no longer be redelivered'
+      USING ERRCODE = 'IL001';
+  END IF;
+
+  IF NOT EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = $name$intentlog.log$name$::regclass::oid AND indisprimary) THEN
+    ALTER TABLE intentlog.log ADD PRIMARY KEY (log_id);
+  END IF;
+END
+$plpgsql$;
+-- +goose StatementEnd
+
 -- One row for each job, for joining with your own tables. Lookups by job_id are fast; to list only
 -- the open jobs, query open_jobs instead.
 -- A job that waits for a retry keeps the reason of its last hold in open_jobs, but not in this view.
-CREATE VIEW intentlog.jobs AS
+CREATE OR REPLACE VIEW intentlog.jobs AS
 SELECT e.job_id,
   coalesce(o.state, 'ended') AS state,
   coalesce(o.worker, '') AS worker,
@@ -20,7 +38,7 @@ WHERE e.step = 1;
 -- One row for each action. Its outcome is requested, held or pending while it is open, and then
 -- confirmed, rejected or abandoned. A confirmation is final. A rejection that the service has
 -- contradicted is held again, with the reason 'contradicted', until an operator decides.
-CREATE VIEW intentlog.actions AS
+CREATE OR REPLACE VIEW intentlog.actions AS
 SELECT r.job_id,
   substr(r.action_id, length(r.job_id) + 2) AS action,
   r.step, -- of the request; a job's actions are performed in this order
