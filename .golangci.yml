@@ -140,7 +140,7 @@ linters:
             - github.com/gofrs/flock # which workers of a SQLite log are alive
             - github.com/jackc/pgx/v5
             - github.com/tidwall/btree # the due jobs of a Fluss log
-            - golang.org/x/sys/unix # whether a SQLite file is a mount point
+            - github.com/moby/sys/mountinfo # which file system holds a SQLite log
             - modernc.org/sqlite
         # What performs the steps.
         engine:

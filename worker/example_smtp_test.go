@@ -22,7 +22,7 @@ import (
 // so a failure before that dot proves that nothing was sent. After it, only the reply can tell.
 func Example_smtp() {
 	ctx := context.Background()
-	intents, err := sqlitestore.Open(ctx, "intents.db", nil)
+	intents, err := sqlitestore.Open(ctx, "/var/lib/shop/intents.db", nil)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/test/alloctest"
 	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -833,14 +834,13 @@ func TestTakeover(t *testing.T) {
 		t.Setenv("POD_NAME", "")
 		svc := (&fakeService{dedupes: true}).next(slowly(time.Second))
 		dir := t.TempDir()
-		start := func(file string) *worker.Worker {
-			return open(t, openFile(t, filepath.Join(dir, file)), "", svc.target(keysForDay))
-		}
 		log := openFile(t, filepath.Join(dir, "log.db"))
 		go open(t, log, "", svc.target(keysForDay)).Do(t.Context(), "order", "charge", pay(1))
 		synctest.Wait() // the copy is what a process leaves if it is killed during the request
 		require.NoError(t, log.Backup(t.Context(), filepath.Join(dir, "killed.db")))
-		w := start("killed.db")
+		killed := openFile(t, filepath.Join(dir, "killed.db"))
+		storeadmin.Of(killed).IgnoreLoss()
+		w := open(t, killed, "", svc.target(keysForDay))
 		startRun(t, w)
 		time.Sleep(3 * time.Second)
 		_, err := w.Receipt(t.Context(), "order", "charge")

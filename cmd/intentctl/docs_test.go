@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -41,11 +42,12 @@ func shellWords(line string) (words []string) {
 func TestOperationsDoc(t *testing.T) {
 	text, err := os.ReadFile("../../docs/operations.md")
 	require.NoError(t, err)
-	t.Chdir(t.TempDir())
+	dir := t.TempDir()
+	t.Chdir(dir)
 	t.Setenv("INTENTLOG_LOG", "payouts.db")
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		log, err := sqlitestore.Open(ctx, "payouts.db", nil)
+		log, err := sqlitestore.Open(ctx, filepath.Join(dir, "payouts.db"), nil)
 		require.NoError(t, err)
 		defer log.Close()
 		w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{"bank/acme": {

@@ -27,7 +27,7 @@ type access uint8
 const (
 	readOnly access = iota
 	readWrite
-	runWorker // also creates the SQLite file if it is missing
+	runWorker // also creates the SQLite file if it is missing, and its path is absolute
 )
 
 func writeIf(write bool) access {
@@ -44,6 +44,8 @@ type logFlags struct {
 	// logger receives what the store logs. Only the proxy sets it, so other commands print just the
 	// warnings.
 	logger *slog.Logger
+
+	unsafeLocation bool // only the proxy has this flag
 }
 
 func (l *logFlags) register(flags *pflag.FlagSet) {
@@ -112,7 +114,12 @@ func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Stor
 }
 
 func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {
-	return sqlitestore.Open(ctx, l.address(), &sqlitestore.Options{MustExist: mode != runWorker, ReadOnly: mode == readOnly, Logger: l.logger})
+	opts := &sqlitestore.Options{MustExist: mode != runWorker, ReadOnly: mode == readOnly, UnsafeLocation: l.unsafeLocation, Logger: l.logger}
+	log, err := sqlitestore.Open(ctx, l.address(), opts)
+	if mode == runWorker && err != nil && strings.Contains(err.Error(), "Options.UnsafeLocation") {
+		return nil, fmt.Errorf("%w, which for the proxy is --unsafe-location", err)
+	}
+	return log, err
 }
 
 // displayName returns the address without user, password or query.

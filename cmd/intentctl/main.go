@@ -2,7 +2,7 @@
 // (requests whose outcome intentlog couldn't determine safely), to see what happened in a job, and
 // to record a decision once they have checked with the service.
 //
-//	export INTENTLOG_LOG=intents.db
+//	export INTENTLOG_LOG=/var/lib/shop/intents.db
 //	intentctl list
 //	intentctl trace invoice-20817
 //	intentctl confirm invoice-20817 --by ada --why "on the statement"
@@ -117,7 +117,7 @@ Avoid putting passwords on the command line. For PostgreSQL, PGPASSWORD, ~/.pgpa
 files work as they do with psql.
 
 ` + flussHelp,
-		Example:       "  export INTENTLOG_LOG=intents.db\n  intentctl list",
+		Example:       "  export INTENTLOG_LOG=/var/lib/shop/intents.db\n  intentctl list",
 		SilenceErrors: true, // run prints them, without passwords
 		SilenceUsage:  true,
 	}

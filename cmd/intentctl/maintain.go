@@ -284,8 +284,9 @@ func backupCommand(t *tool) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Short: "Back up a SQLite log, even while it is in use",
 		Long: `Back up a SQLite log, even while it is in use. Copying the file yourself would miss the latest
-writes. Workers that continue from a backup can repeat effects, so read "intentctl help restored"
-before you restore one.`,
+writes. Workers that continued from a backup could repeat effects, so they refuse the copy until
+you have followed "intentctl help restored". To move a log instead, stop everything that uses it,
+and copy its directory.`,
 		Example: "  intentctl backup /backup/intents-2026-12-17.db",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			if !t.log.isFile() {

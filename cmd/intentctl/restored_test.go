@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"io"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,6 +18,8 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/internal/storeadmin"
+	"github.com/intentlog/intentlog/internal/webui"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/recovery"
 	"github.com/intentlog/intentlog/store"
@@ -57,11 +60,14 @@ func TestRestoreRunbook(t *testing.T) {
 			require.Contains(t, f.run(ctx, exitFailure, "confirm order"+by), "intentctl give-up order")
 			f.run(ctx, exitOK, "give-up order"+by)
 
-			w := workerSending(t, f, func(r receipt.Request) error {
+			restored, err := sqlitestore.Open(ctx, f.path, nil)
+			require.NoError(t, err)
+			t.Cleanup(func() { restored.Close() })
+			w := workerSending(t, file{t, f.path, restored}, func(r receipt.Request) error {
 				t.Error("sent again:", r.Name)
 				return nil
 			})
-			_, err := w.RunOnce(ctx)
+			_, err = w.RunOnce(ctx)
 			require.NoError(t, err)
 			unfinished, err := w.Unfinished(ctx)
 			require.NoError(t, err)
@@ -69,6 +75,29 @@ func TestRestoreRunbook(t *testing.T) {
 			require.ErrorIs(t, w.Job(ctx, "order", chargeAndPayOut), intentlog.ErrGivenUp, "a redelivery")
 		})
 	}
+}
+
+func TestBackupShowsItsMark(t *testing.T) {
+	ctx := t.Context()
+	f := backupWithCharge(t, "confirmed")
+	overview := func() string {
+		page := httptest.NewRecorder()
+		webui.Handler(f.Store, nil, webui.Options{}).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
+		return page.Body.String()
+	}
+
+	const mark = "The log has lost events"
+	require.Contains(t, f.run(ctx, exitAttention, "list"), mark)
+	require.Contains(t, f.run(ctx, exitAttention, "list --job none"), mark)
+	require.Contains(t, f.run(ctx, exitOK, "verify"), "this file is a backup")
+	require.Contains(t, overview(), mark)
+
+	f.run(ctx, exitOK, "restored")
+	require.Contains(t, overview(), mark, "after a dry run")
+
+	f.run(ctx, exitOK, "restored --yes")
+	require.NotContains(t, f.run(ctx, exitOK, "list")+f.run(ctx, exitOK, "verify"), "lost")
+	require.NotContains(t, overview(), mark)
 }
 
 // The program's OnOutcome enqueues the payout, which the restored log doesn't have yet.
@@ -198,6 +227,7 @@ func backupWithCharge(t *testing.T, state string) file {
 	st, err := sqlitestore.Open(t.Context(), path, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { st.Close() })
+	storeadmin.Of(st).IgnoreLoss()
 
 	if state == "released" { // The log failed during the request, and the worker later gave its claim back.
 		h, err := st.Load(t.Context(), "order")

@@ -108,7 +108,7 @@ func proxyCommand(t *tool) *cobra.Command {
 		Long: `Run an HTTP proxy that records and sends requests for programs that aren't written in Go. It also
 sends actions that were enqueued with SQL, and recovers interrupted ones.
 See docs/other-languages.md for its API and the format of CONFIG.`,
-		Example: "  intentctl --log intents.db proxy proxy.json",
+		Example: "  intentctl --log /var/lib/shop/intents.db proxy proxy.json",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM) // sent when a pod is terminated
 			defer stop()
@@ -120,5 +120,6 @@ See docs/other-languages.md for its API and the format of CONFIG.`,
 		}),
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7777", "the address to listen on")
+	cmd.Flags().BoolVar(&t.log.unsafeLocation, "unsafe-location", false, "accept a SQLite log in a place where it can be lost, such as a container's own file system")
 	return cmd
 }

@@ -3,8 +3,8 @@
 // repeating it.
 //
 // It needs a payment service, whose URL and API key it takes from PAYMENTS_URL and PAYMENTS_KEY. So
-// adapt the paths and the contract to a service of yours. For a demo that brings its own, run
-// ./examples/quickstart.
+// adapt the paths and the contract to a service of yours. Set INTENTLOG_LOG to the absolute path of
+// the log's file. For a demo that needs no setup, run ./examples/quickstart.
 //
 // The file to copy is main.go.
 package main
@@ -74,7 +74,7 @@ func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	log, err := sqlitestore.Open(ctx, "intents.db", nil)
+	log, err := sqlitestore.Open(ctx, os.Getenv("INTENTLOG_LOG"), nil)
 	if err != nil {
 		panic(err)
 	}

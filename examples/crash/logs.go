@@ -85,7 +85,7 @@ func (f *logFactory) create(ctx context.Context, dir string) (address string, er
 
 	default:
 		file := filepath.Join(dir, "intents.db")
-		log, err := sqlitestore.Open(ctx, file, nil)
+		log, err := sqlitestore.Open(ctx, file, &sqlitestore.Options{UnsafeLocation: true}) // It only has to outlast its case.
 		if err != nil {
 			return "", err
 		}
@@ -117,7 +117,7 @@ func openLog(ctx context.Context, address string, readOnly bool) (store.WorkerSt
 	kind, location, _ := strings.Cut(address, ":")
 	switch kind {
 	case "sqlite":
-		return sqlitestore.Open(ctx, location, &sqlitestore.Options{ReadOnly: readOnly})
+		return sqlitestore.Open(ctx, location, &sqlitestore.Options{MustExist: true, ReadOnly: readOnly})
 	case "postgres":
 		schema, url, _ := strings.Cut(location, ",")
 		return pgstore.Open(ctx, url, &pgstore.Options{Schema: schema})

@@ -52,7 +52,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) error {
 	flags := flag.NewFlagSet("crash", flag.ContinueOnError)
 	only := flags.String("case", "", "run only the case with this `NAME`: "+caseNames())
 	asJSON := flags.Bool("json", false, "print one JSON object per case instead of text")
-	keepIn := flags.String("dir", "", "keep each case's service.db and intents.db in `DIR`/CASE")
+	keepIn := flags.String("dir", "", "keep each case's service.db and intents.db in `DIR`/CASE; DIR must be absolute")
 	kind := flags.String("store", "sqlite", "the `KIND` of log: "+storeKinds)
 	server := flags.String("at", "", "use the PostgreSQL database (a URL) or Fluss cluster (HOST:PORT) at this `ADDRESS` instead of starting one")
 	if err := flags.Parse(args); err != nil {

@@ -47,14 +47,15 @@
 //
 // # Filing tickets
 //
-// Set those three variables, or the flags -url, -repo and -token, and name the jobs:
+// Set those three variables, or the flags -url, -repo and -token. Give the log an absolute path, and
+// name the jobs:
 //
+//	export INTENTLOG_LOG=$HOME/gitea-intents.db
 //	go run ./examples/gitea ticket-1042 ticket-1043
 //
 // It prints a link to each issue. Run it again, and it prints the same links and files nothing,
-// because the log, gitea-intents.db in the current directory, has recorded both. Keep it and the
-// files beside it, and run only one command at a time on it. The exit status is 0 only if every job
-// has its ticket.
+// because the log has recorded both. Keep it and the files beside it, and run only one command at a
+// time on it. The exit status is 0 only if every job has its ticket.
 package main
 
 import (
@@ -94,7 +95,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	url := flags.String("url", "", "`URL` of the Gitea server (default $GITEA_URL)")
 	repo := flags.String("repo", "", "repository, as `OWNER/NAME` (default $GITEA_REPO)")
 	token := flags.String("token", "", "access `token` (default $GITEA_TOKEN)")
-	file := flags.String("log", "gitea-intents.db", "SQLite `file` for the log")
+	file := flags.String("log", os.Getenv("INTENTLOG_LOG"), "absolute path of the SQLite `file` for the log")
 	_ = flags.Parse(args) // It exits on an error.
 	jobs := flags.Args()
 
@@ -124,7 +125,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 
 	log, err := sqlitestore.Open(ctx, *file, nil)
 	if err != nil {
-		return err
+		return fmt.Errorf("INTENTLOG_LOG or -log: %w", err)
 	}
 	defer log.Close()
 	t.log = log

@@ -2,7 +2,7 @@
 // an email. If it is killed during a tool call and the model repeats that call, the effect isn't
 // repeated. The file to copy is durable.go.
 //
-//	mcp -log intents.db -chat desk-7 -payments https://pay.example -mail https://mail.example
+//	mcp -log /var/lib/mcp/intents.db -chat desk-7 -payments https://pay.example -mail https://mail.example
 package main
 
 import (
@@ -53,7 +53,7 @@ type (
 
 func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("mcp", flag.ContinueOnError)
-	file := flags.String("log", "intents.db", "SQLite `file` for the log")
+	file := flags.String("log", os.Getenv("INTENTLOG_LOG"), "absolute path of the SQLite `file` for the log")
 	chat := flags.String("chat", "chat", "the `name` of the conversation; use the same one after a restart")
 	payments := flags.String("payments", "", "the `URL` of the payment service")
 	mail := flags.String("mail", "", "the `URL` of the email service")

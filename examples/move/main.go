@@ -1,7 +1,7 @@
 // Command move moves a log from a SQLite file to PostgreSQL. The file to copy is main.go.
 //
 //	intentctl --log postgres://db.internal/shop migrate
-//	go run ./examples/move -from intents.db -to postgres://db.internal/shop
+//	go run ./examples/move -from /var/lib/shop/intents.db -to postgres://db.internal/shop
 //
 // If your program sets pgstore.Options.Schema, pass the same name to intentctl with --schema, and
 // to move with -schema. Otherwise the jobs end up in a log that your program never reads, and it
@@ -42,7 +42,7 @@ import (
 )
 
 func main() {
-	path := flag.String("from", "intents.db", "the SQLite `file` to move the log from; it is renamed afterwards, even if it holds other tables")
+	path := flag.String("from", os.Getenv("INTENTLOG_LOG"), "the SQLite `file` to move the log from; it is renamed afterwards, even if it holds other tables")
 	url := flag.String("to", os.Getenv("DATABASE_URL"), "the `URL` of the PostgreSQL database; run intentctl migrate on it first")
 	schema := flag.String("schema", pgstore.DefaultSchema, "the `name` of the new log's schema; must match your program's pgstore.Options.Schema")
 	flag.Parse()
@@ -108,7 +108,8 @@ func move(ctx context.Context, path, url, schema string) (jobs int, err error) {
 
 // checkSource returns an error unless the log is intact and has no work left.
 func checkSource(ctx context.Context, log *sqlitestore.Store) error {
-	// A heartbeat with Closed set lists the running workers without registering a new one.
+	// A heartbeat with Closed set lists the running workers without registering a new one. It fails
+	// if the file is a backup, which lacks the latest jobs.
 	workers, err := log.Heartbeat(ctx, store.Incarnation{Worker: "move", ID: "move", Closed: true})
 	if err != nil {
 		return err

@@ -117,6 +117,18 @@ func TestMove(t *testing.T) {
 	require.Equal(t, "new", <-delivered)
 }
 
+func TestMoveRefusesBackup(t *testing.T) {
+	s := newShop(t)
+	log, err := sqlitestore.Open(t.Context(), s.path, nil)
+	require.NoError(t, err)
+	defer log.Close()
+	require.NoError(t, log.Backup(t.Context(), s.path+".copy"))
+
+	_, err = move(t.Context(), s.path+".copy", s.url, pgstore.DefaultSchema)
+	require.ErrorIs(t, err, store.ErrLogRegressed)
+	require.FileExists(t, s.path+".copy")
+}
+
 // The default schema has a log too, which belongs to another program.
 func TestMoveToSchema(t *testing.T) {
 	const schema = "Shop"

@@ -27,23 +27,36 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 )
 
 func main() {
-	file := flag.String("db", "payouts.db", "the SQLite `file`")
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "payouts:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	file := flag.String("db", "", "the absolute path of the SQLite `file`; with the fake bank, it defaults to a temporary one")
 	address := flag.String("listen", "localhost:8080", "the `address` to serve the web page and the webhook on")
 	bankURL := flag.String("bank", "", "the bank's `URL`; defaults to a fake that runs in this process")
 	flag.Parse()
+
+	if *file == "" && *bankURL == "" {
+		dir, err := os.MkdirTemp("", "payouts")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		*file = filepath.Join(dir, "payouts.db")
+	}
 	if *bankURL == "" {
 		*bankURL = httptest.NewServer(newFakeBank("http://" + *address)).URL
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := serve(ctx, *file, *address, *bankURL)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "payouts:", err)
-		os.Exit(1)
-	}
+	defer stop()
+	return serve(ctx, *file, *address, *bankURL)
 }

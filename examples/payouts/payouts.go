@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	_ "modernc.org/sqlite"
@@ -54,7 +56,12 @@ type service struct {
 }
 
 func openService(ctx context.Context, file, bankURL string) (*service, error) {
-	const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+	// Started in another directory, a relative path would create an empty log, which pays again.
+	if !filepath.IsAbs(file) {
+		return nil, fmt.Errorf("the database's path must be absolute, and %q isn't: if there is a database already, use the path of that one", file)
+	}
+
+	const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=fullfsync(ON)"
 	db, err := sql.Open("sqlite", "file:"+file+settings)
 	if err != nil {
 		return nil, err

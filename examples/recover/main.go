@@ -41,7 +41,7 @@ func main() {
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("recover", flag.ContinueOnError)
-	file := flags.String("log", "", "SQLite `file` for the log; defaults to a temporary file")
+	file := flags.String("log", "", "absolute path of the SQLite `file` for the log; defaults to a temporary file")
 	fluss := flags.String("fluss", "", "`host:port` of a Fluss cluster, to keep the log in a new Fluss table instead")
 	url := flags.String("desk", "", "`URL` of the help desk; defaults to a fake that runs in this process")
 	interval := flags.Duration("interval", time.Second, "how often to recover; a real program would choose about a minute")

@@ -1,11 +1,8 @@
 // Package sqlitestore keeps the log in a SQLite database. Any number of processes on one host can
 // share it, such as workers, cron jobs and intentctl.
 //
-//	st, err := sqlitestore.Open(ctx, "intents.db", nil) // in a dedicated file
-//	st, err := sqlitestore.New(ctx, db, nil)            // in your own database, with your driver
-//
-// In production, use an absolute path. A process that starts in another directory would otherwise
-// create a second, empty log, and send requests again.
+//	st, err := sqlitestore.Open(ctx, "/var/lib/shop/intents.db", nil) // in a dedicated file
+//	st, err := sqlitestore.New(ctx, db, nil)                          // in your own database
 //
 // The file must be on a local disk, because network file systems don't lock and sync reliably. You
 // can query it with any SQLite shell:
@@ -69,6 +66,20 @@
 // reports one that didn't happen. It also leaves out your own transactions, so the loss of an
 // [Enqueue] goes unnoticed unless the store has committed something since.
 //
+// # Where a log may be
+//
+// A log that is lost gets replaced by an empty one, which sends every redelivered request again. So
+// Open and New return [store.ErrNotDurableEnough] for these places:
+//
+//   - A container's own file system, or a directory whose disk is listed in /etc/fstab but isn't
+//     mounted. This doesn't apply below [os.TempDir], or with [Options.MustExist].
+//   - A directory in which a virtual machine is writing to the log, as with a bind mount on Docker
+//     Desktop. The host's writes fail too if the virtual machine starts later.
+//   - A database that is mounted as a single file. Mount its directory instead.
+//
+// [Options.UnsafeLocation] accepts the first two, and a read-only store accepts all three. Other
+// places that don't last, such as /tmp or an emptyDir on Kubernetes, can't be recognized.
+//
 // # Files
 //
 // A log in x.db consists of these files:
@@ -76,14 +87,14 @@
 //   - x.db, x.db-wal and x.db-shm belong to SQLite.
 //   - x.db-acked holds the count of the store's commits.
 //   - x.db-worker-… is locked by a running Worker, so that others notice at once if it dies.
+//   - x.db-guest exists while a virtual machine writes to the log in a directory of its host.
 //   - x.db-new exists only while Open is creating the log.
 //
 // Open creates the files with mode 0600, and New gives them the mode of your database. They must be
 // owned by the process's user or by root, and must not be links.
 //
-// The files belong together, so in a container, mount their directory. On Linux, Open and New
-// refuse to write to a database that is mounted as a single file. If x.db, x.db-wal or x.db-shm is
-// deleted or replaced while the log is open, writes and scans fail with [store.ErrLogRegressed].
+// If x.db, x.db-wal or x.db-shm is deleted or replaced while the log is open, writes and scans fail
+// with [store.ErrLogRegressed].
 //
 // Use [Store.Backup] to copy a log that is in use. The operations guide says how to [restore it].
 //

@@ -22,14 +22,21 @@ import (
 // Suffixes that are added to the database's path to name the store's own files.
 const (
 	ackedSuffix  = "-acked"
+	guestSuffix  = "-guest"
 	newSuffix    = "-new"
 	workerSuffix = "-worker-"
 )
 
+// logSuffixes name the files that hold a log's data.
+var logSuffixes = []string{"", "-wal", "-shm", "-journal", ackedSuffix}
+
 // locate returns the absolute path of a log, with symbolic links in its directory resolved.
 // It refuses a directory in which any user could replace the log.
 func locate(path string) (string, error) {
-	if path == "" || strings.HasPrefix(path, ":") || strings.HasPrefix(path, "file:") {
+	if path == "" {
+		return "", errors.New("the path is empty: configure the absolute path of the log's file")
+	}
+	if strings.HasPrefix(path, ":") || strings.HasPrefix(path, "file:") {
 		return "", fmt.Errorf("%q is not a file path: use sqlitestore.New for a data source name, or package memstore for a log in memory", path)
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -60,16 +67,12 @@ func locate(path string) (string, error) {
 // Ownership matters because whoever can write the log controls what workers send. Hard links are
 // refused because each name would get its own write-ahead log.
 //
-// A writer also refuses a file that is mounted by itself, as with docker run -v
-// ./log.db:/data/log.db. The latest commits are in the write-ahead log next to that file, and would
-// disappear with the container, along with the file that could reveal the loss.
-//
 // checkFiles must not open the files: closing any descriptor would release the POSIX locks that
 // SQLite holds in this process.
 func checkFiles(path string, readOnly bool) error {
 	me := os.Geteuid()
 	rootReads := me == 0 && readOnly
-	for _, suffix := range []string{"", "-wal", "-shm", "-journal", ackedSuffix} {
+	for _, suffix := range logSuffixes {
 		name := path + suffix
 		info, err := os.Lstat(name)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -79,9 +82,6 @@ func checkFiles(path string, readOnly bool) error {
 		}
 
 		switch owner, links := ownerOf(info); {
-		case !readOnly && isMountPoint(name):
-			return fmt.Errorf("%w: %s is a mount point, so the log's other files would be lost with the container: mount its directory instead",
-				store.ErrNotDurableEnough, name)
 		case info.Mode()&os.ModeSymlink != 0:
 			return fmt.Errorf("%w: %s is a symbolic link: use the path that it points to", store.ErrWrongLog, name)
 		case !info.Mode().IsRegular():
@@ -194,10 +194,10 @@ func buildFile(path string, fill func(temp string) error) error {
 // openDB returns a pool for an existing file. Each of params is a parameter of the driver.
 //
 // Large sorts stay in memory, because a container with a read-only root file system has no place
-// for SQLite's temporary files.
+// for SQLite's temporary files. Without fullfsync, macOS doesn't flush the drive's cache.
 func openDB(path string, params ...string) (*sql.DB, error) {
 	uri := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
-	uri.RawQuery = strings.Join(append(params, "_pragma=synchronous(FULL)", "_pragma=trusted_schema(OFF)", "_pragma=temp_store(MEMORY)"), "&")
+	uri.RawQuery = strings.Join(append(params, "_pragma=synchronous(FULL)", "_pragma=fullfsync(ON)", "_pragma=trusted_schema(OFF)", "_pragma=temp_store(MEMORY)"), "&")
 	return sqlitedriver.Open(uri.String())
 }
 

@@ -148,7 +148,7 @@ func TestBackupDuringAppends(t *testing.T) {
 	require.Empty(t, load(t, copied, "job-2"))
 	n := len(load(t, copied, "open"))
 	require.GreaterOrEqual(t, n, 2)
-	require.NoError(t, next(copied, "open", n, active))
+	require.ErrorIs(t, next(copied, "open", n, active), store.ErrLogRegressed)
 }
 
 func TestNewChecksFiles(t *testing.T) {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/intentlog/intentlog/store"
@@ -141,41 +139,4 @@ func writeEntries(ctx context.Context, t *transaction, entries []derivedEntry) e
 		}
 	}
 	return nil
-}
-
-// Backup copies the database, including your own tables, to a new file with mode 0600. It doesn't
-// block writers. Use it instead of copying the file, which would miss the events that are still in
-// the write-ahead log.
-//
-// The copy contains every event acknowledged before the call. It is compacted, verified and synced
-// before it appears under the name to, which must not exist yet.
-//
-// A restored backup is missing the requests that were sent after it was made, so follow the
-// [procedure for a restore] before you start a worker on it.
-//
-// [procedure for a restore]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#backup-and-restore
-func (s *Store) Backup(ctx context.Context, to string) (err error) {
-	defer wrap(&err, "back up log %s to %s", s.path, to)
-	path, err := locate(to)
-	if err != nil {
-		return err
-	}
-
-	for _, suffix := range []string{"", "-wal", "-journal", ackedSuffix} {
-		if _, err := os.Lstat(path + suffix); !errors.Is(err, fs.ErrNotExist) {
-			return cmp.Or(err, error(&os.PathError{Op: "create", Path: path + suffix, Err: fs.ErrExist}))
-		}
-	}
-
-	return buildFile(path, func(temp string) error {
-		if err := s.read(ctx, into(), "VACUUM INTO ?", temp); err != nil {
-			return err
-		}
-
-		copied, err := Open(ctx, temp, &Options{ReadOnly: true})
-		if err != nil {
-			return err
-		}
-		return errors.Join(copied.Verify(ctx), copied.Close())
-	})
 }

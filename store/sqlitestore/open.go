@@ -5,14 +5,11 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -24,18 +21,21 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// Open opens the log in the file at path, creating it if necessary. opts may be nil. To add a log
-// to an existing database, use [New] instead.
+// Open opens the log in the file at path. If there is none, and path is absolute, it creates one.
+// opts may be nil. To add a log to an existing database, use [New] instead.
 //
-// Open never repairs or replaces a log, because a fresh log would repeat earlier requests. Its
-// errors include:
+// Take the path from your configuration, and don't derive it from the working directory, as
+// [filepath.Abs] does. A process that starts elsewhere would get an empty log, and send requests
+// again. For that reason, a relative path only opens a log that exists.
 //
-//   - [store.ErrNotFound] if the file is missing and the options forbid creating it, or if leftover
-//     files show that there used to be a log at path.
+// Open upgrades a log in an older format, unless it is opened read-only. It never repairs or
+// replaces one. Its errors include:
+//
+//   - [store.ErrNotFound] if the file is missing and may not be created, or if leftover files show
+//     that there used to be a log at path.
 //   - [store.ErrWrongLog], [store.ErrVersion], [store.ErrCorrupt] or [store.ErrLogRegressed] if the
 //     existing file can't be used.
-//   - [store.ErrNotDurableEnough] if the file itself is a mount point, unless it is opened
-//     read-only. Mount its directory instead.
+//   - [store.ErrNotDurableEnough] if the log could be lost where it is: see the package's comment.
 //
 // By default, Open uses modernc.org/sqlite. Its connections have only the store's settings, and
 // none of the hooks, functions or collations that your program has registered with that package.
@@ -59,11 +59,15 @@ func Open(ctx context.Context, path string, opts *Options) (_ *Store, err error)
 // source name, because a PRAGMA statement reaches only one connection of the pool. With
 // modernc.org/sqlite or github.com/ncruces/go-sqlite3, use:
 //
-//	file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)
+//	file:/var/lib/shop/shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)
 //
 // With github.com/mattn/go-sqlite3, which GORM's driver uses, the same settings are:
 //
-//	file:shop.db?_busy_timeout=5000&_journal_mode=WAL&_synchronous=FULL
+//	file:/var/lib/shop/shop.db?_busy_timeout=5000&_journal_mode=WAL&_synchronous=FULL
+//
+// Give the file's absolute path, because New can't tell whether the driver has just created it in
+// the wrong directory. On macOS, also add _pragma=fullfsync(ON), without which a commit doesn't
+// flush the drive. With mattn's driver, set that in its ConnectHook.
 //
 // Don't add cache=shared. With mattn's driver, your own writes then fail with "database table is
 // locked" whenever the log is writing.
@@ -93,7 +97,10 @@ func newStore(opts *Options) *Store {
 	s := &Store{opts: *cmp.Or(opts, &Options{})}
 	s.opts.Logger = safelog.New(s.opts.Logger)
 	s.damagedJobs = faillog.Log{Logger: s.opts.Logger, Message: "damaged job skipped", Subject: "job"}
-	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex})
+	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
+		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex,
+		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss,
+	})
 	return s
 }
 
@@ -115,13 +122,24 @@ func (s *Store) mayCreate() bool { return !s.opts.MustExist && !s.opts.ReadOnly 
 // openFile does the work of Open.
 func (s *Store) openFile(ctx context.Context, path string) (err error) {
 	s.path, err = locate(path)
-	if err != nil {
+	if err == nil {
+		_, err = os.Lstat(s.path)
+	}
+
+	missing := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case missing && !filepath.IsAbs(path):
+		return relativePathError(path)
+	case s.path == "" || err != nil && !missing:
+		return err
+	case missing && !s.mayCreate():
+		return store.ErrNotFound
+	}
+
+	if err := s.checkPlace(ctx, !missing); err != nil {
 		return err
 	}
-	if _, err := os.Lstat(s.path); errors.Is(err, fs.ErrNotExist) {
-		if !s.mayCreate() {
-			return store.ErrNotFound
-		}
+	if missing {
 		if err := createFile(ctx, s.path); err != nil {
 			return err
 		}
@@ -134,7 +152,7 @@ func (s *Store) openFile(ctx context.Context, path string) (err error) {
 		return err
 	}
 
-	at, err := s.checkLog(ctx)
+	at, err := s.openLog(ctx)
 	if err != nil || s.opts.ReadOnly {
 		return err
 	}
@@ -153,6 +171,26 @@ func (s *Store) openFile(ctx context.Context, path string) (err error) {
 	db.SetMaxOpenConns(1)
 	s.owned = append(s.owned, db)
 	return s.startWriter(ctx, db, at)
+}
+
+// relativePathError returns the error for a relative path at which there is no log.
+func relativePathError(path string) error {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w at %s, and a relative path never creates one: if there is a log already, use the absolute path of that one, "+
+		"because a new log would send its requests again; otherwise configure an absolute path for a new log", store.ErrNotFound, abs)
+}
+
+// checkPlace makes the checks that depend on the file system that holds the log. exists says whether
+// the database does.
+func (s *Store) checkPlace(ctx context.Context, exists bool) error {
+	all := readMounts()
+	if err := s.checkLocation(all, exists); err != nil {
+		return err
+	}
+	return s.startSharing(ctx, all)
 }
 
 // openReaders opens the pool that Open uses for queries.
@@ -213,6 +251,9 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 
+	if err := s.checkPlace(ctx, true); err != nil {
+		return err
+	}
 	if err := s.checkPool(ctx, db); err != nil {
 		return err
 	}
@@ -220,8 +261,8 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 
-	leftovers := checkNoLeftovers(s.path, ackedSuffix) // before checkLog, since another process may create the log in between
-	at, err := s.checkLog(ctx)
+	leftovers := checkNoLeftovers(s.path, ackedSuffix) // before openLog, since another process may create the log in between
+	at, err := s.openLog(ctx)
 	if errors.Is(err, errNoTables) {
 		if leftovers != nil || !s.mayCreate() {
 			return cmp.Or(leftovers, store.ErrNotFound)
@@ -229,7 +270,7 @@ func (s *Store) openDatabase(ctx context.Context, db *sql.DB) error {
 		if err := createTables(ctx, db); err != nil {
 			return err
 		}
-		at, err = s.checkLog(ctx)
+		at, err = s.openLog(ctx)
 	}
 	if err != nil || s.opts.ReadOnly {
 		return err
@@ -285,105 +326,9 @@ func (s *Store) checkSettings(ctx context.Context, c connection) error {
 // inDataSource ends the errors about a connection's settings.
 const inDataSource = "in the data source name, so that every connection has it (see sqlitestore.New)"
 
-//go:embed schema.sql
-var schema string
-
-// formatVersion is the version that schema writes to intentlog_log.
-const formatVersion = 2
-
-var errNoTables = fmt.Errorf("%w: the database has no table intentlog_log: check the path, or use sqlitestore.New to add a log to an existing database", store.ErrWrongLog)
-
-// emptiedError returns the error for a log that has lost the row that identifies it, and probably
-// its events too. kind is [store.ErrWrongLog] if the store is already open, because ErrCorrupt
-// would then be taken for the damage of one job.
-func emptiedError(kind error) error {
-	return fmt.Errorf("%w: table intentlog_log is empty, perhaps after a DELETE or a dump without data: "+
-		"stop all workers, restore the rows of all the log's tables in one transaction, and run intentctl restored; "+
-		"or, if the database is disposable, delete it and its -wal, -shm and -acked files, which starts a log that doesn't know what was sent", kind)
-}
-
-// createTables creates the log's tables, unless another process has just done so.
-func createTables(ctx context.Context, db *sql.DB) error {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-
-	ctx = context.WithoutCancel(ctx) // the connection must not return to its pool in a transaction
-	if _, err := conn.ExecContext(ctx, "BEGIN IMMEDIATE"); err != nil {
-		return err
-	}
-
-	var needed bool
-	err = conn.QueryRowContext(ctx, `SELECT count(*) = 0 FROM sqlite_schema WHERE name = 'intentlog_log'`).Scan(&needed)
-	if err == nil && needed {
-		_, err = conn.ExecContext(ctx, schema)
-	}
-	if err == nil {
-		_, err = conn.ExecContext(ctx, "COMMIT")
-	}
-	if err != nil {
-		_, _ = conn.ExecContext(ctx, "ROLLBACK")
-	}
-	return err
-}
-
-// checkLog verifies that the database contains a log in this format, and that it hasn't lost any
-// acknowledged commit. It returns the log's position.
-func (s *Store) checkLog(ctx context.Context) (at position, err error) {
-	// Read the count before the log. In the other order, a commit by another process in between
-	// would look like a loss.
-	acked := readAcked(s.path)
-
-	types := map[string]string{} // of the log's tables, indexes, views and triggers, by name
-	err = eachRow(ctx, &s.reader, func(r row) error {
-		var name, typ string
-		err := r.scan(&name, &typ)
-		types[name] = typ
-		return err
-	}, `SELECT name, type FROM sqlite_schema WHERE tbl_name LIKE 'intentlog\_%' ESCAPE '\'`)
-	if err != nil {
-		return at, err
-	}
-
-	if types["intentlog_log"] == "" {
-		return at, errNoTables
-	}
-	var version int
-	err = eachRow(ctx, &s.reader, into(&at.logID, &at.commits, &version), `SELECT log_id, commits, version FROM intentlog_log`)
-	switch {
-	case err != nil:
-		return at, err
-	case at.logID == "":
-		return at, emptiedError(store.ErrCorrupt)
-	case version > formatVersion:
-		return at, fmt.Errorf("%w: the log was written by a newer version (format %d, and this program reads %d): upgrade intentlog", store.ErrVersion, version, formatVersion)
-	case version != formatVersion:
-		return at, fmt.Errorf("%w: the log is in format %d, and this program reads %d: open it with the version of intentlog that wrote it", store.ErrVersion, version, formatVersion)
-	}
-
-	for _, m := range regexp.MustCompile(`(?m)^CREATE (\w+) (\w+)`).FindAllStringSubmatch(schema, -1) {
-		if typ, name := strings.ToLower(m[1]), m[2]; types[name] != typ {
-			return at, fmt.Errorf("%w: %s %s is missing", store.ErrCorrupt, typ, name)
-		}
-		delete(types, m[2])
-	}
-
-	for name, typ := range types {
-		if typ == "trigger" { // extra indexes are harmless
-			return at, fmt.Errorf("%w: trigger %s is not the log's own, and could change what is recorded: drop it", store.ErrWrongLog, name)
-		}
-	}
-	if err := at.checkReached(acked); err != nil {
-		return at, fmt.Errorf("%w, according to %s", err, s.path+ackedSuffix)
-	}
-	return at, s.reader.prepare(ctx, historySQL, absentSQL, headSQL, neighborsSQL, anyDueSQL, dueTargetsSQL, anyUndeliveredSQL)
-}
-
 // startWriter makes the store writable. at is the log's position.
 func (s *Store) startWriter(ctx context.Context, db *sql.DB, at position) (err error) {
-	w := &writer{pool: pool{db: db}, borrowed: len(s.owned) == 0, path: s.path, logger: s.opts.Logger, position: at}
+	w := &writer{pool: pool{db: db}, borrowed: len(s.owned) == 0, path: s.path, sharing: &s.sharing, logger: s.opts.Logger, position: at}
 	w.ackFailures = faillog.Log{Logger: s.opts.Logger, Message: "position of the log not recorded"}
 	w.wal.path = s.path
 	s.writer = w

@@ -198,7 +198,7 @@ func TestOpenForeignFormat(t *testing.T) {
 		damage string
 		want   error
 	}{
-		{"UPDATE intentlog_log SET version = 1", store.ErrVersion},
+		{"UPDATE intentlog_log SET version = 0", store.ErrVersion},
 		{"UPDATE intentlog_log SET version = 3", store.ErrVersion},
 		{"UPDATE intentlog_log SET version = 2; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrWrongLog},
 		{"DROP TRIGGER t; DROP TABLE intentlog_workers", store.ErrCorrupt},

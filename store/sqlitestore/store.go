@@ -24,6 +24,12 @@ type Options struct {
 	// [store.ErrReadOnly].
 	ReadOnly bool
 
+	// UnsafeLocation accepts a log on a container's own file system, or below a mount point of
+	// /etc/fstab that isn't mounted. It also lets this process write while the log is open in a
+	// virtual machine. If the log is lost or damaged there, requests are sent again, so set it only
+	// if you know that the place lasts and that its file locks work.
+	UnsafeLocation bool
+
 	// OnOutcome, if set, is called when an action is confirmed, rejected or abandoned. Use it to
 	// keep your own tables in step with the log:
 	//
@@ -76,6 +82,8 @@ type Store struct {
 	writer     *writer   // nil if the store is read-only
 	owned      []*sql.DB // pools that the store opened itself, and must close
 	locks      workerLocks
+	sharing    sharing
+	isBackup   atomic.Bool          // the log had the mark of [Store.Backup] when it was opened
 	dispatcher *sqlstore.Dispatcher // nil without OnOutcome
 	nextBatch  time.Time            // when the dispatcher may take the write lock again; only its goroutine uses this
 
@@ -130,6 +138,7 @@ func (s *Store) closeAll() (err error) {
 	for _, db := range s.owned {
 		err = errors.Join(err, db.Close())
 	}
+	s.sharing.release()
 	return err
 }
 
@@ -159,6 +168,8 @@ func (s *Store) checkWritable() error {
 		return store.ErrClosed
 	case s.writer == nil:
 		return store.ErrReadOnly
+	case s.isBackup.Load():
+		return errBackup
 	}
 	return nil
 }

@@ -36,6 +36,7 @@ type writer struct {
 	path     string
 	file     os.FileInfo // identifies the database file that was opened
 	acked    *os.File    // see [position]
+	sharing  *sharing
 	logger   *slog.Logger
 
 	queue   chan *write
@@ -298,6 +299,9 @@ func (w *writer) begin(ctx context.Context) (_ *transaction, err error) {
 	}()
 	if doubt := w.doubt.Load(); doubt != nil && time.Since(doubt.at) < stopTime {
 		return nil, fmt.Errorf("%w: %w", store.ErrPoisoned, doubt.err)
+	}
+	if err := w.sharing.checkBeforeWrite(); err != nil {
+		return nil, err
 	}
 	w.pause()
 

@@ -82,7 +82,7 @@ const (
 func (b *library) onSQLite(ctx context.Context, path string, l load, onOutcome bool) (measurement, error) {
 	l.WAL = path + "-wal"
 
-	var opts sqlitestore.Options
+	opts := sqlitestore.Options{UnsafeLocation: true} // The benchmark may run in a container.
 	if onOutcome {
 		opts.OnOutcome = func(ctx context.Context, tx *sql.Tx, o store.Outcome) error {
 			_, err := tx.ExecContext(ctx, insertPaidSQL, o.Job)

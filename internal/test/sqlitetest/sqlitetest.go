@@ -246,11 +246,11 @@ func (d driver) ownTables(t *testing.T) {
 	copied := tempFile(t)
 	require.NoError(t, st.Backup(t.Context(), copied))
 	require.NoError(t, st.Close())
-	for _, db := range []*sql.DB{db, d.open(t, copied, d.settings, 1)} {
+	for db, want := range map[*sql.DB]error{db: store.ErrConflict, d.open(t, copied, d.settings, 1): store.ErrLogRegressed} {
 		var mine string
 		require.NoError(t, db.QueryRow("SELECT id || user_version FROM job_events, pragma_user_version").Scan(&mine))
 		require.Equal(t, "mine7", mine)
-		require.ErrorIs(t, begin(t.Context(), newStore(t, db, nil), "job", ""), store.ErrConflict)
+		require.ErrorIs(t, begin(t.Context(), newStore(t, db, nil), "job", ""), want)
 	}
 
 	// A volume has lost the database, and the program has made a new one.

@@ -1,0 +1,93 @@
+package sqlitestore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/intentlog/intentlog/store"
+)
+
+// changedSinceFormat1 names the indexes and triggers that format 1 defines differently. Its tables
+// are the same.
+var changedSinceFormat1 = []string{"intentlog_open_jobs_active", "intentlog_open_jobs_due", "intentlog_open_jobs_target", "intentlog_enqueue_request"}
+
+var errTooOld = fmt.Errorf("%w: the log is too old to upgrade, because it was written by a version from before 2026-12-27: "+
+	"finish its jobs with that version, and start a new log in another file once they can no longer be redelivered", store.ErrVersion)
+
+// noTablesError returns the error for a database without the log's tables. Before format 1, a log
+// had other tables, and was known by a number in the file's header.
+func (s *Store) noTablesError(ctx context.Context) error {
+	const earliestLogs = 0x694C6F67
+	var application int64
+	if err := eachRow(ctx, &s.reader, into(&application), `PRAGMA application_id`); err != nil {
+		return err
+	}
+	if application == earliestLogs {
+		return errTooOld
+	}
+	return errNoTables
+}
+
+// upgrade brings a log from an older format to the current one. It uses one transaction, so a
+// process that is killed leaves the old format behind.
+func (s *Store) upgrade(ctx context.Context, version int) error {
+	// The first logs of format 1 lack this index. Their events may mean something else.
+	types, err := readTypes(ctx, &s.reader)
+	if err != nil {
+		return err
+	}
+	if version < 1 || types["intentlog_open_jobs_target"] == "" {
+		return errTooOld
+	}
+
+	if s.opts.ReadOnly {
+		return fmt.Errorf("%w: the log is in format %d, and this program reads %d, but opening it read-only doesn't upgrade it: "+
+			"stop the processes of the older version, and then start your upgraded program or run intentctl migrate", store.ErrVersion, version, formatVersion)
+	}
+
+	// Another process may be upgrading a large log, and hold the lock for longer than the busy
+	// timeout.
+	deadline := time.Now().Add(time.Minute)
+	for {
+		err := changeSchema(ctx, s.reader.db, s.upgradeFormat1)
+		if codeOf(err) != codeBusy || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+func (s *Store) upgradeFormat1(ctx context.Context, conn *sql.Conn) error {
+	var version int
+	if err := conn.QueryRowContext(ctx, `SELECT version FROM intentlog_log`).Scan(&version); err != nil || version != 1 {
+		return err // Another process has just upgraded it.
+	}
+	if err := s.checkNoWorkers(ctx, conn); err != nil {
+		return err
+	}
+
+	statements := "DROP INDEX IF EXISTS intentlog_open_jobs_pending;\n"
+	for _, o := range objects() {
+		if slices.Contains(changedSinceFormat1, o.name) {
+			statements += fmt.Sprintf("DROP %s IF EXISTS %s;\n%s\n", o.typ, o.name, o.sql)
+		}
+	}
+	_, err := conn.ExecContext(ctx, statements+"UPDATE intentlog_log SET version = 2")
+	return err
+}
+
+// checkNoWorkers returns an error if a Worker is using the log. Those of format 1 name an index
+// that the upgrade drops, and would stop recovering jobs.
+func (s *Store) checkNoWorkers(ctx context.Context, conn *sql.Conn) error {
+	locks := workerLocks{path: s.path}
+	return eachRow(ctx, connection{conn}, func(r row) error {
+		worker, err := scanWorker(r, 0)
+		if err != nil || locks.hasDied(worker.ID) {
+			return err
+		}
+		return fmt.Errorf("%w: the log needs an upgrade from format 1, but worker %q of the older version is still running: stop it first",
+			store.ErrVersion, worker.Worker)
+	}, workersSQL)
+}
