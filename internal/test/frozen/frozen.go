@@ -1,7 +1,7 @@
 // Package frozen pins the stored formats, so that every version keeps reading the logs of all
 // earlier releases.
 //
-// Each release has a directory in testdata, which is never regenerated after the release is tagged:
+// Each release has a directory in testdata, which is never regenerated once it is on main:
 //
 //	sqlite.sql, postgres.sql, fluss.jsonl   a dump of the same log in each store
 //	events.jsonl                            the events that each dump must contain
@@ -9,6 +9,10 @@
 //	state.txt                               what those events mean
 //	continued.txt                           what a worker sends when it continues the log
 //	schemas.sha256                          checksums of the migrations and of SQLite's schema
+//
+// testdata/commits has the same log as it was written by each commit that stored it in another
+// format. There, migrations.sql is that commit's output of "intentctl migrate --print --role app
+// --delete", and a file is left out if it is the same as in v0.1.0.
 //
 // The tests here restore each dump, compare it with those files, and run a worker on it. Tests in
 // packages history and limit use this package to check that no stored key is missing from the
@@ -26,6 +30,7 @@ import (
 	"encoding/json"
 	"io/fs"
 	"os"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -39,18 +44,29 @@ import (
 //go:embed all:testdata
 var testdata embed.FS
 
-// Release is the version of a frozen log, such as v0.1.0.
+// Release is the directory of a frozen log, such as v0.1.0 or commits/ffb07ad.
 type Release string
 
 // Releases returns all releases that have a frozen log.
-func Releases(tb testing.TB) (all []Release) {
+func Releases(tb testing.TB) []Release {
 	tb.Helper()
-	dirs, err := fs.Glob(testdata, "testdata/v*")
-	require.NoError(tb, err)
-	require.NotEmpty(tb, dirs)
+	return find(tb, "v*/events.jsonl")
+}
 
-	for _, dir := range dirs {
-		all = append(all, Release(strings.TrimPrefix(dir, "testdata/")))
+// Commits returns the logs of the commits that have a dump with the given name.
+func Commits(tb testing.TB, dump string) []Release {
+	tb.Helper()
+	return find(tb, "commits/*/"+dump)
+}
+
+func find(tb testing.TB, pattern string) (all []Release) {
+	tb.Helper()
+	files, err := fs.Glob(testdata, "testdata/"+pattern)
+	require.NoError(tb, err)
+	require.NotEmpty(tb, files)
+
+	for _, file := range files {
+		all = append(all, Release(strings.TrimPrefix(path.Dir(file), "testdata/")))
 	}
 	return all
 }
@@ -59,8 +75,25 @@ func Releases(tb testing.TB) (all []Release) {
 func (r Release) File(tb testing.TB, name string) string {
 	tb.Helper()
 	text, err := testdata.ReadFile("testdata/" + string(r) + "/" + name)
+	if err != nil && strings.HasPrefix(string(r), "commits/") {
+		return Release("v0.1.0").File(tb, name)
+	}
 	require.NoError(tb, err)
 	return string(text)
+}
+
+// Migration is a file of a commit's migrations for PostgreSQL.
+type Migration struct{ Name, SQL string }
+
+// Migrations returns a commit's migrations, in order.
+func (r Release) Migrations(tb testing.TB) (all []Migration) {
+	tb.Helper()
+	printed, _, _ := strings.Cut(r.File(tb, "migrations.sql"), "GRANT USAGE ON SCHEMA")
+	for _, file := range strings.Split("\n"+printed, "\n-- 0000")[1:] {
+		name, sql, _ := strings.Cut("0000"+file, "\n")
+		all = append(all, Migration{name, sql})
+	}
+	return all
 }
 
 // Event is a line of events.jsonl. It has the fields of [store.Event], under names of its own so

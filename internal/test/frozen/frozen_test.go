@@ -21,6 +21,7 @@ import (
 	_ "github.com/intentlog/intentlog/internal/test/quiet"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
 )
 
@@ -55,10 +56,8 @@ func TestSQLite(t *testing.T) {
 	t.Parallel()
 	for _, r := range frozen.Releases(t) {
 		t.Run(string(r), func(t *testing.T) {
-			var outcomes sync.Map
-			log := restoreSQLite(t, r, func(o store.Outcome) { outcomes.Store(o.Job, o) })
-			checkSQL(t, r, log, &outcomes)
-			require.NoError(t, log.Verify(t.Context()))
+			var outcomes deliveries
+			checkSQL(t, r, openSQLite(t, loadSQLite(t, r), outcomes.add), &outcomes)
 		})
 	}
 }
@@ -67,9 +66,8 @@ func TestPostgres(t *testing.T) {
 	t.Parallel()
 	for _, r := range frozen.Releases(t) {
 		t.Run(string(r), func(t *testing.T) {
-			var outcomes sync.Map
-			log := restorePostgres(t, r, func(o store.Outcome) { outcomes.Store(o.Job, o) })
-			checkSQL(t, r, log, &outcomes)
+			var outcomes deliveries
+			checkSQL(t, r, openPostgres(t, loadPostgres(t, r), outcomes.add), &outcomes)
 		})
 	}
 }
@@ -98,16 +96,42 @@ func check(t *testing.T, r frozen.Release, log store.WorkerStore) {
 	require.Equal(t, r.File(t, "continued.txt"), continueLog(t, log))
 }
 
-// checkSQL is like check, and also waits for the outcome that the release left undelivered, and for
-// that of the action that it enqueued in SQL.
-func checkSQL(t *testing.T, r frozen.Release, log store.WorkerStore, outcomes *sync.Map) {
+// deliveries collects the calls of OnOutcome.
+type deliveries struct {
+	mu  sync.Mutex
+	all []store.Outcome
+}
+
+func (d *deliveries) add(o store.Outcome) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.all = append(d.all, o)
+}
+
+func (d *deliveries) of(job string) []store.Outcome {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(d.all), func(o store.Outcome) bool { return o.Job != job })
+}
+
+// checkSQL is like check, and then closes the log. The outcome that the release left undelivered,
+// and that of the action that it enqueued in SQL, must have been delivered once.
+func checkSQL(t *testing.T, r frozen.Release, log store.WorkerStore, outcomes *deliveries) {
 	check(t, r, log)
+	if file, ok := log.(*sqlitestore.Store); ok {
+		require.NoError(t, file.Verify(t.Context()))
+	}
+
+	require.Eventually(t, func() bool {
+		left, err := log.(store.UndeliveredLister).Undelivered(t.Context(), 1)
+		return err == nil && len(left) == 0
+	}, time.Minute, 10*time.Millisecond)
+	require.NoError(t, log.Close())
 
 	for job, reference := range map[string]string{sqlOnly + "undelivered": "ch_1", sqlOnly + "enqueued": "ch_new"} {
-		require.Eventually(t, func() bool {
-			o, ok := outcomes.Load(job)
-			return ok && o.(store.Outcome).Receipt.Reference == reference
-		}, time.Minute, 10*time.Millisecond, job)
+		delivered := outcomes.of(job)
+		require.Len(t, delivered, 1, job)
+		require.Equal(t, reference, delivered[0].Receipt.Reference)
 	}
 }
 

@@ -28,14 +28,17 @@ import (
 
 // The functions in this file load a dump without going through the store, and then open the store.
 
-func restoreSQLite(t *testing.T, r frozen.Release, onOutcome func(store.Outcome)) *sqlitestore.Store {
-	path := filepath.Join(t.TempDir(), "log.db")
+func loadSQLite(t *testing.T, r frozen.Release) (path string) {
+	path = filepath.Join(t.TempDir(), "log.db")
 	db, err := sql.Open("sqlite", path)
 	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), "BEGIN;"+r.File(t, "sqlite.sql")+"COMMIT")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
+	return path
+}
 
+func openSQLite(t *testing.T, path string, onOutcome func(store.Outcome)) *sqlitestore.Store {
 	log, err := sqlitestore.Open(t.Context(), path, &sqlitestore.Options{
 		OnOutcome: func(_ context.Context, _ *sql.Tx, o store.Outcome) error {
 			onOutcome(o)
@@ -47,23 +50,32 @@ func restoreSQLite(t *testing.T, r frozen.Release, onOutcome func(store.Outcome)
 	return log
 }
 
-// restorePostgres loads the dump into the schema of its release, and then upgrades that schema.
-func restorePostgres(t *testing.T, r frozen.Release, onOutcome func(store.Outcome)) *pgstore.Store {
-	url := pgtest.Run(t, nil).URL("postgres")
+func execSQL(t *testing.T, url, sql string, args ...any) {
+	t.Helper()
 	conn, err := pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
 	defer conn.Close(t.Context())
 
+	_, err = conn.Exec(t.Context(), sql, args...)
+	require.NoError(t, err)
+}
+
+// loadPostgres loads the dump into the schema of its release, and then upgrades that schema.
+func loadPostgres(t *testing.T, r frozen.Release) (url string) {
+	url = pgtest.Shared(t).Database(t, "UTF8")
+
 	// TestReleasedSchemas checks that these migrations are still the released ones.
 	released := strings.Count(r.File(t, "schemas.sha256"), migrationsDir)
 	for _, m := range pgstore.Migrations("")[:released] {
-		_, err := conn.Exec(t.Context(), m.SQL)
-		require.NoError(t, err)
+		execSQL(t, url, m.SQL)
 	}
-	_, err = conn.Exec(t.Context(), r.File(t, "postgres.sql"))
-	require.NoError(t, err)
+	execSQL(t, url, r.File(t, "postgres.sql"))
 
 	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
+	return url
+}
+
+func openPostgres(t *testing.T, url string, onOutcome func(store.Outcome)) *pgstore.Store {
 	log, err := pgstore.Open(t.Context(), url, &pgstore.Options{
 		OnOutcome: func(_ context.Context, _ pgx.Tx, o store.Outcome) error {
 			onOutcome(o)
