@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
 
@@ -23,7 +24,7 @@ func migrateCommand(t *tool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "migrate",
 		Args:    cobra.NoArgs,
-		Short:   "Create or upgrade the tables of a PostgreSQL log",
+		Short:   "Create or upgrade a PostgreSQL log, or upgrade a SQLite log",
 		Example: "  intentctl --log postgres://owner@db/shop migrate --role shop\n  intentctl migrate --print\n  intentctl migrate --dir migrations",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
 			opts.Schema = t.log.schema
@@ -31,10 +32,7 @@ func migrateCommand(t *tool) *cobra.Command {
 				return writeMigrations(t, opts, dir)
 			}
 
-			if !t.log.isPostgres() {
-				return usageErrorf("migrate only works with PostgreSQL: set INTENTLOG_LOG or --log to a postgres:// address")
-			}
-			if err := pgstore.Migrate(ctx, t.log.address(), &opts); err != nil {
+			if err := migrateLog(ctx, t, opts); err != nil {
 				return err
 			}
 			t.printf("The tables are up to date.\n")
@@ -46,6 +44,18 @@ func migrateCommand(t *tool) *cobra.Command {
 	cmd.Flags().BoolVar(&printSQL, "print", false, "print the SQL for a new log instead of running it")
 	cmd.Flags().StringVar(&dir, "dir", "", "add the missing migrations to this golang-migrate, goose or Atlas directory")
 	return cmd
+}
+
+func migrateLog(ctx context.Context, t *tool, opts pgstore.MigrateOptions) error {
+	switch {
+	case t.log.isPostgres():
+		return pgstore.Migrate(ctx, t.log.address(), &opts)
+	case opts.Role != "" || opts.Delete:
+		return usageErrorf("--role and --delete only work with PostgreSQL: set INTENTLOG_LOG or --log to a postgres:// address")
+	}
+
+	// Opening a SQLite log for writing upgrades it, and a Fluss log needs no upgrade.
+	return t.withLog(ctx, readWrite, func(store.WorkerStore) error { return nil })
 }
 
 // writeMigrations writes the migrations to dir, or prints them if dir is empty. The grants for a
@@ -82,7 +92,8 @@ func addMigrations(t *tool, schema, dir string) error {
 	}
 
 	var last version
-	present := map[string]bool{}
+	var numbers []uint64
+	present := map[string]migrationFile{}
 	for _, file := range files {
 		digits, name, found := strings.Cut(file.Name(), "_")
 		if !found { // Atlas makes the name optional, as in 20260101120000.sql.
@@ -92,15 +103,21 @@ func addMigrations(t *tool, schema, dir string) error {
 		if !found || err != nil {
 			continue
 		}
-		present[name] = true
+		present[name] = migrationFile{filepath.Join(dir, file.Name()), number}
+		numbers = append(numbers, number)
 		if number >= last.number {
 			last = version{number: number, width: len(digits)}
 		}
 	}
 
+	prefix := url.QueryEscape(cmp.Or(schema, pgstore.DefaultSchema)) + "_"
+	if err := checkViewsCreatedOnce(present[prefix+"000002_log.up.sql"], present[prefix+"000004_queues.up.sql"], numbers); err != nil {
+		return err
+	}
+
 	for _, m := range pgstore.Migrations(schema) {
-		name := url.QueryEscape(cmp.Or(schema, pgstore.DefaultSchema)) + "_" + m.Name
-		if present[name] {
+		name := prefix + m.Name
+		if _, ok := present[name]; ok {
 			continue
 		}
 
@@ -112,6 +129,38 @@ func addMigrations(t *tool, schema, dir string) error {
 		fmt.Fprintf(t.stdout, "-- added %s\n", path) // a comment, because the grants may follow
 	}
 	return nil
+}
+
+// migrationFile is a file in a directory of migrations. The zero value means that it is missing.
+type migrationFile struct {
+	path   string
+	number uint64
+}
+
+// checkViewsCreatedOnce returns an error if a directory has a form of migration 4 that can't run
+// after its form of migration 2, because both create the views. That file has never been applied,
+// and it blocks all later ones. numbers are those of all the directory's files.
+func checkViewsCreatedOnce(second, fourth migrationFile, numbers []uint64) error {
+	for _, file := range []migrationFile{second, fourth} {
+		if file.path == "" {
+			return nil
+		}
+		text, err := os.ReadFile(file.path)
+		if err != nil || !strings.Contains(string(text), "\nCREATE VIEW ") {
+			return err
+		}
+	}
+
+	var before uint64
+	for _, number := range numbers {
+		if number < fourth.number {
+			before = max(before, number)
+		}
+	}
+	return fmt.Errorf(`%s fails with 'relation "jobs" already exists', because %s creates that view too
+delete the file %[1]s and run this command again, which adds one that works
+if golang-migrate has marked a database as dirty at version %[3]d, run "migrate force %[4]d" there; with Atlas, run "atlas migrate hash" afterward`,
+		fourth.path, second.path, fourth.number, before)
 }
 
 // version is the number at the start of a migration's file name: a counter or a timestamp.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"database/sql"
 	"fmt"
 	"maps"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/frozen"
 	"github.com/intentlog/intentlog/internal/test/pgtest"
 	"github.com/intentlog/intentlog/store/pgstore"
 )
@@ -110,4 +112,58 @@ func TestMigrateIntoExistingFolder(t *testing.T) {
 			require.NoError(t, log.Close())
 		}
 	}
+}
+
+// The folder has the files of one commit, and may since have got migration 4 from another.
+func TestMigrateOldFolder(t *testing.T) {
+	t.Parallel()
+	fourth := frozen.Release("commits/2ba59580").Migrations(t)[3]
+	for _, r := range frozen.Commits(t, "migrations.sql") {
+		t.Run(string(r), func(t *testing.T) {
+			url := pgtest.Shared(t).Database(t, "UTF8")
+			conn, err := pgx.Connect(t.Context(), url)
+			require.NoError(t, err)
+			defer conn.Close(t.Context())
+
+			dir := t.TempDir()
+			write := func(name, text string) string {
+				require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+				return filepath.Join(dir, name)
+			}
+			old := r.Migrations(t)
+			for i, m := range old {
+				write(fmt.Sprintf("%06d_intentlog_%s", i+1, m.Name), m.SQL)
+			}
+			write("000007_orders.up.sql", "SELECT 1")
+			current := migrateUp(t, conn, dir, 0)
+
+			if len(old) == 3 {
+				failing := write("000009_intentlog_"+fourth.Name, fourth.SQL)
+				advice := runAt(t, url, exitFailure, "migrate --dir "+dir)
+				require.Contains(t, advice, "delete the file "+failing)
+				require.Contains(t, advice, `dirty at version 9, run "migrate force 7"`)
+				require.NoError(t, os.Remove(failing))
+			}
+
+			runAt(t, url, exitOK, "migrate --dir "+dir)
+			migrateUp(t, conn, dir, current)
+			runAt(t, url, exitOK, "verify")
+		})
+	}
+}
+
+func TestMigrateSQLite(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log.db")
+	require.Contains(t, runAt(t, path, exitFailure, "migrate"), "log not found")
+	require.NoFileExists(t, path)
+
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	_, err = db.Exec("BEGIN;" + frozen.Release("commits/eba05eed").File(t, "sqlite.sql") + "COMMIT")
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	require.Contains(t, runAt(t, path, exitFailure, "verify"), "run intentctl migrate")
+	runAt(t, path, exitOK, "migrate")
+	require.Contains(t, runAt(t, path, exitOK, "verify"), "0 damaged")
 }
