@@ -74,7 +74,7 @@ func lookup(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	log, err := sqlitestore.Open(ctx, os.Getenv("INTENTLOG_LOG"), nil)
+	log, err := sqlitestore.Open(ctx, os.Getenv("INTENTLOG_LOG"), nil) // such as /var/lib/shop/intents.db
 	if err != nil {
 		panic(err)
 	}
