@@ -116,7 +116,7 @@ func (l *logFlags) openPostgres(ctx context.Context, mode access) (*pgstore.Stor
 func (l *logFlags) openFile(ctx context.Context, mode access) (*sqlitestore.Store, error) {
 	opts := &sqlitestore.Options{MustExist: mode != runWorker, ReadOnly: mode == readOnly, UnsafeLocation: l.unsafeLocation, Logger: l.logger}
 	log, err := sqlitestore.Open(ctx, l.address(), opts)
-	if mode == runWorker && err != nil && strings.Contains(err.Error(), "Options.UnsafeLocation") {
+	if mode == runWorker && err != nil && strings.HasSuffix(err.Error(), "UnsafeLocation") {
 		return nil, fmt.Errorf("%w, which for the proxy is --unsafe-location", err)
 	}
 	return log, err

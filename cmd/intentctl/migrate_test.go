@@ -139,13 +139,13 @@ func TestMigrateOldFolder(t *testing.T) {
 
 			if len(old) == 3 {
 				failing := write("000009_intentlog_"+fourth.Name, fourth.SQL)
-				advice := runAt(t, url, exitFailure, "migrate --dir "+dir)
+				advice := runAt(t, url, exitFailure, "migrate", "--dir", dir)
 				require.Contains(t, advice, "delete the file "+failing)
 				require.Contains(t, advice, `dirty at version 9, run "migrate force 7"`)
 				require.NoError(t, os.Remove(failing))
 			}
 
-			runAt(t, url, exitOK, "migrate --dir "+dir)
+			runAt(t, url, exitOK, "migrate", "--dir", dir)
 			migrateUp(t, conn, dir, current)
 			runAt(t, url, exitOK, "verify")
 		})

@@ -130,7 +130,7 @@ func (s *Store) openFile(ctx context.Context, path string) (err error) {
 	switch {
 	case missing && !filepath.IsAbs(path):
 		return relativePathError(path)
-	case s.path == "" || err != nil && !missing:
+	case s.path == "" || (err != nil && !missing):
 		return err
 	case missing && !s.mayCreate():
 		return store.ErrNotFound

@@ -40,6 +40,7 @@ const program = `package main
 import (
 	"context"
 	"fmt"
+	"os"
 
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
@@ -47,7 +48,7 @@ import (
 
 func main() {
 	ctx := context.Background()
-	st, err := sqlitestore.Open(ctx, "intents.db", nil)
+	st, err := sqlitestore.Open(ctx, os.Args[1], nil)
 	if err != nil {
 		panic(err)
 	}
@@ -112,7 +113,7 @@ func TestGoGet(t *testing.T) {
 	run(t, dir, env, "go", "mod", "edit", "-replace", module+"="+downloaded)
 	env = []string{"GOWORK=off"}
 	run(t, dir, env, "go", "vet", "./...")
-	require.Equal(t, "0 <nil>\n", run(t, dir, env, "go", "run", "./program"))
+	require.Equal(t, "0 <nil>\n", run(t, dir, env, "go", "run", "./program", filepath.Join(dir, "intents.db")))
 }
 
 // serve lays out the checkout as a file module proxy does.
