@@ -153,6 +153,16 @@ func (c *Client) DropTable(ctx context.Context, path Path) error {
 	return nil
 }
 
+// SetProperty sets a property of a table.
+func (c *Client) SetProperty(ctx context.Context, path Path, key, value string) error {
+	property := &wire.AlterTableRequest_Property{Key: &key, Value: &value, Operation: proto.Int32(0)}
+	req := &wire.AlterTableRequest{Path: path.message(), IgnoreIfMissing: new(false), Properties: []*wire.AlterTableRequest_Property{property}}
+	if err := c.CallCoordinator(ctx, wire.API_ALTER_TABLE, req, &wire.Empty{}); err != nil {
+		return fmt.Errorf("set %s of table %s: %w", key, path, err)
+	}
+	return nil
+}
+
 // OpenTable opens a table. It returns [ErrNotFound] if there is none, and [ErrUnsupported] for
 // one that this package can't use.
 func (c *Client) OpenTable(ctx context.Context, path Path) (*Table, error) {
@@ -168,8 +178,7 @@ func (c *Client) describe(ctx context.Context, path Path) (info *TableInfo, err 
 	err = c.retryDuringCreation(ctx, func() error {
 		return c.query(ctx, wire.API_GET_TABLE_INFO, &wire.TableInfoRequest{Path: path.message()}, &m)
 	})
-	switch CodeOf(err) {
-	case wire.Code_TABLE_NOT_EXIST, wire.Code_DATABASE_NOT_EXIST:
+	if isMissing(err) {
 		return nil, fmt.Errorf("%w: %s", ErrNotFound, path)
 	}
 	if err == nil {

@@ -57,6 +57,12 @@ func CodeOf(err error) wire.Code {
 	return wire.Code_NONE
 }
 
+// isMissing reports whether a server has answered that a table doesn't exist.
+func isMissing(err error) bool {
+	code := CodeOf(err)
+	return code == wire.Code_TABLE_NOT_EXIST || code == wire.Code_DATABASE_NOT_EXIST
+}
+
 // finalError is an error that is not retried, whatever it wraps.
 type finalError struct{ error }
 

@@ -374,7 +374,7 @@ func (s *lastSeen) get() (batchID, error) {
 func (s *lastSeen) advance(b batchID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b.end > s.batch.end {
+	if s.lost == nil && b.end > s.batch.end {
 		s.batch = b
 	}
 }

@@ -167,7 +167,7 @@ func (t *Table) currentRoutes(ctx context.Context) (*routes, error) {
 func (t *Table) whyMissing(ctx context.Context, refusal error) error {
 	info, err := t.client.describe(ctx, t.info.Path)
 	switch {
-	case errors.Is(err, ErrNotFound), err == nil && info.ID > t.info.ID:
+	case errors.Is(err, ErrNotFound), err == nil && info.ID != t.info.ID:
 		return ErrDropped
 	case err != nil:
 		return err

@@ -28,6 +28,7 @@ type writer struct {
 	lock     chan struct{} // held while a batch is in flight
 	id       int64
 	sequence int32
+	namedOn  *conn // the connection on which checkName last succeeded
 }
 
 // Append appends rows to a bucket of a log table as one batch, and returns the offset of the
@@ -70,6 +71,39 @@ func (t *Table) Append(ctx context.Context, bucket int, rows []record.Row) (base
 		return nil
 	})
 	return base, err
+}
+
+// AppendIfLost appends report to a bucket that has lost records which this Table had seen, although
+// Append refuses such a bucket. It reports whether it did. If the Table has noticed no loss, it
+// makes no request.
+//
+// A server that doesn't know yet that it has been replaced also lacks the latest records. Only the
+// real leader can acknowledge an append, so AppendIfLost first appends probe, and looks again.
+func (t *Table) AppendIfLost(ctx context.Context, bucket int, probe, report record.Row) (appended bool, err error) {
+	last, lost := t.seen[bucket].get()
+	if lost == nil {
+		return false, nil
+	}
+
+	fresh := newTable(t.client, t.info)
+	base, err := fresh.Append(ctx, bucket, []record.Row{probe})
+	if err != nil {
+		return false, err
+	}
+	if base >= last.end {
+		isIntact := false
+		err := fresh.onLeader(ctx, "read", bucket, func(ctx context.Context, l leader) error {
+			batches, _, err := fresh.fetch(ctx, l, last.base, 1)
+			isIntact = err == nil && idOf(&batches[0]) == last
+			return err
+		})
+		if err != nil || isIntact {
+			return false, err
+		}
+	}
+
+	_, err = fresh.Append(ctx, bucket, []record.Row{report})
+	return err == nil, err
 }
 
 func (t *Table) checkRows(rows []record.Row) error {
@@ -152,6 +186,13 @@ func (t *Table) write(ctx context.Context, bucket int, sendBatch func(context.Co
 	}
 
 	err := t.onLeader(ctx, "write to", bucket, func(ctx context.Context, l leader) error {
+		if w.namedOn != l.conn {
+			if err := t.checkName(ctx, l.conn); err != nil {
+				return err
+			}
+			w.namedOn = l.conn
+		}
+
 		for {
 			if w.id == noWriter {
 				var m wire.InitWriterResponse
@@ -181,6 +222,19 @@ func (t *Table) write(ctx context.Context, bucket int, sendBatch func(context.Co
 	}
 	w.sequence++
 	return nil
+}
+
+// checkName returns [ErrDropped] unless the table's name still leads to its ID on a server.
+//
+// A write names its table only by ID. A cluster whose ZooKeeper has lost its data hands out the
+// same IDs again, so after the servers' restart, the write would go to somebody else's table.
+func (t *Table) checkName(ctx context.Context, cn *conn) error {
+	var m wire.TableInfoResponse
+	err := cn.call(ctx, wire.API_GET_TABLE_INFO, &wire.TableInfoRequest{Path: t.info.Path.message()}, &m)
+	if isMissing(err) || (err == nil && m.GetTableId() != t.info.ID) {
+		return ErrDropped
+	}
+	return err
 }
 
 // send sends a batch, and returns its base offset.

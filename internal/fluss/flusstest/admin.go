@@ -29,22 +29,20 @@ func NewAdmin(tb testing.TB, o fluss.Options) *Admin {
 func (a *Admin) AddColumn(table fluss.Path, name, typeJSON string) {
 	a.tb.Helper()
 	column := &wire.AlterTableRequest_Column{Name: &name, TypeJson: []byte(typeJSON), Position: proto.Int32(0)}
-	a.alter(table, &wire.AlterTableRequest{AddedColumns: []*wire.AlterTableRequest_Column{column}})
+	req := &wire.AlterTableRequest{
+		Path: &wire.TablePath{Database: &table.Database, Table: &table.Table}, IgnoreIfMissing: new(false),
+		AddedColumns: []*wire.AlterTableRequest_Column{column},
+	}
+	if err := a.CallCoordinator(a.tb.Context(), wire.API_ALTER_TABLE, req, &wire.Empty{}); err != nil {
+		a.tb.Fatalf("alter table %s: %v", table, err)
+	}
 }
 
 // Set sets a property of a table.
 func (a *Admin) Set(table fluss.Path, key, value string) {
 	a.tb.Helper()
-	property := &wire.AlterTableRequest_Property{Key: &key, Value: &value, Operation: proto.Int32(0)}
-	a.alter(table, &wire.AlterTableRequest{Properties: []*wire.AlterTableRequest_Property{property}})
-}
-
-func (a *Admin) alter(table fluss.Path, req *wire.AlterTableRequest) {
-	a.tb.Helper()
-	req.Path = &wire.TablePath{Database: &table.Database, Table: &table.Table}
-	req.IgnoreIfMissing = new(false)
-	if err := a.CallCoordinator(a.tb.Context(), wire.API_ALTER_TABLE, req, &wire.Empty{}); err != nil {
-		a.tb.Fatalf("alter table %s: %v", table, err)
+	if err := a.SetProperty(a.tb.Context(), table, key, value); err != nil {
+		a.tb.Fatal(err)
 	}
 }
 

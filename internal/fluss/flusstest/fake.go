@@ -205,6 +205,33 @@ func (f *Fake) Truncate(path fluss.Path, bucket int, to int64) {
 	f.tables[path].buckets[bucket].truncate(to)
 }
 
+// Reset simulates a restart after ZooKeeper has lost its data. All connections are cut, all tables
+// are gone, and their IDs are handed out again.
+func (f *Fake) Reset() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.tables)
+	f.tableID = 0
+	for c := range f.conns {
+		_ = c.nc.Close()
+	}
+}
+
+// LoseDisks simulates a restart of the tablet servers with empty disks. All connections are cut,
+// and all tables still exist, but are empty.
+func (f *Fake) LoseDisks() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, t := range f.tables {
+		for i, b := range t.buckets {
+			t.buckets[i] = newFakeBucket(b.leader, b.epoch+1)
+		}
+	}
+	for c := range f.conns {
+		_ = c.nc.Close()
+	}
+}
+
 // ForgetWriters makes a bucket forget all writers, as a real server does when they have been idle
 // for a long time.
 func (f *Fake) ForgetWriters(path fluss.Path, bucket int) {

@@ -185,7 +185,8 @@ func (f *Fake) administer(n *node, req Request) proto.Message {
 
 	switch req.API {
 	case wire.API_DESCRIBE_CLUSTER_CONFIGS:
-		return &wire.ClusterConfigsResponse{}
+		fetchWait := &wire.Setting{Key: new("log.replica.fetch.wait-max-time"), Value: new("10ms")} // as in a Cluster
+		return &wire.ClusterConfigsResponse{Settings: []*wire.Setting{fetchWait}}
 	case wire.API_GET_SECURITY_TOKEN:
 		return &wire.SecurityTokenResponse{Scheme: new("file"), Token: []byte{}}
 	}
@@ -249,7 +250,7 @@ func (f *Fake) createTable(m *wire.CreateTableRequest) proto.Message {
 	if f.tables[pathOf(m.Path)] == nil {
 		t := &fakeTable{id: f.tableID, versions: [][]byte{m.Json}}
 		for i := range d.Buckets {
-			t.buckets = append(t.buckets, &fakeBucket{leader: int32(i % f.opts.Tablets), writers: map[int64][]stored{}, rows: map[string][]byte{}})
+			t.buckets = append(t.buckets, newFakeBucket(int32(i%f.opts.Tablets), 0))
 		}
 		f.tables[pathOf(m.Path)] = t
 		f.tableID++
@@ -320,6 +321,10 @@ type fakeBucket struct {
 	start, end int64              // the offsets that can be read
 	writers    map[int64][]stored // the last five batches of each writer
 	rows       map[string][]byte  // schema ID and row, by encoded key
+}
+
+func newFakeBucket(leader, epoch int32) *fakeBucket {
+	return &fakeBucket{leader: leader, epoch: epoch, writers: map[int64][]stored{}, rows: map[string][]byte{}}
 }
 
 type logBatch struct {

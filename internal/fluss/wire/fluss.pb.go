@@ -152,6 +152,7 @@ const (
 	Code_NOT_LEADER_OR_FOLLOWER           Code = 12
 	Code_RECORD_TOO_LARGE                 Code = 13
 	Code_INVALID_TABLE                    Code = 15
+	Code_INVALID_REPLICATION_FACTOR       Code = 17
 	Code_LOG_OFFSET_OUT_OF_RANGE          Code = 19
 	Code_UNKNOWN_TABLE_OR_BUCKET          Code = 21
 	Code_FENCED_LEADER_EPOCH              Code = 24
@@ -190,6 +191,7 @@ var (
 		12: "NOT_LEADER_OR_FOLLOWER",
 		13: "RECORD_TOO_LARGE",
 		15: "INVALID_TABLE",
+		17: "INVALID_REPLICATION_FACTOR",
 		19: "LOG_OFFSET_OUT_OF_RANGE",
 		21: "UNKNOWN_TABLE_OR_BUCKET",
 		24: "FENCED_LEADER_EPOCH",
@@ -225,6 +227,7 @@ var (
 		"NOT_LEADER_OR_FOLLOWER":           12,
 		"RECORD_TOO_LARGE":                 13,
 		"INVALID_TABLE":                    15,
+		"INVALID_REPLICATION_FACTOR":       17,
 		"LOG_OFFSET_OUT_OF_RANGE":          19,
 		"UNKNOWN_TABLE_OR_BUCKET":          21,
 		"FENCED_LEADER_EPOCH":              24,
@@ -1227,7 +1230,6 @@ func (x *TableSchemaResponse) GetJson() []byte {
 	return nil
 }
 
-// Only tests send an AlterTableRequest.
 type AlterTableRequest struct {
 	state           protoimpl.MessageState        `protogen:"open.v1"`
 	Path            *TablePath                    `protobuf:"bytes,1,req,name=path" json:"path,omitempty"`
@@ -3826,7 +3828,7 @@ const file_fluss_proto_rawDesc = "" +
 	"\fAUTHENTICATE\x10\x8e\b\x12\x10\n" +
 	"\vCREATE_ACLS\x10\x8f\b\x12\x10\n" +
 	"\vALTER_TABLE\x10\x94\b\x12\x1d\n" +
-	"\x18DESCRIBE_CLUSTER_CONFIGS\x10\x95\b*\x93\x06\n" +
+	"\x18DESCRIBE_CLUSTER_CONFIGS\x10\x95\b*\xb3\x06\n" +
 	"\x04Code\x12\b\n" +
 	"\x04NONE\x10\x00\x12!\n" +
 	"\x14UNKNOWN_SERVER_ERROR\x10\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x12\x15\n" +
@@ -3843,7 +3845,8 @@ const file_fluss_proto_rawDesc = "" +
 	"KV_STORAGE\x10\v\x12\x1a\n" +
 	"\x16NOT_LEADER_OR_FOLLOWER\x10\f\x12\x14\n" +
 	"\x10RECORD_TOO_LARGE\x10\r\x12\x11\n" +
-	"\rINVALID_TABLE\x10\x0f\x12\x1b\n" +
+	"\rINVALID_TABLE\x10\x0f\x12\x1e\n" +
+	"\x1aINVALID_REPLICATION_FACTOR\x10\x11\x12\x1b\n" +
 	"\x17LOG_OFFSET_OUT_OF_RANGE\x10\x13\x12\x1b\n" +
 	"\x17UNKNOWN_TABLE_OR_BUCKET\x10\x15\x12\x17\n" +
 	"\x13FENCED_LEADER_EPOCH\x10\x18\x12\x14\n" +
