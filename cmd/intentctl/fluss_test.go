@@ -198,9 +198,10 @@ func TestFlussAccessControl(t *testing.T) {
 
 	// The owner may create tables in one database, but has no rights on the cluster.
 	var database string
+	create := true
 	open := func(user string) (*flussstore.Store, error) {
 		return flussstore.Open(t.Context(), host, &flussstore.Options{
-			Database: database, User: user, Password: password, Create: true, SQLTables: true, Retention: time.Hour,
+			Database: database, User: user, Password: password, Create: create, Replicas: 1, SQLTables: true, Retention: time.Hour,
 		})
 	}
 	flusstest.RetryMissedTables(t, func() error {
@@ -219,6 +220,7 @@ func TestFlussAccessControl(t *testing.T) {
 		}
 		return st.Close()
 	})
+	create = false
 	as := func(user string) string { return "fluss://" + user + "@" + host + "/" + database + ".job_events" }
 
 	st, err := open("worker")

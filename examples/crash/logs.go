@@ -133,5 +133,5 @@ func openFluss(ctx context.Context, location string, create bool) (store.WorkerS
 	database, rest, _ := strings.Cut(location, ",")
 	table, bootstrap, _ := strings.Cut(rest, ",")
 	oneServer := flussstore.Durability{Replicas: 1} // That is enough here, because only workers are killed.
-	return flussstore.Open(ctx, bootstrap, &flussstore.Options{Database: database, Table: table, Create: create, Require: oneServer})
+	return flussstore.Open(ctx, bootstrap, &flussstore.Options{Database: database, Table: table, Create: create, Replicas: 1, Require: oneServer})
 }

@@ -76,7 +76,8 @@ func openLab(ctx context.Context, v flinktest.Version, lake bool) (_ *lab, err e
 	if lake {
 		l.options = flussstore.Options{Lake: true, Retention: 4 * time.Second, ReadRemote: flussstore.RemoteDir(l.fluss.RemoteDir())}
 	}
-	l.options.Require.Replicas = 1 // The lab's cluster has a single server.
+	l.options.Replicas = 1 // The lab's cluster has a single server.
+	l.options.Require.Replicas = 1
 	ddl := flussstore.DDL(&l.options)
 	l.options.Retention = 0 // The table records it, and Open would refuse one that is so short.
 	if lake {               // by default, the lakehouse lags by minutes

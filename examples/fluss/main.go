@@ -4,6 +4,7 @@
 // main.go.
 //
 //	go run ./examples/flusscluster    # in another terminal, unless you have a cluster
+//	go run ./examples/fluss -bootstrap 127.0.0.1:9123 -create
 //	go run ./examples/fluss -bootstrap 127.0.0.1:9123
 package main
 
@@ -45,11 +46,16 @@ func run(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	// Recover reads the whole log, so in a shared table it would send other programs' charges to
 	// the stand-in.
 	table := flags.String("table", "fluss_example", "`name` of a table for the log that no other program uses")
+	create := flags.Bool("create", false, "create the log, which fails if it exists")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 
-	st, err := flussstore.Open(ctx, *bootstrap, &flussstore.Options{Table: *table, Create: true}) // first run only
+	// One replica is only for a trial. In production, create the log with intentctl create.
+	st, err := flussstore.Open(ctx, *bootstrap, &flussstore.Options{Table: *table, Create: *create, Replicas: 1})
+	if errors.Is(err, store.ErrNotFound) {
+		return fmt.Errorf("%w\nfor this example's first run, add -create", err)
+	}
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func TestRunTwice(t *testing.T) {
 	var out bytes.Buffer
 	flusstest.RetryMissedTables(t, func() error {
 		args = []string{"-bootstrap", flusstest.SharedCluster(t).Bootstrap(), "-table", "t" + uuid.NewString()[:8]}
-		return run(t.Context(), args, &out)
+		return run(t.Context(), append(args, "-create"), &out)
 	})
 	require.Equal(t, `the payment service received a request with key order-1729/charge
 no outcome yet: action order-1729/charge is held (transport): status 504, but not from the service: the contract's HTTP.FromService doesn't accept it
@@ -55,7 +55,7 @@ func TestOtherProgramsLog(t *testing.T) {
 	require.ErrorAs(t, err, new(*intentlog.HeldError))
 
 	var out bytes.Buffer
-	require.NoError(t, run(t.Context(), []string{"-bootstrap", cluster.Bootstrap()}, &out))
+	require.NoError(t, run(t.Context(), []string{"-bootstrap", cluster.Bootstrap(), "-create"}, &out))
 	require.NotContains(t, out.String(), "invoice-7")
 }
 

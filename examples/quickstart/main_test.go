@@ -65,7 +65,7 @@ func TestTranscriptOnFluss(t *testing.T) {
 	restoreGlobals(t)
 	var log *flussstore.Store
 	flusstest.RetryMissedTables(t, func() (err error) {
-		opts := &flussstore.Options{Table: "t" + strings.ToLower(rand.Text()[:8]), Create: true}
+		opts := &flussstore.Options{Table: "t" + strings.ToLower(rand.Text()[:8]), Create: true, Replicas: 1}
 		log, err = flussstore.Open(t.Context(), flusstest.SharedCluster(t).Bootstrap(), opts)
 		return err
 	})

@@ -57,7 +57,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 
 	var log store.Store
 	if *fluss != "" {
-		log, err = flussstore.Open(ctx, *fluss, &flussstore.Options{Table: "recover_" + strings.ToLower(rand.Text()[:8]), Create: true})
+		table := "recover_" + strings.ToLower(rand.Text()[:8])
+		log, err = flussstore.Open(ctx, *fluss, &flussstore.Options{Table: table, Create: true, Replicas: 1}) // One replica is only for a trial.
 	} else {
 		log, err = sqlitestore.Open(ctx, cmp.Or(*file, filepath.Join(dir, "intents.db")), nil)
 	}

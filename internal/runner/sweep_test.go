@@ -34,7 +34,7 @@ func BenchmarkSweep(b *testing.B) {
 			return pgstore.Open(b.Context(), url, nil)
 		}},
 		{"fluss", func(b *testing.B) (store.WorkerStore, error) {
-			return flussstore.Open(b.Context(), flusstest.NewCluster(b, flusstest.ClusterOptions{}).Bootstrap(), &flussstore.Options{Create: true})
+			return flussstore.Open(b.Context(), flusstest.NewCluster(b, flusstest.ClusterOptions{}).Bootstrap(), &flussstore.Options{Create: true, Replicas: 1})
 		}},
 	} {
 		b.Run(s.name, func(b *testing.B) {

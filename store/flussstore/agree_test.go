@@ -21,7 +21,7 @@ import (
 func TestScanAfterContendedDeletions(t *testing.T) {
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
-			m := newMemoryCluster(Options{Retention: time.Hour}, 8, seed)
+			m := newMemoryCluster(t, Options{Retention: time.Hour}, 8, seed)
 			open := func() *Store {
 				st := m.open(t)
 				st.SetCheckpointEvery(12)

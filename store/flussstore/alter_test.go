@@ -63,12 +63,11 @@ func requireEvents(t *testing.T, st *flussstore.Store, job string, want int) {
 
 func TestAddColumnOnTheFake(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		o := flussstore.Options{Create: true, Dial: fake.Dial}
-		running := mustOpen(t, fake.Bootstrap(), o)
+		running := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Dial: fake.Dial})
 		begin(t, running, "before")
 		adminOf(t, fake).AddColumn(logPath, "reviewed", `{"type":"BOOLEAN"}`)
 
-		begin(t, mustOpen(t, fake.Bootstrap(), o), "after")
+		begin(t, another(t, fake), "after")
 		requireEvents(t, running, "after", 2)
 		requireEvents(t, another(t, fake), "before", 2)
 

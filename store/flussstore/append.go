@@ -127,8 +127,13 @@ func (s *Store) appendMark(ctx context.Context, b *bucket, eventType, detail str
 	if err := s.follow(ctx, b, 0); err != nil {
 		return time.Time{}, err
 	}
+	return s.submit(ctx, b, &appendCall{events: []store.Event{*newMark(eventType, detail)}})
+}
+
+// newMark returns the content of a row without a job.
+func newMark(eventType, detail string) *store.Event {
 	id := strings.ToLower(eventType) + "/" + ids.Random()
-	return s.submit(ctx, b, &appendCall{events: []store.Event{{EventID: id, Type: eventType, EmittedAtMS: time.Now().UnixMilli(), Detail: detail}}})
+	return &store.Event{EventID: id, Type: eventType, EmittedAtMS: time.Now().UnixMilli(), Detail: detail}
 }
 
 // appendCall is an append that is queued or in flight. Concurrent appends to a bucket share a
@@ -274,6 +279,9 @@ func (s *Store) prepare(ctx context.Context, b *bucket, calls []*appendCall, rea
 			return calls, err
 		}
 	}
+	if err := s.requireNoLoss(ctx, b); err != nil {
+		return calls, err
+	}
 
 	keys := make([]key, len(calls))
 	for i, call := range calls {
@@ -325,7 +333,12 @@ func (s *Store) send(ctx context.Context, b *bucket, calls []*appendCall) error 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.caughtUp = true
-	return nil
+	if s.ignoresLoss {
+		return nil
+	}
+	// Another process may have recorded a loss just before the batch. Its events count all the
+	// same, but they may repeat lost ones, so their requests must not be sent.
+	return b.recordedLoss()
 }
 
 // maxEarly bounds how much too early an estimated commit time can be; see applyUnread.

@@ -17,6 +17,11 @@ type bucket struct {
 	next  int64  // the offset of the next record to apply
 	last  anchor // the last record that was applied
 	clock clock
+	marks marks
+
+	missingSince time.Time // when the store first missed the row that begins the bucket
+	reporting    mutex     // held while a loss is recorded; guards isReported
+	isReported   bool      // the store has recorded the loss that it noticed
 
 	restored bool          // a checkpoint was loaded, or none is needed
 	caughtUp bool          // the store has read the bucket to its end at least once
@@ -70,12 +75,13 @@ func (f failure) recent() error {
 func newBucket(id int, retention time.Duration) *bucket {
 	return &bucket{
 		id: id, jobs: newJobs(retention), clock: clock{at: time.Now()}, inFlight: map[string]*appendCall{},
-		indexing: make(mutex, 1), renewing: make(mutex, 1), addingRun: make(mutex, 1),
+		indexing: make(mutex, 1), renewing: make(mutex, 1), addingRun: make(mutex, 1), reporting: make(mutex, 1),
 		spillJitter: rand.Float64(), polledAt: map[store.Queue]time.Time{},
 	}
 }
 
-// logRecord is a row of the log. Its JobID is empty for barriers, deletions and unusable rows.
+// logRecord is a row of the log. Its JobID is empty for unusable rows, and for those of no job,
+// such as barriers.
 type logRecord struct {
 	offset int64
 	store.Record
@@ -272,13 +278,17 @@ func (s *Store) applyLocked(b *bucket, r *logRecord, k key, estimated bool) {
 	switch {
 	case r.JobID == "" && r.Type == deletionType:
 		b.remove(r)
-	case r.JobID != "" && s.bucketOf(r.JobID) == b:
+	case r.JobID == "":
+		b.marks.apply(r)
+	case s.bucketOf(r.JobID) == b:
 		j = b.add(k, r)
 	}
 
 	call := b.inFlight[r.EventID]
 	if call == nil {
-		b.foreignMS = r.CommitMS
+		if r.Type != begunType { // That row is no sign of another worker.
+			b.foreignMS = r.CommitMS
+		}
 		if j != nil && s.sql != nil {
 			s.sql.addIfOwn(j)
 		}
@@ -316,9 +326,9 @@ func (s *Store) poll(ctx context.Context, b *bucket) error {
 		return err
 	}
 
-	end, err := s.endOf(ctx, b, pollTimeout)
+	err := s.followToEnd(ctx, b, pollTimeout)
 	if err == nil {
-		err = s.follow(ctx, b, end)
+		err = s.requireNoLoss(ctx, b)
 	}
 	s.note(ctx, &s.failures.polls, b, err)
 	if needsOperator(err) || errors.Is(err, store.ErrClosed) {
@@ -331,13 +341,13 @@ func (s *Store) poll(ctx context.Context, b *bucket) error {
 // leader's clock, because the records of an idle log only show what time it was when they were
 // written.
 func (s *Store) pollStrictly(ctx context.Context, b *bucket) error {
-	end, err := s.endOf(ctx, b, s.timeout)
-	if err != nil {
+	if err := s.followToEnd(ctx, b, s.timeout); err != nil {
 		return err
 	}
-	if err := s.follow(ctx, b, end); err != nil {
+	if err := s.requireNoLoss(ctx, b); err != nil {
 		return err
 	}
+
 	nowMS, _ := s.log.Time(ctx, b.id) // after an error, the estimate is just less precise
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -345,6 +355,15 @@ func (s *Store) pollStrictly(ctx context.Context, b *bucket) error {
 	b.clock.observe(nowMS)
 	s.clock.observe(nowMS)
 	return ctx.Err()
+}
+
+// followToEnd applies a bucket's records up to its current end. timeout limits asking for that end.
+func (s *Store) followToEnd(ctx context.Context, b *bucket, timeout time.Duration) error {
+	end, err := s.endOf(ctx, b, timeout)
+	if err != nil {
+		return err
+	}
+	return s.follow(ctx, b, end)
 }
 
 func (s *Store) endOf(ctx context.Context, b *bucket, timeout time.Duration) (int64, error) {

@@ -34,10 +34,12 @@ type checkpoint struct {
 	Ended     string // see appendSummary
 	Runs      []*run
 	OpenJobs  int
+	Marks     *marks // nil if the writer didn't know of marks
 }
 
 // checkpointVersion must change whenever the format does, or the rule that decides which events
-// count.
+// count. A new field that older readers may skip doesn't change it, because they couldn't open a
+// log whose TTL has passed without a checkpoint.
 const checkpointVersion = 3
 
 // anchor identifies the last record that a checkpoint covers. If the log has a different record at
@@ -61,7 +63,7 @@ func (s *Store) save(ctx context.Context, b *bucket) error {
 	_ = s.reindex(ctx, b) // a job that is not known to have ended is saved as an open one
 
 	s.mu.Lock()
-	c := checkpoint{Version: checkpointVersion, Last: b.last, DeletedMS: b.deletedMS, Runs: cloneRuns(b.runs)}
+	c := checkpoint{Version: checkpointVersion, Last: b.last, DeletedMS: b.deletedMS, Runs: cloneRuns(b.runs), Marks: new(b.marks)}
 	writtenRuns := b.writtenRuns
 	ended := make([]byte, 0, summarySize*len(b.ended))
 	for k, sum := range b.ended {
@@ -288,6 +290,12 @@ func (s *Store) restore(ctx context.Context, b *bucket) error {
 		switch start, err := s.log.Start(ctx, b.id); {
 		case err != nil:
 			return storeError(err)
+		case start == 1 && b.next == 0 && beginsAtZero(s.log.Info()):
+			// The log went unused for longer than its TTL, which removed only the first row.
+			s.mu.Lock()
+			b.next = 1
+			b.marks.Begun = true
+			s.mu.Unlock()
 		case start > b.next && unread != nil:
 			return fmt.Errorf("bucket %d begins at offset %d, and its checkpoint can't be read: %w", b.id, start, unread)
 		case start > b.next:
@@ -380,6 +388,12 @@ func (s *Store) adopt(ctx context.Context, b *bucket, content []byte) error {
 		if call.outcome != nil { // its events may count in the checkpoint
 			call.outcome = errSkipped
 		}
+	}
+
+	if c.Marks != nil {
+		b.marks = *c.Marks
+	} else {
+		b.marks.Begun = true // The log has the checkpoint's last record, so it hasn't been emptied since.
 	}
 
 	b.jobs = state

@@ -132,11 +132,11 @@ func TestOpenUnfitCheckpoint(t *testing.T) {
 			}
 		},
 		"of records that the log has lost": func(t *testing.T, fake *flusstest.Fake) {
-			fake.Truncate(logPath, 0, 2)
+			fake.Truncate(logPath, 0, 3)
 			fake.ForgetWriters(logPath, 0)
 		},
 		"of records that the log has lost, and got others": func(t *testing.T, fake *flusstest.Fake) {
-			fake.Truncate(logPath, 0, 2)
+			fake.Truncate(logPath, 0, 3)
 			fake.ForgetWriters(logPath, 0)
 			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
 			require.NoError(t, err)
@@ -197,15 +197,13 @@ func TestCheckpointAfterLostRecords(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, earlier *flussstore.Store) {
 		grow(t, earlier, 100)
 		require.NoError(t, earlier.Checkpoint(t.Context()))
-		fake.Truncate(logPath, 1, 0)
-		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Buckets: 2, Dial: fake.Dial})
-		require.NoError(t, err)
-		defer st.Close()
+		fake.Truncate(logPath, 1, 1)
+		st := another(t, fake)
 		st.SetCheckpointEvery(20)
 		grow(t, st, 20)
 		time.Sleep(time.Minute)
 		least := leastOffset(fake, 1)
-		_, err = another(t, fake).Load(t.Context(), jobIn(1, 0))
+		_, err := another(t, fake).Load(t.Context(), jobIn(1, 0))
 		require.NoError(t, err)
 		require.Positive(t, least.Load())
 	})

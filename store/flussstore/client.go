@@ -17,6 +17,7 @@ import (
 type client interface {
 	CreateTable(ctx context.Context, path fluss.Path, d fluss.Descriptor) error
 	OpenTable(ctx context.Context, path fluss.Path) (table, error)
+	SetProperty(ctx context.Context, path fluss.Path, key, value string) error
 	Close() error
 }
 
@@ -27,6 +28,7 @@ type table interface {
 	ServerSettings(ctx context.Context) ([]map[string]string, error)
 
 	Append(ctx context.Context, bucket int, rows []record.Row) (base int64, err error)
+	AppendIfLost(ctx context.Context, bucket int, probe, report record.Row) (appended bool, err error)
 	Read(ctx context.Context, bucket int, from, to int64, fn func([]fluss.Record) error) error
 	Start(ctx context.Context, bucket int) (int64, error)
 	End(ctx context.Context, bucket int) (int64, error)

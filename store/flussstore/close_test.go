@@ -24,7 +24,8 @@ import (
 // cronRun opens a log with a retention of eight days, calls fn, and closes the log at once.
 func cronRun(t *testing.T, fake *flusstest.Fake, fn func(*flussstore.Store)) {
 	t.Helper()
-	st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: 8 * day, Dial: fake.Dial})
+	isFirst := fake.TableID(logPath) < 0
+	st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: isFirst, Retention: 8 * day, Dial: fake.Dial})
 	fn(st)
 	require.NoError(t, st.Close())
 }

@@ -1,6 +1,7 @@
 package flussstore_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ func TestConformanceOnTheFake(t *testing.T) {
 				fake, err := flusstest.NewFake(flusstest.FakeOptions{Tablets: 2})
 				require.NoError(t, err)
 				t.Cleanup(fake.Close)
-				return harness(t, fake.Bootstrap(), flussstore.Options{Create: true, Buckets: buckets, Dial: fake.Dial})
+				return harness(t, fake.Bootstrap(), newTable(t, fake.Bootstrap(), flussstore.Options{Buckets: buckets, Dial: fake.Dial}))
 			})
 		})
 	}
@@ -90,6 +91,7 @@ func (s indexRecorder) Append(ctx context.Context, job string, after store.Head,
 func newTable(t *testing.T, bootstrap string, o flussstore.Options) flussstore.Options {
 	t.Helper()
 	o.Create = true
+	o.Replicas = cmp.Or(o.Replicas, 1)
 	flusstest.RetryMissedTables(t, func() error {
 		o.Database = "d" + uuid.NewString()[:8]
 		o.Table = "t" + uuid.NewString()[:8]
@@ -100,6 +102,7 @@ func newTable(t *testing.T, bootstrap string, o flussstore.Options) flussstore.O
 		return st.Close()
 	})
 
+	o.Create = false
 	if o.Retention < history.MinRetention {
 		o.Retention = 0 // Open would refuse it, and the table has recorded it.
 	}

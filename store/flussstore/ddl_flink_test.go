@@ -57,6 +57,8 @@ func TestDDLOnFlink(t *testing.T) {
 			for n := range lines {
 				lines[n] = strings.TrimSuffix(lines[n], ",")
 			}
+			// A log from DDL gets this property only when it is used.
+			lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "intentlog.begun") })
 			slices.Sort(lines) // the order of the properties is up to the server
 			tables[i] = append(append(tables[i], fmt.Sprint(r[0].Fields())), lines...)
 		}

@@ -1,6 +1,9 @@
 // Package flussstore keeps the log in an Apache Fluss table, for fleets of workers.
 //
-//	st, err := flussstore.Open(ctx, "fluss:9123", &flussstore.Options{Create: true}) // first run only
+// Create the log once, with "intentctl --log fluss://fluss:9123 create" or [Options.Create], and
+// then open it in each process:
+//
+//	st, err := flussstore.Open(ctx, "fluss:9123", nil)
 //
 // Pass the store to package recovery or worker. The next two paragraphs describe how it works,
 // which most programs don't need to know.
@@ -15,9 +18,9 @@
 // keeps the events of open jobs in memory, and reads those of ended jobs on demand.
 //
 // An acknowledged append survives as long as one server with a copy keeps running; see
-// [Durability]. With one replica, which is a cluster's default, killing the server loses the last
-// few seconds of events. All writers of the table must use acks=all. A server that is frozen for
-// longer than store.MaxAppendDelay may still store an append that has timed out.
+// [Durability]. A new log has three replicas. With one, killing the server loses the last few
+// seconds of events. All writers of the table must use acks=all. A server that is frozen for longer
+// than store.MaxAppendDelay may still store an append that has timed out.
 //
 // See the [Fluss guide] for access control, buckets, retention, remote storage and server settings.
 //

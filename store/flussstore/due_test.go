@@ -14,7 +14,7 @@ import (
 func BenchmarkDue(b *testing.B) {
 	for _, backlog := range []int{1000, 50_000, 200_000} {
 		b.Run(fmt.Sprint(backlog), func(b *testing.B) {
-			cluster := newMemoryCluster(Options{}, 0, 0)
+			cluster := newMemoryCluster(b, Options{}, 0, 0)
 			st, err := open(b.Context(), cluster, cluster.options)
 			require.NoError(b, err)
 			defer st.Close()

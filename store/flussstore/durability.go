@@ -22,8 +22,8 @@ import (
 // whenever its server is killed.
 //
 // The store can't detect whether the servers' disks are persistent. With Fluss's Helm chart, set
-// tablet.storage.enabled, or a rolling upgrade can empty the log. Also raise tablet.storage.size,
-// whose default of 1 GiB is the size of one segment.
+// tablet.storage.enabled, or a rolling upgrade can empty the log, which the store then refuses.
+// Also raise tablet.storage.size, whose default of 1 GiB is the size of one segment.
 type Durability struct {
 	Replicas int // copies of each record
 	MinISR   int // copies that must have a record before it is acknowledged
@@ -81,8 +81,7 @@ func (s *Store) Durability() Durability {
 	return d
 }
 
-// warnOfSingleReplica warns if the log is lost in part whenever one server is killed, which is a
-// cluster's default.
+// warnOfSingleReplica warns if the log is lost in part whenever one server is killed.
 func (s *Store) warnOfSingleReplica(ctx context.Context, require Durability) {
 	if s.Durability().Replicas != 1 || require.Replicas == 1 {
 		return
@@ -90,7 +89,42 @@ func (s *Store) warnOfSingleReplica(ctx context.Context, require Durability) {
 
 	s.logger.WarnContext(ctx, "the log has a single replica: if its server is killed, the latest events are lost and their requests are sent again",
 		"table", s.log.Info().Path.String(),
-		"hint", "create the log with "+propReplicas+" 3 (flussstore.Options.Replicas), or set Options.Require.Replicas to 1 to accept the risk")
+		"hint", "create the log with "+propReplicas+" 3, which is the default, or set Options.Require.Replicas to 1 to accept the risk")
+}
+
+const fetchWaitSetting = "log.replica.fetch.wait-max-time"
+
+// warnOfSlowReplication warns if appends wait long for the followers' next fetch, as they do by
+// default. If the settings can't be read, nothing could silence the warning, so only the log's
+// creator gets it.
+func (s *Store) warnOfSlowReplication(ctx context.Context, isCreator bool) {
+	s.durability.mu.Lock()
+	d := s.durability.have
+	wait := s.durability.fetchWait
+	s.durability.mu.Unlock()
+	if d.Replicas < 2 || wait <= 100*time.Millisecond || (!d.Verified && !isCreator) {
+		return
+	}
+
+	s.logger.WarnContext(ctx, "replication is slow with the servers' settings: each request waits for two appends, about a second by default",
+		"table", s.log.Info().Path.String(), "wait_per_append", wait, "settings_verified", d.Verified,
+		"hint", "set "+fetchWaitSetting+": 10ms on the tablet servers")
+}
+
+// fetchWaitOf returns how long the slowest of the servers lets a follower's fetch wait.
+func fetchWaitOf(servers []map[string]string) (longest time.Duration) {
+	const byDefault = 500 * time.Millisecond
+	if len(servers) == 0 {
+		return byDefault
+	}
+	for _, settings := range servers {
+		wait, isSet := parseDuration(settings[fetchWaitSetting])
+		if !isSet {
+			wait = byDefault
+		}
+		longest = max(longest, wait)
+	}
+	return longest
 }
 
 // durabilityCheck tracks the cluster's durability, which an operator can change at any time.
@@ -100,6 +134,7 @@ type durabilityCheck struct {
 
 	mu        sync.Mutex
 	have      Durability
+	fetchWait time.Duration // see fetchWaitOf
 	isChecked bool
 	tooWeak   error // set while have is less than want
 }
@@ -114,6 +149,7 @@ func (c *durabilityCheck) check(ctx context.Context) {
 	defer c.mu.Unlock()
 	if err == nil || !c.isChecked {
 		c.have = durabilityOf(replicasOf(c.table.Info()), servers)
+		c.fetchWait = fetchWaitOf(servers)
 		c.tooWeak = nil
 		if missing := c.have.meets(c.want); missing != nil {
 			if err != nil { // Otherwise an outage would look like a cluster with the default settings.

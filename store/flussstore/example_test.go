@@ -12,13 +12,12 @@ import (
 	"github.com/intentlog/intentlog/store/flussstore"
 )
 
-// The first run creates the log's table, with three copies of each event. That takes a cluster
-// of at least three tablet servers.
+// The log was created once, with "intentctl create" or Options.Create.
 func Example() {
 	ctx := context.Background()
-	bootstrap := "localhost:9123" // the host and port of any server in the cluster
 
-	log, err := flussstore.Open(ctx, bootstrap, &flussstore.Options{Create: true, Replicas: 3}) // first run only
+	// The address is the host and port of any server in the cluster.
+	log, err := flussstore.Open(ctx, "localhost:9123", nil)
 	if err != nil {
 		panic(err)
 	}
@@ -31,10 +30,11 @@ func Example() {
 	}
 }
 
-// With only Create set, a new table gets the cluster's default number of replicas.
+// This example creates a log for a trial on a single server. It fails if the log exists. Without
+// Replicas, a log has three copies of each event, which takes three tablet servers.
 func ExampleOpen_create() {
 	ctx := context.Background()
-	log, err := flussstore.Open(ctx, "localhost:9123", &flussstore.Options{Create: true}) // first run only
+	log, err := flussstore.Open(ctx, "localhost:9123", &flussstore.Options{Create: true, Replicas: 1})
 	if err != nil {
 		panic(err)
 	}
@@ -45,8 +45,6 @@ func ExampleOpen_create() {
 // acknowledged. Open refuses a cluster that promises less.
 func ExampleOpen() {
 	log, err := flussstore.Open(context.Background(), "localhost:9123", &flussstore.Options{
-		Create:  true, // first run only
-		Buckets: 3, Replicas: 3,
 		Require: flussstore.Durability{Replicas: 3, MinISR: 2},
 	})
 	if errors.Is(err, store.ErrNotDurableEnough) {

@@ -3,6 +3,7 @@ package flussstore
 import (
 	"context"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -21,7 +22,9 @@ func createLog(t *testing.T, cluster *flusstest.Cluster, o *Options) (st *Store)
 	t.Helper()
 	flusstest.RetryMissedTables(t, func() (err error) {
 		o.Table = "t" + uuid.NewString()[:13]
-		st, err = Open(t.Context(), cluster.Bootstrap(), o)
+		create := *o
+		create.Create = true
+		st, err = Open(t.Context(), cluster.Bootstrap(), &create)
 		return err
 	})
 	return st
@@ -35,7 +38,7 @@ func TestAppendServerFailures(t *testing.T) {
 	proxy := faultproxy.New(faultproxy.Fluss)
 	defer proxy.Close()
 	o := Options{
-		Create: true, Buckets: 2, Replicas: 3, Dial: proxy.Dial, Timeout: 5 * time.Second,
+		Buckets: 2, Replicas: 3, Dial: proxy.Dial, Timeout: 5 * time.Second,
 		Require: Durability{Replicas: 3, MinISR: 2},
 	}
 	open := func() *Store {
@@ -91,7 +94,7 @@ func TestStartupDuringFailoverOnFluss(t *testing.T) {
 		TabletServers: 2, ReplicationFactor: 2, QuickStart: true,
 		Config: map[string]string{"zookeeper.client.session-timeout": "20s"},
 	})
-	o := Options{Create: true}
+	o := Options{Replicas: 2}
 	before := createLog(t, cluster, &o)
 	_, err := before.Heartbeat(t.Context(), store.Incarnation{Worker: "w", ID: "before"})
 	require.NoError(t, err)
@@ -108,16 +111,21 @@ func TestStartupDuringFailoverOnFluss(t *testing.T) {
 	t.Logf("the first heartbeat returned after %v", time.Since(killedAt).Round(time.Second))
 }
 
-// With one replica, a server that is killed loses what it had acknowledged last.
+// With one replica, a server that is killed loses what it had acknowledged last. Then it
+// loses its disk too.
 func TestLoadAfterServerLostEvents(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel() // it mostly waits for the cluster
 	cluster := flusstest.NewCluster(t, flusstest.ClusterOptions{QuickStart: true, Config: map[string]string{
 		"log.replica.high-watermark.checkpoint-interval": "1 h",
 	}})
-	o := Options{Create: true}
+	o := Options{Replicas: 1}
 	st := createLog(t, cluster, &o)
 	defer st.Close()
+
+	// The server saves its high watermark when it shuts down, so the row that begins the bucket
+	// survives the kill.
+	require.NoError(t, cluster.TabletServer(0).Restart(t.Context()))
 	var c contenders
 	c.write(t.Context(), st, 20)
 	cluster.TabletServer(0).Kill()
@@ -128,4 +136,20 @@ func TestLoadAfterServerLostEvents(t *testing.T) {
 	c.write(t.Context(), other, 40)
 	_, err = st.Load(t.Context(), "job-0")
 	require.ErrorIs(t, err, store.ErrLogRegressed)
+	_, err = other.Load(t.Context(), "job-0")
+	require.ErrorContains(t, err, "a process found events missing")
+
+	require.NoError(t, other.acceptLoss(t.Context()))
+	_, err = other.Load(t.Context(), "job-0")
+	require.NoError(t, err)
+
+	cluster.TabletServer(0).Kill()
+	require.NoError(t, os.RemoveAll(cluster.TabletServer(0).DataDir()))
+	require.NoError(t, cluster.TabletServer(0).Restart(t.Context()))
+	emptied, err := Open(t.Context(), cluster.Bootstrap(), &o)
+	require.NoError(t, err)
+	defer emptied.Close()
+	_, err = emptied.Load(t.Context(), "job-0")
+	require.ErrorIs(t, err, store.ErrLogRegressed)
+	require.ErrorContains(t, err, "lacks the row that begins it")
 }

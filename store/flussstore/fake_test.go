@@ -42,6 +42,14 @@ func withFake(t *testing.T, o flusstest.FakeOptions, f func(t *testing.T, fake *
 	})
 }
 
+// create creates a log, and closes it.
+func create(t *testing.T, fake *flusstest.Fake, o flussstore.Options) {
+	t.Helper()
+	o.Create = true
+	o.Dial = fake.Dial
+	require.NoError(t, mustOpen(t, fake.Bootstrap(), o).Close())
+}
+
 // another opens the log as another process does.
 func another(t *testing.T, fake *flusstest.Fake) *flussstore.Store {
 	t.Helper()

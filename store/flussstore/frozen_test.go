@@ -31,6 +31,7 @@ func TestFrozenCheckpointFields(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		".Version", ".Last.Next", ".Last.ID", ".Last.CommitMS", ".DeletedMS", ".Ended", ".OpenJobs",
 		".Runs.Filter.Offset", ".Runs.Filter.Checksum", ".Runs.OldestMS", ".Runs.Moved", ".Runs.Valid",
+		".Marks.Begun", ".Marks.LostMS", ".Marks.RestoredID", ".Marks.RestoredMS",
 	}, gobFields(reflect.TypeFor[checkpoint](), ""))
 
 	require.ElementsMatch(t, []string{

@@ -56,7 +56,7 @@ func TestOtherClients(t *testing.T) {
 			return err
 		})
 		cmd := exec.CommandContext(t.Context(), "python3", filepath.Join(programs, "read.py"),
-			c.Bootstrap(), o.Database, o.Table, fmt.Sprint(len(want)))
+			c.Bootstrap(), o.Database, o.Table, fmt.Sprint(1+len(want))) // A row begins the bucket.
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+client)
 		var stderr bytes.Buffer
 		cmd.Stderr = &stderr
@@ -85,6 +85,9 @@ func eventsOf(t *testing.T, lines []byte) (events []store.Event) {
 			Detail  string `json:"detail"`
 		}
 		require.NoError(t, json.Unmarshal([]byte(line), &r))
+		if r.Type == "BEGUN" && len(events) == 0 {
+			continue
+		}
 		events = append(events, store.Event{
 			JobID: r.Job, EventID: r.ID, Attempt: r.Attempt, Step: r.Step, Type: r.Type, ActionID: r.Action,
 			PayloadDigest: r.Digest, EmittedAtMS: r.Emitted, Detail: r.Detail,

@@ -23,6 +23,7 @@ import (
 // memoryCluster is another [client], with log tables in this process. Some appends to the log get
 // no response, and arrive late or never.
 type memoryCluster struct {
+	client  // nil: no table is altered
 	options Options
 
 	mu     sync.Mutex
@@ -32,9 +33,16 @@ type memoryCluster struct {
 	odds   int // one append in so many gets no response; 0: none
 }
 
-func newMemoryCluster(o Options, odds int, seed uint64) *memoryCluster {
-	o.Create = true
-	return &memoryCluster{options: o.withDefaults(), tables: map[fluss.Path]*memoryTable{}, odds: odds, rng: rand.New(rand.NewPCG(seed, 1))}
+func newMemoryCluster(tb testing.TB, o Options, odds int, seed uint64) *memoryCluster {
+	m := &memoryCluster{options: o.withDefaults(), tables: map[fluss.Path]*memoryTable{}, rng: rand.New(rand.NewPCG(seed, 1))}
+	create := m.options
+	create.Create = true
+	st, err := open(tb.Context(), m, create)
+	require.NoError(tb, err)
+	require.NoError(tb, st.Close())
+
+	m.odds = odds
+	return m
 }
 
 // open returns a store, as another process has one.
@@ -92,6 +100,10 @@ func (t *memoryTable) Time(context.Context, int) (int64, error)  { return time.N
 
 func (t *memoryTable) ServerSettings(context.Context) ([]map[string]string, error) { return nil, nil }
 
+func (t *memoryTable) AppendIfLost(context.Context, int, record.Row, record.Row) (bool, error) {
+	return false, nil
+}
+
 func (t *memoryTable) Append(_ context.Context, bucket int, rows []record.Row) (int64, error) {
 	runtime.Gosched()
 	defer runtime.Gosched() // a read may be faster than the acknowledgement
@@ -147,7 +159,7 @@ func (t *memoryTable) End(_ context.Context, bucket int) (int64, error) {
 // stores that read the whole log.
 func TestAppendContendedWithCheckpoints(t *testing.T) {
 	for seed := range uint64(30) {
-		m := newMemoryCluster(Options{Buckets: 2}, 4, seed)
+		m := newMemoryCluster(t, Options{Buckets: 2}, 4, seed)
 		open := func() *Store {
 			st := m.open(t)
 			st.SetCheckpointEvery(8)
@@ -187,7 +199,7 @@ func TestAppendContendedWithCheckpoints(t *testing.T) {
 // TestAppendContended lets several processes append to the same jobs.
 func TestAppendContended(t *testing.T) {
 	for seed := range uint64(120) {
-		m := newMemoryCluster(Options{Buckets: 2}, 4, seed)
+		m := newMemoryCluster(t, Options{Buckets: 2}, 4, seed)
 		var c contenders
 		var wg sync.WaitGroup
 		for range 3 {
@@ -206,7 +218,7 @@ func TestAppendContended(t *testing.T) {
 }
 
 func TestOpenNewerCheckpoint(t *testing.T) {
-	m := newMemoryCluster(Options{}, 0, 0)
+	m := newMemoryCluster(t, Options{}, 0, 0)
 	st := m.open(t)
 	fresh := m.open(t)
 	var c contenders
@@ -222,7 +234,7 @@ func TestOpenNewerCheckpoint(t *testing.T) {
 
 // The filter of a full run passes all of its keys, and few others.
 func TestRunFilter(t *testing.T) {
-	st := newMemoryCluster(Options{}, 0, 0).open(t)
+	st := newMemoryCluster(t, Options{}, 0, 0).open(t)
 	b := st.buckets[0]
 	for n := range maxRunSize {
 		b.ended[keyOf(strconv.Itoa(n))] = (&job{offsets: []int64{int64(n)}}).summary()

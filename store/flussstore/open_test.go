@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"net"
@@ -127,7 +128,7 @@ func TestOpenUnfitTable(t *testing.T) {
 // refused opens the log and expects ErrUnfit to mention what. If what is empty, it expects success.
 func refused(t *testing.T, fake *flusstest.Fake, what string) {
 	t.Helper()
-	st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Dial: fake.Dial})
+	st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
 	if what == "" {
 		require.NoError(t, err)
 		begin(t, st, "job")
@@ -142,7 +143,7 @@ func TestOpenMissingTable(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial})
 		require.ErrorIs(t, err, store.ErrNotFound)
-		require.ErrorContains(t, err, "Options.Create if this is the log's first run")
+		require.ErrorContains(t, err, "run intentctl create (or set flussstore.Options.Create) if this is the log's first run")
 		require.Zero(t, fake.Count(wire.API_CREATE_TABLE))
 	})
 }
@@ -213,8 +214,9 @@ func TestOpenRequire(t *testing.T) {
 		fake.SetHook(on(wire.API_DESCRIBE_CLUSTER_CONFIGS, flusstest.Action{Edit: func(m proto.Message) {
 			m.(*wire.ClusterConfigsResponse).Settings = reply
 		}}))
+		create(t, fake, flussstore.Options{})
 		open := func(d flussstore.Durability) (*flussstore.Store, error) {
-			return flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Replicas: 3, Dial: fake.Dial, Require: d})
+			return flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Dial: fake.Dial, Require: d})
 		}
 		all := flussstore.Durability{Replicas: 3, MinISR: 2, CheckpointEvery: 100 * time.Millisecond, FlushEvery: 1, Verified: true}
 		st, err := open(all)
@@ -251,7 +253,7 @@ func TestOpenRequireOnDefaultCluster(t *testing.T) {
 	o := flussstore.Options{Create: true, Buckets: 3, Replicas: 3}
 	begin(t, mustOpen(t, fake.Bootstrap(), o), "job")
 
-	o.Require = flussstore.Durability{Replicas: 3, MinISR: 2}
+	o = flussstore.Options{Require: flussstore.Durability{Replicas: 3, MinISR: 2}}
 	_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 	require.ErrorIs(t, err, store.ErrNotDurableEnough)
 }
@@ -333,13 +335,8 @@ func TestDurabilityMixedServers(t *testing.T) {
 				}
 			}}
 		})
-		open := func() flussstore.Durability {
-			o := flussstore.Options{Create: true, Buckets: 3, Replicas: 3, Dial: fake.Dial}
-			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
-			require.NoError(t, err)
-			defer st.Close()
-			return st.Durability()
-		}
+		create(t, fake, flussstore.Options{Buckets: 3})
+		open := func() flussstore.Durability { return another(t, fake).Durability() }
 		require.Equal(t, flussstore.Durability{Replicas: 3, MinISR: 2, CheckpointEvery: 5 * time.Second, FlushEvery: 10, Verified: true}, open())
 		settings[fake.Tablet(1)] = [2]string{"1", "9223372036854775807"}
 		require.Equal(t, flussstore.Durability{Replicas: 3, MinISR: 1, CheckpointEvery: 5 * time.Second, Verified: true}, open())
@@ -385,7 +382,7 @@ func TestOpenPasswordWithoutTLS(t *testing.T) {
 func TestOpenPasswordOtherHost(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{Users: map[string]string{"worker": "secret"}}, func(t *testing.T, fake *flusstest.Fake) {
 		const named = "fluss.example:9123"
-		o := flussstore.Options{Create: true, User: "worker", Password: "secret", AllowPlaintextCredentials: true}
+		o := flussstore.Options{User: "worker", Password: "secret", AllowPlaintextCredentials: true}
 		mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, User: o.User, Password: o.Password, Dial: fake.Dial})
 		var contacted sync.Map
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -422,11 +419,14 @@ func TestOpenCreatesEveryTable(t *testing.T) {
 		}
 
 		fake.SetHook(on(wire.API_CREATE_TABLE, flusstest.Action{Skip: true, Code: wire.Code_AUTHORIZATION}))
-		mustOpen(t, fake.Bootstrap(), o)
-
 		require.NoError(t, clientOf(t, fake).DropTable(t.Context(), endedPath(fake)))
 		_, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.ErrorContains(t, err, "as a user who has the CREATE permission")
+
+		fake.SetHook(nil)
+		_, err = flussstore.Open(t.Context(), fake.Bootstrap(), &o)
+		require.ErrorIs(t, err, fs.ErrExist)
+		require.Positive(t, fake.TableID(endedPath(fake)), "Create adds a missing side table before it fails")
 	})
 }
 

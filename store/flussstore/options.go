@@ -39,18 +39,21 @@ type Options struct {
 	Database string // defaults to DefaultDatabase
 	Table    string // defaults to DefaultTable
 
-	// Create creates the database, the log's table and all of its side tables, unless they
-	// already exist. An existing table is validated but never changed.
+	// Create creates the log: its table, its side tables and, if necessary, the database. The
+	// command "intentctl create" does the same.
 	//
-	// In production, set it only for the first run. If the table is later lost, for example
-	// because ZooKeeper has lost its data, Create silently starts a new log, and every redelivered
-	// request is sent again. Without Create, Open returns store.ErrNotFound.
+	// Like os.O_EXCL, it makes Open fail if the log's table exists, with an error that matches
+	// fs.ErrExist. So a program can't leave it on, and start a new log unnoticed after the old one
+	// was lost. Before it fails, Open creates any side tables that are missing.
 	//
-	// On a cluster with access control, that first run needs a user who may create tables. After
-	// that, workers need only READ and WRITE.
-	Create   bool
-	Buckets  int // the number of buckets of a new table; defaults to 1
-	Replicas int // the replication factor of a new table; defaults to the cluster's
+	// On a cluster with access control, it needs a user who may create tables. After that, workers
+	// need only READ and WRITE.
+	Create  bool
+	Buckets int // the number of buckets of a new table; defaults to 1
+
+	// Replicas is the replication factor of a new log. It defaults to 3, which takes at least three
+	// tablet servers. Set it to 1 only for a trial: killing that server loses the latest events.
+	Replicas int
 
 	// Retention is how long the log keeps a job after it has ended. It defaults to the table's
 	// retention; a new table then keeps all jobs forever, and also the row that each [Store.Load]
@@ -126,6 +129,10 @@ func (o *Options) withDefaults() Options {
 	}
 	return out
 }
+
+// logReplicas returns the replication factor of a new log. The default doesn't apply to a
+// [Projection], which can be filled again.
+func (o *Options) logReplicas() int { return cmp.Or(o.Replicas, 3) }
 
 // check returns an error if a duration is invalid.
 func (o *Options) check() error {

@@ -39,7 +39,7 @@ func TestProjectionOnFluss(t *testing.T) {
 	var st *flussstore.Store
 	var sink *flussstore.Projection
 	flusstest.RetryMissedTables(t, func() (err error) {
-		o := flussstore.Options{Database: "p" + uuid.NewString()[:8], Create: true}
+		o := flussstore.Options{Database: "p" + uuid.NewString()[:8], Create: true, Replicas: 1}
 		st, err = flussstore.Open(t.Context(), c.Bootstrap(), &o)
 		if err != nil {
 			return err

@@ -130,10 +130,10 @@ func TestLoadClockSetBack(t *testing.T) {
 		head := begin(t, st, job)
 		_, err := st.Append(t.Context(), job, head, call(job, head), store.Index{})
 		require.NoError(t, err)
-		second := append([]byte(nil), fake.Batches(logPath, 0)[1]...)
-		record.Stamp(second, 2, time.Now().Add(-time.Hour).UnixMilli()) // by a new leader
-		fake.Truncate(logPath, 0, 2)
-		fake.AppendRaw(logPath, 0, 2, 1, second)
+		second := append([]byte(nil), fake.Batches(logPath, 0)[2]...)
+		record.Stamp(second, 3, time.Now().Add(-time.Hour).UnixMilli()) // by a new leader
+		fake.Truncate(logPath, 0, 3)
+		fake.AppendRaw(logPath, 0, 3, 1, second)
 		h, err := another(t, fake).Load(t.Context(), job)
 		require.NoError(t, err)
 		require.Len(t, h.Records, 3)
@@ -187,7 +187,7 @@ func TestLoadRegressedLog(t *testing.T) {
 	}
 }
 
-// A new store knows nothing of a loss, so recovery would repeat a request that looks unsent. The
+// If no store has noticed a loss, recovery would repeat a request that looks unsent. The
 // runbook therefore puts such requests on hold first, with "intentctl restored".
 func TestOpenAfterRegression(t *testing.T) {
 	onFake(t, func(t *testing.T, fake *flusstest.Fake, st *flussstore.Store) {
@@ -209,7 +209,7 @@ func TestOpenAfterRegression(t *testing.T) {
 		retry, err := decide(st).Apply(ctx)
 		require.NoError(t, err)
 		require.NoError(t, retry.Finish(ctx, nil, nil))
-		fake.Truncate(logPath, 0, int64(unsent.Events))
+		fake.Truncate(logPath, 0, 1+int64(unsent.Events))
 		fake.ForgetWriters(logPath, 0)
 
 		restarted := another(t, fake)

@@ -3,9 +3,11 @@ package flussstore_test
 // These tests cover accidents that can happen to a log in production. They run on a real server.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -206,6 +208,7 @@ func checkRecreatedLog(t *testing.T) error {
 	require.NoError(t, l.client.DropTable(t.Context(), l.path(l.options.Table)))
 	l.options.Retention = day
 	l.options.Buckets = 3
+	l.options.Create = true
 	for _, table := range []string{"events_by_id", "jobs"} { // they would tell the old log's story
 		_, err = flussstore.Open(t.Context(), l.bootstrap, &l.options)
 		if errors.Is(err, flussstore.ErrNoLeader) {
@@ -216,6 +219,11 @@ func checkRecreatedLog(t *testing.T) error {
 		require.NoError(t, l.client.DropTable(t.Context(), l.path(table)))
 	}
 
+	_, err = flussstore.Open(t.Context(), l.bootstrap, &l.options) // adds the two tables
+	if !errors.Is(err, fs.ErrExist) {
+		return cmp.Or(err, errors.New("the log was created twice"))
+	}
+	l.options.Create = false
 	st, err = flussstore.Open(t.Context(), l.bootstrap, &l.options)
 	if err != nil {
 		return err
@@ -261,7 +269,6 @@ func TestCheckpointsKeepFailing(t *testing.T) {
 	// Someone replaces the table of checkpoints with one that doesn't fit.
 	require.NoError(t, l.client.DropTable(t.Context(), obstacle))
 	require.NoError(t, l.client.CreateTable(t.Context(), obstacle, fluss.Descriptor{Schema: nine(), Buckets: 1}))
-	l.options.Create = false
 
 	st := l.open()
 	w := openWorker(t, st, "worker", accept)
@@ -402,7 +409,6 @@ func TestReaderWritesNothing(t *testing.T) {
 
 	// If the reader wrote a checkpoint, it would create this table again.
 	require.NoError(t, l.client.DropTable(t.Context(), l.path(l.sideTable("checkpoints"))))
-	l.options.Create = false
 	reader := l.open()
 	before := time.Now()
 	reader.SetCheckpointEvery(1)
@@ -415,7 +421,7 @@ func TestReaderWritesNothing(t *testing.T) {
 	require.Len(t, entries, 1)
 	_, err = reader.Count(t.Context(), store.Filter{})
 	require.NoError(t, errors.Join(err, reader.Close()))
-	require.Len(t, l.rows(), 2)
+	require.Len(t, l.rows(), 3, "the row that begins the bucket, and two events")
 	_, err = l.client.OpenTable(t.Context(), l.path(l.sideTable("checkpoints")))
 	require.ErrorIs(t, err, fluss.ErrNotFound)
 }

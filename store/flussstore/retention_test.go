@@ -68,6 +68,7 @@ func TestRetentionWithTTL(t *testing.T) {
 			require.ErrorIs(t, st.Delete(t.Context(), "open"), store.ErrJobOpen)
 		}
 		check(st)
+		o.Create = false
 		fresh, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.NoError(t, err)
 		defer fresh.Close()
@@ -123,7 +124,7 @@ func TestRetentionDailyRestarts(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
 		var ends []int64 // of the log, by day
 		for d := range 40 {
-			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Retention: 10 * day, Dial: fake.Dial})
+			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: d == 0, Retention: 10 * day, Dial: fake.Dial})
 			require.NoError(t, err, "day %d", d)
 			if d == 0 {
 				begin(t, st, "open")
@@ -142,8 +143,8 @@ func TestRetentionDailyRestarts(t *testing.T) {
 // A store with a shorter retention would delete jobs that other workers rely on.
 func TestOpenRetention(t *testing.T) {
 	withFake(t, flusstest.FakeOptions{}, func(t *testing.T, fake *flusstest.Fake) {
-		for _, retention := range []time.Duration{10 * day, 0, day, 11 * day} {
-			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: true, Retention: retention, Dial: fake.Dial})
+		for i, retention := range []time.Duration{10 * day, 0, day, 11 * day} {
+			st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &flussstore.Options{Create: i == 0, Retention: retention, Dial: fake.Dial})
 			if retention == day || retention == 11*day {
 				require.ErrorIs(t, err, flussstore.ErrUnfit)
 				continue
@@ -257,9 +258,9 @@ func TestRetentionClockAhead(t *testing.T) {
 		st.WatchDaily()
 		defer st.Close()
 		finish(t, st, jobIn(1, 0), begin(t, st, jobIn(1, 0)))
-		ahead := slices.Clone(fake.Batches(logPath, 1)[0])
-		record.Stamp(ahead, 4, time.Now().Add(2*day).UnixMilli())
-		fake.AppendRaw(logPath, 1, 4, 2, ahead)
+		ahead := slices.Clone(fake.Batches(logPath, 1)[1])
+		record.Stamp(ahead, 5, time.Now().Add(2*day).UnixMilli())
+		fake.AppendRaw(logPath, 1, 5, 2, ahead)
 		n, err := st.Expire(t.Context(), day)
 		require.NoError(t, err)
 		require.Zero(t, n)
@@ -286,14 +287,14 @@ func TestRetentionCheckpointAhead(t *testing.T) {
 		st.WatchDaily()
 		defer st.Close()
 		begin(t, st, "open")
-		ahead := slices.Clone(fake.Batches(logPath, 0)[0])
-		record.Stamp(ahead, 2, time.Now().Add(9*day).UnixMilli())
-		fake.AppendRaw(logPath, 0, 2, 2, ahead)
+		ahead := slices.Clone(fake.Batches(logPath, 0)[1])
+		record.Stamp(ahead, 3, time.Now().Add(9*day).UnixMilli())
+		fake.AppendRaw(logPath, 0, 3, 2, ahead)
 		_, err = st.View(t.Context(), "open")
 		require.NoError(t, err)
 		require.NoError(t, st.Checkpoint(t.Context()))
 		time.Sleep(4 * day)
-		fake.Trim(logPath, 0, 5)
+		fake.Trim(logPath, 0, 6)
 		require.Len(t, scan(t, another(t, fake))["open"], 2)
 	})
 }
@@ -375,7 +376,7 @@ func TestFrozenWithoutCheckpoint(t *testing.T) {
 		st := mustOpen(t, fake.Bootstrap(), flussstore.Options{Create: true, Retention: day, Dial: fake.Dial})
 		begin(t, st, "own")
 		begin(t, another(t, fake), "missed")
-		fake.Trim(logPath, 0, 3)
+		fake.Trim(logPath, 0, 4)
 		for range 2 {
 			_, err := st.Load(t.Context(), "missed")
 			require.ErrorIs(t, err, store.ErrCorrupt)

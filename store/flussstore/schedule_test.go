@@ -26,7 +26,7 @@ func TestDueAgreesWithScan(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := &dueTest{t: t, rng: rand.New(rand.NewPCG(seed, 1))}
-				cluster := newMemoryCluster(Options{Buckets: 1 + d.rng.IntN(3)}, 0, seed)
+				cluster := newMemoryCluster(t, Options{Buckets: 1 + d.rng.IntN(3)}, 0, seed)
 				stores := []*Store{d.open(cluster), d.open(cluster)}
 
 				for range 40 {
@@ -50,7 +50,7 @@ func TestDueAgreesWithScan(t *testing.T) {
 
 func TestOnlyDueBuildsSchedule(t *testing.T) {
 	d := &dueTest{t: t, rng: rand.New(rand.NewPCG(1, 1))}
-	st := d.open(newMemoryCluster(Options{}, 0, 0))
+	st := d.open(newMemoryCluster(t, Options{}, 0, 0))
 	d.append(st, "job", store.Index{})
 	require.NoError(t, st.Postpone(t.Context(), "job", 1, 0))
 	require.NoError(t, st.refreshAll(t.Context()))

@@ -24,6 +24,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/flusstest"
 	"github.com/intentlog/intentlog/internal/test/proctest"
 	"github.com/intentlog/intentlog/receipt"
@@ -89,7 +90,7 @@ func soakWorker(ctx context.Context, id, bootstrap, serviceURL string, remote Re
 		return &receipt.Receipt{Reference: r.Job}, nil
 	}
 	for ; ; time.Sleep(time.Second) {
-		st, err := Open(ctx, bootstrap, &Options{Create: true, Buckets: 8, SQLTables: true, ReadRemote: remote})
+		st, err := Open(ctx, bootstrap, &Options{ReadRemote: remote})
 		if err != nil {
 			slog.Warn("log not opened", "error", err)
 			continue
@@ -159,6 +160,18 @@ func runSoak(t *testing.T, tiered bool) {
 			return RemoteDir(remoteDir)(ctx, f, p, offset)
 		}
 	}
+	admin := flusstest.NewAdmin(t, fluss.Options{Bootstrap: []string{c.Bootstrap()}})
+	flusstest.RetryMissedTables(t, func() error {
+		st, err := Open(ctx, c.Bootstrap(), &Options{Create: true, Buckets: 8, SQLTables: true, ReadRemote: remote})
+		if err == nil {
+			return st.Close()
+		}
+		for _, table := range []string{DefaultTable, eventsTableName, jobsTableName} {
+			require.NoError(t, admin.DropTable(ctx, fluss.Path{Database: DefaultDatabase, Table: table}))
+		}
+		return err
+	})
+
 	b := &fakeService{effects: map[string]int{}}
 	service := httptest.NewServer(b)
 	defer service.Close()
@@ -259,6 +272,7 @@ func runSoak(t *testing.T, tiered bool) {
 		return n
 	}
 	t.Logf("events_by_id has %d of %d events before its repair", projected(), len(counting))
+	require.NoError(t, st.loss(ctx), "a false alarm")
 	_, err := st.FillSQLTables(ctx)
 	require.NoError(t, err)
 	require.Equal(t, len(counting), projected())

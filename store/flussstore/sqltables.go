@@ -255,7 +255,8 @@ type Projection struct {
 }
 
 // OpenProjection opens events_by_id in Options.Database. It uses Options.Create, Buckets and
-// Replicas, and the options for connections.
+// Replicas, and the options for connections. Here, Create accepts a table that exists, and Replicas
+// defaults to the cluster's setting.
 //
 // It returns store.ErrNotFound if the table doesn't exist, and [ErrUnfit] if its columns, key or
 // merge engine differ from those of [DDL].
@@ -272,7 +273,7 @@ func OpenProjection(ctx context.Context, bootstrap string, opts *Options) (*Proj
 		err = storeError(t.AwaitLeader(ctx))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open projection %s: %w", path, suggestCreate(err, "to create the table")), c.Close())
+		return nil, errors.Join(fmt.Errorf("open projection %s: %w", path, suggestCreate(err, "set flussstore.Options.Create to create the table")), c.Close())
 	}
 	return &Projection{c, t}, nil
 }

@@ -49,6 +49,7 @@ func TestJobsTable(t *testing.T) {
 		require.ErrorContains(t, err, "Options.SQLTables")
 		require.Zero(t, fake.Count(wire.API_PUT_KV))
 
+		o.Create = false
 		o.SQLTables = true
 		st, err := flussstore.Open(t.Context(), fake.Bootstrap(), &o)
 		require.NoError(t, err)

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/backoff"
-	"github.com/intentlog/intentlog/internal/fluss"
 	"github.com/intentlog/intentlog/internal/fluss/record"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/storeadmin"
@@ -42,6 +41,8 @@ type Store struct {
 	retention   time.Duration // how long ended jobs are kept; zero keeps all
 	seed        maphash.Seed  // see dueOrder
 
+	checkedAllBuckets atomic.Bool // see checkAllBuckets
+
 	closed         atomic.Bool
 	background     context.Context // canceled by Close, which ends the background tasks
 	stopBackground context.CancelFunc
@@ -55,6 +56,9 @@ type Store struct {
 	watchEvery      time.Duration // how often watchProperties checks the tables
 	runSize         int           // the number of jobs in a run
 	isWriter        bool          // see becomeWriterLocked
+	mustHaveBegun   bool          // the table has propBegun
+	protected       chan struct{} // closed when protect returns; nil if it wasn't started
+	ignoresLoss     bool          // see ignoreLoss
 	altered         error         // why the tables have become unfit since Open; nil if they are fit
 	clock           clock         // the most advanced of the buckets' clocks
 	lease           time.Duration
@@ -72,19 +76,21 @@ var (
 // waits for about twice Options.Timeout, unless ctx ends first. With Fluss's default settings, a
 // failover takes about as long, so Open may give up just before it ends. opts may be nil.
 //
-// Open returns store.ErrNotFound if the table doesn't exist and Options.Create is false, [ErrUnfit]
-// if the table could lose or hide events, store.ErrCorrupt if its first events are gone and no
-// checkpoint covers them, store.ErrNotDurableEnough if the cluster doesn't meet Options.Require,
-// and [ErrNoLeader] if the table will never get a leader.
+// Create the log once, with "intentctl create" or Options.Create. Without Create, Open returns
+// store.ErrNotFound if the table doesn't exist, and with it, fs.ErrExist if it does. It returns
+// [ErrUnfit] if the table could lose or hide events, store.ErrCorrupt if its first events are gone
+// and no checkpoint covers them, store.ErrNotDurableEnough if the cluster doesn't meet
+// Options.Require, and [ErrNoLeader] if the table will never get a leader.
 //
 // If the table has a single replica, killing its server loses the latest events, and workers send
 // their requests again. Open warns of that. To accept the risk without a warning, set
-// Options.Require.Replicas to 1.
+// Options.Require.Replicas to 1. With several replicas, Open warns if the servers' settings make
+// every append slow.
 //
 // If a bucket loses events that this store has written or read, all later calls for that bucket
-// return store.ErrLogRegressed. Other stores don't notice. Don't just restart your program: Open
-// doesn't remember the loss, so recovery can repeat requests that have already taken effect. Follow
-// the [runbook] first.
+// return store.ErrLogRegressed. A store that has written also records the loss in the bucket, and
+// every process then refuses that bucket, even after a restart. They also refuse a bucket that has
+// been emptied, as when the servers have lost their disks. To continue, follow the [runbook].
 //
 // A store that is only used for View, List and Count never writes to the cluster.
 //
@@ -100,6 +106,7 @@ func Open(ctx context.Context, bootstrap string, opts *Options) (*Store, error) 
 		return nil, err
 	}
 	s.warnOfSingleReplica(ctx, o.Require)
+	s.warnOfSlowReplication(ctx, o.Create)
 	return s, nil
 }
 
@@ -116,21 +123,57 @@ func open(ctx context.Context, c client, o Options) (*Store, error) {
 	return s, nil
 }
 
-func (s *Store) openTables(ctx context.Context, o Options) (err error) {
-	s.log, err = openTable(ctx, s.client, fluss.Path{Database: o.Database, Table: o.Table}, logDescriptor(o), o.Create)
+func (s *Store) openTables(ctx context.Context, o Options) error {
+	log, isNew, err := openLog(ctx, s.client, o)
 	if err != nil {
-		return suggestCreate(err, "if this is the log's first run; don't use it to replace a lost log, or redelivered requests are sent again")
+		return err
 	}
-	info := s.log.Info()
+	if err := s.attach(ctx, log, o); err != nil {
+		return explainUnfinished(err, isNew)
+	}
+	if isNew {
+		if err := s.outlastFailover(ctx, s.begin); err != nil {
+			return explainUnfinished(err, isNew)
+		}
+	}
+
+	if _, tooWeak := s.durability.current(); tooWeak != nil {
+		return tooWeak
+	}
+	if o.Require != (Durability{}) {
+		s.tasks.Go(func() { s.durability.watch(s.background) })
+	}
+
+	if err := s.openSideTables(ctx, o); err != nil {
+		return err
+	}
+	if o.Create && !isNew {
+		return existsError{}
+	}
+	return s.eachBucket(func(b *bucket) error {
+		return s.outlastFailover(ctx, func(ctx context.Context) error { return s.checkStart(ctx, b) })
+	})
+}
+
+// attach makes log the store's table, and checks that appends to it can succeed and will last.
+func (s *Store) attach(ctx context.Context, log table, o Options) (err error) {
+	info := log.Info()
 	s.retention, err = retentionOf(info, o.Retention)
 	if err != nil {
 		return err
+	}
+
+	s.log = lossRecorder{log, s}
+	s.mustHaveBegun = hasBegun(info)
+	for id := range info.Buckets {
+		s.buckets = append(s.buckets, newBucket(id, s.retention))
 	}
 	s.checkpoints = newSideTable(s.client, info, "checkpoints", checkpointsDescriptor(info, s.retention))
 	s.ended = newSideTable(s.client, info, "ended", endedDescriptor(info))
 	s.heartbeats.table = newSideTable(s.client, info, "heartbeats", heartbeatsDescriptor(info))
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewEach: s.viewEach, Workers: s.listWorkers, Ping: s.ping, KeepsSchedule: s.keepsSchedule, Retention: s.retention,
+		Loss: s.loss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss,
 	})
 
 	// A side table that can't be described right now is checked again by watchProperties.
@@ -144,16 +187,13 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 	s.durability.table = s.log
 	s.durability.want = o.Require
 	s.durability.check(ctx)
-	switch d, tooWeak := s.durability.current(); {
-	case d.Replicas > 0 && d.Replicas < d.MinISR:
+	if d := s.Durability(); d.Replicas > 0 && d.Replicas < d.MinISR {
 		return unfit(info, propReplicas, strconv.Itoa(d.Replicas), fmt.Sprintf("at least %d, the servers' minimum of in-sync replicas", d.MinISR))
-	case tooWeak != nil:
-		return tooWeak
 	}
-	if o.Require != (Durability{}) {
-		s.tasks.Go(func() { s.durability.watch(s.background) })
-	}
+	return nil
+}
 
+func (s *Store) openSideTables(ctx context.Context, o Options) (err error) {
 	if o.Create {
 		// Create every table now, so that workers never need the right to create one.
 		for _, t := range []*sideTable{s.heartbeats.table, s.checkpoints, s.ended} {
@@ -162,20 +202,15 @@ func (s *Store) openTables(ctx context.Context, o Options) (err error) {
 			}
 		}
 	}
-	if o.SQLTables || info.Custom[propSQLTables] == "true" {
+
+	if info := s.log.Info(); o.SQLTables || info.Custom[propSQLTables] == "true" {
 		s.sql, err = openSQLWriter(ctx, s.client, info, o)
 		if err != nil {
 			return err
 		}
 		s.tasks.Go(func() { s.sql.run(s.background) })
 	}
-
-	for id := range info.Buckets {
-		s.buckets = append(s.buckets, newBucket(id, s.retention))
-	}
-	return s.eachBucket(func(b *bucket) error {
-		return s.outlastFailover(ctx, func(ctx context.Context) error { return s.checkStart(ctx, b) })
-	})
+	return nil
 }
 
 // outlastFailover calls fn again each time that it runs out of time, for up to twice the store's
@@ -228,9 +263,12 @@ func (s *Store) Close() (err error) {
 	s.mu.Lock()
 	mayExpire := s.isWriter && (s.retention > 0 || s.altered != nil)
 	s.mu.Unlock()
+	s.awaitProtection()
 	if mayExpire {
 		err = s.eachBucket(s.closeBucket)
 	}
+	err = errors.Join(err, s.eachBucket(func(b *bucket) error { return s.recordLoss(s.background, b) }))
+
 	s.mu.Lock() // no task starts after this
 	s.stopBackground()
 	s.mu.Unlock()
@@ -288,6 +326,7 @@ func (s *Store) becomeWriterLocked() {
 	}
 	s.isWriter = true
 	s.startLocked(s.watchProperties)
+	s.startProtectionLocked()
 	if s.retention > 0 {
 		s.startLocked(s.maintain)
 	}

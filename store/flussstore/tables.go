@@ -48,6 +48,7 @@ const (
 	propMergeVersion  = "table.merge-engine.versioned.ver-column"
 	propRetention     = "intentlog.retention"
 	propSQLTables     = "intentlog.sql-tables"
+	propBegun         = "intentlog.begun"
 
 	noTTL            = "0ms"
 	defaultTTL       = "7d" // of a table that doesn't set one
@@ -85,7 +86,7 @@ func eventOf(r record.Row) store.Event {
 
 // logDescriptor defines the log's table.
 func logDescriptor(o Options) fluss.Descriptor {
-	d := appendOnlyTable(eventSchema, o.Buckets, o.Replicas, ttlFor(o.Retention), "the nine columns of an event")
+	d := appendOnlyTable(eventSchema, o.Buckets, o.logReplicas(), ttlFor(o.Retention), "the nine columns of an event")
 	d.BucketKey = []string{"job_id"}
 	d.Custom = map[string]string{}
 	d.Properties[propLake] = strconv.FormatBool(o.Lake)
@@ -138,12 +139,13 @@ func replicasOf(info *fluss.TableInfo) int {
 }
 
 // DDL returns three Flink SQL statements that create the log's table and the tables events_by_id
-// and jobs in the current database, as [Open] would. opts may be nil.
+// and jobs in the current database, as [Open] would. opts may be nil. Open such a log without
+// Options.Create.
 func DDL(opts *Options) string {
 	o := opts.withDefaults()
 	return createStatement(o.Table, logDescriptor(o)) + "\n" +
-		createStatement(eventsTableName, eventsDescriptor(o.Buckets, o.Replicas)) + "\n" +
-		createStatement(jobsTableName, jobsDescriptor(o.Buckets, o.Replicas))
+		createStatement(eventsTableName, eventsDescriptor(o.Buckets, o.logReplicas())) + "\n" +
+		createStatement(jobsTableName, jobsDescriptor(o.Buckets, o.logReplicas()))
 }
 
 func createStatement(name string, d fluss.Descriptor) string {
@@ -179,7 +181,7 @@ func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descripto
 	if create && errors.Is(err, fluss.ErrNotFound) {
 		err = c.CreateTable(ctx, path, d)
 		if fluss.CodeOf(err) == wire.Code_AUTHORIZATION {
-			return nil, fmt.Errorf("%w; to create the log's tables, open it once with Options.Create as a user who has the CREATE permission", err)
+			return nil, fmt.Errorf("%w; to create the log's tables, run intentctl create or use Options.Create, as a user who has the CREATE permission", err)
 		}
 		if err != nil {
 			return nil, storeError(err)
@@ -221,10 +223,10 @@ func openTable(ctx context.Context, c client, path fluss.Path, d fluss.Descripto
 }
 
 // suggestCreate adds advice to the error for a table that the caller has named and that doesn't
-// exist. rest ends the sentence, and says when or why to set Options.Create.
-func suggestCreate(err error, rest string) error {
+// exist. how ends the sentence, and says how and when to create it.
+func suggestCreate(err error, how string) error {
 	if errors.Is(err, store.ErrNotFound) {
-		return fmt.Errorf("%w; check the name, or set flussstore.Options.Create %s", err, rest)
+		return fmt.Errorf("%w; check the name, or %s", err, how)
 	}
 	return err
 }

@@ -62,7 +62,7 @@ func TestUnreadAppendLosesRace(t *testing.T) {
 		begin(t, other, job)
 		_, err = st.Append(t.Context(), job, store.Head{}, call(job, store.Head{}), store.Index{})
 		require.ErrorIs(t, err, store.ErrConflict)
-		require.EqualValues(t, 5, fake.End(logPath, 1), "the log has decided")
+		require.EqualValues(t, 6, fake.End(logPath, 1), "the log has decided")
 		require.Equal(t, scan(t, other), scan(t, st))
 	})
 }

@@ -102,7 +102,7 @@ type rawLog struct {
 }
 
 func dialRaw(ctx context.Context, c *flusstest.Cluster) (*rawLog, error) {
-	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Table: "raw"})
+	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Table: "raw", Replicas: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func newFlussLog(ctx context.Context, buckets int) (*flusstest.Cluster, *flussst
 		return nil, nil, err
 	}
 
-	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Buckets: buckets, Require: oneReplica})
+	st, err := flussstore.Open(ctx, c.Bootstrap(), &flussstore.Options{Create: true, Buckets: buckets, Replicas: 1, Require: oneReplica})
 	if err != nil {
 		c.Close()
 		return nil, nil, err
