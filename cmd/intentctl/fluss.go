@@ -51,6 +51,12 @@ func (l *logFlags) openFluss(ctx context.Context, o flussstore.Options) (*flusss
 	if err := address.configure(&o); err != nil {
 		return nil, err
 	}
+
+	// A log that uses remote storage can be opened without access to it, because its checkpoints
+	// hold the open jobs. But a new log would let the servers move its segments there.
+	if o.ReadRemote == nil && !o.Create {
+		o.ReadRemote = unreadableRemote
+	}
 	o.Logger = l.logger
 
 	log, err := flussstore.Open(ctx, address.hosts, &o)
@@ -91,22 +97,18 @@ func (a flussAddress) configure(o *flussstore.Options) error {
 	o.User = user
 	o.Password = flussstore.Password(cmp.Or(password, os.Getenv(flussPasswordVariable)))
 	o.AllowPlaintextCredentials = query.Has("plaintext")
-	o.ReadRemote = remoteReader(query.Get("remote"))
+	if dir := query.Get("remote"); dir != "" {
+		o.ReadRemote = flussstore.RemoteDir(dir)
+	}
 
 	var err error
 	o.TLS, err = tlsConfig(query)
 	return err
 }
 
-// remoteReader never returns nil. A log that uses remote storage can be opened without access to
-// it, because its checkpoints hold the open jobs.
-func remoteReader(dir string) flussstore.ReadRemote {
-	if dir != "" {
-		return flussstore.RemoteDir(dir)
-	}
-	return func(context.Context, flussstore.RemoteFile, []byte, int64) (int, error) {
-		return 0, errors.New("if the remote storage is a directory, add ?remote=DIR to the log's address")
-	}
+// unreadableRemote is the [flussstore.ReadRemote] of an address that names no remote storage.
+func unreadableRemote(context.Context, flussstore.RemoteFile, []byte, int64) (int, error) {
+	return 0, errors.New("if the remote storage is a directory, add ?remote=DIR to the log's address")
 }
 
 // tlsConfig returns the configuration that an address's parameters ask for, or nil for no TLS.
