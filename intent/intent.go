@@ -173,6 +173,7 @@ func newRequest(method, target, path string, body any) Intent {
 //
 // job may have up to 200 bytes and name up to 100. Both consist of ASCII letters, digits and the
 // characters . _ : - and job may also contain slashes. Otherwise [Intent.Check] returns an error.
+// Convert an ID from another system, such as an email address, with [ID].
 func (in Intent) WithAction(job, name string) Intent {
 	in.Action = ids.Action(job, name)
 	if in.err == nil {

@@ -26,22 +26,32 @@ func Check(what, s string, limit int) error {
 	case s == "":
 		return fmt.Errorf("%s is empty", what)
 	case len(s) > limit:
-		return fmt.Errorf("%s has %d bytes, but the limit is %d", what, len(s), limit)
+		return fmt.Errorf("%s has %d bytes, but the limit is %d; %s", what, len(s), limit, adviceOnLength(limit))
 	}
 
 	for i := 0; i < len(s); i++ {
 		if !idByte[s[i]] {
-			return fmt.Errorf("%s %q contains %q at byte %d; use ASCII letters, digits and . _ : -", what, s, []rune(s[i:])[0], i)
+			return fmt.Errorf("%s %q contains %q at byte %d; use ASCII letters, digits and . _ : -, or convert the text with intent.ID; %s",
+				what, s, []rune(s[i:])[0], i, dontReplace)
 		}
 	}
 	return nil
+}
+
+const dontReplace = "don't replace or drop characters yourself, because two IDs could become one"
+
+func adviceOnLength(limit int) string {
+	if limit < Max { // intent.ID leaves a text alone if it fits in a job ID.
+		return "put a long text in the job ID instead, with intent.ID; " + dontReplace
+	}
+	return "shorten it with intent.ID; " + dontReplace
 }
 
 // CheckName returns an error unless s is a valid action name. Slashes are not allowed, so
 // that JOB/NAME is unambiguous.
 func CheckName(s string) error {
 	if strings.Contains(s, "/") {
-		return fmt.Errorf("action name %q has a slash, which is allowed only in job IDs; use a dash or a colon", s)
+		return fmt.Errorf("action name %q has a slash, which is allowed only in job IDs; put a text from another system in the job ID, with intent.ID; %s", s, dontReplace)
 	}
 	return Check("action name", s, MaxName)
 }
