@@ -22,8 +22,8 @@ type Targets map[string]Target
 // it to a Worker. Only a Worker uses the last six fields.
 type Target struct {
 	// Contract declares what the service guarantees. With the zero Contract, it is never considered
-	// safe to retry a request that may have arrived, but a 2xx still counts as a success, and a
-	// 401, 407 or 429 as "not processed". See
+	// safe to retry a request that may have arrived, but a 2xx still counts as a success unless it
+	// looks like a failure, and a 401, 407 or 429 as "not processed". See
 	// https://github.com/intentlog/intentlog/blob/main/docs/contracts.md.
 	Contract receipt.Contract
 	// Base is the URL that the paths of intents are appended to, such as https://api.example.com.

@@ -60,8 +60,8 @@ import (
 //
 // These mistakes make a Lookup unsafe:
 //
-//   - Returning a failed object, such as a declined charge, without a ParseObject that recognizes
-//     it.
+//   - Returning a failed object, such as an expired charge, without a ParseObject that recognizes
+//     it. Only common words for a failure, such as "declined", hold the action without one.
 //   - Accepting an object that mentions the action's ID but that this request didn't create, such
 //     as the refund of a charge.
 //   - Trusting a text search, which can return a different object with similar words.
@@ -75,6 +75,9 @@ import (
 //   - Returning ErrAbsent for a 404 after putting the default key in the URL's path. That key
 //     contains a slash, and many routers answer 404 to it even if it is escaped. Put the key in the
 //     query, or set HTTP.Key to [UUIDKey] and take any key in the body from [Contract.Key].
+//
+// If a Lookup passes the key to [Request.Get], but the request had that key neither in a header nor
+// in its path or body, ErrAbsent proves nothing, and counts as ReasonNoLookup.
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
 //
@@ -141,7 +144,8 @@ type Contract struct {
 
 	// Repeatable declares that sending a request twice has the same effect as sending it once, with
 	// or without a key. Examples are replacing a document, and creating one under an ID that the
-	// caller chooses. The library then retries without a time limit.
+	// caller chooses. The library then retries without a time limit, but only rarely if the
+	// request keeps getting a 2xx that proves nothing, such as a web page.
 	//
 	// If the service refuses the repeat, as with 409 or 412 for an ID that exists, the action is
 	// held for review. To avoid that, add a Lookup, or have HTTP.ParseResponse return a receipt for
@@ -197,19 +201,13 @@ type Contract struct {
 	// use it to find the effect at the service, and the library uses it to tell two objects apart.
 	// An ID that has only zeros and hyphens counts as none.
 	//
-	// Setting it also declares that the service answers in JSON, so a web page with status 200, as
-	// from a wrong URL, doesn't count as a success. Neither does a 2xx response that has no ID and
-	// reports a failure, which is held with [ReasonUnclearRefusal]. A body reports a failure if its
-	// top level, or an object on the way to the ID, has one of these:
-	//
-	//   - "error", "errors", "error_code" or "userErrors", unless its value is null, false, 0, "0"
-	//     or empty.
-	//   - false as the value of "ok", of "success", or of the next field on the way to the ID.
-	//
-	// Other errors with status 200 pass for successes. A ParseObject, or a verdict of
-	// HTTP.ParseResponse, replaces both checks.
+	// Without a ParseObject, a 2xx that [looks like a failure] is held. Reference makes that guess
+	// better, because it also reads each object on the way to the ID, and takes errors beside the
+	// ID for warnings.
 	//
 	// If it is empty, receipts have a reference only if one of the contract's functions sets it.
+	//
+	// [looks like a failure]: https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#errors-with-status-200
 	Reference string
 
 	// ParseObject decides what the service's object for an action, such as a payment, means. Set
@@ -234,7 +232,8 @@ type Contract struct {
 	// card. ParseObject must then return an error if the object's state belongs to a different
 	// attempt. See [Request.Reported].
 	//
-	// If ParseObject is nil, every object counts as an effect, and Report can't be used.
+	// If ParseObject is nil, an object counts as an effect unless it looks like a failure, as with
+	// "status": "declined", which is held. Report can't be used then.
 	ParseObject func(r Request, object []byte) (reference string, err error)
 
 	// PendingLimit is how long an action may stay pending before it is held with [ReasonOverdue],

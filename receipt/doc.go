@@ -17,10 +17,11 @@
 // that nothing more is sent until an operator has reviewed it. The more a contract declares, the
 // fewer failures need manual review.
 //
-// Even the zero Contract trusts some statuses. It treats a 2xx as a success, and a 401, 407 or 429
-// as proof that the request wasn't processed and can be sent again. A Worker also follows a 307 or
-// 308. If your service reports errors with status 200, set HTTP.ParseResponse, and if it can answer
-// 401, 407 or 429 after doing the work, set HTTP.RetryStatuses.
+// Even the zero Contract trusts some statuses. It treats a 2xx as a success unless it looks like a
+// failure, and a 401, 407 or 429 as proof that the request wasn't processed and can be sent again.
+// A Worker also follows a 307 or 308. If your service reports errors with status 200, set
+// HTTP.ParseResponse, and if it can answer 401, 407 or 429 after doing the work, set
+// HTTP.RetryStatuses.
 //
 // The library trusts the contract, so declare only what the service documents. Package
 // [github.com/intentlog/intentlog/receipt/provider] has built-in contracts for common services, and

@@ -91,7 +91,8 @@ type HTTP struct {
 	// is called for responses that pass FromService and whose status isn't in RetryStatuses, but
 	// not for those of a lookup. It returns one of the following:
 	//
-	//   - nil and nil, to decide by the status after all.
+	//   - nil and nil, to decide by the status after all. A 2xx that looks like a failure is then
+	//     held, unless the contract has a ParseObject.
 	//   - A receipt and nil, if the request took effect. An empty Receipt is filled in from the
 	//     response, and ParseObject still applies to its body.
 	//   - An error of this package, such as [ErrRejected] or [ErrUnprocessed].
@@ -104,7 +105,7 @@ type HTTP struct {
 	// (see [Contract.Replays]).
 	//
 	// If that response is lost, a lookup may find the declined object with status 200. Set
-	// [Contract.ParseObject] to recognize it, or it counts as a success.
+	// [Contract.ParseObject] to recognize it, or it is held at best, and may count as a success.
 	//
 	// Don't list a status that means that your own account is out of credit, or every request is
 	// lost until you top it up. Put it in RetryStatuses. If it can also mean a declined card,
@@ -171,8 +172,8 @@ type HTTP struct {
 	// object, before it records the request. Any other request that contains one is refused.
 	//
 	// Requests that are enqueued without the contract (through a store, by SQL, or by a worker that
-	// lacks the target) can't be checked. A successful response is recorded as it is, even if it
-	// repeats a credential.
+	// lacks the target) can't be checked. If a successful response repeats one of these fields, it
+	// is recorded as it is.
 	SecretFields []string
 
 	// BearerField names the field, one of SecretFields, that contains the same token as the header

@@ -10,7 +10,6 @@ import (
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
-	"github.com/intentlog/intentlog/internal/ids"
 )
 
 // Judge applies the contract to a response, and returns what it proves about the one request that
@@ -28,16 +27,19 @@ import (
 //     needed but was omitted.
 //  3. HTTP.ParseResponse decides, unless it returns nil and nil.
 //  4. A 2xx status proves nothing if its stream or gRPC call ends in an error.
-//  5. Any other 2xx is a receipt. But if the contract has a Reference and no ParseObject, a web
-//     page proves nothing, and neither does a body that has no ID and reports a failure; see
-//     [Contract.Reference].
+//  5. Any other 2xx is a receipt. But if the contract has no ParseObject, one that
+//     [looks like a failure] proves nothing: a 207, a web page that the request didn't ask for, a
+//     body that reports an error or a failed state, or one too long to find its Reference in.
 //  6. A status in HTTP.FinalStatuses is [ErrRejected].
 //  7. A 307 or 308 is [ErrRedirect].
 //  8. A 409 is [ErrInFlight] if the request has a KeyTTL.
 //  9. Anything else proves nothing, including 403, 408 and every 5xx.
 //
 // The body of a receipt is then passed to [Contract.JudgeObject].
+//
+// [looks like a failure]: https://github.com/intentlog/intentlog/blob/main/docs/contracts.md#errors-with-status-200
 func (c Contract) Judge(r Request, resp Response) (*Receipt, error) {
+	resp.Body = httpbody.WithoutBOM(resp.Body)
 	got, err := c.judge(r, resp)
 	if got != nil {
 		got.Response = c.HTTP.recordable(got.Response)
@@ -117,8 +119,8 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 		if err := httpbody.StreamError(resp.Header, resp.Body); err != nil {
 			return withMessage(reasonOfStream(err), "%v", err)
 		}
-		if c.Reference != "" && c.ParseObject == nil {
-			return c.doubtSuccess(resp)
+		if c.ParseObject == nil {
+			return c.doubtSuccess(r, resp)
 		}
 		return nil
 	case slices.Contains(c.HTTP.FinalStatuses, status):
@@ -135,31 +137,38 @@ func (c Contract) judgeStatus(r Request, resp Response) error {
 }
 
 // doubtSuccess returns an error if a 2xx response doesn't look like a success, for a contract that
-// describes successes only by their Reference.
-func (c Contract) doubtSuccess(resp Response) error {
-	// A Reference shows that the service answers in JSON. Many web applications answer any other
-	// URL with a page.
-	if httpbody.IsPage(resp.Header.Get("Content-Type"), resp.Body) {
-		return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page instead of JSON; check the URL (Target.Base and the intent's path), "+
+// doesn't say what one looks like.
+func (c Contract) doubtSuccess(r Request, resp Response) error {
+	contentType := resp.Header.Get("Content-Type")
+	sent := httpbody.Request{Path: r.Intent.Path, Header: r.Intent.Header, Body: r.Intent.Payload}
+	isPage := httpbody.IsPage(contentType, resp.Body)
+
+	// A page may be a gateway's, and gone a moment later, so the contract may allow a retry after it.
+	// A failure is the service's answer, and its request is never sent again without a decision.
+	switch {
+	case resp.StatusCode == http.StatusMultiStatus:
+		return withMessage(ReasonUnclearRefusal, "status 207: any part of the request may have failed (handle that in HTTP.ParseResponse)")
+	case resp.BodyOmitted && c.Reference != "" && !httpbody.IsStream(contentType):
+		return withMessage(ReasonUnexpectedResponse, "status %d, but the body is too long or can't be decoded, so its ID is unknown; "+
+			"ask for a shorter response, or use a contract without Reference and HTTP.ParseResponse", resp.StatusCode)
+	case isPage && sent.AcceptsPage():
+		return nil
+	case isPage:
+		return withMessage(ReasonUnexpectedResponse, "status %d, but with a web page; check the URL (Target.Base and the intent's path), "+
 			"or accept the page in HTTP.ParseResponse", resp.StatusCode)
 	}
 
-	// Neither sign is enough by itself. Many successes have no ID, as after a merge or a deletion,
-	// and an object that was created may come with warnings in "errors".
-	field, message := httpbody.Failure(resp.Body, c.Reference)
-	if field == "" || !ids.IsZeroReference(c.referenceIn(resp.Body)) {
+	sign, found := httpbody.Failure(resp.Body, c.Reference, sent)
+	if !found {
 		return nil
 	}
 
 	// The service's message must come last. A credential that it quotes may be cut off, and is then
 	// redacted only at the end of the text.
-	text := fmt.Sprintf("status %d: %q reports a failure (handle that in HTTP.ParseResponse)", resp.StatusCode, field)
-	if message != "" {
-		text += fmt.Sprintf(": %.200s", message)
+	text := fmt.Sprintf("status %d: %s (handle that in HTTP.ParseResponse)", resp.StatusCode, sign.Text)
+	if sign.Message != "" {
+		text += fmt.Sprintf(": %.200s", sign.Message)
 	}
-
-	// A refusal is never sent again without a decision. An unexpected response would be, for as long
-	// as the contract allows retries, and would count against the circuit breaker.
 	return withMessage(ReasonUnclearRefusal, "%s", text)
 }
 
@@ -170,6 +179,8 @@ func (c Contract) doubtSuccess(resp Response) error {
 // The library calls JudgeObject for responses, lookups and reports. It is useful for testing a
 // contract against sample objects.
 func (c Contract) JudgeObject(r Request, found Receipt) (*Receipt, error) {
+	found.Body = httpbody.WithoutBOM(found.Body)
+
 	var reference string
 	var err error
 	if c.ParseObject != nil {

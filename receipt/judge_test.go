@@ -62,6 +62,7 @@ func judge(c receipt.Contract, resp receipt.Response) string {
 // The zero contract, with every status. Retry-After changes nothing.
 func TestJudgeStatus(t *testing.T) {
 	special := map[int]string{
+		207: "(unclear_refusal)",
 		307: "redirect (unexpected_response)", 308: "redirect (unexpected_response)",
 		401: "unprocessed (auth)", 407: "unprocessed (auth)", 429: "unprocessed (throttled)",
 		403: "(auth)", 408: "(transport)", 425: "(transport)",
@@ -182,10 +183,11 @@ func TestJudgeErrorWithStatus200(t *testing.T) {
 		{"id", `{"last_run":{"error":"timeout"}}`, ""},
 		{"items.0.id", `{"items":[{},{"error":true}]}`, ""},
 
-		// There is an ID, or the contract names none.
+		// Errors beside an ID may be warnings, but a flag speaks for the object.
 		{"id", `{"id":7,"errors":["a label was ignored"]}`, ""},
-		{"data.id", `{"data":{"id":"a","ok":false},"error":"partial"}`, ""},
-		{"", `{"error":"denied"}`, ""},
+		{"data.id", `{"data":{"id":"a"},"error":"partial"}`, ""},
+		{"data.id", `{"data":{"id":"a","ok":false},"error":"partial"}`, "data.ok"},
+		{"", `{"error":"denied"}`, "error"},
 	} {
 		got, err := receipt.Contract{Reference: row.reference}.Judge(receipt.Request{}, response(200, row.body))
 		if row.field == "" {

@@ -37,8 +37,8 @@ type Response struct {
 	// cookies or credentials; see [HTTP.KeepHeaders].
 	Header http.Header `json:"-"`
 
-	// Body is the decompressed body. Like Header it is left out of JSON, so that it can't end up in
-	// application logs.
+	// Body is the decompressed body, without a byte order mark if it is JSON. Like Header it is
+	// left out of JSON, so that it can't end up in application logs.
 	Body []byte `json:"-"`
 
 	// BodyOmitted reports that the response had a body, but that it was too long to keep or

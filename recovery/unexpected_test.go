@@ -61,7 +61,7 @@ func TestWebPageIsNoReceipt(t *testing.T) {
 		"JSON as HTML":    {plain, "text/html", `{"id":7,"text":"<p>"}`, true},
 		"empty":           {plain, "text/html", "", true},
 		"XML":             {plain, "application/xml", "<id>7</id>", true},
-		"no Reference":    {receipt.Contract{}, "text/html", webPage, true},
+		"no Reference":    {receipt.Contract{}, "text/html", webPage, false},
 		"ParseResponse":   {accepting, "text/html", webPage, true},
 		"ParseObject":     {parsing, "text/html", webPage, true},
 	} {

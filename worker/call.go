@@ -180,6 +180,9 @@ func (w *Worker) recordedOutcome(ctx context.Context, job, name string, call *sd
 	if err := call.CheckRecorded(out.Request.Intent); err != nil {
 		return err
 	}
+	if err := w.engine.CheckSandbox(ctx, out); err != nil {
+		return err
+	}
 	return errorOf(out, nil)
 }
 

@@ -327,7 +327,7 @@ func TestResponses(t *testing.T) {
 		"object/deflate":        {byState, responses{reply(201, compressed(zlibWriter, failed), "Content-Encoding", "deflate")}, "rejected", 1},
 		"object/raw_deflate":    {byState, responses{reply(201, compressed(rawDeflateWriter, failed), "Content-Encoding", "deflate")}, "rejected", 1},
 		"object/twice_encoded":  {byState, responses{reply(201, compressed(gzipWriter, compressed(zlibWriter, failed)), "Content-Encoding", "deflate, gzip")}, "rejected", 1},
-		"object/unknown_coding": {byState, responses{reply(201, `{"state":"paid"}`, "Content-Encoding", "br")}, "in doubt: unexpected_response", 1},
+		"object/unknown_coding": {byState, responses{reply(201, "\x0b\x07\x80", "Content-Encoding", "br")}, "in doubt: unexpected_response", 1},
 		"object/broken_gzip":    {byState, responses{reply(201, `{"state":"paid"}`, "Content-Encoding", "gzip")}, "in doubt: unexpected_response", 1},
 	} {
 		for _, by := range []string{"Do", "Call"} {

@@ -55,7 +55,8 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // The job finishes when no action is open and fn returns nil, an error from [GiveUp], or the
 // [intentlog.RejectedError] or [intentlog.ErrAbandoned] of one of the job's own actions. Later
 // calls return the same result without running fn, even those for another tenant, so include the
-// tenant in the job ID. After any other error the job is unfinished, and you must call Job again.
+// tenant in the job ID. For the same reason, a [corrected invoice] needs a new job. After any other
+// error the job is unfinished, and you must call Job again.
 //
 // If fn leaves an action open, for example by enqueueing it, Job may try to complete it, and
 // returns its [intentlog.HeldError] or [intentlog.PendingError] if it stays open. An open action
@@ -77,6 +78,7 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 //
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
 //
+// [corrected invoice]: https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#a-corrected-invoice
 // [no final answer]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#unfinished-work
 func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *Job) error) error {
 	_, err := w.runJob(ctx, job, func(ctx context.Context, j *Job) ([]byte, error) { return nil, fn(ctx, j) })
@@ -215,6 +217,9 @@ func (w *Worker) runJob(ctx context.Context, job string, fn jobFunc) ([]byte, er
 		return nil, j.blockedError(ctx, err)
 	}
 	if ending, finished := run.Ended(); finished {
+		if err := run.CheckSandbox(locked); err != nil {
+			return nil, err
+		}
 		return ending.Result, errorOfEnding(ending)
 	}
 

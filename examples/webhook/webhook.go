@@ -154,6 +154,8 @@ var contract = receipt.Contract{HTTP: receipt.HTTP{
 	FinalStatuses: []int{http.StatusGone},
 	ParseResponse: func(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 		switch status := resp.StatusCode; {
+		case status/100 == 2: // Subscribers answer with anything, even a web page, so only the status counts.
+			return &receipt.Receipt{}, nil
 		case status/100 == 3: // The event may have been processed, and a resend would get the same answer.
 			return nil, fmt.Errorf("%w: status %d", receipt.ReasonUnclearRefusal, status)
 		case status >= 400 && status <= 500 && status != http.StatusGone:

@@ -190,6 +190,8 @@ func (f Facts) whileInDoubt() Step {
 
 	case f.Allowed():
 		return f.send("a decision allows one more request")
+	case f.Terms.Repeatable && f.repeatWait() > 0:
+		return f.awaitRepeat()
 	case f.Terms.Repeatable:
 		return f.send("the contract declares the request repeatable")
 	case f.Lookup.Failed():

@@ -14,6 +14,8 @@ import (
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -54,6 +56,8 @@ type Result struct {
 	// KeyReplaced reports that the request may have been processed without its recorded idempotency
 	// key.
 	KeyReplaced bool
+	// Sandbox has the signs that a receipt comes from a test environment.
+	Sandbox history.Sandbox
 	// IsObject reports, for Rejected, that the service has an object that has failed. Otherwise it
 	// may only have refused this one request.
 	IsObject bool
@@ -148,6 +152,9 @@ func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err e
 	}
 
 	result := interpret(c, r, got, err)
+	if result.Is(Confirmed) && c.ParseObject == nil {
+		result = doubtObject(c, r, result)
+	}
 	if r.Pending == nil {
 		result.Attempt = r.Attempt
 	}
@@ -161,6 +168,19 @@ func OfLookup(c receipt.Contract, r receipt.Request, got *receipt.Receipt, err e
 		result.Proof = Unknown
 	}
 	return indirect(result)
+}
+
+// doubtObject replaces the success of a lookup whose object looks like a failure. Errors don't
+// count, because the lookup has found the object, and they may only be warnings.
+func doubtObject(c receipt.Contract, r receipt.Request, success *Result) *Result {
+	sent := httpbody.Request{Path: r.Intent.Path, Header: r.Intent.Header, Body: r.Intent.Payload}
+	sign, found := httpbody.Failure(success.Receipt.Body, c.Reference, sent)
+	if !found || !sign.IsState {
+		return success
+	}
+
+	err := fmt.Errorf("found an object, but %s (handle that in Contract.ParseObject)", sign.Text)
+	return &Result{Reason: receipt.ReasonUnclearRefusal, Err: Mark(err, receipt.ReasonUnclearRefusal), Response: success.Response}
 }
 
 // withoutID replaces a final verdict on a lookup's body that has neither an ID nor a key. Such a

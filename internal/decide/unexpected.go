@@ -2,6 +2,7 @@ package decide
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/receipt"
@@ -57,4 +58,31 @@ func (f Facts) stuckOnResponse() Step {
 		return f.abandon(f.reviewResponse())
 	}
 	return f.reviewResponse()
+}
+
+// repeatWait returns how long to put off a repeatable request that has got an unexpected 2xx.
+//
+// The first such response may be a maintenance page, so the request is repeated at once. But it may
+// also be how the service reports a success, and nothing would ever end the repeats. The wait is
+// part of the decision, so that neither a redelivery nor a fast recovery loop can shorten it.
+func (f Facts) repeatWait() time.Duration {
+	status := f.Action.Hold.Code
+	if f.Response != nil {
+		status = f.Response.Response.StatusCode
+	}
+	if !f.wasUnexpected() || status/100 != 2 || f.requests() < 2 {
+		return 0
+	}
+
+	waits := [...]time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}
+	return waits[min(f.requests()-2, len(waits)-1)] - f.requestAge()
+}
+
+// awaitRepeat holds an action until [Facts.repeatWait] has passed.
+func (f Facts) awaitRepeat() Step {
+	wait := f.repeatWait()
+	f.Lookup = nil // See reviewResponse.
+	step := f.hold(receipt.ReasonUnexpectedResponse)
+	step.Wait = f.untilExpiry(wait)
+	return step
 }

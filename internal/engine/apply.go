@@ -166,7 +166,7 @@ func (e *Engine) Record(ctx context.Context, in intent.Intent, svc *Service) (_ 
 			return nil
 		case a != nil:
 			before = new(Recorded(j.state, a))
-			return svc.checkSame(a, want)
+			return svc.checkRepeated(ctx, a, want)
 		case invalid != nil:
 			return decide.Mark(invalid, intentlog.ErrNoEffect)
 		case j.state.Finished:

@@ -153,7 +153,7 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 // the action's outcome if it has one, and otherwise resolves it.
 func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
 	a := j.state.Action(want.Action)
-	if err := svc.checkSame(a, want); err != nil {
+	if err := svc.checkRepeated(ctx, a, want); err != nil {
 		return Outcome{}, err
 	}
 
@@ -271,7 +271,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		case a != nil && a.IsPlaceholder():
 			return Recorded(j.state, a).Err()
 		case a != nil: // The contract may refuse a request that is already recorded, for example by another release.
-			return svc.checkSame(a, want)
+			return svc.checkRepeated(ctx, a, want)
 		case refusal != nil:
 			return refusal
 		}

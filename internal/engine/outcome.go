@@ -21,6 +21,7 @@ type Outcome struct {
 	Status  history.Status
 	Receipt *receipt.Receipt // if the action is confirmed or pending
 	Trace   string           // traceparent of the call that recorded the action
+	sandbox history.Sandbox
 
 	// Why the action is held, rejected or abandoned. A confirmed action has the reason
 	// duplicate_effect, and a HoldID, while a second object awaits review.
@@ -76,6 +77,7 @@ func recordedWith(j *history.Job, a *history.Action, req history.Request, own *r
 	out := Outcome{
 		Request: requestOf(req), Status: a.Status, Trace: req.Trace, By: a.By, OperatorRetries: a.OperatorRetries,
 		Requested: time.UnixMilli(a.RequestedMS), Since: time.UnixMilli(cmp.Or(a.SettledMS, a.RequestedMS)), IsPlaceholder: a.IsPlaceholder(),
+		sandbox: a.Sandbox,
 	}
 
 	r := &out.Request

@@ -91,7 +91,7 @@ func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 
 	switch step.Verb {
 	case decide.Confirm:
-		detail := history.EncodeReceipt(a.ID, a.Digest, step.Evidence.Receipt)
+		detail := s.svc.sandboxOf(step.Evidence).Encode(a.ID, a.Digest, step.Evidence.Receipt, history.PendingTerms{})
 		events := []event{eventAbout(a, store.ActionConfirmed, detail)}
 		if step.From == history.FromLookup {
 			events = slices.Insert(events, 0, eventAbout(a, store.Reconciled, detail))
@@ -107,7 +107,7 @@ func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 			Unsent: unsent, LimitMS: f.PendingLimit.Milliseconds(), WaitMS: step.Wait.Milliseconds(),
 			AfterProof: step.AfterProof, Objects: step.Objects,
 		}
-		return []event{eventAbout(a, store.ActionPending, history.EncodePending(a.ID, a.Digest, step.Evidence.Receipt, terms))}
+		return []event{eventAbout(a, store.ActionPending, s.svc.sandboxOf(step.Evidence).Encode(a.ID, a.Digest, step.Evidence.Receipt, terms))}
 	}
 
 	h := history.Hold{

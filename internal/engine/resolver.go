@@ -222,8 +222,8 @@ func (s *resolver) prepareLookup(a *history.Action) func(_ context.Context, time
 	return func(ctx context.Context, timeout time.Duration) {
 		ctx, endSpan := s.engine.Options.Trace(ctx, span)
 		s.askedAt = askedAt
-		s.lookup = s.svc.lookUp(ctx, r, s.req.Missing, timeout)
-		if s.lookup.Is(decide.Absent) && keyReplaced {
+		s.lookup = s.svc.lookUp(ctx, r, s.req, timeout)
+		if keyReplaced && (s.lookup.Is(decide.Absent) || s.lookup.Err == errUnsentKey) {
 			// The lookup may have asked for a key that the service never got. "No record" would
 			// invite an operator to retry.
 			err := errors.New("the Transport may have changed the idempotency key, so finding no record proves nothing; search the service by the request's contents")

@@ -181,6 +181,14 @@ func (s *Service) terms(a *history.Action, req history.Request) history.Terms {
 	return req.Terms.Weaker(history.TermsOf(s.Contract, req))
 }
 
+// checkRepeated returns an error unless a call may be answered from a recorded action. s may be nil.
+func (s *Service) checkRepeated(ctx context.Context, a *history.Action, want *Request) error {
+	if err := s.checkSame(a, want); err != nil {
+		return err
+	}
+	return s.checkSandbox(ctx, a, want.Client)
+}
+
 // checkSame returns nil if want is the same request as the recorded one, and otherwise an
 // [intentlog.ErrMismatch] that names the first difference. s may be nil.
 func (s *Service) checkSame(a *history.Action, want *Request) error {
@@ -273,6 +281,7 @@ func (s *Service) send(ctx context.Context, p *httpcall.Prepared, r receipt.Requ
 		web := s.HTTP.Redactor() // the same service, but it remembers the credentials that it sends
 		result, location = web.Send(ctx, p, r)
 		web.Redact(result, r.Intent)
+		web.NoteSandbox(result)
 		return result
 	})
 	return result, location
@@ -297,9 +306,8 @@ func (s *Service) callSend(ctx context.Context, r receipt.Request) *decide.Resul
 	return result
 }
 
-// lookUp calls the contract's lookup. missing names the secrets that were left out of the recorded
-// request.
-func (s *Service) lookUp(ctx context.Context, r receipt.Request, missing []string, timeout time.Duration) *decide.Result {
+// lookUp calls the contract's lookup for a recorded request.
+func (s *Service) lookUp(ctx context.Context, r receipt.Request, recorded history.Request, timeout time.Duration) *decide.Result {
 	var web *httpcall.Redactor
 	if s.HTTP != nil {
 		web = s.HTTP.Redactor()
@@ -309,16 +317,25 @@ func (s *Service) lookUp(ctx context.Context, r receipt.Request, missing []strin
 		if web == nil {
 			return receipt.Response{}, decide.Mark(fmt.Errorf("Request.Get needs a Base for target %q, and no Send function; set Base in Options.Targets, or give the lookup its own client", r.Intent.Target), receipt.ReasonUnknownTarget)
 		}
-		return web.Get(ctx, r, missing, path)
+		return web.Get(ctx, r, recorded.Missing, path)
 	}
 
 	return callWithTimeout(ctx, timeout, "the lookup", func(ctx context.Context) *decide.Result {
 		got, err := s.Contract.Lookup(ctx, r)
 		result := decide.OfLookup(s.Contract, r, got, err)
+		if result.Is(decide.Absent) && web.AskedForUnsentKey(r, recorded.Terms.KeyHeader) {
+			return &decide.Result{Reason: receipt.ReasonNoLookup, Err: errUnsentKey}
+		}
+
 		web.Redact(result, r.Intent)
+		web.NoteSandbox(result)
 		return result
 	})
 }
+
+// errUnsentKey replaces an absence that proves nothing. "No record" would invite an operator to
+// retry.
+var errUnsentKey = errors.New("it searched for a key that the request didn't contain, so it can't have found the effect; search the service by the request's contents")
 
 // where returns the result of the contract's Where, unless it is too long for the log.
 func (s *Service) where(r receipt.Request) (text string) {

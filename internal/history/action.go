@@ -105,6 +105,9 @@ type Action struct {
 	// never compared with those of the service.
 	OperatorReference string
 
+	// Sandbox combines the signs in the action's receipts. A webhook has none of its own.
+	Sandbox Sandbox
+
 	// An action usually has one object at the service, but each of its requests may create one.
 	// These are the references of those that were ever pending, and of those that have failed.
 	AcceptedObjects, FailedObjects []string

@@ -20,8 +20,15 @@ type receiptDoc struct {
 	Digest    string `json:"payload_digest"`
 	Reference string `json:"reference,omitempty"`
 	By        string `json:"by,omitempty"`
+	Sandbox
 	PendingTerms
 	ResponseDoc
+}
+
+// Sandbox has the signs that a receipt comes from a test environment.
+type Sandbox struct {
+	TestKey  bool   `json:"test_key,omitempty"`  // the credential looked like sk_test_…
+	TestHost string `json:"test_host,omitempty"` // the words of the host's name that suggest one, separated by spaces
 }
 
 // PendingTerms is the part of the detail of ACTION_PENDING that isn't the receipt.
@@ -107,7 +114,12 @@ func EncodeReceipt(action, digest string, r *receipt.Receipt) string {
 
 // EncodePending is like [EncodeReceipt], for ACTION_PENDING.
 func EncodePending(action, digest string, r *receipt.Receipt, terms PendingTerms) string {
-	doc := receiptDoc{Action: action, Digest: digest, Reference: r.Reference, By: r.By, PendingTerms: terms, ResponseDoc: docOf(r.Response)}
+	return Sandbox{}.Encode(action, digest, r, terms)
+}
+
+// Encode is like [EncodePending], and records the signs too. For ACTION_CONFIRMED, terms is zero.
+func (s Sandbox) Encode(action, digest string, r *receipt.Receipt, terms PendingTerms) string {
+	doc := receiptDoc{Action: action, Digest: digest, Reference: r.Reference, By: r.By, Sandbox: s, PendingTerms: terms, ResponseDoc: docOf(r.Response)}
 	text, _ := Encode(doc) // strings and numbers always encode
 	if len(text) > MaxReceipt {
 		doc.Body = ""

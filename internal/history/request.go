@@ -317,7 +317,7 @@ func Diff(saved, now intent.Intent) string {
 	b := canonical(now.Header)
 	if !bytes.Equal(saved.Payload, now.Payload) {
 		if !httpbody.Equal(a.Get("Content-Type"), saved.Payload, b.Get("Content-Type"), now.Payload) {
-			if field := httpbody.DifferentField(saved.Payload, now.Payload); field != "" {
+			if field := httpbody.DifferentField(a.Get("Content-Type"), saved.Payload, now.Payload); field != "" {
 				return fmt.Sprintf("the body's %q", field)
 			}
 			return "the body"

@@ -152,6 +152,7 @@ func with(set []string, reference string) []string {
 	return append(slices.Clip(set), reference)
 }
 
+// receiptIn decodes the receipt in an event, and notes its signs of a sandbox.
 func (a *Action) receiptIn(r *store.Record) (doc receiptDoc, err error) {
 	if err := Decode(r.Detail, &doc); err != nil {
 		return doc, err
@@ -159,6 +160,9 @@ func (a *Action) receiptIn(r *store.Record) (doc receiptDoc, err error) {
 	if doc.Action != a.ID || doc.Digest != a.Digest {
 		return doc, fmt.Errorf("%w: the receipt is not for action %q", ErrMalformed, a.ID)
 	}
+
+	a.Sandbox.TestKey = a.Sandbox.TestKey || doc.TestKey
+	a.Sandbox.TestHost = cmp.Or(a.Sandbox.TestHost, doc.TestHost)
 
 	_, err = doc.Response()
 	return doc, err

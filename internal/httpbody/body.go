@@ -6,6 +6,7 @@ import (
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
+	"encoding/binary"
 	"encoding/json"
 	"encoding/xml"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 )
 
 // MediaType returns the media type of a Content-Type in lower case, without parameters.
@@ -27,12 +29,32 @@ func IsForm(contentType string) bool {
 	return MediaType(contentType) == "application/x-www-form-urlencoded"
 }
 
-// IsPage reports whether a body is a web page. The type alone doesn't show that, because some
-// services label their JSON as HTML.
-func IsPage(contentType string, body []byte) bool {
-	const blank = " \t\n\f\r" + "\xef\xbb\xbf" + "\xfe\xff\x00" // spaces and byte order marks, in UTF-8 or UTF-16
-	first := slices.IndexFunc(body, func(c byte) bool { return strings.IndexByte(blank, c) < 0 })
-	return first >= 0 && body[first] == '<' && MediaType(contentType) == "text/html"
+// WithoutBOM returns the JSON that follows a byte order mark, as UTF-8. It returns any other body
+// unchanged.
+func WithoutBOM(body []byte) []byte {
+	if text := toUTF8(body); !bytes.Equal(text, body) && json.Valid(text) {
+		return text
+	}
+	return body
+}
+
+// toUTF8 converts a text that begins with a byte order mark, and removes that mark.
+func toUTF8(text []byte) []byte {
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(text, []byte("\xff\xfe")):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(text, []byte("\xfe\xff")):
+		order = binary.BigEndian
+	default:
+		return bytes.TrimLeft(text, "\ufeff") // A PHP script sends one for each file that has one.
+	}
+
+	units := make([]uint16, len(text)/2-1)
+	for i := range units {
+		units[i] = order.Uint16(text[2+2*i:])
+	}
+	return []byte(string(utf16.Decode(units)))
 }
 
 // isJSON reports whether a Content-Type is JSON, including vendor types such as
@@ -51,25 +73,32 @@ func CanDecode(coding string) bool {
 	return slices.Contains([]string{"", "identity", "gzip", "x-gzip", "deflate"}, strings.ToLower(strings.TrimSpace(coding)))
 }
 
-// Decode returns a reader that decompresses body according to the values of its Content-Encoding
-// header. It may block, because it reads the first bytes of body.
-func Decode(body io.Reader, contentEncoding []string) (_ io.Reader, err error) {
+// Codings returns the compressions that a response's header declares, in the order in which they
+// were applied. Like net/http, it takes a coding that it doesn't know for none, because services
+// send values such as "UTF-8" and "none".
+func Codings(header http.Header) (codings []string) {
+	for coding := range strings.SplitSeq(strings.Join(header.Values("Content-Encoding"), ","), ",") {
+		coding = strings.ToLower(strings.TrimSpace(coding))
+		if coding != "" && coding != "identity" && CanDecode(coding) {
+			codings = append(codings, coding)
+		}
+	}
+	return codings
+}
+
+// Decode returns a reader that decompresses body according to its [Codings]. It may block, because
+// it reads the first bytes of body.
+func Decode(body io.Reader, codings []string) (_ io.Reader, err error) {
 	const maxCodings = 3 // Each one multiplies how far a small body can expand.
-	codings := strings.Split(strings.ToLower(strings.Join(contentEncoding, ",")), ",")
 	if len(codings) > maxCodings {
 		return nil, fmt.Errorf("body has %d content codings", len(codings))
 	}
 
 	for _, coding := range slices.Backward(codings) {
-		coding = strings.TrimSpace(coding)
-		switch coding {
-		case "", "identity":
-		case "gzip", "x-gzip":
-			body, err = gzip.NewReader(body)
-		case "deflate":
+		if coding == "deflate" {
 			body, err = inflate(body)
-		default:
-			err = fmt.Errorf("unsupported content coding %.40q", coding)
+		} else {
+			body, err = gzip.NewReader(body)
 		}
 		if err != nil {
 			return nil, err

@@ -95,16 +95,21 @@ func parseMultipartForm(body []byte, boundary string) (form map[string][]formPar
 	}
 }
 
-// DifferentField returns the name of a field in which two JSON objects differ, or "". It is for
-// error messages, where the culprit is often a random value that an SDK generates for each call.
-func DifferentField(a, b []byte) string {
-	var objectA, objectB map[string]any
-	if json.Unmarshal(a, &objectA) != nil || json.Unmarshal(b, &objectB) != nil {
+// DifferentField returns the name of a field in which two JSON objects or two forms differ, or "".
+// It is for error messages, where the culprit is often a random value that an SDK generates for
+// each call, or a number with other digits.
+func DifferentField(contentType string, a, b []byte) string {
+	fieldsA := topFields(contentType, a)
+	fieldsB := topFields(contentType, b)
+	if fieldsA == nil || fieldsB == nil {
 		return ""
 	}
-	for _, object := range []map[string]any{objectA, objectB} {
-		for _, name := range slices.Sorted(maps.Keys(object)) {
-			if !reflect.DeepEqual(objectA[name], objectB[name]) {
+
+	for _, fields := range []map[string]any{fieldsA, fieldsB} {
+		for _, name := range slices.Sorted(maps.Keys(fields)) {
+			valueA, inA := fieldsA[name]
+			valueB, inB := fieldsB[name]
+			if inA != inB || !reflect.DeepEqual(valueA, valueB) {
 				return name
 			}
 		}
@@ -112,10 +117,36 @@ func DifferentField(a, b []byte) string {
 	return ""
 }
 
+// topFields returns the fields of a JSON object or a form, and nil for any other body.
+func topFields(contentType string, body []byte) map[string]any {
+	if json.Valid(body) {
+		object, _ := decodeJSON(body).(map[string]any)
+		return object
+	}
+
+	form, err := url.ParseQuery(string(body))
+	if err != nil || !IsForm(contentType) || !bytes.Contains(body, []byte("=")) {
+		return nil
+	}
+	fields := map[string]any{}
+	for name, values := range form {
+		fields[name] = values
+	}
+	return fields
+}
+
+// jsonEscape matches an escape in a JSON string. Its group is set for half of a surrogate pair.
+var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f])|\\.`)
+
 // parseJSON decodes JSON without losing any difference that a service could notice. Numbers keep
 // their exact digits. It fails on duplicate keys and invalid Unicode, both of which json.Unmarshal
-// would hide.
+// would hide. U+FFFD itself is valid, and encoding/json escapes it or not depending on its version.
 func parseJSON(text []byte) (value any, ok bool) {
+	isHalfPair := func(match [][]byte) bool { return match[1] != nil }
+	if !utf8.Valid(text) || slices.ContainsFunc(jsonEscape.FindAllSubmatch(text, -1), isHalfPair) {
+		return nil, false
+	}
+
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
 	value, ok = parseValue(dec, 0)
@@ -157,7 +188,5 @@ func parseValue(dec *json.Decoder, depth int) (value any, ok bool) {
 		_, err = dec.Token()
 		return object, err == nil
 	}
-
-	text, _ := token.(string)
-	return token, !strings.ContainsRune(text, utf8.RuneError)
+	return token, true
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -95,4 +97,33 @@ func (s *Service) noteReplacedKey(ctx context.Context, result *decide.Result) {
 	if s.OnReplacedKey != nil {
 		s.OnReplacedKey(ctx)
 	}
+}
+
+// AskedForUnsentKey reports whether a lookup has searched for the action's key or ID, although the
+// request contained neither of those that it searched for. Such a lookup finds nothing, whatever
+// happened. keyHeader is the recorded HTTP.KeyHeader. r may be nil.
+func (r *Redactor) AskedForUnsentKey(action receipt.Request, keyHeader string) bool {
+	in := action.Intent
+	if r == nil || in.Method == "" { // The program has built the request, and may have added the key.
+		return false
+	}
+
+	sent := httpbody.Request{Path: in.Path, Header: in.Header, Body: in.Payload}
+	hasKey := keyHeader != "-" || sent.Contains(action.Key)
+	hasID := sent.Contains(in.Action) || (hasKey && action.Key == in.Action)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	askedFor := func(text string) bool {
+		return slices.ContainsFunc(r.paths, func(path string) bool { return httpbody.Request{Path: path}.Contains(text) })
+	}
+	askedForKey := askedFor(action.Key)
+	askedForID := askedFor(in.Action)
+
+	if !askedForKey && !askedForID {
+		// The lookup may have compared the key itself, or used its own client. That is likely if the
+		// request has the default key in place of the one that HTTP.Key returns.
+		return !hasKey && hasID
+	}
+	return (!askedForKey || !hasKey) && (!askedForID || !hasID)
 }

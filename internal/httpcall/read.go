@@ -87,6 +87,7 @@ func (r *responseReader) readAll() (receipt.Response, error) {
 		}
 	} else {
 		got = decoded(got)
+		got.Body = httpbody.WithoutBOM(got.Body)
 		if r.client != nil && r.pipe == nil {
 			r.resp.Body = io.NopCloser(bytes.NewReader(r.body))
 			r.client.keep(r.resp)
@@ -126,7 +127,7 @@ func (r *responseReader) copyBody() error {
 // JSON.
 func (r *responseReader) mayBeTruncated() bool {
 	isJudged := r.needsBody || httpbody.IsFramed(r.own.Header.Get("Content-Type"))
-	return isJudged && !json.Valid(r.body)
+	return isJudged && !json.Valid(httpbody.WithoutBOM(r.body))
 }
 
 func (r *responseReader) awaitsLastEvent() bool {
@@ -135,7 +136,7 @@ func (r *responseReader) awaitsLastEvent() bool {
 
 // openStream sets up decompression for a stream, and hands the stream to the SDK.
 func (r *responseReader) openStream() error {
-	if codings := r.own.Header.Values("Content-Encoding"); len(codings) > 0 {
+	if codings := httpbody.Codings(r.own.Header); len(codings) > 0 {
 		plain, err := httpbody.Decode(r.own.Body, codings)
 		if err != nil {
 			return err
@@ -205,7 +206,7 @@ func (r *responseReader) Write(p []byte) (int, error) {
 // decoded decompresses the body of a response, or omits the body if that fails. An SDK still gets
 // the compressed original, which is what it asked for.
 func decoded(resp receipt.Response) receipt.Response {
-	codings := resp.Header.Values("Content-Encoding")
+	codings := httpbody.Codings(resp.Header)
 	if len(codings) == 0 || len(resp.Body) == 0 {
 		return resp
 	}

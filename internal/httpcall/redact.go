@@ -17,6 +17,7 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/httpbody"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -78,15 +79,20 @@ func (r *Redactor) remember(req *http.Request) {
 // Redact removes the credentials of the requests from a result's error and response. recorded is
 // the action's request as it was recorded. r may be nil.
 //
-// Redact runs after the contract has judged the response, so it can't change an outcome. It leaves
-// a success alone, because the caller needs that exactly as it was, and never changes a reference.
+// Redact runs after the contract has judged the response, so it can't change an outcome, and it
+// never changes a reference.
 func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
-	if r == nil || result.Is(decide.Confirmed) || result.Is(decide.Pending) {
+	if r == nil {
 		return
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
+	if result.Is(decide.Confirmed) || result.Is(decide.Pending) {
+		r.redactSuccess(result)
+		return
+	}
 
 	var found credentials
 	for _, path := range append(r.paths, recorded.Path) {
@@ -98,6 +104,32 @@ func (r *Redactor) Redact(result *decide.Result, recorded intent.Intent) {
 	}
 	found.redactResult(result)
 	result.SafeText = r.safeText(result.Response.Body, recorded)
+}
+
+// redactSuccess overwrites only the whole secret of Authorization. The caller needs the rest as it
+// was, perhaps to resume a job, and anything else that Auth adds may be data too, such as the ID of
+// an account.
+func (r *Redactor) redactSuccess(result *decide.Result) {
+	var found credentials
+	for _, req := range r.sent {
+		for _, secret := range authorizationSecrets(req.Header.Get("Authorization")) {
+			found.add(secret, minOtherSecret)
+		}
+	}
+
+	// Nearly every success is free of them, and shouldn't pay for a copy.
+	if slices.ContainsFunc(found.texts, func(secret string) bool { return quotes(result.Receipt.Response, secret) }) {
+		found.redactResult(result)
+	}
+}
+
+func quotes(resp receipt.Response, text string) bool {
+	for _, values := range resp.Header {
+		if slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, text) }) {
+			return true
+		}
+	}
+	return bytes.Contains(resp.Body, []byte(text))
 }
 
 // safeText returns the text of a redacted body whose links are safe to show in an error.
@@ -134,6 +166,9 @@ func (s *Service) findCredentials(found *credentials, req *http.Request, recorde
 		found.add(password, minNamedSecret)
 	}
 	found.add(req.URL.User.Username(), minOtherSecret)
+	for _, token := range s.tokensOf(req) {
+		found.addPieces(token)
+	}
 
 	for name, values := range req.Header {
 		name = http.CanonicalHeaderKey(name)
@@ -148,16 +183,24 @@ func (s *Service) findCredentials(found *credentials, req *http.Request, recorde
 	found.addPath(req.URL)
 	found.addQuery(req.URL, recordedQuery)
 
-	if req.GetBody != nil {
-		if body, err := req.GetBody(); err == nil {
-			sent, _ := io.ReadAll(body) // it is in memory
-			contentType := req.Header.Get("Content-Type")
-			recordedFields := fieldsOf(contentType, recorded.Payload)
-			for name, values := range fieldsOf(contentType, sent) {
-				found.addUnrecorded(name, values, recordedFields[name])
-			}
-		}
+	contentType := req.Header.Get("Content-Type")
+	recordedFields := fieldsOf(contentType, recorded.Payload)
+	for name, values := range fieldsOf(contentType, bodyOf(req)) {
+		found.addUnrecorded(name, values, recordedFields[name])
 	}
+}
+
+// bodyOf returns the body of a prepared request, or nil if it can't be read again.
+func bodyOf(req *http.Request) []byte {
+	if req.GetBody == nil {
+		return nil
+	}
+	body, err := req.GetBody()
+	if err != nil {
+		return nil
+	}
+	sent, _ := io.ReadAll(body) // it is in memory
+	return sent
 }
 
 // fieldsOf returns the fields of a form, or the strings in the outermost object of a JSON text.
@@ -181,7 +224,8 @@ func fieldsOf(contentType string, body []byte) url.Values {
 // credentials says what to redact.
 type credentials struct {
 	texts    []string
-	ownPaths []string // those of the intent and its lookup, which stay readable within a longer path
+	pieces   map[string]byte // maps each piece of a token to its filler
+	ownPaths []string        // those of the intent and its lookup, which stay readable within a longer path
 }
 
 // addPath adds a URL's path, escaped or not, if the base or Auth has contributed what may be a
@@ -203,6 +247,9 @@ func (c *credentials) addPath(u *url.URL) {
 		if len(segment) > longestWord || strings.ContainsAny(segment, "0123456789") || strings.ToLower(segment) != segment {
 			c.add("/"+segment, minNamedSecret)
 			c.add(segment, minOtherSecret)
+		}
+		if strings.ContainsAny(segment, "0123456789") { // as in /bot<token>/sendMessage
+			c.addPieces(segment)
 		}
 	}
 }
@@ -250,23 +297,61 @@ func (c *credentials) addUnrecorded(name string, values, recorded []string) {
 	}
 }
 
-// add adds a value in the spellings that it has in text, in a URL and in JSON.
+// add adds a value in all its spellings.
 func (c *credentials) add(value string, minLength int) {
-	if len(value) < minLength {
+	if len(value) < minLength || slices.Contains(c.texts, value) {
 		return
 	}
 
-	quoted, _ := json.Marshal(value) // strings always encode
-	for _, spelling := range []string{value, url.QueryEscape(value), string(quoted[1 : len(quoted)-1]), strings.ReplaceAll(value, "/", `\/`)} {
+	for _, spelling := range spellingsOf(value) {
 		if !slices.Contains(c.texts, spelling) {
 			c.texts = append(c.texts, spelling)
 		}
 	}
 }
 
+// pieceLength is how many consecutive bytes of a token are redacted wherever they occur. A service
+// may quote a token without its prefix, or only its start.
+const pieceLength = 16
+
+// addPieces adds every piece of a token or a password.
+func (c *credentials) addPieces(token string) {
+	if len(token) < pieceLength {
+		return
+	}
+	if c.pieces == nil {
+		c.pieces = map[string]byte{}
+	}
+
+	for _, spelling := range spellingsOf(token) {
+		for i := 0; i+pieceLength <= len(spelling); i++ {
+			c.pieces[spelling[i:i+pieceLength]] = fillerFor(token)
+		}
+	}
+}
+
+// spellingsOf returns a value as it appears in text, in a URL and in JSON.
+func spellingsOf(value string) []string {
+	if plainBytes.ContainsAll(value) {
+		return []string{value}
+	}
+	quoted, _ := json.Marshal(value) // strings always encode
+	return []string{value, url.QueryEscape(value), string(quoted[1 : len(quoted)-1]), strings.ReplaceAll(value, "/", `\/`)}
+}
+
+// plainBytes are those that are never escaped.
+var plainBytes = ids.BytesOf(ids.Upper + ids.Lower + ids.Digits + "._-")
+
+func fillerFor(secret string) byte {
+	if strings.Trim(secret, ids.Digits) == "" {
+		return '9' // JSON may repeat it as a number.
+	}
+	return 'x'
+}
+
 // redactResult redacts a result's responses and its error.
 func (c *credentials) redactResult(result *decide.Result) {
-	if len(c.texts) == 0 {
+	if len(c.texts) == 0 && c.pieces == nil {
 		return
 	}
 
@@ -287,14 +372,14 @@ func (c *credentials) redactResult(result *decide.Result) {
 
 // redact overwrites each credential. It keeps the length, so that a format with length prefixes,
 // such as Protocol Buffers, can still be decoded.
-func (c *credentials) redact(text string) string {
+func (c *credentials) redact(original string) string {
+	text := original
 	for _, secret := range c.texts {
-		filler := "x"
-		if strings.Trim(secret, "0123456789") == "" {
-			filler = "9" // JSON may repeat it as a number.
+		if !strings.Contains(text, secret) {
+			continue
 		}
 
-		mask := bytes.Repeat([]byte(filler), len(secret))
+		mask := bytes.Repeat([]byte{fillerFor(secret)}, len(secret))
 		for _, own := range c.ownPaths {
 			if i := strings.LastIndex(secret, own); i >= 0 && secret[0] == '/' {
 				mask[0] = '/'
@@ -303,7 +388,20 @@ func (c *credentials) redact(text string) string {
 		}
 		text = strings.ReplaceAll(text, secret, string(mask))
 	}
-	return text
+	if c.pieces == nil {
+		return text
+	}
+
+	// Search the original, because a part of a piece may be overwritten by now.
+	redacted := []byte(text)
+	for i := 0; i+pieceLength <= len(original); i++ {
+		if filler, isPiece := c.pieces[original[i:i+pieceLength]]; isPiece {
+			for j := range pieceLength {
+				redacted[i+j] = filler
+			}
+		}
+	}
+	return string(redacted)
 }
 
 // redactMessage is like redact, for a text that may have been cut off within a credential.

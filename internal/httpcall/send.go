@@ -211,7 +211,7 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 	reader.client = p.client
 	reader.lastEvent = c.HTTP.StreamEnd
 	got, err := reader.readAll()
-	result := s.judge(r, got, err)
+	result := s.judge(withAccept(r, p.req), got, err)
 
 	if sending.Times() > 1 && result.Proof != decide.Confirmed && result.Proof != decide.Pending {
 		// The transport may have sent the request twice. A failure of one says nothing about the
@@ -224,6 +224,15 @@ func (s *Service) exchange(sending *wire.Sending, p *Prepared, r receipt.Request
 		result.Proof = decide.Unprocessed
 	}
 	return result, location
+}
+
+// withAccept adds the header Accept as it was sent, which may come from Auth or from the program's
+// own request. It shows whether a web page is the expected response.
+func withAccept(r receipt.Request, sent *http.Request) receipt.Request {
+	if accept := sent.Header.Values("Accept"); len(accept) > 0 && r.Intent.Header.Get("Accept") == "" {
+		r.Intent = r.Intent.WithHeader("Accept", strings.Join(accept, ", "))
+	}
+	return r
 }
 
 // headersSuffice is the HTTP.StreamEnd of a service whose effect exists as soon as the stream

@@ -261,6 +261,7 @@ func (s *Service) judgeLookup(resp receipt.Response) (receipt.Response, error) {
 	}
 	plain := receipt.Contract{HTTP: receipt.HTTP{FromService: func(receipt.Response) bool { return fromService }}}
 	plain.HTTP.FromServiceHint = s.Contract.HTTP.FromServiceHint
+	plain.ParseObject = func(receipt.Request, []byte) (string, error) { return "", nil } // The lookup judges the body.
 
 	_, err := plain.Judge(receipt.Request{}, resp)
 	if judged, ok := errors.AsType[*receipt.ResponseError](err); ok {
