@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/receipt"
 )
 
@@ -28,7 +29,13 @@ import (
 //
 // A payment is pending while it waits for the shopper or the bank. Send /payments/details in a
 // separate job, because the pending payment blocks its own. Captures, refunds, reversals, amount
-// updates and cancellations of payments or orders are always pending at first.
+// updates and cancellations of payments or orders are pending at first, except an amount update that
+// Adyen answers at once. A capture or refund that fails for a technical reason stays pending,
+// because Adyen repeats it. A request to /forward is held unless the third party answers with a 2xx.
+//
+// A refused payment for which Auto Rescue has scheduled a retry is pending too, without a
+// Reference, because each retry gets a new one. Report its AUTHORISATION and AUTORESCUE events. A
+// rescue can take 48 days, so raise the contract's PendingLimit above your rescue window.
 //
 // Adyen has no lookup, so a pending action is completed only by recovery.Report or Worker.Report,
 // and is held after 14 days otherwise. Report one element of a webhook's notificationItems, or the
@@ -37,7 +44,9 @@ import (
 // identifies its events.
 //
 // Sources: https://docs.adyen.com/development-resources/api-idempotency/,
-// https://docs.adyen.com/online-payments/payment-result-codes and
+// https://docs.adyen.com/online-payments/payment-result-codes,
+// https://docs.adyen.com/online-payments/auto-rescue/cards,
+// https://docs.adyen.com/online-payments/capture/failure-reasons and
 // https://github.com/Adyen/adyen-openapi.
 func Adyen() receipt.Contract {
 	return receipt.Contract{
@@ -110,7 +119,7 @@ type adyenEvents struct {
 
 // adyenOperations is indexed by the last segment of a request's path.
 var adyenOperations = map[string]adyenEvents{
-	"payments":      {result: []string{"AUTHORISATION"}, failure: "OFFER_CLOSED"},
+	"payments":      {result: []string{"AUTHORISATION", "AUTORESCUE"}, failure: "OFFER_CLOSED"},
 	"details":       {result: []string{"AUTHORISATION"}, failure: "OFFER_CLOSED"},
 	"captures":      {result: []string{"CAPTURE"}, failure: "CAPTURE_FAILED"},
 	"refunds":       {result: []string{"REFUND"}, failure: "REFUND_FAILED"},
@@ -150,6 +159,16 @@ func parseAdyenObject(r receipt.Request, object []byte) (string, error) {
 		// order.
 		_, err := receipt.ByField("resultCode", map[string]error{"Received": receipt.ErrPending})(r, object)
 		return field(r.Intent.Payload, "order.pspReference"), err
+	case operation == "amountUpdates": // Since v72, it can be synchronous.
+		outcomes := map[string]error{"received": receipt.ErrPending, "authorised": nil, "refused": receipt.ErrRejected}
+		_, err := receipt.ByField("status", outcomes)(r, object)
+		return field(object, "pspReference"), err
+	case operation == "forward":
+		// Only the third party knows whether its error had an effect.
+		if status := field(object, "response.status"); !strings.HasPrefix(status, "2") {
+			return "", unclear("the third party answered with status %.20q", status)
+		}
+		return field(object, "pspReference"), nil
 	case hasEvents:
 		_, err := receipt.ByField("status", map[string]error{"received": receipt.ErrPending})(r, object)
 		return field(object, "pspReference"), err
@@ -164,8 +183,12 @@ func parseAdyenObject(r receipt.Request, object []byte) (string, error) {
 // parseAdyenPayment judges an object by its resultCode.
 func parseAdyenPayment(object []byte) (string, error) {
 	reference := field(object, "pspReference")
+	result := field(object, "resultCode")
+	if (result == "Refused" || result == "Error") && rescueScheduled(object) == "true" {
+		return "", errRescuing
+	}
 
-	switch result := field(object, "resultCode"); result {
+	switch result {
 	case "Authorised", "PartiallyAuthorised", "Success", "AuthenticationFinished", "AuthenticationNotRequired":
 		return reference, nil
 	case "Received", "Pending", "PresentToShopper":
@@ -204,14 +227,40 @@ func parseAdyenEvent(r receipt.Request, item []byte) (string, error) {
 	}
 
 	reference := field(item, "pspReference")
+	if event == "AUTORESCUE" {
+		reference = "" // It identifies the event, and not the payment that succeeded.
+	}
+
 	switch success := field(item, "success"); {
 	case isResult && success == "true":
 		return reference, nil
+	case event == "AUTHORISATION" && success == "false" && isBeingRescued(r, item):
+		return "", errRescuing
+	case !isResult && success == "true" && strings.Contains(strings.ToLower(field(item, "reason")), "technical"):
+		return reference, outcomef(receipt.ErrPending, "Adyen repeats it after a technical failure")
 	case isResult && success == "false", !isResult && success == "true":
 		return reference, outcomef(receipt.ErrRejected, "%s", cmp.Or(field(item, "reason"), event))
 	default:
 		return "", fmt.Errorf("the event %s has an unexpected success field, %.80q", event, success)
 	}
+}
+
+var errRescuing = outcomef(receipt.ErrPending, "the payment was refused, but Auto Rescue will try it again")
+
+// rescueScheduled returns "true" or "false" if a response or an event says whether Auto Rescue will
+// retry the payment, and otherwise "".
+func rescueScheduled(object []byte) string {
+	if item := httpbody.Value(object, "NotificationRequestItem"); item != nil {
+		object = item
+	}
+	data := decode[struct{ AdditionalData map[string]json.RawMessage }](object).AdditionalData
+	return strings.ToLower(strings.Trim(string(data["retry.rescueScheduled"]), `"`))
+}
+
+// isBeingRescued reports whether a failed payment may be tried again. Once a rescue has begun, an
+// event that doesn't mention it doesn't end it, because a webhook's additional data is optional.
+func isBeingRescued(r receipt.Request, item []byte) bool {
+	return cmp.Or(rescueScheduled(item), rescueScheduled(pendingObject(r))) == "true"
 }
 
 // checkAdyenReferences returns an error unless an event belongs to the request.

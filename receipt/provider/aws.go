@@ -32,7 +32,7 @@ import (
 //
 // [signs requests]: https://github.com/intentlog/intentlog/blob/main/docs/clients.md#signing-requests-for-aws
 func SQS() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Reference: "MessageId",
 		HTTP: receipt.HTTP{
 			KeyHeader:       "-",
@@ -46,7 +46,7 @@ func SQS() receipt.Contract {
 			},
 			SignificantHeaders: []string{"X-Amz-Target"},
 		},
-	}
+	})
 }
 
 // sqsRequest is the pattern for a request to SQS, up to the name of the operation.
@@ -61,6 +61,8 @@ var sqsErrors = errorCodes{
 	},
 	throttled: []string{"KmsThrottled", "KMS.Throttling", "OverLimit", "QueueDeletedRecently"},
 	auth:      []string{"KmsAccessDenied", "KmsDisabled", "KmsInvalidKeyUsage", "KmsInvalidState", "KmsNotFound", "KmsOptInRequired"},
+
+	authMessages: []string{"you do not have access"},
 }
 
 func checkSQS(r receipt.Request) error {
@@ -131,7 +133,7 @@ func SQSFIFO() receipt.Contract {
 //
 // [signs requests]: https://github.com/intentlog/intentlog/blob/main/docs/clients.md#signing-requests-for-aws
 func SES() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Reference: "MessageId",
 		HTTP: receipt.HTTP{
 			KeyHeader:       "-",
@@ -143,7 +145,7 @@ func SES() receipt.Contract {
 				"POST /v2/email/metrics/batch", "POST /v2/email/templates/{name}/render", "POST /v2/email/contact-lists/{name}/contacts/list",
 			},
 		},
-	}
+	})
 }
 
 var sesErrors = errorCodes{
@@ -227,6 +229,8 @@ var s3Errors = errorCodes{
 		"NoSuchKey", "NoSuchVersion", "PreconditionFailed", "TooManyParts",
 	},
 	throttled: []string{"ConditionalRequestConflict", "KMS.Throttling", "OperationAborted", "SlowDown"},
+
+	authMessages: []string{"authorization mechanism", "Authorization header", "Authorization Type", "Signature Version"},
 }
 
 func parseS3Response(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/receipt"
@@ -22,7 +23,8 @@ import (
 //
 // A 404, a 410 and most failed validations reject the action. GitHub also answers 404 if the token
 // has no access to a private repository. Recovery retries after a rate limit, and when GitHub asks
-// it to.
+// it to. It also retries for the first ten minutes if a validation fails because GitHub can't find
+// the issue, which happens just after the issue was created.
 //
 // The receipt's Reference is the object's id, not its number. A 202, as for a fork, confirms the
 // action, but means only that GitHub has started the work. For a deployment, a 202 means that
@@ -38,7 +40,7 @@ import (
 // https://docs.github.com/en/rest/using-the-rest-api/rate-limits-for-the-rest-api and
 // https://docs.github.com/en/rest/issues.
 func GitHub() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Lookup:    lookUpGitHub,
 		Reference: "id",
 		HTTP: receipt.HTTP{
@@ -52,7 +54,7 @@ func GitHub() receipt.Contract {
 			FinalStatuses:    []int{http.StatusNotFound, http.StatusGone}, // these have no codes, and only one meaning
 			NoEffect:         []string{"POST /app/installations/{id}/access_tokens", "POST /markdown", "POST /markdown/raw"},
 		},
-	}
+	})
 }
 
 // Only GitHub's validation errors have codes. Other errors are recognized by their messages.
@@ -71,7 +73,7 @@ var (
 func parseGitHubResponse(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
 	switch {
 	case resp.StatusCode/100 == 4:
-		return nil, judgeGitHubError(resp)
+		return nil, judgeGitHubError(r, resp)
 	case resp.StatusCode == http.StatusAccepted && matches(r, "POST /repos/{owner}/{repo}/deployments"):
 		return nil, unclear("GitHub merged the default branch and created no deployment; send the request again, or set auto_merge to false")
 	case isSuccess(resp) && matches(r, "POST /graphql"):
@@ -84,7 +86,7 @@ func parseGitHubResponse(r receipt.Request, resp receipt.Response) (*receipt.Rec
 }
 
 // judgeGitHubError returns what a 4xx response proves, or nil to decide by the status.
-func judgeGitHubError(resp receipt.Response) error {
+func judgeGitHubError(r receipt.Request, resp receipt.Response) error {
 	message := field(resp.Body, "message")
 	_, namesWait := headers.RetryAfter(http.Header{"Retry-After": resp.Header.Values("Retry-After")})
 	isRateLimit := namesWait || strings.Contains(message, "rate limit")
@@ -99,6 +101,9 @@ func judgeGitHubError(resp receipt.Response) error {
 		if containsAny(string(detail), gitHubRetryMessages) {
 			return unprocessed(receipt.ReasonThrottled, message+": "+string(detail))
 		}
+		if mayBeGitHubLag(r, detail) {
+			return unprocessed(receipt.ReasonThrottled, message+": "+field(detail, "message"))
+		}
 
 		isFinal := slices.Contains(gitHubFinalCodes, field(detail, "code")) || containsAny(field(detail, "message"), gitHubFinalMessages)
 		allFinal = allFinal && isFinal
@@ -111,6 +116,15 @@ func judgeGitHubError(resp receipt.Response) error {
 		return outcomef(receipt.ErrRejected, "status %d: %s: %s", resp.StatusCode, message, details[0])
 	}
 	return nil
+}
+
+// mayBeGitHubLag reports whether an error may only mean that an issue is too new for all of
+// GitHub's servers to know it. The issue is older than the request that names it, so after a while
+// the same error means a wrong number.
+func mayBeGitHubLag(r receipt.Request, detail []byte) bool {
+	const maxLag = 10 * time.Minute
+	isUnknown := containsAny(field(detail, "message"), []string{"Could not resolve to a node", "Issue not found"})
+	return isUnknown && (r.Recorded.IsZero() || time.Since(r.Recorded) < maxLag)
 }
 
 // gitHubPost is an issue, pull request or comment, or the request that creates one.

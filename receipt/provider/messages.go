@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/intentlog/intentlog/receipt"
 )
@@ -14,14 +15,14 @@ import (
 // Resend keeps the idempotency key of POST /emails and POST /emails/batch for 24 hours. Its other
 // requests, such as those for broadcasts, are not deduplicated.
 //
-// A receipt means that Resend has accepted the email, not that it was delivered. While the sending
-// domain is not verified, emails stay unsent and recovery keeps retrying them. A batch that partly
-// fails is held for manual review.
+// A receipt means that Resend has accepted the email, not that it was delivered. While the API key
+// is invalid or the sending domain is not verified, emails stay unsent and recovery keeps retrying
+// them. A batch that partly fails is held for manual review.
 //
 // Sources: https://resend.com/docs/dashboard/emails/idempotency-keys,
 // https://resend.com/docs/api-reference/errors and https://github.com/resend/resend-openapi.
 func Resend() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		// Replays is unset, because Resend documents replaying successes but not errors.
 		Endpoints: []receipt.Endpoint{{Patterns: []string{"POST /emails", "POST /emails/batch"}, KeyTTL: day}},
 		Reference: "id",
@@ -33,7 +34,7 @@ func Resend() receipt.Contract {
 			FromServiceHint: "JSON with id, object or data (in an error, name and a matching statusCode)",
 			ParseResponse:   parseResendResponse,
 		},
-	}
+	})
 }
 
 var resendErrors = errorCodes{
@@ -41,7 +42,8 @@ var resendErrors = errorCodes{
 		"invalid_access", "invalid_attachment", "invalid_from_address", "invalid_idempotency_key", "invalid_parameter",
 		"invalid_region", "method_not_allowed", "missing_required_field", "missing_required_parameter", "not_found", "validation_error",
 	},
-	auth: []string{"invalid_api_key"},
+	auth:         []string{"invalid_api_key"},
+	authMessages: []string{"API key is invalid", "domain is not verified", "with your API key"},
 }
 
 // resendBody contains the fields that Resend's responses have in common.
@@ -135,7 +137,7 @@ func isFromSendGrid(resp receipt.Response) bool {
 // Sources: https://www.twilio.com/docs/usage/twilios-response and
 // https://www.twilio.com/docs/api/errors.
 func Twilio() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Reference: "sid",
 		HTTP: receipt.HTTP{
 			Base:            "https://api.twilio.com",
@@ -146,7 +148,7 @@ func Twilio() receipt.Contract {
 				return nil, twilioErrors.judge(resp, field(resp.Body, "code"))
 			},
 		},
-	}
+	})
 }
 
 var twilioErrors = errorCodes{
@@ -166,7 +168,8 @@ var twilioErrors = errorCodes{
 //
 // The routing_key is a credential and is never recorded, so set Target.Auth to
 // intentlog.BodyField("routing_key", key). Claim.Do doesn't call Auth, so use Claim.Send or a
-// Worker. The receipt's Reference is the dedup_key.
+// Worker. While PagerDuty refuses the key, events stay unsent and recovery keeps retrying them. The
+// receipt's Reference is the dedup_key.
 //
 // PagerDuty merges events with the same dedup_key only while their alert is open, so a retry isn't
 // always harmless. A duplicate alert is usually better than a missing one, though: with a Worker,
@@ -174,17 +177,18 @@ var twilioErrors = errorCodes{
 //
 // Source: https://github.com/PagerDuty/api-schema.
 func PagerDuty() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Reference: "dedup_key",
 		HTTP: receipt.HTTP{
 			Base:            "https://events.pagerduty.com",
 			KeyHeader:       "-",
 			FromService:     isFromPagerDuty,
 			FromServiceHint: `status 202 and JSON with "status":"success" (in an error, "status" and "errors")`,
-			FinalStatuses:   []int{http.StatusBadRequest}, // it has no error codes, and means only "invalid event"
+			ParseResponse:   parsePagerDutyResponse,
+			FinalStatuses:   []int{http.StatusBadRequest}, // it has no error codes, and otherwise means "invalid event"
 			SecretFields:    []string{"routing_key"},
 		},
-	}
+	})
 }
 
 func isFromPagerDuty(resp receipt.Response) bool {
@@ -196,5 +200,20 @@ func isFromPagerDuty(resp receipt.Response) bool {
 	if isSuccess(resp) {
 		return resp.StatusCode == http.StatusAccepted && body.Status == "success"
 	}
-	return body.Status != "" && len(body.Errors) > 0
+	return (body.Status != "" && len(body.Errors) > 0) || refusesRoutingKey(resp)
+}
+
+func parsePagerDutyResponse(_ receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+	if refusesRoutingKey(resp) {
+		return nil, unprocessed(receipt.ReasonAuth, "status 400: the routing_key is missing or invalid")
+	}
+	return nil, nil
+}
+
+// refusesRoutingKey reports whether an error is about the credential. PagerDuty reports a malformed
+// key like an invalid event, and an unknown one in plain text.
+func refusesRoutingKey(resp receipt.Response) bool {
+	failures := strings.Join(decode[struct{ Errors []string }](resp.Body).Errors, " ")
+	isAboutKey := containsAny(strings.ToLower(failures), []string{"routing_key", "routing key"})
+	return resp.StatusCode == http.StatusBadRequest && (isAboutKey || strings.TrimSpace(string(resp.Body)) == "Invalid routing key")
 }

@@ -13,7 +13,8 @@ import (
 //
 // The effect of a request is its cost, together with the response that your program acts on. For a
 // batch or a background response, the effect is that the work has started. Common validation errors
-// reject the action. While the account is over its quota or billing limit, recovery keeps retrying.
+// reject the action. While the account is over its quota or billing limit, or the key lacks a
+// permission, recovery keeps retrying.
 //
 // A stream has taken effect only if it includes its final event, such as [DONE] or
 // response.completed, and no error. If a response has failed, the outcome is unknown.
@@ -21,7 +22,7 @@ import (
 // Sources: https://platform.openai.com/docs/guides/error-codes and
 // https://platform.openai.com/docs/api-reference/responses-streaming.
 func OpenAI() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Reference: "id",
 		HTTP: receipt.HTTP{
 			Base:      "https://api.openai.com/v1",
@@ -35,7 +36,7 @@ func OpenAI() receipt.Contract {
 			NoEffect:           []string{"POST /responses/input_tokens", "POST /moderations", "POST /vector_stores/{id}/search"},
 			SignificantHeaders: []string{"Openai-Organization", "Openai-Project"},
 		},
-	}
+	})
 }
 
 // openAIErrors classifies an error's code, or its type if it has no code.
@@ -47,7 +48,8 @@ var openAIErrors = errorCodes{
 		"invalid_image_format", "invalid_image_url", "empty_array", "empty_string", "array_above_max_length", "string_above_max_length",
 		"integer_above_max_value", "integer_below_min_value", "decimal_above_max_value", "decimal_below_min_value",
 	},
-	throttled: []string{"billing_hard_limit_reached", "insufficient_quota"},
+	throttled:    []string{"billing_hard_limit_reached", "insufficient_quota"},
+	authMessages: []string{"does not have access to model", "insufficient permissions"},
 }
 
 // openAIStreamEnds lists the final events of OpenAI's streams. HTTP.StreamEnd can name only one.
@@ -89,7 +91,7 @@ func parseOpenAIResponse(_ receipt.Request, resp receipt.Response) (*receipt.Rec
 // Sources: https://platform.claude.com/docs/en/api/errors and
 // https://platform.claude.com/docs/en/build-with-claude/streaming.
 func Anthropic() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Reference: "id",
 		HTTP: receipt.HTTP{
 			Base:               "https://api.anthropic.com",
@@ -101,7 +103,7 @@ func Anthropic() receipt.Contract {
 			NoEffect:           []string{"POST /v1/messages/count_tokens"},
 			SignificantHeaders: []string{"Anthropic-Version", "Anthropic-Beta"},
 		},
-	}
+	})
 }
 
 // isFromAnthropic also accepts an error without a request ID, since the API's edge servers send

@@ -35,8 +35,8 @@ import (
 // payment, the contract judges that payment rather than the order, and it judges a payout by its
 // item rather than its batch. An action is pending while its object is PENDING, or its payout is
 // UNCLAIMED or ONHOLD. It is held for manual review if its payout is BLOCKED or REVERSED, its
-// capture has FAILED, or its authorization is VOIDED. The receipt's Reference is the ID of the
-// order, payout batch, capture, authorization or refund.
+// capture has FAILED, its authorization is VOIDED, or only some of its purchase units are paid. The
+// receipt's Reference is the ID of the order, payout batch, capture, authorization or refund.
 //
 // The lookup polls a pending object, and an action that is still pending after 35 days is held. You
 // can also pass the resource of a webhook event to recovery.Report or Worker.Report, but only for
@@ -324,10 +324,14 @@ func parseOrder(r receipt.Request, object []byte) (string, error) {
 		return "", fmt.Errorf("the object belongs to another order, %.80q", id)
 	case isPayment && kind != paymentKindOf(r):
 		return "", fmt.Errorf("the object is from %s, but the request creates one in %s", kind, paymentKindOf(r))
-	case isPayment && len(paymentsOf(r, pendingObject(r))) > 1:
+	case isPayment && hasSeveralPayments(r):
 		return "", errors.New("the order has several payments; fetch the order and report that instead")
 	case len(payments) > 0:
-		return id, judgePayments(r, payments)
+		err := judgePayments(r, payments)
+		if err == nil && isPartlyPaid(r, object) {
+			err = unclear("only some of the order's purchase units have a payment")
+		}
+		return id, err
 	case status == "COMPLETED":
 		// A minimal response omits the payments. The lookup fetches them.
 		return id, receipt.ErrPending
@@ -349,21 +353,38 @@ func paymentKindOf(r receipt.Request) string {
 
 // paymentsOf returns the payments in an order that the request may have created.
 func paymentsOf(r receipt.Request, order []byte) []json.RawMessage {
+	return slices.Concat(paymentsByUnit(r, order)...)
+}
+
+// paymentsByUnit is like paymentsOf, but returns a list for each purchase unit.
+func paymentsByUnit(r receipt.Request, order []byte) (payments [][]json.RawMessage) {
 	units := decode[struct {
 		Units []struct {
 			Payments struct{ Authorizations, Captures []json.RawMessage }
 		} `json:"purchase_units"`
 	}](order).Units
 
-	var payments []json.RawMessage
 	for _, unit := range units {
 		if paymentKindOf(r) == captures {
-			payments = append(payments, unit.Payments.Captures...)
+			payments = append(payments, unit.Payments.Captures)
 		} else {
-			payments = append(payments, unit.Payments.Authorizations...)
+			payments = append(payments, unit.Payments.Authorizations)
 		}
 	}
 	return payments
+}
+
+// hasSeveralPayments reports whether the request or its pending object shows that one payment isn't
+// all of the order.
+func hasSeveralPayments(r receipt.Request) bool {
+	pending := pendingObject(r)
+	return max(len(paymentsOf(r, pending)), len(paymentsByUnit(r, pending)), len(paymentsByUnit(r, r.Intent.Payload))) > 1
+}
+
+// isPartlyPaid reports whether an order that has a payment lacks another.
+func isPartlyPaid(r receipt.Request, order []byte) bool {
+	isUnpaid := func(payments []json.RawMessage) bool { return len(payments) == 0 }
+	return field(order, "status") == "PARTIALLY_COMPLETED" || slices.ContainsFunc(paymentsByUnit(r, order), isUnpaid)
 }
 
 // judgePayments returns the outcome that all payments of an order share.

@@ -34,6 +34,24 @@ func isHTML(resp receipt.Response) bool {
 
 func isSuccess(resp receipt.Response) bool { return resp.StatusCode/100 == 2 }
 
+// withKnownSuccess exempts a contract from the guesses with which [receipt.Contract.Judge] doubts
+// a 2xx. Creating a failed check at GitHub is a success, for example. Only a stream that ends in an
+// error, and an error in place of the ID, are still left to Judge.
+func withKnownSuccess(c receipt.Contract) receipt.Contract {
+	parse := c.HTTP.ParseResponse
+	c.HTTP.ParseResponse = func(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+		got, err := parse(r, resp)
+		if got != nil || err != nil || !isSuccess(resp) || httpbody.StreamError(resp.Header, resp.Body) != nil {
+			return got, err
+		}
+		if sign, found := httpbody.Failure(resp.Body, c.Reference, httpbody.Request{}); found && !sign.IsState {
+			return nil, nil
+		}
+		return &receipt.Receipt{}, nil
+	}
+	return c
+}
+
 // matches reports whether a request matches one of the patterns. It compares the path that
 // [pathOf] returns.
 func matches(r receipt.Request, patterns ...string) bool {
@@ -94,13 +112,17 @@ type errorCodes struct {
 	alreadyDone []string // another request has already had the effect
 	throttled   []string // the service may accept the same request later
 	auth        []string // the credentials or the account need attention
+
+	// authMessages identify the errors that have a final code, but may be about the credentials.
+	authMessages []string
 }
 
 // judge returns what an error response with the given code proves. It returns nil if the code
 // isn't listed, which leaves the decision to the status.
 func (c errorCodes) judge(resp receipt.Response, code string) error {
 	text := fmt.Sprintf("status %d: %s", resp.StatusCode, code)
-	if message := httpbody.Message(resp.Body); message != "" && message != code {
+	message := httpbody.Message(resp.Body)
+	if message != "" && message != code {
 		text += ": " + message
 	}
 
@@ -113,10 +135,12 @@ func (c errorCodes) judge(resp receipt.Response, code string) error {
 		return unprocessed(receipt.ReasonAuth, text)
 	case slices.Contains(c.alreadyDone, code):
 		return outcomef(receipt.ErrConflict, "%s", text)
-	case slices.Contains(c.final, code) && resp.StatusCode/100 == 4:
-		return outcomef(receipt.ErrRejected, "%s", text)
+	case !slices.Contains(c.final, code) || resp.StatusCode/100 != 4:
+		return nil
+	case containsAny(message, c.authMessages):
+		return unprocessed(receipt.ReasonAuth, text)
 	}
-	return nil
+	return outcomef(receipt.ErrRejected, "%s", text)
 }
 
 // errUnjudgedReport is the error for a report about a request whose objects the contract doesn't

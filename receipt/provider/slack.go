@@ -21,16 +21,16 @@ import (
 // reject the action, and errors that the contract doesn't know need manual review. The receipt's
 // Reference is the message's ts.
 //
-// The lookup finds a message from chat.postMessage among the latest 1,000 in its channel or thread.
-// The request must name the channel by its ID, and one of the values in its metadata's
-// event_payload must be the action's ID. The message must have the same metadata, and come from the
-// token's user or bot. The token needs the scope to read the channel's history, such as
-// channels:history. The lookup stops at the first match, so it doesn't notice a duplicate.
+// The lookup finds a message from chat.postMessage among the latest 1,000 in its channel, or the
+// first 1,000 in its thread. The request must name the channel by its ID, and one of the values in
+// its metadata's event_payload must be the action's ID. The message must have the same metadata,
+// and come from the token's user or bot. The token needs the scope to read the channel's history,
+// such as channels:history. The lookup stops at the first match, so it doesn't notice a duplicate.
 //
 // Sources: https://docs.slack.dev/apis/web-api/ and
 // https://docs.slack.dev/reference/methods/chat.postMessage.
 func Slack() receipt.Contract {
-	return receipt.Contract{
+	return withKnownSuccess(receipt.Contract{
 		Lookup:    lookUpSlack,
 		Reference: "ts",
 		HTTP: receipt.HTTP{
@@ -58,7 +58,7 @@ func Slack() receipt.Contract {
 			SecretFields: []string{"token"},
 			BearerField:  "token",
 		},
-	}
+	})
 }
 
 var slackErrors = errorCodes{
@@ -66,7 +66,7 @@ var slackErrors = errorCodes{
 		// Any method may return these.
 		"access_denied", "deprecated_endpoint", "invalid_arg_name", "invalid_arguments", "invalid_array_arg", "invalid_charset",
 		"invalid_form_data", "invalid_json", "invalid_post_type", "json_not_object", "method_deprecated", "missing_post_type",
-		"no_permission", "unknown_method",
+		"unknown_method",
 
 		// These come from the methods for messages, reactions and channels.
 		"already_reacted", "cannot_reply_to_message", "cant_delete_message", "cant_update_message", "channel_not_found",
@@ -79,7 +79,7 @@ var slackErrors = errorCodes{
 	throttled: []string{"ratelimited", "rate_limited", "team_added_to_org", "org_login_required"},
 	auth: []string{
 		"invalid_auth", "not_authed", "account_inactive", "token_expired", "token_revoked", "missing_scope",
-		"not_allowed_token_type", "team_access_not_granted", "ekm_access_denied",
+		"not_allowed_token_type", "team_access_not_granted", "ekm_access_denied", "no_permission",
 	},
 }
 

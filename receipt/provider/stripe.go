@@ -54,7 +54,8 @@ import (
 // Each request to /confirm or /v1/invoices/{id}/pay is one attempt to pay. The action is rejected
 // when that attempt fails or is replaced by another. If another attempt succeeds first, the action
 // is held as a conflict. Attempts are told apart by their payment method, so name it in the request
-// when you pay an invoice.
+// when you pay an invoice. Stripe may try an open invoice again by itself, so void it before you
+// collect the money in another way.
 //
 // # A nil error doesn't always mean "paid"
 //
@@ -158,6 +159,9 @@ var stripeErrors = errorCodes{
 		"customer_max_payment_methods", "customer_max_subscriptions",
 	},
 	alreadyDone: []string{"charge_already_captured", "charge_already_refunded", "token_already_used"},
+
+	// Stripe keeps the keys of test mode apart, so the live key's request isn't answered with this.
+	authMessages: []string{"but a test mode key was used"},
 }
 
 func parseStripeResponse(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {

@@ -12,13 +12,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/test/bothapis"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 	"github.com/intentlog/intentlog/store/memstore"
@@ -150,8 +150,8 @@ func recoverAfter(t *testing.T, w *worker.Worker, d time.Duration) {
 	require.NoError(t, err)
 }
 
-// play runs a row, and returns its verdict and the worker's last error.
-func (r row) play(t *testing.T, c receipt.Contract) (string, error) {
+// play runs a row, and returns its verdict and the last error.
+func (r row) play(t *testing.T, api bothapis.API, c receipt.Contract) (string, error) {
 	var responses, later []string
 	lookups := map[string]string{}
 	used := map[string]bool{}
@@ -167,7 +167,7 @@ func (r row) play(t *testing.T, c receipt.Contract) (string, error) {
 		}
 	}
 	sent := 0
-	w := open(t, c, func(req *http.Request) (*http.Response, error) {
+	service := transport(func(req *http.Request) (*http.Response, error) {
 		if req.Method != http.MethodGet {
 			sent++
 			return r.response(responses[min(sent, len(responses))-1])
@@ -179,7 +179,8 @@ func (r row) play(t *testing.T, c receipt.Contract) (string, error) {
 		}
 		return r.response(lookups[req.URL.RequestURI()])
 	})
-	if _, err := w.Do(t.Context(), job, name, r.intent()); errors.Is(err, intent.ErrInvalid) {
+	p := api.Open(t, memstore.New(nil), intentlog.Target{Contract: c, Base: "https://service.test", Transport: service})
+	if _, err := p.Do(job, name, r.intent()); errors.Is(err, intent.ErrInvalid) {
 		require.Zero(t, sent)
 		return "invalid", err
 	}
@@ -189,23 +190,25 @@ func (r row) play(t *testing.T, c receipt.Contract) (string, error) {
 		case "wait":
 			d, err := time.ParseDuration(rest)
 			require.NoError(t, err)
-			recoverAfter(t, w, d)
+			time.Sleep(d)
+			p.Recover(job)
 			waited = true
 		case "report":
-			require.NoError(t, w.Report(t.Context(), job, name, []byte(rest)), step)
+			require.NoError(t, p.Report(job, name, []byte(rest)), step)
 		case "refuse":
-			err := w.Report(t.Context(), job, name, []byte(rest))
+			err := p.Report(job, name, []byte(rest))
 			require.True(t, errors.Is(err, receipt.ReasonUnexpectedResponse) || errors.Is(err, intentlog.ErrContradicted), "%s: %v", step, err)
 		}
 	}
 	if !waited && (len(lookups) > 0 || len(later) == 0) {
-		if _, err := w.Receipt(t.Context(), job, name); len(lookups) > 0 || !errors.Is(err, receipt.ErrPending) {
-			recoverAfter(t, w, time.Minute)
+		if _, err := p.Receipt(job, name); len(lookups) > 0 || !errors.Is(err, receipt.ErrPending) {
+			time.Sleep(time.Minute)
+			p.Recover(job)
 		}
 	}
 	require.Len(t, used, len(lookups), "lookups")
 	require.GreaterOrEqual(t, sent, len(responses), "requests")
-	got, err := w.Receipt(t.Context(), job, name)
+	got, err := p.Receipt(job, name)
 	verdict := verdictOf(got, err)
 	if sent > len(responses) && !strings.HasPrefix(verdict, "unsent") {
 		verdict = "repeated, " + verdict
@@ -231,15 +234,18 @@ func verdictOf(got *receipt.Receipt, err error) string {
 	return err.Error()
 }
 
-// Each row of testdata runs through a worker.
+// Each row of testdata runs through both APIs.
 func TestTables(t *testing.T) {
 	for contract, newContract := range contracts {
 		for _, r := range readTable(t, contract) {
-			t.Run(fmt.Sprintf("%s.txt:%d", contract, r.line), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					verdict, err := r.play(t, newContract())
-					require.Equal(t, r.verdict, verdict, "%v", err)
-				})
+			bothapis.Run(t, fmt.Sprintf("%s.txt:%d", contract, r.line), func(t *testing.T, api bothapis.API) {
+				verdict, err := r.play(t, api, newContract())
+				if api == "recovery" && verdict == "held no_lookup" && newContract().Lookup == nil {
+					// A Worker keeps the first reason, because it knows that nobody has a lookup.
+					require.Contains(t, []string{"held transport", "held unexpected_response"}, r.verdict)
+					return
+				}
+				require.Equal(t, r.verdict, verdict, "%v", err)
 			})
 		}
 	}
