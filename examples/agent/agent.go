@@ -17,8 +17,8 @@ import (
 // maxTurns limits how many times a job calls the model.
 const maxTurns = 10
 
-// tools maps the name of each tool to its endpoint at the shop. Both have side effects.
-var tools = map[string]string{"refund": "/refunds", "email": "/emails"}
+// tools maps the name of each tool to its endpoint at the shop. All have side effects.
+var tools = map[string]string{"refund": "/refunds", "email": "/emails", "run_tests": "/test-runs"}
 
 // shopContract declares what the shop documents. Models often get an argument wrong, so it matters
 // that FinalStatuses lists the statuses with which the shop refuses a request without doing
@@ -26,7 +26,18 @@ var tools = map[string]string{"refund": "/refunds", "email": "/emails"}
 // counts as a success, so set ParseObject if a call can be pending.
 var shopContract = receipt.Contract{
 	KeyTTL: 24 * time.Hour,
-	HTTP:   receipt.HTTP{FinalStatuses: []int{400, 404, 422}},
+	HTTP:   receipt.HTTP{FinalStatuses: []int{400, 404, 422}, ParseResponse: acceptTestRun},
+}
+
+// acceptTestRun lets the model see a test run that has failed. By default, a 200 that says
+// "status":"failed" waits for an operator, because that usually means that the call has failed. For
+// this tool, it is the answer.
+func acceptTestRun(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+	var run struct{ ID json.Number }
+	if r.Intent.Path == tools["run_tests"] && resp.StatusCode == 200 && json.Unmarshal(resp.Body, &run) == nil && run.ID != "" {
+		return &receipt.Receipt{Reference: run.ID.String()}, nil
+	}
+	return nil, nil // Decide as usual.
 }
 
 // message is one entry of a conversation. A message from the model contains either tool calls or

@@ -199,3 +199,18 @@ func TestParallelCallHeld(t *testing.T) {
 	require.Len(t, shop.Effects(), 2)
 	require.Equal(t, 3, shop.Requests())
 }
+
+// A failed test run is an answer for the model, but a failed refund needs an operator.
+func TestFailedTestRun(t *testing.T) {
+	const failed = `{"id":7,"status":"failed"}`
+	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(failed)) }))
+	defer shop.Close()
+	w := intenttest.Open(t, &worker.Options{Targets: intentlog.Targets{"shop": {Base: shop.URL, Contract: shopContract}}})
+
+	result, err := callTool(t.Context(), w, "ticket-1", "turn-0", toolCall{Tool: "run_tests", Arguments: "{}"})
+	require.NoError(t, err)
+	require.Equal(t, failed, result)
+
+	_, err = callTool(t.Context(), w, "ticket-2", "turn-0", toolCall{Tool: "refund", Arguments: "{}"})
+	require.ErrorAs(t, err, new(*intentlog.HeldError))
+}

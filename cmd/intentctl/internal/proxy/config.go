@@ -20,8 +20,10 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/duration"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/httpbody"
 	"github.com/intentlog/intentlog/internal/httpcall"
 	"github.com/intentlog/intentlog/internal/httpreq"
+	"github.com/intentlog/intentlog/internal/pattern"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/receipt/provider"
 )
@@ -212,6 +214,7 @@ type contractJSON struct {
 	StatusField  string            `json:"status_field"`
 	Outcomes     map[string]string `json:"outcomes"` // by the value of StatusField
 	PendingLimit Duration          `json:"pending_limit"`
+	Trust2xx     []string          `json:"trust_2xx"` // patterns of the requests for which any 2xx is a success
 
 	ObjectIsResponse bool `json:"object_is_response"`
 }
@@ -244,6 +247,14 @@ func (j contractJSON) contract() (receipt.Contract, error) {
 		c.HTTP.FromService = func(resp receipt.Response) bool { return resp.Header.Get(j.ServiceHeader) != "" }
 		c.HTTP.FromServiceHint = "the header " + j.ServiceHeader + " (service_header)"
 	}
+	if len(j.Trust2xx) > 0 {
+		for _, text := range j.Trust2xx {
+			if _, err := pattern.Parse(text); err != nil {
+				return c, fmt.Errorf("trust_2xx: %w", err)
+			}
+		}
+		c.HTTP.ParseResponse = j.parseResponse
+	}
 	if (j.StatusField == "") != (len(j.Outcomes) == 0) {
 		return c, errors.New("status_field and outcomes must be set together")
 	}
@@ -260,6 +271,15 @@ func (j contractJSON) contract() (receipt.Contract, error) {
 		c.ParseObject = receipt.ByField(j.StatusField, outcomes)
 	}
 	return c, nil
+}
+
+// parseResponse implements trust_2xx. A stream that ends in an error is still no success.
+func (j contractJSON) parseResponse(r receipt.Request, resp receipt.Response) (*receipt.Receipt, error) {
+	isListed := pattern.MatchAny(j.Trust2xx, pattern.Request{Method: r.Intent.Method, Path: r.Intent.Path, Header: r.Intent.Header})
+	if isListed && resp.StatusCode/100 == 2 && httpbody.StreamError(resp.Header, resp.Body) == nil {
+		return &receipt.Receipt{}, nil
+	}
+	return nil, nil
 }
 
 // Duration is a [time.Duration] that may be given in days.

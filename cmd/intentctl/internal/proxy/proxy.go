@@ -371,6 +371,9 @@ func writeOutcome(w http.ResponseWriter, resp *http.Response, err error) {
 		if held.AutoResolves {
 			w.Header().Set("Retry-After", "10")
 		}
+		if held.Response.StatusCode/100 == 2 && strings.Contains(held.Message, "in HTTP.ParseResponse") {
+			err = fmt.Errorf("%w; if such a response is a success, add the request to trust_2xx in the proxy's contract", err)
+		}
 		writeError(w, http.StatusServiceUnavailable, "held", err)
 	case errors.Is(err, intentlog.ErrAbandoned):
 		writeError(w, http.StatusGatewayTimeout, "abandoned", err)

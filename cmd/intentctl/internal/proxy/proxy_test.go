@@ -105,6 +105,8 @@ func (b *bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch name := path.Base(r.URL.Path); name {
 	case "paid", "processing", "failed", "novel":
 		respond(http.StatusOK, `{"id":"po_1","state":"`+name+`"}`)
+	case "red":
+		respond(http.StatusOK, `{"id":"r_1","state":"failed"}`)
 	case "charges":
 		respond(http.StatusCreated, `{"id":"ch_1"}`)
 	case "queued":
@@ -156,6 +158,7 @@ func (b *bank) targets() string {
 		"plain": {"base": "URL/hidden?code=1", "headers": {"Authorization": "Bearer plain"}, "contract": {"no_effect": ["POST /search"]}},
 		"tenant/b": {"base": "URL/hidden?code=1", "basic": "b:b"},
 		"limited": {"base": "URL"},
+		"tests": {"base": "URL", "contract": {"trust_2xx": ["POST /runs/{name}"]}},
 		"mail": {"base": "URL", "in_doubt": "at_most_once"},
 		"pager": {"base": "URL", "body_fields": {"routing_key": "pa$$word"}}`, "URL", b.url)
 }
@@ -210,6 +213,11 @@ func TestExchanges(t *testing.T) {
 	encoded := http.Header{"Accept-Encoding": {"gzip, deflate"}}
 	noToken := http.Header{"Authorization": nil}
 	for name, exchanges := range map[string][]exchange{
+		"failure with status 200": {
+			{request: "POST /tests/deploys/red 1/a", want: "503 held unclear_refusal", contains: "trust_2xx", sends: 1},
+			{request: "POST /tests/runs/red 2/a", want: "200 confirmed", contains: `"state":"failed"`, sends: 1},
+			{request: "POST /tests/runs/odd 3/a", want: "503 held unclear_refusal", sends: 1},
+		},
 		"token": {
 			{request: "POST /plain/a 1/a", header: noToken, want: "401 invalid"},
 			{request: "GET /plain/a", header: http.Header{"Authorization": {"Bearer plain"}}, want: "401 invalid"},
