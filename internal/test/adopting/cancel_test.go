@@ -117,7 +117,9 @@ func TestCancelPaymentWithWorker(t *testing.T) {
 		}
 
 		charge.Expires = time.Unix(1, 0)
-		_ = w.Enqueue(ctx, id, "charge", charge)
+		if err := w.Enqueue(ctx, id, "charge", charge); err != nil {
+			return err
+		}
 		if err := w.Cancel(ctx, id, "charge", intentlog.Cancellation{}); err != nil {
 			return err
 		}
@@ -163,6 +165,24 @@ func testCancellation(t *testing.T, db *sql.DB, log store.WorkerStore, cancel fu
 			require.Equal(t, row.after, stateOf(t, db, id))
 		})
 	}
+
+	t.Run("another_tenant", func(t *testing.T) {
+		const id = "order-1001"
+		ctx := t.Context()
+		var status atomic.Int32
+		status.Store(429)
+		payments, w := startPayments(t, log, &status)
+		require.NoError(t, w.Enqueue(ctx, id, "charge", chargeOf(id)))
+
+		_, err := db.Exec("INSERT INTO payments VALUES ($1, 'ready')", id)
+		require.NoError(t, err)
+		require.ErrorIs(t, cancel(ctx, w, id, chargeOf(id).WithHeader("Stripe-Account", "acct_2")), intentlog.ErrMismatch)
+		require.Equal(t, "ready", stateOf(t, db, id))
+
+		status.Store(200)
+		require.NoError(t, chargeAfter(ctx, w, Order{ID: id}))
+		require.Equal(t, 1, payments.ledger()[id])
+	})
 }
 
 // The row is still ready after a rollback, but the outcome shows that the payment was stopped.
@@ -200,7 +220,7 @@ func TestCancelPaymentRolledBack(t *testing.T) {
 
 // The handler knows only the payment's ID, and the program has no Worker.
 func TestCancelPaymentWithPlaceholder(t *testing.T) {
-	db, log := sharedSQLite(t)
+	_, log := sharedSQLite(t)
 	for id, row := range map[string]struct {
 		status             int // of the first delivery's request; zero if there is no such delivery
 		cancel, redelivery error
@@ -223,16 +243,13 @@ func TestCancelPaymentWithPlaceholder(t *testing.T) {
 				return err
 			}
 
-			_, err := db.Exec("INSERT INTO payments VALUES ($1, 'ready')", id)
-			require.NoError(t, err)
 			if row.status != 0 {
 				_ = deliver()
 			}
 			before := requests.Load()
-			placeholder := intent.POST("payments", "/charges", struct{}{})
-			require.ErrorIs(t, cancelPaymentOnSQLite(ctx, db, log, id, placeholder), row.cancel)
+			require.ErrorIs(t, cancelChargeByID(ctx, log, id), row.cancel)
 
-			err = deliver()
+			err := deliver()
 			require.ErrorIs(t, err, row.redelivery)
 			require.Equal(t, err != nil, intentlog.IsPermanent(err))
 			require.Equal(t, before, requests.Load())

@@ -75,13 +75,28 @@ func cancelPayment(ctx context.Context, tx *sql.Tx, log store.Store, id string, 
 	if err != nil {
 		return err
 	}
+	return cancelCharge(ctx, log, id, charge)
+}
 
+func cancelCharge(ctx context.Context, log store.Store, id string, charge intent.Intent) error {
 	// Cancel works only on a recorded action, and a worker may be just about to record this one. So record
 	// the action first, already expired, so that it can't be sent. Record does nothing if it is already recorded.
-	// The error can be ignored, because Cancel fails if the action still isn't recorded.
 	charge.Expires = time.Unix(1, 0)
-	_, _ = recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
+	_, err := recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
+	_, isRecorded := errors.AsType[*recovery.RecordedError](err)
+	if err != nil && !isRecorded && !errors.Is(err, intentlog.ErrNoEffect) {
+		return err // After ErrMismatch, for example, Cancel could withdraw another tenant's payment.
+	}
 	return recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{})
+}
+
+// cancelChargeByID can't tell whose charge it cancels, so IDs must be unique across all tenants.
+func cancelChargeByID(ctx context.Context, log store.Store, id string) error {
+	placeholder := intent.POST("payments", "/charges", struct{}{})
+	if err := cancelCharge(ctx, log, id, placeholder); !errors.Is(err, intentlog.ErrMismatch) {
+		return err
+	}
+	return recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{}) // The real charge is recorded.
 }
 
 // cancelPaymentOnSQLite is for a log that shares your SQLite database, where an open transaction
@@ -93,9 +108,7 @@ func cancelPaymentOnSQLite(ctx context.Context, db *sql.DB, log store.Store, id 
 		return err
 	}
 
-	charge.Expires = time.Unix(1, 0)
-	_, _ = recovery.Record(context.WithoutCancel(ctx), log, charge.WithAction(id, "charge"), payments, nil)
-	if err := recovery.Cancel(ctx, log, id, "charge", intentlog.Cancellation{}); err != nil {
+	if err := cancelCharge(ctx, log, id, charge); err != nil {
 		return err
 	}
 
