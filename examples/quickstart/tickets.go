@@ -37,9 +37,10 @@ var desk = intentlog.Target{
 //
 // Every delivery must build the same body. JSON is compared in canonical form.
 func newTicket(order, customer string) intent.Intent {
-	ref := desk.Contract.Key(order + "/ticket")
+	job := intent.ID(order) // The order may be any text, such as "#1001".
+	ref := desk.Contract.Key(job + "/ticket")
 	body := map[string]string{"subject": "Parcel is late", "customer": customer, "ref": ref}
-	return intent.POST("desk", "/tickets", body).WithAction(order, "ticket")
+	return intent.POST("desk", "/tickets", body).WithAction(job, "ticket")
 }
 
 // fileTicket returns the ID of an order's ticket, if this call or an earlier one has filed it.

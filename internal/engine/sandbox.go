@@ -46,7 +46,7 @@ func (s *Service) checkSigns(ctx context.Context, signs history.Sandbox, out htt
 
 	refusal := func(change string) error {
 		return fmt.Errorf("action %q: its receipt seems to come from a sandbox, because %s; nothing was sent; "+
-			"give the live service a new log, or remove the sandbox's jobs with intentctl delete; "+
+			"give the live service a new log or, if this one has live requests, remove the sandbox's jobs with intentctl delete; "+
 			"if it is the same service, go back to the earlier setting until these jobs have ended", out.Request.Intent.Action, change)
 	}
 

@@ -36,7 +36,7 @@ var holdWording = map[receipt.Reason]wording{
 	receipt.ReasonUnsafeRetry:    {"# has no record, and a retry is not safe.", "The request may still arrive. " + checkRecords},
 	receipt.ReasonNoLookup:       {"The program can't find out what happened at #.", "It may have received the request. " + checkRecords},
 	receipt.ReasonKeyExpired:     {"The request is too old to retry safely.", "# may have forgotten the idempotency key. " + checkRecords},
-	receipt.ReasonUnclearRefusal: {"# refused or stopped the request, but that may not be final.", "Its contract does not list this response as a final refusal. Read the response, then decide."},
+	receipt.ReasonUnclearRefusal: {"# refused or stopped the request, but that may not be final.", "Its contract does not list this response as a final refusal, and one with a 2xx status may even be a success. Read the response, then decide."},
 	receipt.ReasonForbidden:      {"# denied access, but may have processed the request.", "Correct the permissions. " + checkRecords},
 	receipt.ReasonRetryRejected:  {"# refused one attempt, but the first request may have arrived.", checkRecords + " If they show only attempts that were declined, it did not happen."},
 	receipt.ReasonOverdue:        {"# accepted the request, but its result is overdue.", "It won't be sent again. Ask # for the result, then decide."},
