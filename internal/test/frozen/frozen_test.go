@@ -194,7 +194,8 @@ func stateOf(t *testing.T, log store.WorkerStore) string {
 
 		for _, a := range j.Actions {
 			line("  action "+a.ID+": "+a.Status.String(), "requests", a.Requests(), "void", a.Void, "retry_allowed", a.Allowed, "by", a.By, "why", a.Why,
-				"reason", a.Hold.Reason, "retry_after", a.Hold.RetryAfter(), "failed", a.FailedObjects, "contradiction", a.Contradiction != nil)
+				"reason", a.Hold.Reason, "retry_after", a.Hold.RetryAfter(), "failed", a.FailedObjects, "contradiction", a.Contradiction != nil,
+				"test_key", a.Sandbox.TestKey, "test_host", a.Sandbox.TestHost)
 
 			req, err := a.Request()
 			require.NoError(t, err)

@@ -75,6 +75,10 @@ func (j *job) receipt(typ string, r receipt.Receipt) *job {
 	return j.add(typ, j.action, j.digest, history.EncodeReceipt(j.action, j.digest, &r))
 }
 
+func (j *job) sandboxReceipt(signs history.Sandbox, r receipt.Receipt) *job {
+	return j.add(store.ActionConfirmed, j.action, j.digest, signs.Encode(j.action, j.digest, &r, history.PendingTerms{}))
+}
+
 func (j *job) pending(r receipt.Receipt, terms history.PendingTerms) *job {
 	return j.add(store.ActionPending, j.action, j.digest, history.EncodePending(j.action, j.digest, &r, terms))
 }
@@ -146,6 +150,7 @@ func scenario(t *testing.T) []*job {
 	return []*job{
 		// Jobs that have ended.
 		sent("confirmed", forever).receipt(store.ActionConfirmed, created),
+		sent("confirmed-in-sandbox", forever).sandboxReceipt(history.Sandbox{TestKey: true, TestHost: "sandbox test"}, created),
 		sent("reconciled", none).claim(billingClaim).receipt(store.Reconciled, found).receipt(store.ActionConfirmed, found),
 		sent("rejected", none).reject(declined),
 		sent("confirmed-by-operator", none).held(unknown).
