@@ -100,6 +100,12 @@ func TestLogMovesFromSandboxToLive(t *testing.T) {
 				require.NoError(t, err, call)
 			}
 			require.Equal(t, 2*sent, s.writes.Load())
+
+			// Deleting the sandbox's job works too.
+			time.Sleep(time.Hour)
+			require.NoError(t, log.Delete(ctx, job))
+			require.NoError(t, calls(log, row.after)["Do"])
+			require.Equal(t, 2*sent+1, s.writes.Load())
 		})
 	}
 
