@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/cmd/intentctl/internal/proxy"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -153,33 +151,4 @@ func addNamedHold(ctx context.Context, log store.WorkerStore, s *explain.Selecti
 
 	s.Add(t, c)
 	return nil
-}
-
-// age is a duration flag that also accepts days, such as 3d.
-type age time.Duration
-
-func (a *age) Type() string { return "age" }
-
-func (a *age) String() string {
-	if *a == 0 {
-		return ""
-	}
-	return time.Duration(*a).String()
-}
-
-func (a *age) Set(s string) error {
-	var d proxy.Duration
-	if err := d.UnmarshalText([]byte(s)); err != nil || d == 0 {
-		return errors.New("want an age such as 2h or 3d")
-	}
-	*a = age(d)
-	return nil
-}
-
-// ago returns the current time minus the age, or the zero time if the flag is not set.
-func (a *age) ago() time.Time {
-	if *a == 0 {
-		return time.Time{}
-	}
-	return time.Now().Add(-time.Duration(*a))
 }

@@ -117,7 +117,7 @@ func fillSQLTables(ctx context.Context, t *tool) error {
 }
 
 func expireCommand(t *tool) *cobra.Command {
-	var older age
+	var older retention
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "expire",
@@ -130,7 +130,7 @@ Keep jobs for longer than your queues can redeliver a message, and longer than a
 remembers its idempotency keys.`,
 		Example: "  intentctl expire --older 30d\n  intentctl expire --older 30d --yes",
 		RunE: t.run(func(ctx context.Context, _ []string) error {
-			if time.Duration(older) < history.MinRetention {
+			if time.Duration(older.age) < history.MinRetention {
 				return usageErrorf("--older must be at least %v, because a delayed write could start a more recent job again", history.MinRetention)
 			}
 
@@ -139,7 +139,7 @@ remembers its idempotency keys.`,
 					return countOld(ctx, t, log, older.ago())
 				}
 
-				deleted, err := expireAll(ctx, log, time.Duration(older))
+				deleted, err := expireAll(ctx, log, time.Duration(older.age))
 				t.printf("%s deleted.\n", explain.Count(deleted, "job was", "jobs were"))
 				t.warnOfRemainingRows()
 				return err
