@@ -21,8 +21,10 @@ type Extras struct {
 	// appends by other processes. Only a store whose Scan needs write permission sets it.
 	ViewEach func(ctx context.Context, all bool, fn func(store.History) error) error
 
-	// ScanResolved calls fn for each [store.HoldResolved] event that was committed at or after
-	// since, the latest first. If fn returns an error, ScanResolved stops and returns it.
+	// ScanResolved calls fn for each event that may be an operator's decision, and that was committed
+	// at or after since, the latest first. That includes every [store.HoldResolved], and every
+	// receipt, rejection, hold and [store.Completed] whose detail has the key "by", but fn must
+	// expect others too. If fn returns an error, ScanResolved stops and returns it.
 	ScanResolved func(ctx context.Context, since time.Time, fn func(store.Record) error) error
 
 	// Workers returns the last heartbeat of each worker process that hasn't closed, without

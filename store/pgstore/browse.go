@@ -14,8 +14,14 @@ var (
   SELECT job, n, ` + fmt.Sprintf(stateSQL, "job") + ` AS state FROM unnest($1::text[]) WITH ORDINALITY j (job, n) OFFSET 0) h
 LEFT JOIN LATERAL (SELECT {event} FROM {schema}.job_events WHERE job_id = h.job ORDER BY step) e ON true`
 
-	resolvedSQL = `SELECT {server}, NULL::bytea, {event} FROM {schema}.job_events
-WHERE event_type = 'HOLD_RESOLVED' AND commit_ms >= $1 ORDER BY commit_ms DESC`
+	// resolvedSQL repeats the conditions of the indexes job_events_resolved and job_events_by.
+	resolvedSQL = `SELECT {server}, NULL::bytea, {event} FROM (
+  (SELECT {event} FROM {schema}.job_events WHERE event_type = 'HOLD_RESOLVED' AND commit_ms >= $1 ORDER BY commit_ms DESC)
+  UNION ALL
+  (SELECT {event} FROM {schema}.job_events
+   WHERE event_type IN ('ACTION_REJECTED', 'ACTION_CONFIRMED', 'ACTION_PENDING', 'HOLD_UNKNOWN', 'COMPLETED') AND position('"by"'::bytea IN detail) > 0
+     AND commit_ms >= $1 ORDER BY commit_ms DESC)
+) e ORDER BY commit_ms DESC`
 )
 
 // viewAll is the ViewAll of [storeadmin.Extras].

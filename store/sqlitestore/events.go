@@ -25,11 +25,14 @@ const (
 	historiesSQL  = allEventsSQL + ` WHERE e.job_id IN (SELECT value FROM json_each(?)) ORDER BY e.job_id, e.step`
 	scanAllSQL    = allEventsSQL + ` ORDER BY e.job_id, e.step`
 	scanOpenSQL   = selectEventsSQL + `intentlog_open_jobs o CROSS JOIN intentlog_job_events e ON e.job_id = o.job_id ORDER BY o.job_id, e.step`
-	resolvedSQL   = allEventsSQL + ` WHERE event_type = 'HOLD_RESOLVED' AND commit_ms >= ? ORDER BY commit_ms DESC`
 	eventlessSQL  = `SELECT job_id FROM intentlog_open_jobs o WHERE NOT EXISTS (SELECT 1 FROM intentlog_job_events WHERE job_id = o.job_id)`
 	absentSQL     = `SELECT deleted_ms, EXISTS (` + eventlessSQL + ` AND job_id = ?), true FROM intentlog_log`
 	lastEventSQL  = `(SELECT rowid FROM intentlog_job_events WHERE job_id = ?1 ORDER BY step DESC LIMIT 1)`
 	deleteOpenSQL = `DELETE FROM intentlog_open_jobs WHERE job_id = ?`
+
+	// resolvedSQL repeats the condition of the index intentlog_job_events_resolved.
+	resolvedSQL = allEventsSQL + ` WHERE (event_type = 'HOLD_RESOLVED' OR (event_type <> 'ACTION_REQUESTED' AND instr(detail, '"by"') > 0))
+AND commit_ms >= ? ORDER BY commit_ms DESC`
 
 	headSQL = `SELECT coalesce(e.step, 0), coalesce(event_id, ''), coalesce(commit_ms, 0), coalesce(ends, 1), coalesce(o.step, 0) FROM (SELECT 1)
 LEFT JOIN intentlog_job_events e ON e.rowid = ` + lastEventSQL + ` LEFT JOIN intentlog_open_jobs o ON o.job_id = ?1`

@@ -199,8 +199,8 @@ func TestOpenForeignFormat(t *testing.T) {
 		want   error
 	}{
 		{"UPDATE intentlog_log SET version = 0", store.ErrVersion},
-		{"UPDATE intentlog_log SET version = 3", store.ErrVersion},
-		{"UPDATE intentlog_log SET version = 2; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrWrongLog},
+		{"UPDATE intentlog_log SET version = 4", store.ErrVersion},
+		{"UPDATE intentlog_log SET version = 3; CREATE TRIGGER t AFTER INSERT ON intentlog_job_events BEGIN DELETE FROM intentlog_job_events; END", store.ErrWrongLog},
 		{"DROP TRIGGER t; DROP TABLE intentlog_workers", store.ErrCorrupt},
 		{"DELETE FROM intentlog_log", store.ErrCorrupt},
 		{"DROP TABLE intentlog_log", store.ErrWrongLog},

@@ -7,16 +7,24 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/intentlog/intentlog/store"
 )
 
-//go:embed schema.sql
-var schema string
+// A new log is created in format 2 and then upgraded, so that it can't differ from an old one.
+var (
+	//go:embed schema.sql
+	format2 string
+	//go:embed format3.sql
+	format3 string
+
+	schema = format2 + format3
+)
 
 // formatVersion is the version that schema writes to intentlog_log.
-const formatVersion = 2
+const formatVersion = 3
 
 // schemaObject matches a statement of schema that creates something, with its type and its name.
 var schemaObject = regexp.MustCompile(`(?ms)^CREATE (TRIGGER) (\w+).*?^END;$|^CREATE (\w+) (\w+).*?;$`)
@@ -24,10 +32,12 @@ var schemaObject = regexp.MustCompile(`(?ms)^CREATE (TRIGGER) (\w+).*?^END;$|^CR
 // object is a table, index, view or trigger of the log.
 type object struct{ typ, name, sql string }
 
-// objects returns what schema creates, in order.
+// objects returns what schema creates, in order, without the definitions that it replaces.
 func objects() (all []object) {
 	for _, m := range schemaObject.FindAllStringSubmatch(schema, -1) {
-		all = append(all, object{typ: strings.ToLower(m[1] + m[3]), name: m[2] + m[4], sql: m[0]})
+		o := object{typ: strings.ToLower(m[1] + m[3]), name: m[2] + m[4], sql: m[0]}
+		all = slices.DeleteFunc(all, func(earlier object) bool { return earlier.name == o.name })
+		all = append(all, o)
 	}
 	return all
 }

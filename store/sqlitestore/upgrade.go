@@ -10,9 +10,9 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// changedSinceFormat1 names the indexes and triggers that format 1 defines differently. Its tables
-// are the same.
-var changedSinceFormat1 = []string{"intentlog_open_jobs_active", "intentlog_open_jobs_due", "intentlog_open_jobs_target", "intentlog_enqueue_request"}
+// changedSinceFormat1 names the indexes that format 1 defines differently than format 2. Its tables
+// are the same, and format 3 replaces its trigger.
+var changedSinceFormat1 = []string{"intentlog_open_jobs_active", "intentlog_open_jobs_due", "intentlog_open_jobs_target"}
 
 var errTooOld = fmt.Errorf("%w: the log is too old to upgrade, because it was written by a version from before 2026-12-27: "+
 	"finish its jobs with that version, and start a new log in another file once they can no longer be redelivered", store.ErrVersion)
@@ -52,18 +52,31 @@ func (s *Store) upgrade(ctx context.Context, version int) error {
 	// timeout.
 	deadline := time.Now().Add(time.Minute)
 	for {
-		err := changeSchema(ctx, s.reader.db, s.upgradeFormat1)
+		err := changeSchema(ctx, s.reader.db, s.upgradeLocked)
 		if codeOf(err) != codeBusy || time.Now().After(deadline) {
 			return err
 		}
 	}
 }
 
-func (s *Store) upgradeFormat1(ctx context.Context, conn *sql.Conn) error {
+// upgradeLocked does the work of upgrade. Workers of format 2 may keep running, because all their
+// statements still work.
+func (s *Store) upgradeLocked(ctx context.Context, conn *sql.Conn) error {
 	var version int
-	if err := conn.QueryRowContext(ctx, `SELECT version FROM intentlog_log`).Scan(&version); err != nil || version != 1 {
+	if err := conn.QueryRowContext(ctx, `SELECT version FROM intentlog_log`).Scan(&version); err != nil || version >= formatVersion {
 		return err // Another process has just upgraded it.
 	}
+
+	if version == 1 {
+		if err := s.upgradeFormat1(ctx, conn); err != nil {
+			return err
+		}
+	}
+	_, err := conn.ExecContext(ctx, format3)
+	return err
+}
+
+func (s *Store) upgradeFormat1(ctx context.Context, conn *sql.Conn) error {
 	if err := s.checkNoWorkers(ctx, conn); err != nil {
 		return err
 	}
@@ -74,7 +87,7 @@ func (s *Store) upgradeFormat1(ctx context.Context, conn *sql.Conn) error {
 			statements += fmt.Sprintf("DROP %s IF EXISTS %s;\n%s\n", o.typ, o.name, o.sql)
 		}
 	}
-	_, err := conn.ExecContext(ctx, statements+"UPDATE intentlog_log SET version = 2")
+	_, err := conn.ExecContext(ctx, statements)
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -282,10 +283,14 @@ func TestUpgradePostgres(t *testing.T) {
 	})
 }
 
-// Any lock that would stop a running process conflicts with the locks of this transaction.
+// Any lock that would stop a running process conflicts with the locks of this transaction. Only an
+// index needs such a lock, and the administrator has built that beforehand, as its migration says.
 func TestUpgradePostgresLocksNoTable(t *testing.T) {
 	t.Parallel()
 	url := oldPostgres(t, "commits/2ba59580")
+	index := regexp.MustCompile(`CREATE INDEX (job_events_by [^;]*)`).FindStringSubmatch(pgstore.Migrations("")[5].SQL)
+	execSQL(t, url, "CREATE INDEX CONCURRENTLY "+index[1])
+
 	running, err := pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
 	defer running.Close(t.Context())
