@@ -21,10 +21,6 @@ type approval struct {
 	until instant
 }
 
-// mayHaveRun is added to an error if the holds of a dry run have changed. Otherwise the operator
-// might just repeat the dry run, and approve the jobs' next requests because the count is the same.
-const mayHaveRun = "if this command has run before, its decisions may be saved already: see intentctl find --decided 24h"
-
 func (a *approval) register(cmd *cobra.Command, countUsage string) {
 	cmd.Flags().IntVar(&a.count, "count", 0, countUsage)
 	cmd.Flags().Var(&a.until, "until", "leave out whatever is newer than this time, which the dry run prints")
@@ -44,10 +40,9 @@ func (a *approval) check(args []string) error {
 	return nil
 }
 
-// pinHolds limits a query to the holds that matched at the time of the dry run, which is now
-// unless --until is set. An old request can be put on hold at any moment, so the requests' own
-// times won't do.
-func (a *approval) pinHolds(ctx context.Context, log store.WorkerStore, q *explain.Query, older age) error {
+// pin limits a query to what matched at the time of the dry run, which is now unless --until is set.
+// An old request can be put on hold at any moment, so the requests' own times won't do.
+func (a *approval) pin(ctx context.Context, log store.WorkerStore, q *explain.Query, older age) error {
 	h, err := log.View(ctx, "intentctl") // Any job will do, because only the log's time is needed.
 	if err != nil {
 		return err
@@ -71,8 +66,7 @@ func (a *approval) printDryRun(t *tool, count int) {
 // printLater warns that jobs continue after their selected requests have been withdrawn.
 func printLater(t *tool, later explain.Later) {
 	if later.Requests > 0 {
-		t.printf("Their jobs continue, so %s will still be sent, such as %s.\n",
-			explain.Count(later.Requests, "later request", "later requests"), later.Example)
+		t.printf("%s\n", later)
 	}
 }
 

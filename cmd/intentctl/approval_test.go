@@ -36,7 +36,11 @@ func withMailer(t *testing.T, test func(*testing.T, *mailer)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &mailer{file: filled(t, 0)}
 		send := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, m.result }
-		targets := intentlog.Targets{"mail": {Send: send, MaxSends: 1, BreakerThreshold: -1}}
+		absent := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
+		targets := intentlog.Targets{
+			"mail": {Send: send, MaxSends: 1, BreakerThreshold: -1},
+			"post": {Send: send, MaxSends: 1, BreakerThreshold: -1, Contract: receipt.Contract{Lookup: absent, SettlesWithin: 30 * time.Second}},
+		}
 
 		var err error
 		m.worker, err = worker.Open(t.Context(), m.file, &worker.Options{Targets: targets})
@@ -79,7 +83,7 @@ func TestCancelLeavesNewerRequests(t *testing.T) {
 		m.enqueue("invoice", 10, "mail")
 
 		out := m.run(t.Context(), exitFailure, "cancel --target mail"+goAhead(dryRun))
-		require.Contains(t, out, "90 requests canceled.\nIt was too late for 10:")
+		require.Contains(t, out, "90 requests canceled, 10 skipped.\n10 requests have ended, or may have reached the service")
 		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), "10 requests, such as invoice-0/mail.")
 	})
 }
@@ -95,7 +99,7 @@ func TestCancelReportsNewerRequests(t *testing.T) {
 		m.enqueue("invoice", 3, "mail")
 
 		require.Contains(t, m.run(t.Context(), exitOK, approved), "10 requests canceled.\n"+newer)
-		require.Contains(t, m.run(t.Context(), exitFailure, approved), newer)
+		require.Contains(t, m.run(t.Context(), exitOK, approved), "already saved for 10 requests.\n"+newer)
 
 		approved = cancel + goAhead(m.run(t.Context(), exitOK, cancel))
 		require.Equal(t, "40 requests canceled.\n", m.run(t.Context(), exitOK, approved))
@@ -113,7 +117,7 @@ func TestCancelLeavesNewerHolds(t *testing.T) {
 		m.send(receipt.ErrUnprocessed, news[1], invoice[0])
 
 		out := m.run(t.Context(), exitFailure, "cancel --reason throttled"+goAhead(dryRun))
-		require.Contains(t, out, "1 request canceled.")
+		require.Contains(t, out, "1 request canceled, 1 skipped.")
 		require.Contains(t, out, "1 newer request matches too")
 		require.Contains(t, m.run(t.Context(), exitOK, "cancel --target mail"), "1 request, such as invoice-0/mail.")
 	})
@@ -137,7 +141,7 @@ func TestDecisionLeavesNewerHolds(t *testing.T) {
 			dryRun = m.run(t.Context(), exitOK, command)
 			m.send(receipt.ReasonTransport, invoices[1])
 			require.Contains(t, m.run(t.Context(), exitOK, command+goAhead(dryRun)), "2 decisions saved")
-			require.Contains(t, m.run(t.Context(), exitOK, command), "1 request, such as invoice-1.")
+			require.Contains(t, m.run(t.Context(), exitOK, command), "1 request, such as invoice-1/mail.")
 		})
 	}
 }
@@ -151,7 +155,7 @@ func TestRepeatedRetryCommand(t *testing.T) {
 		time.Sleep(time.Second)
 		m.run(t.Context(), exitOK, command)
 		m.send(receipt.ReasonTransport, news...)
-		m.run(t.Context(), exitFailure, command)
+		require.Contains(t, m.run(t.Context(), exitOK, command), "0 decisions saved, 1 already saved.")
 	})
 }
 
@@ -200,5 +204,19 @@ func TestDryRunSkipsDamagedJob(t *testing.T) {
 
 		require.Contains(t, m.run(t.Context(), exitOK, "confirm --job news"), "not possible for 1 more")
 		m.run(t.Context(), exitOK, "recover --job news --yes")
+	})
+}
+
+func TestApprovalAfterResend(t *testing.T) {
+	withMailer(t, func(t *testing.T, m *mailer) {
+		letters := m.enqueue("letter", 1, "post")
+		m.send(receipt.ReasonTransport, letters...)
+		hold := m.holdOf("letter-0")
+		approved := "reject --target post" + goAhead(m.run(t.Context(), exitOK, "reject --target post"))
+
+		time.Sleep(time.Minute)
+		m.send(receipt.ReasonTransport, letters...)
+		require.Contains(t, m.run(t.Context(), exitFailure, approved), "1 request has ended, or may have reached the service, since you looked.")
+		require.Contains(t, m.run(t.Context(), exitFailure, "reject "+hold+" --by ada --why absent"), "it was sent again, and may have arrived")
 	})
 }

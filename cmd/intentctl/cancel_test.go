@@ -65,7 +65,8 @@ func TestCancelWithFilter(t *testing.T) {
 		f.run(ctx, exitUsage, misuse)
 	}
 
-	require.Equal(t, "4 requests canceled.\n", f.run(ctx, exitOK, "cancel --target mail --job news-"+goAhead(dryRun)))
+	require.Equal(t, "4 requests canceled, 1 skipped.\nIt is too late for 1 request, which may have reached the service.\n",
+		f.run(ctx, exitOK, "cancel --target mail --job news-"+goAhead(dryRun)))
 	require.Regexp(t, `^3 requests, such as (news-[23]/crm0|welcome-1/mail0).\n`, f.run(ctx, exitOK, "cancel --job -"))
 }
 
@@ -98,7 +99,7 @@ func TestCancelBatchThatIsBeingSent(t *testing.T) {
 	out := f.run(ctx, exitFailure, "cancel --target mail"+goAhead(dryRun))
 	require.NoError(t, w.Close())
 
-	numbers := regexp.MustCompile(`^(\d+) requests canceled.\nIt was too late for (\d+):`).FindStringSubmatch(out)
+	numbers := regexp.MustCompile(`^(\d+) requests canceled, (\d+) skipped`).FindStringSubmatch(out)
 	require.NotNil(t, numbers, out)
 	require.Equal(t, []string{strconv.Itoa(batch - int(sent.Load())), strconv.Itoa(int(sent.Load()))}, numbers[1:])
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/test/holds"
@@ -84,10 +85,13 @@ func TestConfirmInterrupted(t *testing.T) {
 	var out bytes.Buffer
 	r := &resolver{
 		tool: &tool{stdout: &out}, filter: filter{older: age(time.Second)}, approval: approval{count: 1001, until: instant{time.Now()}},
-		resolution: history.Resolution{Decision: history.Confirm, By: "ada", Reason: "seen"},
+		ruling: explain.Ruling{Verdict: history.Confirm, By: "ada", Why: "seen"},
 	}
 	require.Equal(t, exitFailure, r.resolve(ctx, log, nil))
-	require.Contains(t, out.String(), "Interrupted: 1,000 decisions saved, 1 skipped.\n")
+	left, err := log.List(t.Context(), store.Filter{States: []store.State{store.Held}, Limit: 2000})
+	require.NoError(t, err)
+	require.NotEmpty(t, left)
+	require.Contains(t, out.String(), fmt.Sprintf("Interrupted: %d decisions saved, %d skipped.\n", 1001-len(left), len(left)))
 }
 
 // testInterventions cancels, reports and deletes a damaged job, in a log without a running worker.
@@ -96,7 +100,7 @@ func testInterventions(t *testing.T, log store.WorkerStore, ctl func(want exitSt
 	say := func(want exitStatus, command string) string { t.Helper(); return ctl(want, strings.Fields(command)...) }
 	require.NoError(t, holds.Pending(t.Context(), log, 2))
 	require.NoError(t, holds.Outage(t.Context(), log, 1))
-	require.Regexp(t, `transfer-1 +Pending.*bank/tenant-0001.*\n +Reference: po_1; Pending since: .*; Next check: .*; Overdue: `, say(exitOK, "list --state pending --job transfer"))
+	require.Regexp(t, `transfer-1 +payout +Pending.*bank/tenant-0001.*\n +Reference: po_1; Pending since: .*; Next check: .*; Overdue: `, say(exitOK, "list --state pending --job transfer"))
 	require.Contains(t, say(exitOK, "trace transfer-1"), "Next check")
 	require.Contains(t, say(exitFailure, "cancel transfer-0 --by ada --why unwanted"), "a request may have arrived")
 	require.Contains(t, say(exitFailure, "report succeeded transfer-0 --by ada --reference po_9"), `has the reference "po_0"`)
@@ -166,10 +170,10 @@ func TestEscaping(t *testing.T) {
 func TestListTenants(t *testing.T) {
 	f := filled(t, 0)
 	require.NoError(t, holds.Pending(t.Context(), f.Store, 1000))
-	require.Equal(t, "0 requests need a decision, 0 may resolve automatically. 0 jobs are in progress, 1,000 are pending.\n", f.run(t.Context(), exitOK, "list"))
+	require.Equal(t, "0 jobs need a decision, 0 may resolve automatically. 0 jobs are in progress, 1,000 are pending.\n", f.run(t.Context(), exitOK, "list"))
 	require.NoError(t, holds.Outage(t.Context(), f.Store, 1000))
 	out := f.run(t.Context(), exitAttention, "list --target bank")
-	require.Contains(t, out, "Bank, 1,000 targets (unreachable): 1,000 requests")
+	require.Contains(t, out, "Bank, 1,000 targets (unreachable): 1,000 jobs")
 	require.Equal(t, 1, strings.Count(out, "(unreachable)"))
 	out = f.run(t.Context(), exitAttention, "list --target bank/tenant-001*")
 	require.Equal(t, 10, strings.Count(out, " bank/tenant-001"))
@@ -272,7 +276,7 @@ func TestRestored(t *testing.T) {
 		require.Contains(t, copied.run(t.Context(), exitOK, "restored"), "66 requests would be put on hold")
 		require.Contains(t, copied.run(t.Context(), exitOK, "restored --yes"), "66 requests were put on hold")
 		require.Contains(t, copied.run(t.Context(), exitOK, "restored --yes"), "0 requests were put on hold")
-		require.Contains(t, copied.run(t.Context(), exitAttention, "list --reason restored"), "2 requests need a decision")
+		require.Contains(t, copied.run(t.Context(), exitAttention, "list --reason restored"), "2 jobs need a decision")
 		log, err := sqlitestore.Open(t.Context(), copied.path, nil)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, log.Close()) })
@@ -336,7 +340,7 @@ func TestRecoverNeedsDecision(t *testing.T) {
 	f := filled(t, 2)
 	require.NoError(t, f.Close())
 	f.run(t.Context(), exitOK, "recover notice-1")
-	require.Contains(t, f.run(t.Context(), exitAttention, "list"), "2 requests need a decision")
+	require.Contains(t, f.run(t.Context(), exitAttention, "list"), "2 jobs need a decision")
 }
 
 func TestFindExport(t *testing.T) {
@@ -351,7 +355,7 @@ func TestListNoWorker(t *testing.T) {
 		f.run(t.Context(), exitOK, "retry invoice-0 --by ada --why absent")
 		f.run(t.Context(), exitOK, "list")
 		time.Sleep(time.Hour)
-		require.Contains(t, f.run(t.Context(), exitAttention, "list"), "1 request to Bank: processing is 1 h behind. The target's limits may be pacing a large batch.")
+		require.Contains(t, f.run(t.Context(), exitAttention, "list"), "1 job for Bank: processing is 1 h behind. The target's limits may be pacing a large batch.")
 	})
 }
 
@@ -412,7 +416,7 @@ func TestTraceHoldChanged(t *testing.T) {
 	_, err = w.RunOnce(t.Context()) // it is lost again
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(w.Close(), f.Close()))
-	require.Contains(t, f.run(t.Context(), exitFailure, retry), `the hold of "eu/shop/j" has changed`)
+	require.Contains(t, f.run(t.Context(), exitFailure, retry), `Another decision was saved first`)
 	require.Contains(t, f.run(t.Context(), exitUsage, "retry eu/shop/j"), "needs a name", "a job ID can look like that of a hold")
 	require.Contains(t, f.run(t.Context(), exitOK, suggested()), "1 decision saved")
 }

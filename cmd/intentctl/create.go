@@ -52,6 +52,6 @@ so if it replaces a log that was lost, redelivered requests are sent again.`,
 	cmd.Flags().Var(&retention, "retention", "delete jobs this long after they have ended, such as 30d (default: keep them)")
 	cmd.Flags().BoolVar(&opts.SQLTables, "sql-tables", false, "also maintain the tables jobs and events_by_id, for Flink SQL")
 	cmd.Flags().BoolVar(&opts.Lake, "lake", false, "let the cluster copy the log to its lakehouse; needs a single bucket")
-	cmd.Flags().BoolVar(&readRemote, "read-remote", false, "let the servers keep old segments only in remote storage, as ?remote=DIR in the address does; every program must then set Options.ReadRemote")
+	cmd.Flags().BoolVar(&readRemote, "read-remote", false, "let the servers keep old segments only in remote storage, as ?remote=DIR in the address does; every program must then be able to read that storage")
 	return cmd
 }

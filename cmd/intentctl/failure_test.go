@@ -64,7 +64,7 @@ func TestDecideByFailure(t *testing.T) {
 	f := filled(t, 0)
 	ctx := t.Context()
 	require.NoError(t, outage.Emails(ctx, f.Store, 60))
-	require.Contains(t, f.run(ctx, exitAttention, "list --failure 503"), "Showing 50 of 55.")
+	require.Contains(t, f.run(ctx, exitAttention, "list --failure 503"), "Showing 50 of 55 requests.")
 
 	for _, command := range []string{"retry", "confirm", "reject"} {
 		require.Regexp(t, `--failure 503 +55, such as welcome-000\n +--failure disconnected +5, such as welcome-055\n`, f.run(ctx, exitOK, command+" --target mail"))

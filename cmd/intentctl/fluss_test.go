@@ -72,9 +72,9 @@ func TestFluss(t *testing.T) {
 	}
 	before := events()
 	appends := fake.Count(wire.API_PRODUCE_LOG)
-	require.Contains(t, ctl(exitAttention, "list"), "1 request needs a decision")
+	require.Contains(t, ctl(exitAttention, "list"), "1 job needs a decision")
 	require.Contains(t, ctl(exitOK, "trace", "one"), "Bank gave no clear response")
-	require.Contains(t, ctl(exitOK, "find", "one"), "1 job found")
+	require.Contains(t, ctl(exitOK, "find", "one"), "1 request found")
 	require.Contains(t, ctl(exitOK, "find", "one", "--csv"), "response lost")
 	require.Contains(t, ctl(exitUsage, "list", "--target", "bnak"), "unknown target")
 	require.Equal(t, appends, fake.Count(wire.API_PRODUCE_LOG), "these need no right to write")
@@ -260,7 +260,7 @@ func TestFlussAccessControl(t *testing.T) {
 	confirm := []string{"confirm", "lost", "--by", "ada", "--why", "on the statement"}
 	require.Contains(t, runAt(t, as("reader"), exitAttention, "list"), "lost")
 	require.Contains(t, runAt(t, as("reader"), exitOK, "trace", "kept"), "kept: Done")
-	require.Contains(t, runAt(t, as("reader"), exitOK, "find", "kept"), "1 job found")
+	require.Contains(t, runAt(t, as("reader"), exitOK, "find", "kept"), "1 request found")
 	require.Contains(t, runAt(t, as("reader"), exitFailure, confirm...), "AUTHORIZATION")
 	require.Contains(t, runAt(t, as("reader"), exitFailure, "verify"), "needs the WRITE permission")
 	st, err = open("reader")

@@ -5,13 +5,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/store"
 )
 
 func giveUpCommand(t *tool) *cobra.Command {
-	var who signature
+	ruling := explain.Ruling{Verdict: explain.GiveUp}
 	cmd := &cobra.Command{
 		Use:   "give-up JOB",
 		Args:  cobra.ExactArgs(1),
@@ -25,26 +24,33 @@ If the job has an open action, cancel it or resolve its hold first.
 To see which jobs are waiting for their code to run, use "intentctl list --state waiting".`,
 		Example: `  intentctl give-up agent-run-17 --by ada --why "it fails at the same step every time"`,
 		RunE: t.run(func(ctx context.Context, args []string) error {
-			if err := who.check(); err != nil {
+			ruling, err := cleanRuling(ruling)
+			if err != nil {
 				return err
 			}
-			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error {
-				timeline, err := findJob(ctx, log, args[0])
-				if err != nil {
-					return err
-				}
-				if timeline.Err != nil {
-					return withNextStep(timeline.Err, timeline)
-				}
-
-				if err := engine.New(log, engine.Options{}).GiveUp(ctx, args[0], who.by, who.why); err != nil {
-					return explainRefusal(ctx, log, args[0], err)
-				}
-				t.printf("%s: %s\n", args[0], explain.GivenUp)
-				return nil
-			})
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error { return giveUp(ctx, t, log, ruling, args) })
 		}),
 	}
-	who.register(cmd)
+	registerSignature(cmd, &ruling)
 	return cmd
+}
+
+func giveUp(ctx context.Context, t *tool, log store.WorkerStore, r explain.Ruling, args []string) error {
+	job, id, err := findAction(ctx, log, args)
+	if err != nil {
+		return err
+	}
+	if id != job.ID {
+		return usageErrorf("%q is an action: name its job, %q", id, job.ID)
+	}
+
+	s := &explain.Selection{Ruling: r}
+	if err := addName(t, s, id, explain.Name{Job: job}, true); err != nil {
+		return err
+	}
+	if tally := apply(ctx, t, log, s); !tally.Complete() {
+		return printTally(ctx, t, tally)
+	}
+	t.printf("%s: %s\n", id, explain.GivenUp)
+	return nil
 }

@@ -148,11 +148,22 @@ files work as they do with psql.
 	return root
 }
 
-// run adapts fn for use as the RunE of a command.
+// run adapts fn for use as the RunE of a command. It trims the arguments, which often come from a
+// file or a spreadsheet by way of xargs, and drops those of empty lines.
 func (t *tool) run(fn func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
+		var trimmed []string
+		for _, arg := range args {
+			if arg := explain.Trim(arg); arg != "" {
+				trimmed = append(trimmed, arg)
+			}
+		}
+		if err := cmd.ValidateArgs(trimmed); err != nil {
+			return err
+		}
+
 		t.started = true
-		return fn(cmd.Context(), args)
+		return fn(cmd.Context(), trimmed)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestScripts(t *testing.T) {
 		Dir: "testdata",
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			// backdate makes the events in intents.db two minutes older.
-			"backdate": func(ts *testscript.TestScript, _ bool, _ []string) { ts.Check(backdate(ts.MkAbs(os.Getenv("INTENTLOG_LOG")))) },
+			"backdate": func(ts *testscript.TestScript, _ bool, _ []string) { ts.Check(backdate(ts.MkAbs("intents.db"))) },
 			// until-state JOB PATTERN waits until the job's trace begins with a state that matches.
 			"until-state": func(ts *testscript.TestScript, _ bool, args []string) {
 				for range 1200 {
@@ -83,7 +83,7 @@ func pay(ctx context.Context, invoices []string) error {
 		panic(http.ErrAbortHandler) // lose the response
 	}))
 	defer bank.Close()
-	st, err := sqlitestore.Open(ctx, "intents.db", nil)
+	st, err := sqlitestore.Open(ctx, os.Getenv("INTENTLOG_LOG"), nil)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func TestThroughPooler(t *testing.T) {
 	defer st.Close()
 	require.NoError(t, outage.Emails(ctx, st, 3))
 
-	require.Contains(t, runAt(t, url, exitAttention, "list"), "3 requests need a decision")
+	require.Contains(t, runAt(t, url, exitAttention, "list"), "3 jobs need a decision")
 	runAt(t, url, exitOK, "trace", "welcome-000")
 	runAt(t, url, exitOK, "confirm", "welcome-000", "--by", "ada", "--why", "it has arrived")
 	require.Contains(t, runAt(t, url, exitOK, "find", "--decided", "1h"), "welcome-000")
@@ -128,7 +128,7 @@ func TestPostgres(t *testing.T) {
 		return text
 	}
 	before := all()
-	require.Contains(t, ctl(exitAttention, "list"), "3 requests need a decision")
+	require.Contains(t, ctl(exitAttention, "list"), "3 jobs need a decision")
 	ctl(exitOK, "trace", "one")
 	ctl(exitOK, "verify")
 	require.Contains(t, ctl(exitOK, "recover", "--target", "bank"), "Nothing was done")

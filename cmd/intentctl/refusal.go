@@ -9,6 +9,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -27,9 +28,9 @@ func nextStep(t *explain.Timeline) string {
 	case slices.Contains(t.Cancelable(), a):
 		return fmt.Sprintf("action %q hasn't reached its service; wait for it to be sent, or use intentctl cancel %s", a.ID, a.ID)
 	case t.State() == explain.OnHold:
-		commands := "intentctl confirm " + a.ID
+		commands := "intentctl confirm " + a.HoldID
 		if explain.CaseOf(t).Allows(history.Reject) {
-			commands += " or intentctl reject " + a.ID
+			commands += " or intentctl reject " + a.HoldID
 		}
 		return fmt.Sprintf("action %q is on hold; check with the service, then use %s", a.ID, commands)
 	case t.State() == explain.Pending:
@@ -50,39 +51,60 @@ func withNextStep(err error, t *explain.Timeline) error {
 	return err
 }
 
-// explainRefusal adds the job's [nextStep] to err if a command failed because of the job's state.
-// Other errors, such as a failed write, are returned unchanged, since the same command may work.
-func explainRefusal(ctx context.Context, log store.WorkerStore, job string, err error) error {
-	t, findErr := explain.Find(ctx, log, job)
-	if findErr != nil {
-		return err
-	}
-
-	isRefusal := errors.Is(err, store.ErrJobOpen) || errors.Is(err, intentlog.ErrTooLate) || (errors.Is(err, errNoAction) && t.CanGiveUp())
+// tooLateError returns the error for an action that can't be canceled. actions is how many the
+// command would have canceled.
+func tooLateError(t *explain.Timeline, action string, actions int) error {
+	err := fmt.Errorf("action %q: %w", action, intentlog.ErrTooLate)
 	switch {
-	case !isRefusal:
-		return err
-	case errors.Is(err, intentlog.ErrTooLate) && nextStep(t) == "":
+	case actions > 1:
+		err = fmt.Errorf("%w: to cancel another action of the job, name it: intentctl cancel JOB ACTION", err)
+	case nextStep(t) == "":
 		return fmt.Errorf("%w\nthe job has ended, so its effect can only be undone at the service", err)
 	}
 	return withNextStep(err, t)
 }
 
-// errRepeated is matched by the errors of [repeatedError].
-var errRepeated = errors.New("not applied again")
-
-// repeatedError refuses a command that repeats a decision about the job or action with the given
-// name. It doesn't advise a hold ID, because trace doesn't print one for every decision.
-func repeatedError(name, job string, r history.Resolution, saved *explain.Decision) error {
-	return fmt.Errorf("%q: this decision was %s, and is %w. %s\n"+
-		"see what is open now with intentctl trace %s; to decide that in the same way, use another --why", name, saved.AlreadySaved(r), errRepeated, saved, job)
-}
-
 // findJob is like [explain.Find], but says how to search if the job isn't found.
 func findJob(ctx context.Context, log store.WorkerStore, id string) (*explain.Timeline, error) {
 	t, err := explain.Find(ctx, log, id)
+	return t, withSearchAdvice(err)
+}
+
+func withSearchAdvice(err error) error {
 	if errors.Is(err, explain.ErrNoJob) {
-		return nil, fmt.Errorf("%w: to search for part of an ID, use intentctl find", err)
+		return fmt.Errorf("%w: to search for part of an ID, use intentctl find", err)
 	}
-	return t, err
+	return err
+}
+
+// findAction reads the job of the arguments JOB [ACTION], of which JOB may also be an action ID. It
+// returns the ID of the action that they name, or else that of the job.
+func findAction(ctx context.Context, log store.WorkerStore, args []string) (t *explain.Timeline, id string, err error) {
+	t, err = findJob(ctx, log, args[0])
+	switch {
+	case err != nil:
+		return nil, "", err
+	case t.Err != nil:
+		return nil, "", withNextStep(t.Err, t)
+	case len(args) == 1 && t.ID != args[0] && t.Job.Action(args[0]) != nil:
+		return t, args[0], nil
+	case len(args) == 1:
+		return t, t.ID, nil
+	}
+
+	id = ids.Action(t.ID, args[1])
+	if t.Job.Action(id) == nil {
+		return nil, "", withNextStep(fmt.Errorf("action not found: %.300q; intentctl trace %s lists the job's actions", id, t.ID), t)
+	}
+	return t, id, nil
+}
+
+// printAction prints the current state of an action.
+func printAction(ctx context.Context, t *tool, log store.WorkerStore, id string) error {
+	job, _ := ids.Split(id)
+	timeline, err := explain.Find(ctx, log, job)
+	if err == nil && timeline.Job.Action(id) != nil {
+		t.printf("%s: %s\n", id, explain.StateOf(timeline.Job.Action(id)))
+	}
+	return err
 }

@@ -31,11 +31,11 @@ func TestRefusalsNameCommandThatWorks(t *testing.T) {
 		named   string // matches the command in each refusal
 		flags   string
 	}{
-		{"invoice-0", []string{"cancel", "give-up"}, `confirm invoice-0/\w+`, by},
+		{"invoice-0", []string{"cancel", "give-up"}, `confirm invoice-0/\S+`, by},
 		{"transfer-0", []string{"cancel", "give-up", "confirm", "reject", "retry"}, `report succeeded\|failed transfer-0/\w+`, " --by ada"},
 		{"queued", []string{"give-up", "confirm", "reject", "retry"}, `cancel queued/pay`, by},
-		{"disputed", []string{"cancel", "retry"}, `reject disputed/\w+`, by},
-		{"twice", []string{"cancel", "reject", "retry"}, `confirm twice/\w+`, by},
+		{"disputed", []string{"cancel", "retry"}, `reject disputed/\S+`, by},
+		{"twice", []string{"cancel", "reject", "retry"}, `confirm twice/\S+`, by},
 		{"damaged", []string{"cancel", "give-up", "confirm", "reject", "retry"}, `delete damaged --damaged`, " --yes"},
 	} {
 		named := regexp.MustCompile("intentctl (" + tt.named + ")")

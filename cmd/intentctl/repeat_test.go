@@ -12,7 +12,13 @@ import (
 	"github.com/intentlog/intentlog/receipt"
 )
 
-// These tests run a command again from the shell's history.
+// These tests run a command again from the shell's history, or after a colleague has decided.
+
+// holdOf returns the ID that trace prints for a job's hold.
+func (f file) holdOf(job string) string {
+	f.t.Helper()
+	return regexp.MustCompile(`, hold (\S+)`).FindStringSubmatch(f.run(f.t.Context(), exitOK, "trace "+job))[1]
+}
 
 func TestRepeatedDecisionByName(t *testing.T) {
 	for _, command := range []string{"confirm order-0", "reject order-0", "retry order-0", "retry order-0/mail"} {
@@ -20,78 +26,70 @@ func TestRepeatedDecisionByName(t *testing.T) {
 			orders := m.enqueue("order", 1, "mail")
 			m.enqueueAs("second", orders...)
 			m.send(receipt.ReasonTransport, orders...)
-			m.run(t.Context(), exitOK, command+" --by ada --why statement")
+			m.run(t.Context(), exitOK, command+" --by ada --why statment")
 			m.send(receipt.ReasonTransport, orders...)
 
 			before := m.run(t.Context(), exitOK, "trace order-0 --json")
-			out := m.run(t.Context(), exitFailure, command+" --by ada --why statement")
-			require.Regexp(t, `already saved.* by ada, .*“statement”\n.*intentctl trace order-0;.*another --why`, out)
+			for _, signature := range []string{" --by ada --why statment", " --by ada --why statement", " --by bob --why asked"} {
+				out := m.run(t.Context(), exitFailure, command+signature)
+				require.Regexp(t, `already has a saved decision.*“mail”: .* by ada, .*“statment”\n.*hold's ID from intentctl trace order-0`, out)
+			}
 			require.Equal(t, before, m.run(t.Context(), exitOK, "trace order-0 --json"))
 
-			m.run(t.Context(), exitOK, command+" --by ada --why asked")
+			verdict, _, _ := strings.Cut(command, " ")
+			require.Contains(t, m.run(t.Context(), exitOK, verdict+" "+m.holdOf("order-0")+" --by ada --why statment"), "1 decision saved")
 		})
 	}
 }
 
-// The command is no longer the job's last one.
-func TestRepeatedDecisionAfterAnother(t *testing.T) {
-	const command = "retry order-0 --by ada --why statement"
-	for _, another := range []string{"retry order-0 --by bob --why urgent", "confirm order-0 --by ada --why found"} {
-		withMailer(t, func(t *testing.T, m *mailer) {
-			orders := m.enqueue("order", 1, "mail")
-			m.enqueueAs("second", orders...)
-			for _, c := range []string{command, another} {
-				m.send(receipt.ReasonTransport, orders...)
-				m.run(t.Context(), exitOK, c)
-			}
-
-			m.send(receipt.ReasonTransport, orders...)
-			require.Regexp(t, "already saved.*Retry allowed by ada", m.run(t.Context(), exitFailure, command))
-			m.run(t.Context(), exitOK, command+"s")
-		})
-	}
-}
-
-func TestRepeatedDecisionInLatin1(t *testing.T) {
+func TestRepeatedDecisionByHoldID(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 1, "mail")
-		for _, want := range []exitStatus{exitOK, exitFailure} {
-			m.send(receipt.ReasonTransport, orders...)
-			require.Contains(t, m.run(t.Context(), want, "retry order-0 --by ada --why gr\xfc\xdfe"), "saved")
+		m.enqueueAs("second", orders...)
+		m.send(receipt.ReasonTransport, orders...)
+		hold := m.holdOf("order-0")
+		m.run(t.Context(), exitOK, "confirm "+hold+" --by ada --why gr\xfc\xdfe")
+		m.send(receipt.ReasonTransport, orders...)
+
+		before := m.run(t.Context(), exitOK, "trace order-0 --json")
+		require.Contains(t, m.run(t.Context(), exitOK, "confirm "+hold+" --by ada --why corrected"), "This decision was already saved. “mail”: Marked as done by ada")
+		require.Contains(t, m.run(t.Context(), exitFailure, "confirm "+hold+" --by ada --why x --reference tx_7"), "not with the ID that you typed")
+		for _, other := range []string{"confirm " + hold + " --by bob", "reject " + hold + " --by ada"} {
+			require.Contains(t, m.run(t.Context(), exitFailure, other+" --why x"), "Another decision was saved first. “mail”: Marked as done by ada")
 		}
+		require.Equal(t, before, m.run(t.Context(), exitOK, "trace order-0 --json"))
 	})
 }
 
-func TestSameWordsForAnotherHold(t *testing.T) {
+// A decision under one name doesn't burden the others.
+func TestBareNameAfterOtherDecisions(t *testing.T) {
 	const signature = " --by ada --why statement"
 	withMailer(t, func(t *testing.T, m *mailer) {
-		orders := m.enqueue("order", 4, "mail")
+		orders := m.enqueue("order", 2, "mail")
 		m.enqueueAs("second", orders...)
 		m.send(receipt.ReasonTransport, orders...)
-		m.run(t.Context(), exitOK, "confirm order-0 order-1 order-2"+signature)
+		m.run(t.Context(), exitOK, "confirm order-0"+signature)
 		m.send(receipt.ReasonTransport, orders...)
 
-		// A forgotten reference belongs to the first request. One refusal stops the whole command.
-		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-0 --reference tx_7"+signature), "not with the ID that you typed")
-		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-3 order-0"+signature), "remove each one that you don't mean to decide again")
-
-		hold := regexp.MustCompile(`intentctl confirm (\S+)`).FindStringSubmatch(m.run(t.Context(), exitOK, "trace order-0"))[1]
-		m.run(t.Context(), exitOK, "confirm "+hold+signature)
-		m.run(t.Context(), exitOK, "confirm order-1/second"+signature)
-		m.run(t.Context(), exitOK, "confirm order-2 --by bob --why statement")
-		m.run(t.Context(), exitOK, "confirm order-3"+signature)
+		require.Contains(t, m.run(t.Context(), exitFailure, "confirm order-1 order-0"+signature), "this run saved nothing")
+		m.run(t.Context(), exitOK, "confirm order-0/second"+signature)
+		m.run(t.Context(), exitOK, "cancel order-1 second"+signature)
+		m.run(t.Context(), exitOK, "confirm order-1"+signature)
 	})
 }
 
 // The first run was killed before it had saved its last decision.
 func TestRepeatedCommandAfterKill(t *testing.T) {
-	retry := func(jobs []string) string { return "retry " + strings.Join(jobs, " ") + " --by ada --why statement" }
+	retry := func(names []string) string { return "retry " + strings.Join(names, " ") + " --by ada --why statement" }
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 9, "mail")
-		saved := orders[:8]
+		saved := orders[:7]
 		m.send(receipt.ReasonTransport, orders...)
+		holds := []string{m.holdOf("order-0"), m.holdOf("order-7")}
 		m.run(t.Context(), exitOK, retry(saved))
 		m.send(receipt.ReasonTransport, saved...)
+
+		require.Contains(t, m.run(t.Context(), exitOK, retry(holds)), "1 decision saved, 1 already saved.")
 
 		advice := regexp.MustCompile(`intentctl (find .*) lists`).FindStringSubmatch(m.run(t.Context(), exitFailure, retry(orders)))
 		require.NotNil(t, advice)
@@ -106,15 +104,13 @@ func TestRepeatedCancel(t *testing.T) {
 	withMailer(t, func(t *testing.T, m *mailer) {
 		orders := m.enqueue("order", 1, "mail")
 		m.enqueueAs("second", orders...)
-
-		// The first try got only as far as the last action.
-		m.run(t.Context(), exitOK, "cancel order-0/second --by ada --why withdrawn")
-		require.Equal(t, "order-0/mail: Canceled\n", m.run(t.Context(), exitOK, cancel))
-		m.run(t.Context(), exitOK, cancel)
+		require.Equal(t, "order-0/second: Canceled\norder-0/mail: Canceled\n", m.run(t.Context(), exitOK, cancel))
+		require.Contains(t, m.run(t.Context(), exitOK, cancel), "This decision was already saved.")
+		require.Contains(t, m.run(t.Context(), exitOK, "cancel order-0 mail --by bob --why late"), "Canceled by ada")
 
 		m.enqueueAs("refund", orders...)
-		require.Contains(t, m.run(t.Context(), exitFailure, cancel), "already saved")
-		require.Equal(t, "order-0/refund: Canceled\n", m.run(t.Context(), exitOK, "cancel order-0 --by ada --why unwanted"))
+		require.Contains(t, m.run(t.Context(), exitFailure, cancel+"!"), "name each action")
+		require.Equal(t, "order-0/refund: Canceled\n", m.run(t.Context(), exitOK, "cancel order-0 refund --by ada --why withdrawn"))
 	})
 }
 
@@ -131,7 +127,8 @@ func TestRepeatedBulkDecisionAfterRestore(t *testing.T) {
 				approved := command + goAhead(m.run(t.Context(), exitOK, command))
 				time.Sleep(time.Second)
 				require.Contains(t, m.run(t.Context(), exitOK, approved), "2 decisions saved")
-				require.Contains(t, m.run(t.Context(), exitFailure, approved), "may be saved already")
+				require.Contains(t, m.run(t.Context(), exitOK, approved), "0 decisions saved, 2 already saved")
+				require.Contains(t, m.run(t.Context(), exitFailure, strings.Replace(approved, "ada", "bob", 1)), "Another decision was saved first for 2 requests.")
 			}
 		})
 	}

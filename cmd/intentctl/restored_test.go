@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http/httptest"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -31,10 +32,10 @@ import (
 // only the charge is restored, and an operator follows the runbook before any worker starts.
 func TestRestoreRunbook(t *testing.T) {
 	for state, command := range map[string]string{
-		"enqueued":  "confirm order/charge",
-		"in_flight": "confirm order/charge",
-		"released":  "confirm order/charge",
-		"held":      "confirm order/charge",
+		"enqueued":  `confirm order/\S+`,
+		"in_flight": `confirm order/\S+`,
+		"released":  `confirm order/\S+`,
+		"held":      `confirm order/\S+`,
 		"pending":   "report succeeded order/charge",
 		"confirmed": "",
 	} {
@@ -52,10 +53,12 @@ func TestRestoreRunbook(t *testing.T) {
 					refused = append(refused, "confirm order"+by, "reject order"+by)
 					flags = " --by ada"
 				}
+				var advice []string
 				for _, other := range refused {
-					require.Contains(t, strings.ReplaceAll(f.run(ctx, exitFailure, other), "|failed", ""), "intentctl "+command)
+					advice = regexp.MustCompile("intentctl (" + command + ")").FindStringSubmatch(strings.ReplaceAll(f.run(ctx, exitFailure, other), "|failed", ""))
+					require.NotNil(t, advice, other)
 				}
-				f.run(ctx, exitOK, command+flags)
+				f.run(ctx, exitOK, advice[1]+flags)
 			}
 			require.Contains(t, f.run(ctx, exitFailure, "confirm order"+by), "intentctl give-up order")
 			f.run(ctx, exitOK, "give-up order"+by)

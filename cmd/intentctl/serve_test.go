@@ -79,7 +79,7 @@ func TestServeBesideWorker(t *testing.T) {
 	browser := &http.Client{Jar: jar}
 	status, body := read(t, func() (*http.Response, error) { return browser.Get(address) })
 	require.Equal(t, http.StatusOK, status)
-	require.Contains(t, body, "1 request needs a decision")
+	require.Contains(t, body, "1 job needs a decision")
 	require.Contains(t, body, "Nordwind")
 
 	holds, err := w.Holds(t.Context())

@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +23,7 @@ func traceCommand(t *tool) *cobra.Command {
 		Use:     "trace JOB",
 		Args:    cobra.ExactArgs(1),
 		Short:   "Show what happened in a job, and what you can do about it",
-		Long:    "Show what happened in a job, and what you can do about it.\nYou can also pass an action ID from a log message or alert, such as invoice-20817/payout.",
+		Long:    "Show what happened in a job, and what you can do about it.\nYou can also pass an action ID from a log message or alert, such as invoice-20817/payout,\nor the text that your program has passed to intent.ID.",
 		Example: "  intentctl trace invoice-20817",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			return t.withLog(ctx, readOnly, func(log store.WorkerStore) error {
@@ -48,7 +46,8 @@ func traceCommand(t *tool) *cobra.Command {
 	return cmd
 }
 
-// printSituation prints the job's state, why it is on hold, and the commands that apply to it.
+// printSituation prints the state of the job and its actions, why it is on hold, and the commands
+// that apply to it.
 func printSituation(t *tool, timeline *explain.Timeline) {
 	t.printf("%s: %s\n", timeline.ID, timeline.State())
 	if summary := timeline.Summary(); summary != "" {
@@ -57,43 +56,61 @@ func printSituation(t *tool, timeline *explain.Timeline) {
 	for _, f := range timeline.Schedule() {
 		t.printf("  %s: %s\n", f.Name, f.Value)
 	}
-
-	c := explain.CaseOf(timeline)
-	if c != nil {
-		t.printf("\n%s\n", c.Title)
-		for _, line := range append(c.Known, c.Next) {
-			t.printf("  %s\n", line)
-		}
-	}
-	if c != nil && c.MayHaveArrived {
-		printClues(t, c)
-	}
-	printChoices(t, timeline, c)
-}
-
-// printChoices prints a command for each decision that is possible. c is nil if there is no hold.
-func printChoices(t *tool, timeline *explain.Timeline, c *explain.Case) {
-	if len(c.Choices())+len(timeline.Cancelable()) > 0 || timeline.CanGiveUp() {
-		t.printf("\nWhat you can decide\n")
+	if actions := timeline.Actions(); len(actions) > 1 {
+		t.printf("\n")
+		printRows(t, actions)
 	}
 
-	for _, choice := range c.Choices() {
-		t.printf("  intentctl %s %s --by YOU --why \"WHAT YOU SAW\"\n    %s. %s\n", choice.Value, c.ID, choice.Label, strings.TrimSpace(choice.Effect+" "+choice.Safe))
-		if choice.Value == history.Confirm && c.NoReject == "" { // a confirmed action keeps its reference
-			t.printf("    If %s shows an ID for it, add: --reference ID\n", c.Service)
-		}
-		if choice.Risk != "" {
-			t.printf("    This may create a duplicate. %s\n", choice.Risk)
-		}
-		t.printf("    %s\n", choice.IfWrong)
+	if timeline.Err != nil {
+		printCase(t, explain.CaseOf(timeline))
+	}
+	var choices []string
+	for _, hold := range timeline.Holds() {
+		c := explain.CaseOf(hold)
+		printCase(t, c)
+		choices = append(choices, choicesOf(c)...)
 	}
 
 	for _, a := range timeline.Cancelable() {
-		t.printf("  intentctl cancel %s --by YOU --why \"THE REASON\"\n    %s\n", a.ID, explain.CancelEffect)
+		choices = append(choices, "intentctl cancel "+a.ID+` --by YOU --why "THE REASON"`, "  "+explain.CancelEffect)
 	}
 	if timeline.CanGiveUp() {
-		t.printf("  intentctl give-up %s --by YOU --why \"THE REASON\"\n    %s\n", timeline.ID, explain.GiveUpEffect)
+		choices = append(choices, "intentctl give-up "+timeline.ID+` --by YOU --why "THE REASON"`, "  "+explain.GiveUpEffect)
 	}
+	if len(choices) > 0 {
+		t.printf("\nWhat you can decide\n")
+	}
+	for _, line := range choices {
+		t.printf("  %s\n", line)
+	}
+}
+
+func printCase(t *tool, c *explain.Case) {
+	t.printf("\n%s\n", c.Title)
+	if c.ID != "" {
+		t.printf("  Action %s, hold %s\n", c.Name, c.ID)
+	}
+	for _, line := range append(c.Known, c.Next) {
+		t.printf("  %s\n", line)
+	}
+	if c.MayHaveArrived && c.Clues.Any() {
+		printClues(t, c)
+	}
+}
+
+// choicesOf returns the command for each decision that a hold allows, with lines that explain it.
+func choicesOf(c *explain.Case) (lines []string) {
+	for _, choice := range c.Choices() {
+		lines = append(lines, "intentctl "+choice.Value+" "+c.ID+` --by YOU --why "WHAT YOU SAW"`, "  "+choice.Label+". "+strings.TrimSpace(choice.Effect+" "+choice.Safe))
+		if choice.Value == history.Confirm && c.NoReject == "" { // a confirmed action keeps its reference
+			lines = append(lines, "  If "+c.Service+" shows an ID for it, add: --reference ID")
+		}
+		if choice.Risk != "" {
+			lines = append(lines, "  "+choice.RiskTitle()+" "+choice.Risk)
+		}
+		lines = append(lines, "  "+choice.IfWrong)
+	}
+	return lines
 }
 
 // printClues prints the details that help an operator find the request in the service's records.
@@ -102,10 +119,8 @@ func printClues(t *tool, c *explain.Case) {
 	if where := c.Clues.Words + c.Clues.Link; where != "" {
 		t.printf("  %s\n", where)
 	}
-	if !t.hide {
-		for _, f := range c.Clues.Fields {
-			t.printf("  %s: %s\n", f.Name, f.Value)
-		}
+	for _, f := range c.Clues.Fields {
+		t.printf("  %s: %s\n", f.Name, f.Value)
 	}
 	if c.Clues.Key != "" {
 		t.printf("  ID in the %s: %s\n    %s\n", c.Clues.In, c.Clues.Key, c.Clues.Caution)
@@ -117,6 +132,9 @@ func printSteps(t *tool, timeline *explain.Timeline) {
 	t.printf("\nWhat happened (UTC)\n")
 	for _, step := range explain.StepsOf(timeline) {
 		text := step.Text
+		if step.Action != "" {
+			text = step.Action + ": " + text
+		}
 		if step.Worker != "" {
 			text += " (worker: " + step.Worker + ")"
 		}
@@ -145,18 +163,15 @@ func printSteps(t *tool, timeline *explain.Timeline) {
 			details = append(details, explain.Line(string(body), maxBody), explain.Line(string(step.Output), maxBody))
 		}
 
-		t.printf("  %s  %s\n", step.At.Format("2006-01-02 15:04:05.000"), text)
-		for _, line := range details {
+		lines := strings.Split(text, "\n") // A reason can have several.
+		t.printf("  %s  %s\n", step.At.Format("2006-01-02 15:04:05.000"), lines[0])
+		for _, line := range append(lines[1:], details...) {
 			if line != "" {
 				t.printf("%27s%s\n", "", line)
 			}
 		}
 	}
 }
-
-// invisible matches characters that encoding/json doesn't escape, but that can move a terminal's
-// cursor or change the direction of text.
-var invisible = regexp.MustCompile(`[^\pL\pM\pN\pP\pS\p{Zs}\n]`)
 
 // printEvents prints every event as recorded, except for credentials in URLs.
 func printEvents(t *tool, timeline *explain.Timeline) error {
@@ -176,11 +191,6 @@ func printEvents(t *tool, timeline *explain.Timeline) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(t.stdout, invisible.ReplaceAllStringFunc(string(text), func(char string) (escaped string) {
-		for _, unit := range utf16.Encode([]rune(char)) {
-			escaped += fmt.Sprintf(`\u%04x`, unit)
-		}
-		return escaped
-	}))
+	_, err = fmt.Fprintln(t.stdout, explain.EscapeInvisible(string(text)))
 	return err
 }

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/intent"
@@ -359,7 +358,7 @@ func Clip(s string) string {
 	const most = 256
 	var out []byte
 	for _, c := range s {
-		if !unicode.IsPrint(c) || c == utf8.RuneError {
+		if !history.IsPrintable(c) || c == utf8.RuneError {
 			c = '?'
 		}
 		if len(out)+utf8.RuneLen(c) > most {

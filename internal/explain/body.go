@@ -5,7 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
+	"maps"
 	"math"
+	"mime"
+	"mime/multipart"
+	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -34,11 +39,24 @@ const (
 	maxValue  = 300 // characters
 )
 
-// Fields returns the values in a request's body, in order, if the body is a JSON object or a form.
-// For any other body it returns nil.
+// Fields returns the values in a request's body, in order and fit for display, if the body is a JSON
+// object or a form. For any other body it returns nil.
 func Fields(in intent.Intent) []Field {
-	if httpbody.IsForm(in.Header.Get("Content-Type")) {
+	fields := rawFields(in)
+	for i, f := range fields {
+		fields[i] = Field{Line(f.Name, 80), Line(f.Value, maxValue)}
+	}
+	return fields
+}
+
+// rawFields is like [Fields], but leaves the values as they are.
+func rawFields(in intent.Intent) []Field {
+	contentType := in.Header.Get("Content-Type")
+	if httpbody.IsForm(contentType) {
 		return formFields(string(in.Payload))
+	}
+	if httpbody.MediaType(contentType) == "multipart/form-data" {
+		return multipartFields(contentType, in.Payload)
 	}
 	if !utf8.Valid(in.Payload) || !bytes.HasPrefix(bytes.TrimSpace(in.Payload), []byte("{")) || !json.Valid(in.Payload) {
 		return nil
@@ -58,8 +76,23 @@ func formFields(body string) (all []Field) {
 			return nil
 		}
 		if n != "" && len(all) < maxFields {
-			all = append(all, Field{Line(n, 80), Line(v, maxValue)})
+			all = append(all, Field{n, v})
 		}
+	}
+	return all
+}
+
+// multipartFields returns the fields of a multipart form. A file is represented by its name.
+func multipartFields(contentType string, body []byte) (all []Field) {
+	_, params, _ := mime.ParseMediaType(contentType) // Without a boundary, there are no parts.
+	parts := multipart.NewReader(bytes.NewReader(body), params["boundary"])
+	for len(all) < maxFields {
+		part, err := parts.NextPart()
+		if err != nil {
+			break
+		}
+		value, _ := io.ReadAll(part) // A part that is cut short is shown as far as it goes.
+		all = append(all, Field{part.FormName(), cmp.Or(part.FileName(), string(value))})
 	}
 	return all
 }
@@ -72,7 +105,7 @@ func appendJSONFields(fields []Field, dec *json.Decoder, name string) []Field {
 		return fields
 	}
 	if _, isNested := token.(json.Delim); !isNested {
-		return append(fields, Field{Line(name, 80), Line(fmt.Sprint(token), maxValue)})
+		return append(fields, Field{name, fmt.Sprint(token)})
 	}
 
 	if name != "" {
@@ -108,8 +141,25 @@ func (f Field) rank(words []string) int {
 	return len(words)
 }
 
-// partyOf returns the person or company that a request is about, or an empty string.
-func partyOf(fields []Field) string {
+// partyOf returns the person or company that a request is about, or an empty string. It looks at the
+// fields of the body, and then at headers such as To or X-Recipient.
+func partyOf(fields []Field, header http.Header) string {
+	if party := bestParty(fields); party != "" {
+		return party
+	}
+
+	var named []Field
+	for _, name := range slices.Sorted(maps.Keys(header)) {
+		named = append(named, Field{name[strings.LastIndexByte(name, '-')+1:], strings.Join(header[name], ", ")})
+		if strings.Contains(strings.ToLower(name), "recipient") {
+			named[len(named)-1].Name = "recipient"
+		}
+	}
+	// A header such as X-App-Name is about the sender.
+	return bestParty(slices.DeleteFunc(named, func(f Field) bool { return strings.EqualFold(f.Name, "name") }))
+}
+
+func bestParty(fields []Field) string {
 	best := Field{}
 	for _, f := range fields {
 		if f.Value != "" && f.rank(parties) < best.rank(parties) {
@@ -208,6 +258,10 @@ func titleOf(in intent.Intent, hide bool) string {
 		for _, f := range distinctive(Fields(in), 2) {
 			parts = append(parts, f.Name+" "+Line(f.Value, 60))
 		}
+	}
+
+	if party := partyOf(nil, in.Header); party != "" && len(parts) < 2 {
+		parts = append(parts, "to "+Line(party, 60))
 	}
 
 	switch {

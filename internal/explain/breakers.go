@@ -28,7 +28,7 @@ func openBreakers(ctx context.Context, log store.WorkerStore, q Query) ([]limit.
 	}
 
 	running := slices.DeleteFunc(workers, func(w store.Incarnation) bool { return w.Silent > staleHeartbeat })
-	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !q.matchesTarget(b.Target) && !b.Covers(q.Target) }), nil
+	return slices.DeleteFunc(limit.BreakersOf(running), func(b limit.Breaker) bool { return !matchesTarget(q.Target, b.Target) && !b.Covers(q.Target) }), nil
 }
 
 func hasBreaker(breakers []limit.Breaker, target string) bool {

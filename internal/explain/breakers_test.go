@@ -27,7 +27,7 @@ func reportBreaker(t *testing.T, log store.WorkerStore, worker, target, endpoint
 func warningsOf(t *testing.T, log store.WorkerStore, target string) []string {
 	o, err := explain.ReadOverview(t.Context(), log)
 	require.NoError(t, err)
-	all, err := o.Warnings(t.Context(), log, target)
+	all, err := o.Warnings(t.Context(), log, target, false)
 	require.NoError(t, err)
 	return all
 }

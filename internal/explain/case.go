@@ -17,6 +17,7 @@ import (
 // Case describes a hold: everything that an operator needs to know in order to resolve it.
 type Case struct {
 	ID             string // the hold's ID; empty if no decision is possible
+	Name           string // of the action
 	Service        string // display name
 	Reason         receipt.Reason
 	Title          string   // what is wrong
@@ -46,13 +47,18 @@ func CaseOf(t *Timeline) *Case {
 	}
 
 	a := t.Subject()
-	c := &Case{Service: ServiceName(a.Target()), MayHaveArrived: a.MayHaveArrived(), Clues: cluesOf(a)}
+	c := &Case{Name: Plain(t.Name()), Service: ServiceName(a.Target()), MayHaveArrived: a.MayHaveArrived(), Clues: cluesOf(a)}
+	if t.HideMessages {
+		c.Clues.Fields = nil
+	}
 	if a.Contradiction != nil {
 		c.describeContradiction(t, a)
 		return c
 	}
 
-	c.ID = a.HoldID
+	if a == t.Job.Open() { // After a restore, the actions behind it are held too.
+		c.ID = a.HoldID
+	}
 	c.Reason = a.Hold.Reason
 	c.Since = time.UnixMilli(a.HeldMS)
 	c.Title, c.Next = describeHold(c.Reason, a.Target(), decide.AutoResolves(c.Reason, a.Hold.Manual))
@@ -234,12 +240,41 @@ func (c *Case) Choices() []Choice {
 		}}
 	}
 
-	all := Choices(c.Service, c.Safe, c.Risk, c.NoRetry == "")
 	if !c.MayHaveArrived {
-		all[0].Label = "It was done another way"
-		return all[:1]
+		return []Choice{DoneAnotherWay(c.Service)}
 	}
-	return all
+	return Choices(c.Service, c.Safe, c.Risk, c.NoRetry == "")
+}
+
+// NeverSent warns against confirming a request that can't have arrived.
+const NeverSent = "Marking a request as done keeps it from being sent, so do that only if it was done another way."
+
+// DoneAnotherWay returns the choice to confirm a request that can't have arrived.
+func DoneAnotherWay(service string) Choice {
+	choice := Choices(service, "", "", false)[0]
+	choice.Label = "It was done another way"
+	choice.Risk = NeverSent
+	return choice
+}
+
+// WarningLead introduces the warning of a verdict on n requests.
+func WarningLead(verdict string, n int) string {
+	if verdict == history.Retry {
+		return Requests(n) + " may take effect twice."
+	}
+	return Count(n, "request was", "requests were") + " never sent."
+}
+
+// WarningOf returns what could go wrong if a verdict is applied to a held action. It is empty if
+// only the operator's finding can be wrong.
+func WarningOf(t *Timeline, verdict string) string {
+	switch a := t.Subject(); {
+	case verdict == history.Retry:
+		return CaseOf(t).Risk
+	case verdict == history.Confirm && !a.MayHaveArrived() && a.Contradiction == nil:
+		return NeverSent
+	}
+	return ""
 }
 
 // Choice is a decision that is offered to an operator.
@@ -249,8 +284,16 @@ type Choice struct {
 	Button  string // text of the submit button
 	Effect  string // what happens next
 	Safe    string // why a retry can't take effect twice
-	Risk    string // how a retry could take effect twice
+	Risk    string // see [WarningOf]
 	IfWrong string // what to do if the finding turns out to be wrong
+}
+
+// RiskTitle introduces the choice's Risk.
+func (c Choice) RiskTitle() string {
+	if c.Value == history.Retry {
+		return "This may create a duplicate."
+	}
+	return "A request was never sent."
 }
 
 // Choices returns the decisions to offer for a request that may have arrived.
@@ -279,6 +322,9 @@ type Clues struct {
 	Caution string  // a warning to show with the key
 	Fields  []Field // the most distinctive values in the body
 }
+
+// Any reports whether there is a clue.
+func (c Clues) Any() bool { return c.Words+c.Link+c.Key != "" || len(c.Fields) > 0 }
 
 var passwordName = regexp.MustCompile(`(?i)pass(w|$)|pwd|secret|api.?key|access.?token`)
 

@@ -3,164 +3,161 @@ package explain
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
 
-// The decisions that withdraw work. Unlike those of package history, they resolve no hold.
+// The verdicts that resolve no hold. Those that do are in package history.
 const (
 	Cancel = "cancel"
 	GiveUp = "give-up"
+
+	// An operator has reported a result on the service's behalf.
+	reportSucceeded = "report succeeded"
+	reportFailed    = "report failed"
+	reportOther     = "report"
 )
 
-// Decision is an operator's resolution of a hold, or a [Cancel] or [GiveUp].
-type Decision struct {
-	history.Resolution
-	At     time.Time
-	action string
+// verbs says what each verdict has done.
+var verbs = map[string]string{
+	history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed", Cancel: "Canceled", GiveUp: "Given up",
+	reportSucceeded: "Reported as succeeded", reportFailed: "Reported as failed", reportOther: "Result reported",
+}
 
+// Decision is a [Ruling] that the log has saved, or an operator's report.
+type Decision struct {
+	Ruling
+	ID     string // of the event
+	Action string // empty if it is about the whole job
+	At     time.Time
+
+	// Message is what a report says in the service's words, so it counts as payload.
+	Message string
+
+	// These two are set only for a decision that was read from a [Timeline].
+	endsHold bool
 	// closesDuplicate reports that the hold was about a second effect. Closing such a hold is
 	// recorded as a confirmation, although the action was already confirmed.
 	closesDuplicate bool
 }
 
-// decisionOf returns the decision about a hold that r records. It returns nil for other events, and
-// for holds that were resolved automatically.
+// decisionOf returns the decision that r records, or nil unless r names an operator.
 func decisionOf(r *store.Record) *Decision {
-	if r.Type != store.HoldResolved {
+	var doc struct{ Decision, By, Reason, Message, Reference string }
+	if r.Type == store.ActionRequested || !strings.Contains(r.Detail, `"by":`) || history.Decode(r.Detail, &doc) != nil {
 		return nil
 	}
-	d := &Decision{At: time.UnixMilli(r.CommitMS).UTC(), action: r.ActionID}
-	if history.Decode(r.Detail, &d.Resolution) != nil || d.By == history.ByLookup || d.By == history.BySetting {
+	if doc.By == "" || doc.By == history.ByLookup || doc.By == history.BySetting {
+		return nil
+	}
+
+	d := &Decision{Ruling: Ruling{By: doc.By, Reference: doc.Reference}, ID: r.EventID, Action: r.ActionID, At: time.UnixMilli(r.CommitMS).UTC()}
+	switch {
+	case r.Type == store.HoldResolved:
+		d.Verdict = doc.Decision
+		d.Why = doc.Reason
+	case r.Type == store.Completed:
+		d.Verdict = GiveUp
+		d.Why = doc.Message
+	case r.Type == store.ActionRejected && doc.Reason == string(receipt.ReasonCanceled):
+		d.Verdict = Cancel
+		d.Why = doc.Message
+	case r.Type == store.ActionRejected:
+		d.Verdict = reportFailed
+		d.Message = doc.Message
+	case r.Type == store.ActionConfirmed:
+		d.Verdict = reportSucceeded
+	case r.Type == store.ActionPending, r.Type == store.HoldUnknown:
+		d.Verdict = reportOther
+		d.Message = doc.Message
+	default:
 		return nil
 	}
 	return d
 }
 
-// Decision returns the latest decision that an operator made about the subject's holds, or nil.
-func (t *Timeline) Decision() *Decision {
-	if t.decision != nil || t.Subject() == nil {
-		return t.decision
+// decisions returns the job's decisions, in order.
+func (t *Timeline) decisions() (all []*Decision) {
+	for i := range t.Records {
+		d := decisionOf(&t.Records[i])
+		if d == nil {
+			continue
+		}
+
+		var hold history.Hold
+		before := lastEvent(t.Records[:i], d.Action)
+		d.endsHold = before != nil && before.Type == store.HoldUnknown && history.Decode(before.Detail, &hold) == nil
+		d.closesDuplicate = d.Verdict == history.Confirm && hold.Reason == receipt.ReasonDuplicateEffect
+		all = append(all, d)
 	}
-	return t.lastDecision(func(d *Decision) bool { return d.action == t.Subject().ID })
+	return all
 }
 
-// SameDecision returns the decision about a hold that r would repeat, or nil. It searches the job
-// or the action with the given ID.
-func (t *Timeline) SameDecision(id string, r history.Resolution) *Decision {
-	return t.lastDecision(func(d *Decision) bool { return (id == t.ID || id == d.action) && d.SameAs(r) })
-}
-
-// decidedSince reports whether an operator has resolved any hold of the job after the given time.
-func (t *Timeline) decidedSince(seen time.Time) bool {
-	return t.lastDecision(func(d *Decision) bool { return d.At.After(seen) }) != nil
-}
-
-// lastDecision returns the latest matching decision about a hold, or nil.
-func (t *Timeline) lastDecision(matches func(*Decision) bool) *Decision {
-	for i := range slices.Backward(t.Records) {
-		if d := decisionOf(&t.Records[i]); d != nil && matches(d) {
-			return d.withHold(t.Records)
+// lastEvent returns the last of the records that is about an action, or nil.
+func lastEvent(records []store.Record, action string) *store.Record {
+	for i := range slices.Backward(records) {
+		if records[i].ActionID == action {
+			return &records[i]
 		}
 	}
 	return nil
 }
 
-// DecisionAfter returns the decision that an operator made about a hold, or about one that has
-// replaced it, or else the cancellation of its action. It returns nil if there is neither.
-func (t *Timeline) DecisionAfter(hold string) *Decision {
-	held := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.EventID == hold })
-	if held < 0 {
-		return nil
-	}
-
-	action := t.Records[held].ActionID
-	for i := held; i < len(t.Records); i++ {
-		if d := decisionOf(&t.Records[i]); d != nil && d.action == action {
-			return d.withHold(t.Records)
+// lastDecision returns the latest decision that matches, or nil.
+func (t *Timeline) lastDecision(matches func(*Decision) bool) *Decision {
+	for _, d := range slices.Backward(t.decided) {
+		if matches(d) {
+			return d
 		}
 	}
-	return Cancellation(t.Job.Action(action))
+	return nil
 }
 
-// Cancellation returns the decision that canceled an action, or nil. a may be nil. If the program
-// canceled the action, the decision may have no name.
-func Cancellation(a *history.Action) *Decision {
-	if a == nil || StateOf(a) != Canceled {
-		return nil
+// Decision returns the decision that a search has found, or else the latest one about the subject
+// or the whole job. It returns nil if there is none.
+func (t *Timeline) Decision() *Decision {
+	if t.decision != nil {
+		return t.decision
 	}
-	r := history.Resolution{Decision: Cancel, By: a.By, Reason: a.Hold.Message}
-	return &Decision{Resolution: r, At: time.UnixMilli(a.SettledMS).UTC(), action: a.ID}
+
+	own := t.lastDecision(func(d *Decision) bool { return t.Subject() != nil && d.Action == t.Subject().ID })
+	return cmp.Or(own, t.lastDecision(func(d *Decision) bool { return d.Action == "" }))
 }
 
-// GivingUp returns the decision that gave up the job, or nil. If the job's own code gave it up, the
-// decision has no name and no reason, because the code's error counts as payload.
-func (t *Timeline) GivingUp() *Decision {
-	end := t.Job.End
-	if !end.GivenUp {
-		return nil
-	}
-
-	d := &Decision{Resolution: history.Resolution{Decision: GiveUp, By: end.By}, At: t.finishedAt().UTC()}
-	if end.By != "" {
-		d.Reason = end.Message
-	}
-	return d
+// DecisionByID returns the decision that an event records, or nil.
+func (t *Timeline) DecisionByID(event string) *Decision {
+	return t.lastDecision(func(d *Decision) bool { return d.ID == event })
 }
 
-// SameAs reports whether r is the same decision, by the same operator and for the same reason.
-// d may be nil.
-//
-// The reference doesn't count. Someone who submits a decision again with a corrected reference
-// still means the request that they decided before.
-func (d *Decision) SameAs(r history.Resolution) bool {
-	// The log stores each byte that isn't UTF-8 as U+FFFD, and so does this conversion. Without it,
-	// a reason from a Latin-1 terminal would never match.
-	reason := string([]rune(r.Reason))
-	return d != nil && d.Decision == r.Decision && d.By == r.By && d.Reason == reason
-}
-
-// AlreadySaved returns the phrase that tells an operator that r repeats d. It mentions if r has a
-// reference that wasn't saved.
-func (d *Decision) AlreadySaved(r history.Resolution) string {
-	if r.Reference != "" && r.Reference != d.Reference {
-		return "already saved, but not with the ID that you typed"
+// verb says what the decision has done.
+func (d *Decision) verb() string {
+	if d.closesDuplicate {
+		return "Hold closed"
 	}
-	return "already saved"
-}
-
-// withHold returns a copy of d that takes into account the hold that it resolved, which is among
-// records. d may be nil.
-func (d *Decision) withHold(records []store.Record) *Decision {
-	if d == nil {
-		return nil
-	}
-
-	result := *d
-	if i := slices.IndexFunc(records, func(r store.Record) bool { return r.EventID == d.Hold }); i >= 0 {
-		var hold history.Hold
-		result.closesDuplicate = history.Decode(records[i].Detail, &hold) == nil && hold.Reason == receipt.ReasonDuplicateEffect
-	}
-	return &result
+	return verbs[d.Verdict]
 }
 
 // String says who decided what, when and why.
 func (d *Decision) String() string {
-	verb := map[string]string{
-		history.Confirm: "Marked as done", history.Reject: "Rejected", history.Retry: "Retry allowed", Cancel: "Canceled", GiveUp: "Given up",
-	}[d.Decision]
-	if d.closesDuplicate {
-		verb = "Hold closed"
-	}
-
-	text := verb + " by " + cmp.Or(Line(d.By, 100), "the program") + ", " + d.At.Format("2 January 15:04 UTC")
-	if d.Reason == "" {
+	text := d.verb() + " by " + Line(d.By, 100) + ", " + d.At.Format("2 January 15:04 UTC")
+	if d.Why == "" {
 		return text
 	}
-	return text + ": “" + Line(d.Reason, 200) + "”"
+	return text + ": “" + Line(oneLine(d.Why), 200) + "”"
+}
+
+// Named is like String, but begins with the action's name.
+func (d *Decision) Named() string {
+	if d.Action == "" {
+		return d.String()
+	}
+	_, name := ids.Split(d.Action)
+	return "“" + Plain(name) + "”: " + d.String()
 }
 
 // IfWrong says what to do if the decision turns out to be wrong.
@@ -168,7 +165,7 @@ func (d *Decision) IfWrong() string {
 	if d.closesDuplicate {
 		return ifDuplicateRemains("the service")
 	}
-	return IfWrong(d.Decision, "the service")
+	return IfWrong(d.Verdict, "the service")
 }
 
 // ifDuplicateRemains says what to do if a hold about a second effect was closed too early.
@@ -176,13 +173,15 @@ func ifDuplicateRemains(service string) string {
 	return "If the duplicate turns out to be still in effect, undo it at " + service + "."
 }
 
-// IfWrong says what to do if a decision of the given kind turns out to be wrong.
-func IfWrong(decision, service string) string {
-	switch decision {
+// IfWrong says what to do if a verdict on a hold turns out to be wrong. It is empty for others.
+func IfWrong(verdict, service string) string {
+	switch verdict {
 	case history.Confirm:
 		return "If it turns out not to have happened, do it manually at " + service + ", because it won't be sent again."
 	case history.Reject:
 		return "If it turns out to have happened, undo it at " + service + "."
+	case history.Retry:
+		return "If it happens twice, undo one of the two at " + service + "."
 	}
-	return "If it happens twice, undo one of the two at " + service + "."
+	return ""
 }

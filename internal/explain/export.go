@@ -4,22 +4,26 @@ import (
 	"cmp"
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"io"
-	"strconv"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf16"
 
 	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/headers"
 	"github.com/intentlog/intentlog/internal/history"
 )
 
-// columns lists the columns of an export, which has one row per job.
+// columns lists the columns of an export, which has one row for each action.
 var columns = []string{
 	"target", "state", "reason", "failure", "requested", "amount", "currency", "name", "request", "job", "id_at_service", "method", "path",
-	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue",
+	"reference", "message", "decision", "decided_by", "decided_at", "why", "expires", "pending_since", "next_check", "overdue", "action",
 }
 
-// exportRow returns a job's values by column. If hide is true, it omits everything that comes from
+// exportRow returns a row's values by column. If hide is true, it omits everything that comes from
 // the body of a request or response.
 func exportRow(t *Timeline, hide bool) map[string]string {
 	row := map[string]string{"state": string(t.State()), "failure": t.Failure(), "job": t.ID}
@@ -28,14 +32,9 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 			row[column] = at.UTC().Format(time.RFC3339)
 		}
 	}
-	setDecision := func(d *Decision) {
-		row["decision"] = d.Decision
-		row["decided_by"] = d.By
-		row["why"] = d.Reason
-		setTime("decided_at", d.At)
-	}
 
 	if a := t.Subject(); a != nil {
+		row["action"] = t.Name()
 		req := RequestOf(a)
 		row["target"] = req.Target
 		row["method"] = req.Method
@@ -55,50 +54,62 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 				setTime("next_check", t.entry.Due)
 			}
 		}
-		if d := Cancellation(a); d != nil {
-			setDecision(d)
-		}
 
+		var fields []Field
 		if !hide {
-			fields := Fields(req.Intent)
+			fields = rawFields(req.Intent)
 			sum := amountOf(fields)
 			row["amount"] = sum.text
 			row["currency"] = strings.TrimSpace(sum.currency + " " + sum.unit)
 			row["request"] = cmp.Or(JoinFields(fields), string(req.Payload))
-			row["name"] = partyOf(fields)
 			row["message"] = outcome.Message
-			row["reference"] = cmp.Or(a.OperatorReference, a.Reference)
 		}
+		row["name"] = partyOf(fields, req.Header)
+		row["reference"] = cmp.Or(a.OperatorReference, a.Reference, a.Hold.Reference)
 	}
 
-	if d := t.GivingUp(); t.State() == GivenUp && d.By != "" {
-		setDecision(d)
-	}
-	// A decision that a search has found takes precedence over a cancellation or a give-up.
-	if d := t.Decision(); d != nil && (d == t.decision || row["decision"] == "") {
-		setDecision(d)
+	if d := t.Decision(); d != nil {
+		row["decision"] = d.Verdict
+		row["decided_by"] = d.By
+		row["why"] = lineBreaks.Replace(d.Why)
+		setTime("decided_at", d.At)
+		if !hide {
+			row["why"] = cmp.Or(row["why"], d.Message)
+		}
 	}
 	if t.Err != nil {
 		row["message"] = t.Err.Error()
 	}
 
 	for name, value := range row {
-		row[name] = Line(value, 2000)
+		row[name] = headers.Redact(value)
 	}
 	return row
 }
 
-// Export writes jobs to w as CSV, or as a JSON array of objects. The function each supplies the
-// jobs by calling its argument once for each of them. If hide is true, Export omits everything that
-// comes from the body of a request or response.
+// Format is the file format of an export.
+type Format uint8
+
+// The formats of an export.
+const (
+	CSV  Format = iota // for scripts
+	JSON               // an array of objects, with the exact values
+
+	// Spreadsheet is CSV for opening with a double click. It has a byte order mark, without which
+	// Excel garbles accents, and IDs that consist of digits stay text.
+	Spreadsheet
+)
+
+// Export writes rows to w. The function each supplies them by calling its argument once for each.
+// If hide is true, Export omits everything that comes from the body of a request or response.
 //
-// If each fails before the first job, Export writes nothing. If it fails later, the output ends
+// If each fails before the first row, Export writes nothing. If it fails later, the output ends
 // with a line that says so, because whoever opens the file may never see the error.
-func Export(w io.Writer, asJSON, hide bool, each func(func(*Timeline) error) error) error {
-	if asJSON {
+func Export(w io.Writer, format Format, hide bool, each func(func(*Timeline) error) error) error {
+	if format == JSON {
 		return exportJSON(w, hide, each)
 	}
-	return exportCSV(w, hide, each)
+	return exportCSV(w, format, hide, each)
 }
 
 // incomplete returns the last line of an export that has failed.
@@ -113,7 +124,7 @@ func exportJSON(w io.Writer, hide bool, each func(func(*Timeline) error) error) 
 		if err != nil {
 			return err
 		}
-		_, err = io.WriteString(w, separator+text)
+		_, err = io.WriteString(w, separator+EscapeInvisible(text))
 		separator = ",\n"
 		hasRows = true
 		return err
@@ -130,9 +141,13 @@ func exportJSON(w io.Writer, hide bool, each func(func(*Timeline) error) error) 
 	return err
 }
 
-func exportCSV(w io.Writer, hide bool, each func(func(*Timeline) error) error) error {
+func exportCSV(w io.Writer, format Format, hide bool, each func(func(*Timeline) error) error) error {
 	table := csv.NewWriter(w) // It buffers the header until there are rows, or until Flush.
-	if err := table.Write(columns); err != nil {
+	header := slices.Clone(columns)
+	if format == Spreadsheet {
+		header[0] = "\ufeff" + header[0]
+	}
+	if err := table.Write(header); err != nil {
 		return err
 	}
 
@@ -141,7 +156,7 @@ func exportCSV(w io.Writer, hide bool, each func(func(*Timeline) error) error) e
 		row := exportRow(t, hide)
 		cells := make([]string, len(columns))
 		for i, name := range columns {
-			cells[i] = escapeFormula(row[name])
+			cells[i] = cellOf(name, row[name], format)
 		}
 		hasRows = true
 		return table.Write(cells)
@@ -157,12 +172,45 @@ func exportCSV(w io.Writer, hide bool, each func(func(*Timeline) error) error) e
 	return errors.Join(err, table.Error())
 }
 
-// escapeFormula escapes a text that a spreadsheet would interpret as a formula.
-func escapeFormula(text string) string {
-	if text != "" && strings.ContainsRune("=+-@", rune(text[0])) {
-		if _, err := strconv.ParseFloat(text, 64); err != nil {
-			return "'" + text
-		}
+// numeric matches what a spreadsheet reads as a number.
+var numeric = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
+
+// cellOf returns a value as a cell of a CSV file. An apostrophe keeps a spreadsheet from taking a
+// text for a formula, or from dropping the digits of a phone number.
+func cellOf(column, value string, format Format) string {
+	const maxCell = 30_000 // characters; Excel's limit is a little higher
+	if column == "why" {
+		value = Lines(value)
+	} else {
+		value = Line(value, maxCell)
 	}
-	return text
+
+	start := strings.TrimLeft(value, " \n\t")
+	isFormula := start != "" && strings.ContainsRune("=+-@", rune(start[0]))
+	if !isFormula && (format != Spreadsheet || column == "failure") {
+		return value
+	}
+
+	isNumber := start != "" && start[0] <= '9' && numeric.MatchString(start)
+	if isNumber && column == "amount" || !isNumber && !isFormula {
+		return value
+	}
+	return "'" + value
+}
+
+// invisible matches characters that encoding/json doesn't escape, but that can move a terminal's
+// cursor or change the direction of text.
+var invisible = regexp.MustCompile(`[^\pL\pM\pN\pP\pS\p{Zs}\n]`)
+
+// EscapeInvisible makes JSON safe to print, without changing its value.
+func EscapeInvisible(text string) string {
+	if !strings.ContainsFunc(text, isHidden) {
+		return text
+	}
+	return invisible.ReplaceAllStringFunc(text, func(char string) (escaped string) {
+		for _, unit := range utf16.Encode([]rune(char)) {
+			escaped += fmt.Sprintf(`\u%04x`, unit)
+		}
+		return escaped
+	})
 }

@@ -123,9 +123,10 @@ func TestSelectByFailure(t *testing.T) {
 
 	for failure, want := range map[string]int{"502": 0, "503": 0, "disconnected": 0, "503+disconnected": 1, "disconnected+503": 1} {
 		q := explain.Query{Failure: failure}
-		require.NoError(t, q.Check())
-		s, err := q.Select(t.Context(), w.Log(), "retry")
+		_, err := q.Clean()
 		require.NoError(t, err)
-		require.Len(t, s.Holds, want, failure)
+		s, err := q.Select(t.Context(), w.Log(), explain.Ruling{Verdict: "retry"}, 0)
+		require.NoError(t, err)
+		require.Equal(t, want, s.Ready(), failure)
 	}
 }

@@ -2,15 +2,11 @@ package explain
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/intentlog/intentlog/internal/decide"
-	"github.com/intentlog/intentlog/internal/limit"
-	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -106,169 +102,6 @@ func (o *Overview) Unheld(target string) string {
 	return text + "."
 }
 
-// ErrUnknownTarget reports that a query names a target that doesn't appear in the log.
-var ErrUnknownTarget = errors.New("unknown target")
-
-// CheckTarget returns [ErrUnknownTarget] if q names a target that appears neither in an open job
-// nor in the first 2,000 jobs of the log. Without this check, a misspelled name would look like a
-// target that has no holds.
-func (o *Overview) CheckTarget(ctx context.Context, log store.WorkerStore, q Query) error {
-	if q.Target == "" || slices.ContainsFunc(o.counts, func(g store.Group) bool { return q.matchesTarget(g.Target) }) {
-		return nil
-	}
-
-	services := o.Services()
-	found := false
-	remaining := 2000
-	err := viewEach(ctx, log, true, func(h store.History) error {
-		for _, a := range NewTimeline(h).Job.Actions {
-			services = append(services, serviceOf(a.Target()))
-			found = found || q.matchesTarget(a.Target())
-		}
-		remaining--
-		if found || remaining == 0 {
-			return errEnough
-		}
-		return nil
-	})
-	if err != nil && !errors.Is(err, errEnough) {
-		return err
-	}
-	if found {
-		return nil
-	}
-
-	slices.Sort(services)
-	known := fmt.Sprint(slices.Compact(services))
-	return fmt.Errorf("%w %.80q: the services are %.300s; to match a prefix, end it with *", ErrUnknownTarget, q.Target, known)
-}
-
-// maxWarnings limits the number of warnings of one kind.
-const maxWarnings = 10
-
-// late is how far a worker may fall behind before an operator is warned.
-const late = 5 * time.Minute
-
-// Warnings describes work that isn't making progress although it needs no decision: a log that has
-// lost events, open circuit breakers, requests that no worker is processing, and undelivered
-// outcomes. Pending requests never cause a warning.
-//
-// target filters the warnings as in a [Query]. Undelivered outcomes are only included if it is
-// empty.
-func (o *Overview) Warnings(ctx context.Context, log store.WorkerStore, target string) ([]string, error) {
-	breakers, err := openBreakers(ctx, log, Query{Target: target})
-	warnings := append(LossWarning(ctx, log), o.describeBreakers(breakers)...)
-	if err != nil {
-		// The rest of the overview doesn't depend on heartbeats, so it is still worth showing.
-		warnings = append(warnings, "The workers' heartbeats could not be read, so open circuit breakers are not shown, and running jobs may count as waiting: "+Line(err.Error(), 256))
-	}
-
-	active := o.Groups(Query{State: store.Active.String(), Target: target})
-	autoResolving := o.Groups(Query{Target: target, Auto: new(true)})
-	for _, g := range slices.Concat(active, autoResolving) {
-		stalled, err := o.stalledJobs(ctx, log, g, target, breakers)
-		if err != nil {
-			return nil, err
-		}
-		warnings = append(warnings, stalled...)
-	}
-
-	if lister, ok := store.As[store.UndeliveredLister](log); ok && target == "" {
-		undelivered, err := undeliveredOutcomes(ctx, lister)
-		return append(warnings, undelivered...), err
-	}
-	return warnings, nil
-}
-
-// stalledJobs returns the warnings for a group that workers should be processing. To stay fast, it
-// reads only the group's oldest few jobs.
-func (o *Overview) stalledJobs(ctx context.Context, log store.WorkerStore, g *Group, target string, breakers []limit.Breaker) ([]string, error) {
-	var warnings []string
-
-	// A worker holds the first few requests to an unknown target and skips the rest.
-	if n := o.behindUnknownTargets(g.Query(target)); n > 0 {
-		warnings = append(warnings, Requests(n)+" to "+g.Name()+" cannot be sent: the program's target is missing, or needs a change.")
-	}
-	if time.Since(g.Oldest) <= late {
-		return warnings, nil
-	}
-
-	entries, err := g.entries(ctx, log, target, 10)
-	if err != nil {
-		return nil, err
-	}
-
-	// An open breaker already explains a delay, and shows that a worker is running.
-	isLate := func(e store.Entry) bool {
-		return !e.Due.IsZero() && time.Since(e.Due) > late && !hasBreaker(breakers, e.Target)
-	}
-	if i := slices.IndexFunc(entries, isLate); i >= 0 {
-		// Heartbeats can't settle this, because a Worker sends them even if it never calls Run.
-		behind := "processing is " + Age(time.Since(entries[i].Due)) + " behind. "
-		if g.state == store.Held && !HasSchedule(log) {
-			behind += "It may only seem so, because Fluss doesn't record a check that finds nothing new. "
-		}
-
-		// None of these waits is recorded, so the log can't tell the causes apart.
-		warnings = append(warnings, Requests(g.Jobs)+" to "+g.Name()+": "+behind+
-			"The target's limits may be pacing a large batch. If not, is a worker or a recovery loop running? "+
-			"A loop also waits while its health check or its retries keep failing.")
-	}
-
-	// A worker can't record a hold in a job that it can't read, so only the events reveal such a
-	// job.
-	timelines := ReadEntries(ctx, log, entries)
-	if err := ReadError(timelines); err != nil {
-		return nil, err
-	}
-	if i := slices.IndexFunc(timelines, func(t *Timeline) bool { return t.State() == Damaged }); i >= 0 {
-		warnings = append(warnings, "Job "+Plain(timelines[i].ID)+" cannot be read, so nothing is sent for it. Run intentctl verify.")
-	}
-	if i := slices.IndexFunc(timelines, func(t *Timeline) bool { return t.State() == Newer }); i >= 0 {
-		warnings = append(warnings, "Job "+Plain(timelines[i].ID)+" was written by a newer version of intentlog. Only a worker of that version can continue it.")
-	}
-	return warnings, nil
-}
-
-// behindUnknownTargets counts the active jobs that match q and can't be sent, because a worker has
-// found that their target isn't configured.
-func (o *Overview) behindUnknownTargets(q Query) (n int) {
-	unknown := map[string]bool{}
-	for _, g := range o.counts {
-		unknown[g.Target] = unknown[g.Target] || keyOf(g).Reason == receipt.ReasonUnknownTarget
-	}
-	for _, g := range o.counts {
-		if g.State == store.Active && unknown[g.Target] && q.matches(g) {
-			n += g.Jobs
-		}
-	}
-	return n
-}
-
-// undeliveredOutcomes describes the oldest outcomes for which OnOutcome keeps failing or hasn't
-// been called.
-func undeliveredOutcomes(ctx context.Context, log store.UndeliveredLister) ([]string, error) {
-	const maxRead = 1000
-	all, err := log.Undelivered(ctx, maxRead)
-
-	var warnings []string
-	for _, o := range all {
-		if o.Failures < sqlstore.Persistent && time.Since(o.Since) <= late {
-			continue
-		}
-		if len(warnings) == maxWarnings {
-			return append(warnings, "More outcomes have not reached the program. The log's table of undelivered outcomes lists them all."), err
-		}
-
-		cause := "Is the program that handles outcomes running?"
-		if o.Failures > 0 {
-			cause = "The program's outcome handler failed " + Count(o.Failures, "time", "times") + ": " + Line(o.LastError, 256)
-		}
-		warnings = append(warnings, "The outcome of "+Plain(o.Job+"/"+o.Name)+" has not reached the program for "+Age(time.Since(o.Since))+". "+cause)
-	}
-	return warnings, err
-}
-
 // groupKey is what the jobs of a [Group] have in common.
 type groupKey struct {
 	state   store.State
@@ -361,7 +194,7 @@ func (g *Group) First(ctx context.Context, log store.WorkerStore, target string,
 // it can, so that a small group doesn't cost a pass over the whole index.
 func (g *Group) entries(ctx context.Context, log store.WorkerStore, target string, n int) ([]store.Entry, error) {
 	q := g.Query(target)
-	q.After.Since = g.Oldest.Add(-time.Millisecond)
+	q.After.since = g.Oldest.Add(-time.Millisecond)
 	if len(g.targets) == 1 {
 		q.onlyTarget = slices.Collect(maps.Keys(g.targets))[0]
 	}

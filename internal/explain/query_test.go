@@ -25,6 +25,8 @@ func TestQuery(t *testing.T) {
 		log := memstore.New(nil)
 		require.NoError(t, holds.Fill(t.Context(), log, 3000))
 		require.NoError(t, holds.Pending(t.Context(), log, 2000))
+		o, err := explain.ReadOverview(t.Context(), log)
+		require.NoError(t, err)
 		for _, q := range []struct {
 			explain.Query
 			want int
@@ -51,14 +53,14 @@ func TestQuery(t *testing.T) {
 			n := 0
 			require.NoError(t, q.Each(t.Context(), log, func(*explain.Timeline) error { n++; return nil }))
 			require.Equal(t, q.want, n)
-			n, err = q.Count(t.Context(), log)
+			page, err := q.List(t.Context(), log, o, 1, false, nil)
 			require.NoError(t, err)
-			require.Equal(t, q.want, n)
+			require.Equal(t, q.want, page.Matches)
 		}
-		top, err := explain.Query{Target: "bank"}.List(t.Context(), log, 3, true, func(int) {})
+		top, err := explain.Query{Target: "bank"}.List(t.Context(), log, o, 3, true, func(int) {})
 		require.NoError(t, err)
 		var amounts []string
-		for _, timeline := range top.Jobs {
+		for _, timeline := range top.Rows {
 			amounts = append(amounts, explain.RowOf(timeline, false).Amount)
 		}
 		require.Equal(t, []string{"4030.10", "4025.65", "4020.20"}, amounts)

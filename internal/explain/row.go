@@ -8,9 +8,9 @@ import (
 	"github.com/intentlog/intentlog/internal/ready"
 )
 
-// Row is one job in a list.
+// Row is one action in a list, or a job that has no open one.
 type Row struct {
-	Job           string
+	Job, Name     string // Name is empty for a job
 	State         State
 	Age           string // since the request; empty if it is not known
 	Title         string // what distinguishes the request from similar ones
@@ -20,9 +20,10 @@ type Row struct {
 	Message       string // of the hold
 	Schedule      []Field
 	Decision      *Decision
+	Decided       string // describes Decision
 }
 
-// RowOf summarizes a job. If hide is true, it omits values from the body and the message of a hold.
+// RowOf summarizes a row. If hide is true, it omits values from the body and the message of a hold.
 func RowOf(t *Timeline, hide bool) Row {
 	row := Row{Job: Plain(t.ID), State: t.State(), Title: "Job " + Plain(t.ID), Route: "no request yet", Schedule: t.Schedule(), Decision: t.Decision()}
 
@@ -33,10 +34,22 @@ func RowOf(t *Timeline, hide bool) Row {
 		row.Title = titleOf(in, hide)
 		row.Route = Route(in)
 		row.Target = targetName(in.Target)
+
+		var fields []Field
 		if !hide {
-			fields := Fields(in)
-			row.Party = Line(partyOf(fields), 80)
-			row.Amount = Line(amountOf(fields).String(), 30)
+			fields = rawFields(in)
+		}
+		row.Party = Line(partyOf(fields, in.Header), 80)
+		row.Amount = Line(amountOf(fields).String(), 30)
+	}
+	if t.subject != nil {
+		row.Name = Plain(t.Name())
+	}
+
+	if d := row.Decision; d != nil {
+		row.Decided = d.String()
+		if d.Message != "" && !hide {
+			row.Decided += ": “" + Line(d.Message, 256) + "”"
 		}
 	}
 

@@ -5,23 +5,34 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
-// Selection is a set of holds to which one decision is applied.
+// Selection is a set of requests for one ruling, sorted by the rule's answer.
 type Selection struct {
-	Decision string // a decision of package history, or [CheckNow]
-	Holds    []Hold
-	Skipped  int            // holds that don't allow the decision
-	Changed  int            // holds that were asked for, but had already ended or been replaced
-	Risks    map[string]int // number of holds, by the reason why a retry could take effect twice
-	Mix      Mix            // the failures of Holds
-	Later    Later          // what waits behind Holds
+	Ruling
+	Answers // for the requests on which the ruling doesn't land
+
+	Warnings map[string]int // number of requests, by what could go wrong with them; see [WarningOf]
+	Mix      Mix            // the failures of the requests on which it lands
+	Later    Later          // what waits behind those
+	Newer    int            // requests that could be canceled, but didn't match when the operator looked
+
+	ready []selected // those of a job are adjacent, and in order
+	has   map[string]bool
+}
+
+// selected is a request on which a ruling lands. It is kept small, because a selection can contain
+// hundreds of thousands.
+type selected struct {
+	Point
+	result Result // Lands or Busy
+	hold   string
+	latest int32 // the number of the job's events when it was read
 }
 
 // Later counts the open requests that follow the selected ones in their jobs.
@@ -30,157 +41,193 @@ type Later struct {
 	Example  string // the ID of one
 }
 
-func (l *Later) add(a *history.Action) {
-	if !a.Status.Open() {
-		return
+// Ready returns the number of requests on which the ruling lands.
+func (s *Selection) Ready() int { return len(s.ready) }
+
+// Example returns the action ID of the first of those.
+func (s *Selection) Example() string { return s.ready[0].Action }
+
+// Add selects points of one job, in order, and returns the answer for each. It ignores an action
+// that is already selected.
+func (s *Selection) Add(t *Timeline, points ...Point) (answers []Answer) {
+	if s.has == nil {
+		s.has = map[string]bool{}
+		s.Warnings = map[string]int{}
 	}
 
-	l.Requests++
-	if l.Example == "" {
-		l.Example = strings.Clone(a.ID)
+	var first *history.Action
+	for _, p := range points {
+		answer := t.Judge(p, s.Ruling)
+		answers = append(answers, answer)
+		if p.Action != "" && s.has[p.Action] {
+			continue
+		}
+
+		// Clone the IDs so that they don't keep the job's events in memory.
+		p = Point{strings.Clone(p.Job), strings.Clone(p.Action), p.Events}
+		s.has[p.Action] = true
+		if answer.Result != Lands && answer.Result != Busy {
+			s.Answers.add(answer)
+			continue
+		}
+
+		s.ready = append(s.ready, selected{p, answer.Result, strings.Clone(answer.hold), t.Job.Events})
+		if a := t.Job.Action(p.Action); a != nil {
+			s.describe(t, p, answer)
+			if first == nil {
+				first = a
+			}
+		}
 	}
+
+	if first != nil {
+		s.addLater(t.Job.After(first))
+	}
+	return answers
 }
 
-// Hold identifies a hold. It is kept small, because a selection can contain hundreds of thousands.
-type Hold struct {
-	ID, Job string
-	events  int32
-}
-
-// Add selects c, the hold of the job t. If the hold doesn't allow the decision, Add counts it as
-// skipped.
-func (s *Selection) Add(t *Timeline, c *Case) {
-	if !c.Allows(s.Decision) {
-		s.Skipped++
+// describe adds what the operator should know about a request before the ruling lands on it.
+func (s *Selection) describe(t *Timeline, p Point, answer Answer) {
+	if s.Verdict == Cancel {
 		return
 	}
+	if answer.Result == Busy { // It has no hold at the moment.
+		t = t.upTo(p.Events)
+	}
 
-	// Clone the IDs so that they don't keep the job's events in memory.
-	s.Holds = append(s.Holds, Hold{strings.Clone(c.ID), strings.Clone(t.ID), t.Job.Events})
+	t = t.For(t.Job.Action(p.Action))
 	s.Mix.add(t.Failure(), t.ID)
-	for _, a := range t.Job.After(t.Subject()) {
-		s.Later.add(&a)
-	}
-
-	if s.Risks == nil {
-		s.Risks = map[string]int{}
-	}
-	if c.Risk != "" {
-		s.Risks[c.Risk]++
+	if warning := WarningOf(t, s.Verdict); warning != "" {
+		s.Warnings[warning]++
 	}
 }
 
-// Resolve records the selection's decision for each hold, with the operator and reason in r. See
-// [Selection.each] for how it uses ctx and progress.
-func (s *Selection) Resolve(ctx context.Context, resolve func(context.Context, history.Resolution) error, r history.Resolution, progress func(int)) *Tally {
-	return s.each(ctx, progress, func(ctx context.Context, h Hold) error {
-		own := r
-		own.Decision = s.Decision
-		own.Hold = h.ID
-		return resolve(ctx, own)
+func (s *Selection) addLater(actions []history.Action) {
+	for i := range actions {
+		if a := &actions[i]; a.Status.Open() && !s.has[a.ID] {
+			s.Later.Requests++
+			if s.Later.Example == "" {
+				s.Later.Example = strings.Clone(a.ID)
+			}
+		}
+	}
+}
+
+// Lands reports whether the ruling lands on an action.
+func (s *Selection) Lands(action string) bool {
+	return slices.ContainsFunc(s.ready, func(r selected) bool { return r.Action == action })
+}
+
+// SelectMarks selects the requests that a form names by their [Timeline.Mark]. If seen is set, the
+// operator has chosen the verdict at that time, and so must also have seen the requests by then.
+//
+// It fails if a job can't be read, because that says nothing about its requests.
+func SelectMarks(ctx context.Context, log store.WorkerStore, r Ruling, marks []string, seen time.Time) (*Selection, error) {
+	var jobs []string
+	byJob := map[string][]string{}
+	for _, mark := range marks {
+		job, _ := ids.Job(mark)
+		if byJob[job] == nil {
+			jobs = append(jobs, job)
+		}
+		byJob[job] = append(byJob[job], mark)
+	}
+
+	timelines := ReadAll(ctx, log, jobs...)
+	if err := ReadError(timelines); err != nil {
+		return nil, err
+	}
+
+	s := &Selection{Ruling: r}
+	for _, t := range timelines {
+		var points []Point
+		for _, mark := range byJob[t.ID] {
+			p := t.PointAt(mark)
+			isNewer := t.eventsAt(seen) < p.Events
+			p.Events = min(p.Events, t.eventsAt(seen))
+			if isNewer && !t.upTo(p.Events).allows(p.Action, r.Verdict) {
+				s.Changed++
+			} else {
+				points = append(points, p)
+			}
+		}
+		s.Add(t, points...)
+	}
+	return s, nil
+}
+
+// Select selects the requests that matched the query at q.Seen. expected is how many the operator
+// saw, or zero for a dry run.
+func (q Query) Select(ctx context.Context, log store.WorkerStore, r Ruling, expected int) (*Selection, error) {
+	s := &Selection{Ruling: r}
+	visited := map[string]bool{} // A job that moves on to its next action is listed again.
+	visit := func(t *Timeline) error {
+		if !visited[t.ID] {
+			visited[strings.Clone(t.ID)] = true
+			s.addMatches(q, t)
+		}
+		return nil
+	}
+	if err := q.eachJob(ctx, log, visit); err != nil || s.Ready() >= expected {
+		return s, err
+	}
+
+	// The others are being retried, have another reason now, or were decided.
+	wider := Query{State: AnyState, Target: q.Target, Job: q.Job, Before: q.Before}
+	err := wider.eachBatch(ctx, log, func(entries []store.Entry) error {
+		entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return visited[e.Job] || e.Events <= eventsOfRequest })
+		return eachRead(ReadEntries(ctx, log, entries), visit)
+	})
+	if err != nil || s.Ready() >= expected {
+		return s, err
+	}
+	return s, eachDecided(ctx, log, q.Seen, func(h store.History) error {
+		if visited[h.Job] || !strings.Contains(h.Job, q.Job) {
+			return nil
+		}
+		return visit(NewTimeline(h))
 	})
 }
 
-// MakeDue asks running workers to check the holds now. It skips jobs that have changed since they
-// were selected. If [HasSchedule] is false, the request reaches no worker.
-func (s *Selection) MakeDue(ctx context.Context, log store.WorkerStore, progress func(int)) *Tally {
-	return s.each(ctx, progress, func(ctx context.Context, h Hold) error { return log.Postpone(ctx, h.Job, h.events, 0) })
-}
-
-// each calls fn for every hold, in concurrent batches, and reports the number processed to progress
-// after each batch. If ctx is canceled, it still finishes the current batch. Otherwise a decision
-// could be saved without being counted.
-func (s *Selection) each(ctx context.Context, progress func(int), fn func(context.Context, Hold) error) *Tally {
-	tally := &Tally{selection: s, changed: s.Changed}
-	for batch := range slices.Chunk(s.Holds, 1000) {
-		if ctx.Err() != nil {
-			break
+// addMatches adds the requests of a job that matched a query at q.Seen.
+func (s *Selection) addMatches(q Query, t *Timeline) {
+	if t.Err != nil {
+		if q.matchesEntry(t.entry) && t.entry.Job != "" && s.Verdict != Cancel {
+			s.Impossible++
 		}
+		return
+	}
 
-		errs := make([]error, len(batch))
-		var calls errgroup.Group
-		calls.SetLimit(256) // stores commit concurrent appends together
-		for i, h := range batch {
-			calls.Go(func() error {
-				errs[i] = fn(context.WithoutCancel(ctx), h)
-				return nil
-			})
+	then := t.upTo(t.eventsAt(q.Seen))
+	var points []Point
+	for _, row := range q.rowsOf(then) {
+		if row.subject != nil {
+			points = append(points, then.Current(row.subject.ID))
 		}
-		_ = calls.Wait() // The errors are in errs.
+	}
+	s.Add(t, points...)
 
-		for _, err := range errs {
-			tally.add(err)
+	if then != t && s.Verdict == Cancel {
+		for _, row := range q.rowsOf(t) {
+			if row.subject != nil && !s.has[row.subject.ID] && t.allows(row.subject.ID, Cancel) {
+				s.Newer++
+			}
 		}
-		progress(tally.Saved + tally.changed - s.Changed + tally.failed)
-	}
-	return tally
-}
-
-// Tally is the result of applying a decision to a [Selection].
-type Tally struct {
-	Saved int
-
-	selection *Selection
-	changed   int   // holds that had already ended or been replaced
-	failed    int   // writes that returned an error, but may still have succeeded
-	err       error // of the last failure
-}
-
-func (t *Tally) add(err error) {
-	switch {
-	case err == nil:
-		t.Saved++
-	case errors.Is(err, intentlog.ErrNotHeld):
-		t.changed++
-	default:
-		t.failed++
-		t.err = err
 	}
 }
 
-// String returns a one-line summary.
-func (t *Tally) String() string {
-	text := Count(t.Saved, "decision", "decisions") + " saved"
-	if t.selection.Decision == CheckNow {
-		text = Count(t.Saved, "check", "checks") + " requested"
+// eachRead calls fn for each job that still exists. It fails if one couldn't be read.
+func eachRead(timelines []*Timeline, fn func(*Timeline) error) error {
+	if err := ReadError(timelines); err != nil {
+		return err
 	}
-	if rest := len(t.selection.Holds) + t.selection.Skipped + t.selection.Changed - t.Saved - t.failed; rest > 0 {
-		text += ", " + Number(rest) + " skipped"
+	for _, t := range timelines {
+		if errors.Is(t.Err, ErrNoJob) { // deleted since it was listed
+			continue
+		}
+		if err := fn(t); err != nil {
+			return err
+		}
 	}
-	if t.failed > 0 {
-		text += ", " + Number(t.failed) + " failed"
-	}
-	return text
-}
-
-// MayBeSaved is shown if the holds of a bulk decision have changed. The cause may be a double
-// click, of which the operator sees only the second answer.
-const MayBeSaved = "The decision may already be saved, if you submitted it twice."
-
-// Notes explains why any holds were left unchanged, and what happens next.
-func (t *Tally) Notes() (notes []string) {
-	s := t.selection
-	if s.Skipped > 0 && s.Decision == CheckNow {
-		notes = append(notes, Count(s.Skipped, "request needs", "requests need")+" a decision, because a worker can't find out what happened. Confirm or reject them instead.")
-	} else if s.Skipped > 0 {
-		notes = append(notes, "This decision is not possible for "+Requests(s.Skipped)+". They stay on hold; review them one at a time to see what is possible.")
-	}
-	if t.changed > 0 {
-		notes = append(notes, Count(t.changed, "hold has", "holds have")+" changed in the meantime. Review the list again: those requests may now be on hold for another reason.")
-	}
-	if t.changed > 0 && s.Decision != CheckNow {
-		notes = append(notes, MayBeSaved)
-	}
-	if t.failed > 0 {
-		notes = append(notes, "Some of the failed ones may have been saved anyway, so check what is still on hold. The error was: "+Line(t.err.Error(), 300)+".")
-	}
-
-	switch {
-	case t.Saved == 0:
-	case s.Decision == CheckNow:
-		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+LoopKeepsSchedule, CheckMayFail)
-	default:
-		notes = append(notes, IfWrong(s.Decision, "the service"))
-	}
-	return notes
+	return nil
 }

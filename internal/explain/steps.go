@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -15,6 +16,7 @@ import (
 // Step is one thing that happened in a job.
 type Step struct {
 	At        time.Time
+	Action    string // the name of the action that the step is about, if the job has several
 	Worker    string // set if another process took over at this step
 	Text      string
 	IfWrong   string // what to do if an operator's decision was wrong
@@ -31,7 +33,7 @@ type Step struct {
 
 // StepsOf returns the steps of a job, in order.
 func StepsOf(t *Timeline) []Step {
-	n := narrator{job: history.Job{ID: t.ID}, now: t.Now, hide: t.HideMessages}
+	n := narrator{job: history.Job{ID: t.ID}, now: t.Now, hide: t.HideMessages, named: len(t.Job.Actions) > 1}
 	for i := range t.Records {
 		n.record = &t.Records[i]
 		err := n.apply()
@@ -52,6 +54,7 @@ type narrator struct {
 	job    history.Job
 	now    time.Time
 	hide   bool          // whether to omit the messages of services
+	named  bool          // whether to name the action of each step
 	record *store.Record // the current event
 	worker string        // the process of the latest steps
 	found  string        // the action whose receipt a lookup has just found
@@ -60,6 +63,11 @@ type narrator struct {
 
 func (n *narrator) add(s Step) {
 	s.At = time.UnixMilli(n.record.EmittedAtMS).UTC()
+	if n.named {
+		_, s.Action = ids.Split(Plain(cmp.Or(s.Action, n.record.ActionID)))
+	} else {
+		s.Action = ""
+	}
 	n.steps = append(n.steps, s)
 }
 
@@ -80,9 +88,9 @@ func (n *narrator) apply() error {
 	switch a := n.job.Action(n.record.ActionID); n.record.Type {
 	case store.Started:
 		if mayHaveSent && n.job.Call == callBefore {
-			n.add(Step{Text: "Sent the request, but got no clear response."})
+			n.add(Step{Action: before.ID, Text: "Sent the request, but got no clear response."})
 		} else if mayHaveSent {
-			n.add(Step{Text: "No response was recorded. The request may have arrived.", Gap: true})
+			n.add(Step{Action: before.ID, Text: "No response was recorded. The request may have arrived.", Gap: true})
 		}
 		n.claimed()
 	case store.ComputeStarted:
@@ -126,7 +134,7 @@ func (n *narrator) completed() {
 	end := n.job.End
 	switch last := n.job.Action(end.Action); {
 	case last != nil:
-		n.add(Step{Text: "The job ended early.", State: StateOf(last)})
+		n.add(Step{Text: "The job ended early.", State: sumUp(n.job.Actions)})
 	case end.GivenUp && end.By == "":
 		n.add(Step{Text: "The program gave up the job.", State: GivenUp, Output: []byte(end.Message)})
 	case end.GivenUp && end.Message == "":
@@ -135,7 +143,11 @@ func (n *narrator) completed() {
 		n.add(Step{Text: Line(end.By, 100) + " gave up the job: “" + Line(end.Message, 256) + "”", State: GivenUp})
 	default:
 		result, _ := end.Bytes() // validated when the event was applied
-		n.add(Step{Text: "The job is done.", State: Done, Output: result})
+		step := Step{Text: "The job is done.", State: sumUp(n.job.Actions), Output: result}
+		if step.State != Done {
+			step.Text = "The job's code has finished."
+		}
+		n.add(step)
 	}
 }
 
@@ -228,7 +240,7 @@ func (n *narrator) resolved(a *history.Action, wasDuplicate bool) {
 	_ = history.Decode(n.record.Detail, &r) // validated when the event was applied
 	service := ServiceName(a.Target())
 	who := Line(r.By, 100)
-	why := ": “" + Line(r.Reason, 500) + "”"
+	why := ": “" + Lines(lineBreaks.Replace(r.Reason)) + "”"
 	repair := IfWrong(r.Decision, service)
 
 	switch {

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/intentlog/intentlog/internal/headers"
+	"github.com/intentlog/intentlog/internal/history"
 )
 
 // separators are the characters that divide a target's name into parts.
@@ -54,7 +55,7 @@ func Plain(s string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[i])
-		case isHidden(r):
+		case isHidden(r) && !joinsLetters(s, i, r):
 			quoted := strconv.QuoteRuneToASCII(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		default:
@@ -66,6 +67,36 @@ func Plain(s string) string {
 }
 
 func isHidden(r rune) bool { return !unicode.IsGraphic(r) }
+
+// joinsLetters reports whether the character at s[i] is a joiner or non-joiner that follows a
+// character outside ASCII. Persian needs those, and so do emoji.
+func joinsLetters(s string, i int, r rune) bool {
+	return history.IsPrintable(r) && i > 0 && s[i-1] >= utf8.RuneSelf
+}
+
+// Lines is like [Plain], but keeps line breaks and tabs.
+func Lines(s string) string {
+	lines := strings.Split(s, "\n")
+	for i, line := range lines {
+		cells := strings.Split(line, "\t")
+		for c := range cells {
+			cells[c] = Plain(cells[c])
+		}
+		lines[i] = strings.Join(cells, "\t")
+	}
+	return strings.Join(lines, "\n")
+}
+
+// oneLine replaces each run of line breaks and tabs with a space.
+func oneLine(s string) string {
+	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\r' || r == '\n' || r == '\t' }), " ")
+}
+
+// Trim removes what pasting and Windows leave around a text: any kind of space, and invisible
+// characters such as a byte order mark.
+func Trim(s string) string {
+	return strings.TrimFunc(s, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
+}
 
 // Line is like [Plain], but truncates the text to about n characters.
 func Line(s string, n int) string {
@@ -121,6 +152,9 @@ func Count(n int, one, many string) string {
 
 // Requests formats a number of requests.
 func Requests(n int) string { return Count(n, "request", "requests") }
+
+// Jobs formats a number of jobs.
+func Jobs(n int) string { return Count(n, "job", "jobs") }
 
 // Number formats a number with thousands separators.
 func Number(n int) string {

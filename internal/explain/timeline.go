@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
@@ -27,49 +28,6 @@ var (
 	errEnough = errors.New("scan ended early")
 )
 
-// State is the status of a job or an action, as shown to an operator.
-type State string
-
-// The states that operators see.
-const (
-	InProgress State = "In progress"
-	OnHold     State = "On hold"
-	Pending    State = "Pending"
-	Waiting    State = "Waiting"
-	Done       State = "Done"
-	Refused    State = "Refused"  // by the service
-	Rejected   State = "Rejected" // by an operator's decision about a hold
-	Canceled   State = "Canceled"
-	Expired    State = "Expired"
-	Abandoned  State = "Abandoned"
-	GivenUp    State = "Given up" // the job's code didn't succeed, and won't run again
-	Damaged    State = "Damaged"
-	Newer      State = "Newer version" // a newer version of the library wrote the job
-	Unread     State = "Not read"
-)
-
-// StateOf returns the state of an action.
-func StateOf(a *history.Action) State {
-	switch {
-	case a.CurrentHold() != nil:
-		return OnHold
-	case a.Status == history.Pending:
-		return Pending
-	case a.Status == history.Confirmed:
-		return Done
-	case a.Status == history.Abandoned:
-		return Abandoned
-	case a.Status != history.Rejected:
-		return InProgress
-	case a.Why != "":
-		return Rejected
-	}
-	if r, known := rejections[a.Hold.Reason]; known {
-		return r.state
-	}
-	return Refused
-}
-
 // Timeline is a job's events together with the state derived from them.
 type Timeline struct {
 	ID      string
@@ -78,8 +36,8 @@ type Timeline struct {
 	Job     *history.Job // derived from the valid events
 	Err     error        // why the remaining events can't be read
 
-	// HideMessages makes [CaseOf] and [StepsOf] omit the messages of services. They count as
-	// payload, because a service often quotes the part of a request that it refuses.
+	// HideMessages makes [CaseOf] and [StepsOf] omit values from bodies, and the messages of
+	// services. Those count as payload, because a service often quotes the part of a request that it refuses.
 	HideMessages bool
 
 	unread     bool            // Err is from the store, and says nothing about the job
@@ -87,7 +45,8 @@ type Timeline struct {
 	noSchedule bool            // entry.Due may not be the time of the next check; see [HasSchedule]
 	sent       []sentRequest   // of all actions, in order
 	heartbeats Heartbeats      // nil if they are unknown
-	subject    *history.Action // the action that a search has found; nil for the whole job
+	decided    []*Decision     // by operators, in order
+	subject    *history.Action // the action for which this is a row; nil for the whole job
 	decision   *Decision       // the decision that a search has found
 }
 
@@ -97,6 +56,7 @@ func NewTimeline(h store.History) *Timeline {
 	for i := 0; i < len(h.Records) && t.Err == nil; i++ {
 		t.Err = t.apply(&h.Records[i])
 	}
+	t.decided = t.decisions()
 	return t
 }
 
@@ -119,7 +79,7 @@ func (t *Timeline) apply(r *store.Record) error {
 // timelineOf builds a timeline from the results of a read.
 func timelineOf(job string, h store.History, err error) *Timeline {
 	if err == nil && h.Events == 0 {
-		err = fmt.Errorf("%w: %q", ErrNoJob, job)
+		err = fmt.Errorf("%w: %.300q", ErrNoJob, job)
 	}
 	if err != nil {
 		return &Timeline{ID: job, Job: &history.Job{ID: job}, Err: err, unread: !errors.Is(err, store.ErrCorrupt)}
@@ -189,8 +149,9 @@ func ReadError(timelines []*Timeline) error {
 	return nil
 }
 
-// Find reads a job by its ID, or by an action ID as shown in log messages and alerts. It returns
-// [ErrNoJob] if there is no such job. For a damaged job, it returns a timeline whose Err is set.
+// Find reads a job by its ID, by an action ID as shown in log messages and alerts, or by the text
+// from which [intent.ID] made its ID. It returns [ErrNoJob] if there is no such job. For a damaged
+// job, it returns a timeline whose Err is set.
 func Find(ctx context.Context, log store.WorkerStore, id string) (*Timeline, error) {
 	t := read(ctx, log, id)
 	if job, _ := ids.Split(id); errors.Is(t.Err, ErrNoJob) {
@@ -198,6 +159,11 @@ func Find(ctx context.Context, log store.WorkerStore, id string) (*Timeline, err
 		failed := parent.Err != nil && !errors.Is(parent.Err, ErrNoJob)
 		if failed || parent.Job.Action(id) != nil {
 			t = parent
+		}
+	}
+	if derived := intent.ID(id); errors.Is(t.Err, ErrNoJob) && derived != id {
+		if other := read(ctx, log, derived); !errors.Is(other.Err, ErrNoJob) {
+			t = other
 		}
 	}
 	addHeartbeats(ctx, log, t)
@@ -220,8 +186,8 @@ func Find(ctx context.Context, log store.WorkerStore, id string) (*Timeline, err
 	return t, nil
 }
 
-// Subject returns the action to show for the job. In order of preference, that is the one that a
-// search has found, one with contradictory evidence, the open one, or the last one. It returns nil
+// Subject returns the action to show for the job. In order of preference, that is the one for
+// which this is a row, one with contradictory evidence, the open one, or the last one. It returns nil
 // if the job has no actions.
 func (t *Timeline) Subject() *history.Action {
 	switch j := t.Job; {
@@ -238,46 +204,37 @@ func (t *Timeline) Subject() *history.Action {
 	}
 }
 
-// Focus makes a held action the subject, given its action ID or hold ID. A job can have several
-// holds at once, because an earlier action can be contradicted while a later one is held.
-func (t *Timeline) Focus(id string) {
-	if a := t.Job.Action(id); a != nil {
-		id = a.HoldID
-	}
-	if a := t.Job.HeldBy(id); a != nil {
-		t.subject = a
-	}
+// For returns the job as the row for one of its actions, or for itself if a is nil.
+func (t *Timeline) For(a *history.Action) *Timeline {
+	row := *t
+	row.subject = a
+	return &row
 }
 
-// State returns the job's state, or that of the action that a search has found.
-func (t *Timeline) State() State {
-	a := t.Subject()
-	switch {
-	case t.unread:
-		return Unread
-	case errors.Is(t.Err, history.ErrUnsupported):
-		return Newer
-	case t.Err != nil:
-		return Damaged
-	case a != nil && t.hasStateOf(a):
-		return StateOf(a)
-	case t.Job.End.GivenUp:
-		return GivenUp
-	case t.Job.Finished:
-		return Done
-	case t.Job.Idle(), t.heartbeats != nil && !t.hasHeartbeat():
-		return Waiting
+// Actions returns a row for each action. A job that has none, or is damaged, is a row itself.
+func (t *Timeline) Actions() (rows []*Timeline) {
+	if t.Err != nil || len(t.Job.Actions) == 0 {
+		return []*Timeline{t.For(nil)}
 	}
-	return InProgress
+	for i := range t.Job.Actions {
+		rows = append(rows, t.For(&t.Job.Actions[i]))
+	}
+	return rows
 }
 
-// hasStateOf reports whether the state of a, the subject, is also the state to show for the job. It
-// may not be for a Worker.Job, whose function can continue after an action has ended.
-func (t *Timeline) hasStateOf(a *history.Action) bool {
-	if a.Status.Open() || a.Contradiction != nil {
-		return true
+// Holds returns a row for each hold that an operator can decide now. A job can have several, because
+// an earlier action can be contradicted while a later one is held.
+func (t *Timeline) Holds() []*Timeline {
+	return slices.DeleteFunc(t.Actions(), func(row *Timeline) bool { return row.subject == nil || t.Job.HeldBy(row.subject.HoldID) != row.subject })
+}
+
+// Name returns the name of the subject within its job. It is empty if the job has no actions.
+func (t *Timeline) Name() string {
+	if t.Subject() == nil {
+		return ""
 	}
-	return !t.Job.Program || a == t.subject || a.ID == t.Job.End.Action
+	_, name := ids.Split(t.Subject().ID)
+	return name
 }
 
 // facts returns the input for package decide, as far as the log alone provides it.
@@ -300,12 +257,19 @@ func RequestOf(a *history.Action) history.Request {
 // reached the service.
 func (t *Timeline) Cancelable() (actions []*history.Action) {
 	for i := range t.Job.Actions {
-		a := &t.Job.Actions[i]
-		if step, err := decide.Cancel(decide.Facts{Action: a}, "", ""); err == nil && step.Verb == decide.Reject && t.Err == nil {
+		if a := &t.Job.Actions[i]; t.isCancelable(a) {
 			actions = append(actions, a)
 		}
 	}
 	return actions
+}
+
+// CanCancel reports whether the timeline is the row of an action that is [Timeline.Cancelable].
+func (t *Timeline) CanCancel() bool { return t.subject != nil && t.isCancelable(t.subject) }
+
+func (t *Timeline) isCancelable(a *history.Action) bool {
+	step, err := decide.Cancel(decide.Facts{Action: a}, "", "")
+	return err == nil && step.Verb == decide.Reject && t.Err == nil
 }
 
 // CancelEffect says what happens when an operator cancels an action.
@@ -323,13 +287,21 @@ func (t *Timeline) CanGiveUp() bool {
 // Summary explains the state of a request that is pending or was rejected, or of a job that is
 // waiting or was given up. It returns an empty string for other states.
 func (t *Timeline) Summary() string {
-	switch a := t.Subject(); t.State() {
+	a := t.Subject()
+	state := t.State()
+	if len(t.Job.Actions) > 1 && slices.Contains([]State{Canceled, Expired, Refused}, state) && t.subject == nil {
+		return "None of the job's requests took effect."
+	}
+
+	switch state {
 	case Pending:
 		return withService("# has accepted the request and will report the result later. It won't be sent again, and needs no decision.", a.Target())
 	case Canceled, Expired:
 		return withService(rejections[a.Hold.Reason].text, a.Target())
 	case Refused:
 		return withService(rejections[receipt.ReasonRejected].text, a.Target())
+	case PartlyDone:
+		return "Some of the job's requests took effect, and others didn't."
 	case Waiting:
 		return "The job's code has not finished. It continues when the program runs the job again."
 	case GivenUp:
@@ -377,14 +349,4 @@ func (t *Timeline) Schedule() (fields []Field) {
 		add("Expires", f.Expires)
 	}
 	return fields
-}
-
-// finishedAt returns when the job's code finished or was given up. It is zero if neither happened.
-func (t *Timeline) finishedAt() time.Time {
-	for i := range t.Records {
-		if t.Records[i].Type == store.Completed {
-			return time.UnixMilli(t.Records[i].CommitMS)
-		}
-	}
-	return time.Time{}
 }

@@ -198,8 +198,12 @@ func CheckReference(s string) error {
 }
 
 func isLine(s string) bool {
-	return len(s) <= 256 && utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) })
+	return len(s) <= 256 && utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return !IsPrintable(c) })
 }
+
+// IsPrintable reports whether a character may be part of a name or a message. That includes spaces
+// of any width, and the zero-width joiner and non-joiner, without which Persian is misspelled.
+func IsPrintable(c rune) bool { return unicode.IsGraphic(c) || c == '\u200c' || c == '\u200d' }
 
 // The values of Resolution.Decision.
 const (

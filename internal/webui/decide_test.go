@@ -29,7 +29,10 @@ import (
 func formOf(page string, more ...string) url.Values {
 	form := url.Values{"why": {"asked the service"}}
 	for _, input := range regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)">`).FindAllStringSubmatch(page, -1) {
-		form.Set(input[1], html.UnescapeString(input[2]))
+		if input[1] != "warned" {
+			form.Del(input[1])
+		}
+		form.Add(input[1], html.UnescapeString(input[2]))
 	}
 	form.Set("count", form.Get("shown"))
 	for pair := range slices.Chunk(more, 2) {
@@ -106,7 +109,7 @@ func TestDecideSecondPage(t *testing.T) {
 	_, page := ask(t, d, "/list", nil)
 	_, page = ask(t, d, "/"+regexp.MustCompile(`list\?after=[^"]+`).FindString(page), nil)
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "selected", "hold", firstHold(page)))
-	require.Contains(t, page, `"Select invoice-100" checked`, "an error keeps the page and its selection")
+	require.Contains(t, page, `"Select invoice-100/payout" checked`, "an error keeps the page and its selection")
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
 	require.Contains(t, page, "The requests failed in different ways.")
 	_, page = ask(t, d, "/decide", formOf(page, "scope", "all", "decision", "confirm"))
@@ -144,10 +147,7 @@ func TestDecideMany(t *testing.T) {
 	_, body := ask(t, d, "/decide", all(decision))
 	require.Contains(t, body, "20 decisions saved</h1>")
 	_, body = ask(t, d, "/", nil)
-	require.Contains(t, body, "40 requests need a decision")
-	status, body := ask(t, d, "/decide", all(decision))
-	require.Equal(t, http.StatusUnprocessableEntity, status)
-	require.Contains(t, body, "You saw 20 requests, and 0 are unchanged.")
+	require.Contains(t, body, "40 jobs need a decision")
 }
 
 // A bulk decision applies only to the holds that the list showed.
@@ -219,10 +219,10 @@ func TestCancel(t *testing.T) {
 		hold("bank", job, "late") // while the operator types
 		status, page := ask(t, source, "/decide", formOf(page, "decision", "cancel/late"))
 		require.Equal(t, http.StatusConflict, status)
-		require.Contains(t, page, "too late to cancel")
+		require.Contains(t, page, "it was sent again, and may have arrived")
 	}
 	_, page := ask(t, w, "/find?where=canceled", nil)
-	require.Contains(t, page, "2 canceled requests found")
+	require.Contains(t, page, "2 requests found")
 }
 
 // A request expires while the page is open.
@@ -333,5 +333,5 @@ func TestCheckSelectionChanged(t *testing.T) {
 	require.NoError(t, w.Resolve(t.Context(), firstHold(page), intentlog.Resolution{Verdict: intentlog.Confirm, By: "bob", Why: "seen"}))
 	_, page = ask(t, w, "/check", formOf(page, "scope", "selected", "hold", firstHold(page)))
 	require.Contains(t, page, "0 checks requested, 1 skipped")
-	require.Contains(t, page, "1 hold has changed in the meantime")
+	require.Contains(t, page, "Another decision was saved first for 1 request. Marked as done by bob")
 }

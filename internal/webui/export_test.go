@@ -99,7 +99,7 @@ func TestCompressedExport(t *testing.T) {
 	})
 
 	for path, want := range map[string]string{
-		"/export?as=csv": "target,state,", "/export?as=json": "[\n{", "/find?text=nobody&as=json": "[]", "/find?text=ferrand": "<!doctype html>",
+		"/export?as=csv": "\ufefftarget,state,", "/export?as=json": "[\n{", "/find?text=nobody&as=json": "[]", "/find?text=ferrand": "<!doctype html>",
 	} {
 		_, body, err := download(t, compressed, path)
 		require.NoError(t, err)

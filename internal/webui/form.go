@@ -2,53 +2,52 @@ package webui
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
-	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/store"
 )
 
 const (
-	scopeAll     = "all"     // the form applies to every hold in the list, not just the selected ones
+	scopeAll     = "all"     // the form applies to every request in the list, not just the selected ones
 	cancelPrefix = "cancel/" // followed by an action's name, the decision to cancel that action
 )
 
 // form holds an operator's input and any error in it, so that the page can show both again.
 type form struct {
 	Decision, Why, Reference string
-	Job                      string   // on the page of a job
+	Job                      string   // on the page of a job; may be an action ID
 	Scope, Count             string   // on a list
-	Holds                    []string // the selected ones
+	Holds                    []string // the hold of a job's page, or the marks of the selected rows
 	by                       string   // the operator
 
 	// What the page showed to the operator.
-	shown  int    // number of holds in the list
+	seen   string // the last event of the job
+	shown  int    // number of requests in the list
 	until  int64  // time of the list, in Unix milliseconds by the log's clock
-	warned string // the risks of a retry
+	warned string // the warnings of all choices
 	mix    string // how many holds have each failure
 
-	Field, Error string      // which field is wrong, and how
-	Risks        []string    // risks of a retry, including those of requests on other pages
-	Mix          explain.Mix // failures of the holds that a bulk decision would apply to
-	Notice       string      // result of a check
-	status       int         // HTTP status of the response; zero means 200
-	outdated     bool        // the list's holds were found to have changed
+	Field, Error string             // which field is wrong, and how
+	Warnings     []string           // for the decision, including those of requests on other pages
+	Mix          explain.Mix        // failures of the holds that a bulk decision would apply to
+	Notice       string             // result of a check, or of a repeated decision
+	status       int                // HTTP status of the response; zero means 200
+	outdated     bool               // the list's requests were found to have changed
+	selection    *explain.Selection // nil if none was made
 }
 
 func formOf(r *http.Request, user string) form {
-	text := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
+	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
 	f := form{
-		Decision: text("decision"), Why: text("why"), Reference: text("reference"), Job: text("id"),
-		Scope: text("scope"), Count: text("count"), Holds: r.Form["hold"], warned: text("warned"), mix: text("mix"), by: user,
+		Decision: text("decision"), Why: text("why"), Reference: text("reference"), Job: text("id"), Scope: text("scope"), Count: text("count"),
+		Holds: r.Form["hold"], seen: text("seen"), warned: strings.Join(r.Form["warned"], " "), mix: text("mix"), by: user,
 	}
 	f.shown, _ = strconv.Atoi(text("shown")) // zero matches no list
 	f.until, _ = strconv.ParseInt(text("until"), 10, 64)
@@ -65,51 +64,52 @@ func (f form) At(field string) string {
 
 func (f form) httpStatus() int { return cmp.Or(f.status, http.StatusOK) }
 
-// canceledAction returns the name of the action to cancel, if that is the decision.
-func (f form) canceledAction() (name string, ok bool) {
-	return strings.CutPrefix(f.Decision, cancelPrefix)
+// job returns the ID of the job whose hold the form names.
+func (f form) job() string {
+	if len(f.Holds) == 1 {
+		job, _ := ids.Job(f.Holds[0])
+		return job
+	}
+	return f.Job
 }
 
-// withdraws reports whether the decision cancels an action or gives up the job, rather than
-// resolving a hold.
-func (f form) withdraws() bool {
-	_, cancels := f.canceledAction()
-	return cancels || f.Decision == explain.GiveUp
-}
-
-// resolution returns the decision as the log would record it, apart from its hold.
-func (f form) resolution() history.Resolution {
-	r := history.Resolution{Decision: f.Decision, By: f.by, Reason: f.Why, Reference: f.Reference}
-	if _, cancels := f.canceledAction(); cancels {
-		r.Decision = explain.Cancel
-	}
-	if f.withdraws() { // Only the reason for resolving a hold can have several lines.
-		r.Reason = decide.Clip(strings.Join(strings.Fields(f.Why), " "))
-	}
+// ruling returns the decision as the log would record it.
+func (f form) ruling() explain.Ruling {
+	r, _ := f.cleanRuling() // validate reports the error.
 	return r
 }
 
-// recorded returns the decision that somebody has made about the form's subject, or nil.
-func (f form) recorded(t *explain.Timeline) *explain.Decision {
-	switch name, cancels := f.canceledAction(); {
-	case cancels:
-		return explain.Cancellation(t.Job.Action(ids.Action(t.ID, name)))
-	case f.Decision == explain.GiveUp:
-		return t.GivingUp()
-	case len(f.Holds) == 1:
-		return t.DecisionAfter(f.Holds[0])
+func (f form) cleanRuling() (explain.Ruling, *explain.InputError) {
+	r := explain.Ruling{Verdict: f.Decision, By: f.by, Why: f.Why, Reference: f.Reference}
+	if strings.HasPrefix(f.Decision, cancelPrefix) && f.Scope == "" {
+		r.Verdict = explain.Cancel
 	}
-	return nil
+	return r.Clean()
 }
 
-// isWithdrawn reports whether the action to cancel, or the job to give up, has already ended
-// without success, for whatever reason.
-func (f form) isWithdrawn(t *explain.Timeline) bool {
-	if name, cancels := f.canceledAction(); cancels {
-		a := t.Job.Action(ids.Action(t.ID, name))
-		return a != nil && a.Status == history.Rejected && !a.Disputed()
+// point returns what the operator saw on the page of a job.
+func (f form) point(t *explain.Timeline) explain.Point {
+	if !f.ruling().Withdraws() && len(f.Holds) == 1 {
+		return t.PointAt(f.Holds[0])
 	}
-	return t.Job.End.GivenUp
+
+	p := t.PointAt(f.seen)
+	p.Action = ""
+	if name, cancels := strings.CutPrefix(f.Decision, cancelPrefix); cancels {
+		p.Action = ids.Action(t.ID, name)
+	}
+	return p
+}
+
+// isStale reports whether the decision was chosen for something that the job's page no longer shows.
+func (f form) isStale(t *explain.Timeline) bool {
+	return t.Judge(f.point(t), f.ruling()).Result != explain.Lands
+}
+
+// hasSelected reports whether the operator has ticked a row, perhaps before its hold was renewed.
+func (f form) hasSelected(row *explain.Timeline) bool {
+	isRenewed := f.Scope != scopeAll && f.selection != nil && f.selection.Lands(row.Subject().ID)
+	return isRenewed || slices.Contains(f.Holds, row.Mark())
 }
 
 // refuse records why nothing was done. Only the first error is kept.
@@ -125,27 +125,40 @@ func (f *form) invalid(field, text string) { f.refuse(http.StatusUnprocessableEn
 
 // validate checks the input of a decision.
 func (f *form) validate() {
-	resolves := slices.Contains([]string{history.Confirm, history.Reject, history.Retry}, f.Decision)
-	isSingle := f.Scope == ""
+	r, mistake := f.cleanRuling()
+	resolves := slices.Contains([]string{history.Confirm, history.Reject, history.Retry}, r.Verdict)
+	isList := f.Scope != ""
 	switch {
-	case !resolves && (!f.withdraws() || !isSingle):
+	case !resolves && r.Verdict != explain.Cancel && (r.Verdict != explain.GiveUp || isList):
 		f.invalid("decision", "Choose what happened.")
-	case resolves && isSingle && len(f.Holds) != 1:
+	case resolves && !isList && len(f.Holds) != 1:
 		f.invalid("decision", "The form must name one hold. Reload the page and try again.")
-	case f.Reference != "" && (f.Decision != history.Confirm || !isSingle):
-		f.invalid("reference", "You can only enter an ID if the request took effect. Choose that option, or clear this field.")
-	case history.CheckReference(f.Reference) != nil:
-		f.invalid("reference", "The ID is too long, or contains characters that are not printable.")
-	case f.Why == "":
-		f.invalid("why", "Say what you saw, and where.")
-	case f.withdraws() && len(f.Why) > 256: // The log would truncate it.
-		f.invalid("why", "The reason is too long. Shorten it to 256 bytes.")
-	case len(f.Why) > 8000:
-		f.invalid("why", "The reason is too long. Shorten it to 8,000 bytes.")
+	case isList && r.Reference != "":
+		f.invalid("decision", "An ID belongs to one request, so enter it on the page of its job.")
+	case mistake != nil:
+		f.invalid(mistake.Field, mistake.Text)
 	}
 }
 
-// expected returns the number of holds that the operator intends to act on.
+// noteAnswer turns the answer to a single decision into a message for the operator. Anything that
+// the log has to say matters more than a typo.
+func (f *form) noteAnswer(answer explain.Answer, err error) {
+	text := answer.Explain(f.ruling())
+	switch {
+	case err != nil:
+		f.status = http.StatusServiceUnavailable
+		f.Field = "decision"
+		f.Error = "The decision may not have been saved. Submit it again to find out, which is safe. The error was: " + explain.Line(err.Error(), 300) + "."
+	case answer.Result == explain.Saved, answer.Result == explain.Impossible && f.Error != "":
+	case answer.Result == explain.Yours:
+		*f = form{Job: f.Job, Notice: text}
+	default:
+		f.Error = ""
+		f.refuse(http.StatusConflict, "decision", text+" Review the job.")
+	}
+}
+
+// expected returns the number of requests that the operator intends to act on.
 func (f form) expected() int {
 	if f.Scope == scopeAll {
 		return f.shown
@@ -153,10 +166,13 @@ func (f form) expected() int {
 	return len(f.Holds)
 }
 
-// validateScope checks the choice of holds in a list. To confirm a bulk decision, the operator must
-// also have typed their number.
+// missing returns how many of those aren't in a selection. It is negative if that has more.
+func (f form) missing(s *explain.Selection) int { return s.Unaccounted(f.expected() - s.Impossible) }
+
+// validateScope checks the choice of requests in a list. To confirm a bulk decision, the operator
+// must also have typed their number.
 func (f *form) validateScope() {
-	typed, _ := strconv.Atoi(strings.NewReplacer(",", "", " ", "").Replace(f.Count))
+	typed, _ := strconv.Atoi(strings.Join(strings.FieldsFunc(f.Count, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), ""))
 	switch {
 	case f.expected() == 0:
 		f.invalid("scope", "Select at least one request, or choose all.")
@@ -165,107 +181,68 @@ func (f *form) validateScope() {
 	}
 }
 
-// checkSelection refuses a decision if the holds differ from what the operator saw. It also refuses
-// a retry with a risk that the operator wasn't warned about, which happens if the risky request is
-// on another page of the list, or if its idempotency key expired while the page was open. Likewise,
-// it refuses a decision for holds that failed in different ways until the operator has seen how
-// many of each there are.
-func (f *form) checkSelection(s *explain.Selection) {
-	switch current := len(s.Holds) + s.Skipped; {
+// checkSelection reports whether to apply a list's decision. If not, the form says why.
+//
+// A verdict on holds needs all of them as the operator saw them. A cancellation takes what it can
+// still get, because a batch that is being sent shrinks every second.
+func (f *form) checkSelection(s *explain.Selection) bool {
+	f.selection = s
+	hasChanged := s.Theirs() > 0 || s.Changed > 0 || f.missing(s) != 0
+	if f.Decision == explain.Cancel {
+		hasChanged = (hasChanged && s.Ready()+s.Yours == 0) || f.missing(s) < 0
+	}
+
+	switch news := strings.Join(s.Explain(f.missing(s)), " "); {
 	case f.Decision == explain.CheckNow: // A check is harmless.
-	case f.Scope == "" && current == 0:
-		f.noteError(intentlog.ErrNotHeld)
-	case f.Scope == "" && s.Skipped > 0:
-		f.refuse(http.StatusConflict, "decision", "This decision is no longer possible for the request. Choose one of the remaining options.")
-	case current != f.expected():
-		f.refuseOutdated(current)
-	}
-	if f.Error != "" {
-		return // A warning counts as seen once it is on the page, so it must not appear unannounced.
+		return f.Error == ""
+	case s.Yours > 0 && s.Ready() == 0: // The form was submitted twice, and the operator sees only this answer.
+		*f = form{Notice: news}
+		return false
+	case hasChanged:
+		f.refuseOutdated(s.Ready(), news)
 	}
 
-	f.Risks = slices.Collect(maps.Keys(s.Risks))
-	unseen := 0
-	for risk, n := range s.Risks {
-		if !strings.Contains(f.warned, risk) {
-			unseen += n
-		}
-	}
-	if unseen > 0 && f.Decision == history.Retry {
-		f.invalid("decision", explain.Requests(unseen)+" may take effect twice. Read the new warning, then save again.")
-	}
-
-	if s.Mix.IsMixed() && f.Decision != explain.CheckNow {
+	f.checkWarnings(s)
+	if s.Mix.IsMixed() && !f.outdated && (f.Error == "" || f.Warnings != nil) {
 		f.Mix = s.Mix
 		if f.mix != s.Mix.String() {
 			f.invalid("scope", "The requests failed in different ways. Choose one failure below, or save again if the decision is right for all of them.")
 		}
 	}
+	return f.Error == ""
 }
 
-// refuseOutdated refuses a decision for a list of which only some holds are unchanged. That matters
-// more than a typo, so it replaces any other error. The operator has to choose the decision again,
-// because the next page has other holds.
-func (f *form) refuseOutdated(unchanged int) {
+// checkWarnings refuses a decision with a risk that the operator wasn't warned about. That happens if
+// the request is on another page of the list, or if its idempotency key expired while the page was
+// open.
+func (f *form) checkWarnings(s *explain.Selection) {
+	if f.Error != "" {
+		return // A warning counts as seen once it is on the page, so it must not appear unannounced.
+	}
+
+	f.Warnings = slices.Collect(maps.Keys(s.Warnings))
+	unseen := 0
+	for warning, n := range s.Warnings {
+		if !strings.Contains(f.warned, warning) {
+			unseen += n
+		}
+	}
+	if unseen > 0 {
+		f.invalid("decision", explain.WarningLead(f.Decision, unseen)+" Read the new warning, then save again.")
+	}
+}
+
+// refuseOutdated refuses a decision for a list of which only some requests are unchanged. That matters
+// more than a typo, so it replaces any other error. The operator has to choose again, because the
+// next page has other requests.
+func (f *form) refuseOutdated(unchanged int, news string) {
+	f.Error = ""
+	f.invalid("scope", "You saw "+explain.Requests(f.expected())+", and "+explain.Count(unchanged, "is", "are")+" unchanged. "+news+" Review the list before you decide again.")
 	f.outdated = true
 	f.Decision = ""
 	f.Count = ""
-
-	f.status = http.StatusUnprocessableEntity
-	f.Field = "scope"
-	f.Error = "You saw " + explain.Requests(f.expected()) + ", and " + explain.Count(unchanged, "is", "are") + " unchanged. " +
-		"This attempt had no effect. " + explain.MayBeSaved + " Look under “Decisions”, and review the list before you decide again."
-}
-
-// explainRefusal corrects the answer to a single decision that wasn't saved, given the job as the
-// page will show it.
-//
-// A form is often submitted twice: by a double click, by a reload, or by a browser whose connection
-// was closed. The operator then sees only the second answer. If it said that nothing was done, they
-// would decide again, and a retry would be sent once more.
-func (f *form) explainRefusal(t *explain.Timeline) {
-	if f.Error == "" {
-		return
-	}
-
-	c := explain.CaseOf(t)
-	isReplaced := len(f.Holds) == 1 && (c == nil || c.ID != f.Holds[0])
-	switch d := f.recorded(t); {
-	case d.SameAs(f.resolution()):
-		*f = form{Notice: "This decision was " + d.AlreadySaved(f.resolution()) + ". " + d.String()}
-	case d != nil:
-		f.Error = ""
-		f.refuse(http.StatusConflict, "decision", f.changed()+d.String()+". Review the job.")
-	case isReplaced && f.status == http.StatusUnprocessableEntity: // That matters more than a typo.
-		f.Error = ""
-		f.noteError(intentlog.ErrNotHeld)
-	}
-}
-
-// changed returns a sentence that says that the form's subject has changed.
-func (f form) changed() string {
-	if f.withdraws() {
-		return "The job has changed since you opened the page. "
-	}
-	return "The hold has changed since you opened the page. "
-}
-
-// errChanged reports that there is nothing left to cancel or give up.
-var errChanged = errors.New("the job has changed")
-
-// noteError turns the error from saving a single decision into a message for the operator.
-func (f *form) noteError(err error) {
-	switch {
-	case err == nil:
-	case errors.Is(err, intentlog.ErrNotHeld), errors.Is(err, errChanged):
-		f.refuse(http.StatusConflict, "decision", f.changed()+"Review the job.")
-	case errors.Is(err, intentlog.ErrTooLate):
-		f.refuse(http.StatusConflict, "decision", "It is too late to cancel: a request may have arrived. Wait for its result. If it is put on hold, you can decide on this page.")
-	case errors.Is(err, store.ErrJobOpen), errors.Is(err, intentlog.ErrJobDone):
-		f.refuse(http.StatusConflict, "decision", "The job has changed since you opened the page. Review it, and resolve or cancel any open request first.")
-	default:
-		f.status = http.StatusServiceUnavailable
-		f.Field = "decision"
-		f.Error = "The decision may not have been saved. Check the job's history before you try again. The error was: " + explain.Line(err.Error(), 300) + "."
+	if f.Scope == scopeAll {
+		f.Scope = ""
+		f.selection = nil
 	}
 }

@@ -53,7 +53,7 @@ func TestGiveUpAfterJobContinued(t *testing.T) {
 
 	status, page := ask(t, w, "/decide", formOf(page, "decision", "give-up"))
 	require.Equal(t, http.StatusConflict, status)
-	require.Contains(t, page, "Nothing was done. The job has changed")
+	require.Contains(t, page, "Nothing was done. The request has changed since you saw it: the job is now on hold")
 }
 
 func TestHidePayloadsHidesResult(t *testing.T) {

@@ -139,12 +139,13 @@ func TestDecideTwiceWithChanges(t *testing.T) {
 		_, answer := b.ask("/decide", formOf(page, "decision", "confirm", "reference", "tx_7"))
 		require.Contains(t, answer, "already saved, but not with the ID that you typed")
 
-		for _, change := range [][]string{{"decision", "reject", "why", "asked the service"}, {"decision", "confirm", "why", "on second thought"}} {
-			status, answer := b.ask("/decide", formOf(page, change...))
-			require.Equal(t, http.StatusConflict, status)
-			require.Regexp(t, `Nothing was done.*Marked as done by ada, .*“asked the service”.*You had typed: “`+change[3], answer)
-			require.NotRegexp(t, preselected, answer)
-		}
+		_, answer = b.ask("/decide", formOf(page, "decision", "confirm", "why", "with the typo corrected"))
+		require.Regexp(t, `This decision was already saved. “pay”: Marked as done by ada, .*“asked the service”`, answer)
+
+		status, answer := b.ask("/decide", formOf(page, "decision", "reject", "why", "on second thought"))
+		require.Equal(t, http.StatusConflict, status)
+		require.Regexp(t, `Nothing was done.*Marked as done by ada, .*“asked the service”.*You had typed: “on second thought`, answer)
+		require.NotRegexp(t, preselected, answer)
 	})
 }
 
@@ -169,7 +170,7 @@ func (b *bank) during(form url.Values, other func()) (int, string) {
 }
 
 func TestDecideTwiceAtOnce(t *testing.T) {
-	for path, want := range map[string]string{"/job?id=j": "This decision was already saved.", "/list": "may already be saved"} {
+	for path, want := range map[string]string{"/job?id=j": "This decision was already saved.", "/list": "already saved for 1 request"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.hold("j")
 			_, page := b.ask(path, nil)
@@ -222,7 +223,7 @@ func TestLogFailsAfterDecision(t *testing.T) {
 			require.Equal(t, http.StatusServiceUnavailable, status)
 			require.Contains(t, page, "Your decision may have been saved.")
 		}
-		_, page = ask(t, failing, "/job?id=j&saved=1", nil)
+		_, page = ask(t, failing, "/job?id=j&decision=", nil)
 		require.Contains(t, page, "Your decision may have been saved.")
 		_, page = ask(t, failing, "/job?id=j", nil)
 		require.NotContains(t, page, "Your decision")
@@ -253,19 +254,20 @@ func TestDecideAfterColleague(t *testing.T) {
 	}
 }
 
-// A worker has sent the request again, so nobody has decided anything.
+// A worker has sent the request again, and nobody has decided anything.
 func TestTypoAfterNewHold(t *testing.T) {
 	withBank(t, func(t *testing.T, b *bank) {
-		b.enqueue("j", "cards", "pay")
+		b.enqueue("j", "post", "pay")
 		b.work("j")
 		_, page := b.ask("/job?id=j", nil)
 
 		_, unchanged := b.ask("/decide", formOf(page, "decision", "reject", "why", ""))
 		require.Regexp(t, preselected, unchanged)
 
+		time.Sleep(time.Minute)
 		b.work("j")
 		_, page = b.ask("/decide", formOf(page, "decision", "reject", "why", ""))
-		require.Contains(t, page, "The hold has changed")
+		require.Contains(t, page, "it was sent again, and may have arrived")
 		require.NotRegexp(t, preselected, page)
 	})
 }
@@ -321,9 +323,11 @@ func TestDecideAfterCancellation(t *testing.T) {
 
 func TestRefusalHidesProgramsError(t *testing.T) {
 	withBank(t, func(t *testing.T, b *bank) {
+		require.Error(t, b.worker.Job(t.Context(), "j", func(context.Context, *worker.Job) error { return io.EOF }))
+		_, page := b.ask("/job?id=j", nil)
 		require.Error(t, b.worker.Job(t.Context(), "j", func(context.Context, *worker.Job) error { return worker.GiveUp(errors.New("Okafor's card")) }))
-		_, page := askWith(t, b.console, webui.Options{HidePayloads: true}, "/decide", formOf("", "id", "j", "decision", "give-up"))
-		require.Contains(t, page, "Given up by the program")
+		_, page = askWith(t, b.console, webui.Options{HidePayloads: true}, "/decide", formOf(page, "decision", "give-up"))
+		require.Contains(t, page, "the job is now given up")
 		require.NotContains(t, page, "Okafor")
 	})
 }
@@ -338,9 +342,9 @@ func TestDecideListTwice(t *testing.T) {
 
 			for range 2 { // The list is empty, and then has the new hold.
 				_, page = b.ask("/decide", form)
-				require.Contains(t, page, "The decision may already be saved")
+				require.Contains(t, page, "This decision was already saved for 1 request.")
 				require.NotContains(t, page, "Nothing was done")
-				require.Contains(t, page, "asked the service")
+				require.NotContains(t, page, "asked the service</textarea>")
 				require.NotRegexp(t, preselected, page)
 				b.work("j")
 			}
@@ -469,7 +473,7 @@ func TestListTypoAfterNewHold(t *testing.T) {
 
 // After a restore, a job's next request is on hold as soon as the first has ended.
 func TestDecideListAfterRestore(t *testing.T) {
-	for _, how := range []string{"decision", "report"} {
+	for how, want := range map[string]string{"decision": "already saved for 1 request", "report": "Reported as succeeded by bob"} {
 		withBank(t, func(t *testing.T, b *bank) {
 			b.enqueue("j", "bank", "pay", "credit")
 			e := engine.New(b.worker.Log(), engine.Options{})
@@ -486,7 +490,7 @@ func TestDecideListAfterRestore(t *testing.T) {
 			}
 
 			_, page = b.ask("/decide", form)
-			require.Contains(t, page, "You saw 1 request, and 0 are unchanged.")
+			require.Contains(t, page, want)
 			_, err := b.worker.Receipt(t.Context(), "j", "credit")
 			require.ErrorAs(t, err, new(*intentlog.HeldError))
 

@@ -2,7 +2,6 @@ package webui
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -24,17 +23,15 @@ var files embed.FS
 // nothing in a payload can load a resource or run a script.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// pageRows is the number of jobs on each page of a list.
+// pageRows is the number of rows on each page of a list.
 const pageRows = 100
 
 // server serves the console. It doesn't know where it is mounted, so all of its links are relative.
 type server struct {
 	Options
-	log     store.WorkerStore
-	worker  *worker.Worker // nil if the worker runs in another process
-	resolve func(context.Context, history.Resolution) error
-	cancel  func(ctx context.Context, job, name, by, why string) error
-	giveUp  func(ctx context.Context, job, by, why string) error
+	log    store.WorkerStore
+	worker *worker.Worker // nil if the worker runs in another process
+	writer explain.Writer
 
 	views     map[string]*template.Template
 	version   string        // hash of the static files
@@ -114,12 +111,16 @@ func (srv *server) forOperators(serve func(http.ResponseWriter, *http.Request, f
 		if user == "" {
 			return nothingDone(http.StatusForbidden, "You have read-only access. To make decisions, sign in as an operator or use intentctl.")
 		}
-		if err := history.CheckOperator(user); err != nil {
+		if err := history.CheckOperator(explain.Trim(user)); err != nil {
 			return nothingDone(http.StatusForbidden, "The log cannot record your name: "+err.Error()+". Sign in under another name, or use intentctl.")
 		}
 
 		r.Body = http.MaxBytesReader(w, r.Body, 1<<20)
-		if err := r.ParseForm(); err != nil {
+		err := r.ParseForm()
+		if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
+			return nothingDone(http.StatusRequestEntityTooLarge, "The form is larger than the limit of 1 MiB. Go back, and shorten the reason.")
+		}
+		if err != nil {
 			return nothingDone(http.StatusBadRequest, "The form could not be read. Reload the page and try again.")
 		}
 
@@ -152,9 +153,8 @@ func nothingDone(status int, text string) error { return &problem{status, "Nothi
 // decision, so the answer to one must not leave the impression that nothing was done.
 func unreadableLog(r *http.Request, err error) *problem {
 	text := explain.Line(err.Error(), 300)
-	if r.URL.Path == "/decide" || r.FormValue("saved") != "" {
-		text = "Your decision may have been saved. Before you decide again, check the job's history, or “Decisions” if you decided in a list. " +
-			"The error was: " + text
+	if r.URL.Path == "/decide" || r.URL.Query().Has("decision") {
+		text = "Your decision may have been saved. Reload this page to find out, which is safe. The error was: " + text
 	}
 	return &problem{http.StatusServiceUnavailable, "The log cannot be read now", text}
 }

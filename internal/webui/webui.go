@@ -10,7 +10,7 @@ import (
 	"net/http"
 
 	"github.com/intentlog/intentlog"
-	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/safelog"
 	"github.com/intentlog/intentlog/store"
@@ -33,10 +33,9 @@ func Handler(log store.WorkerStore, w *worker.Worker, opts Options) http.Handler
 	srv.Name = cmp.Or(srv.Name, "Requests")
 	srv.Logger = safelog.New(srv.Logger)
 
+	srv.writer = explain.NewWriter(context.Background(), log)
 	if w != nil {
 		srv.writeThrough(w)
-	} else {
-		srv.writeDirectly()
 	}
 	return srv.handler()
 }
@@ -44,25 +43,13 @@ func Handler(log store.WorkerStore, w *worker.Worker, opts Options) http.Handler
 // writeThrough makes the console record decisions through a worker in this process.
 func (srv *server) writeThrough(w *worker.Worker) {
 	srv.worker = w
-	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
+	srv.writer.Cancel = func(ctx context.Context, job, name, by, why string) error {
 		return w.Cancel(ctx, job, name, intentlog.Cancellation{By: by, Why: why})
 	}
-	srv.giveUp = func(ctx context.Context, job, by, why string) error {
+	srv.writer.GiveUp = func(ctx context.Context, job, by, why string) error {
 		return w.GiveUp(ctx, job, intentlog.Cancellation{By: by, Why: why})
 	}
-	srv.resolve = func(ctx context.Context, r history.Resolution) error {
+	srv.writer.Resolve = func(ctx context.Context, r history.Resolution) error {
 		return w.Resolve(ctx, r.Hold, intentlog.Resolution{Verdict: intentlog.Verdict(r.Decision), By: r.By, Why: r.Reason, Reference: r.Reference})
-	}
-}
-
-// writeDirectly makes the console record decisions with an engine of its own, which has no targets
-// and never sends a request.
-func (srv *server) writeDirectly() {
-	e := engine.New(srv.log, engine.Options{})
-	srv.resolve = e.Resolve
-	srv.giveUp = e.GiveUp
-	srv.cancel = func(ctx context.Context, job, name, by, why string) error {
-		_, err := e.Cancel(ctx, job, name, by, why)
-		return err
 	}
 }

@@ -51,7 +51,9 @@ func ask(t *testing.T, h host, path string, form url.Values) (int, string) {
 // askWith is like ask, for a console with other options.
 func askWith(t *testing.T, h host, opts webui.Options, path string, form url.Values) (int, string) {
 	t.Helper()
-	opts.User = func(*http.Request) string { return "ada" }
+	if opts.User == nil {
+		opts.User = func(*http.Request) string { return "ada" }
+	}
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
 	if form != nil {
 		r = httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(form.Encode()))
@@ -96,7 +98,7 @@ func TestExport(t *testing.T) {
 	rows, err := csv.NewReader(strings.NewReader(body)).ReadAll()
 	require.NoError(t, err)
 	require.Len(t, rows, 3)
-	require.Equal(t, []string{"target", "state", "reason", "failure", "requested", "amount"}, rows[0][:6])
+	require.Equal(t, []string{"\ufefftarget", "state", "reason", "failure", "requested", "amount"}, rows[0][:6])
 	require.Equal(t, "40.00", rows[1][5])
 	_, body = ask(t, d, "/export?target=bank&as=json", nil)
 	var objects []map[string]string
@@ -145,7 +147,7 @@ func TestDamagedLog(t *testing.T) {
 
 	status, page := ask(t, w, "/", nil)
 	require.Equal(t, http.StatusOK, status)
-	require.Contains(t, page, "2 requests need a decision")
+	require.Contains(t, page, "2 jobs need a decision")
 	for _, job := range []string{"twice", "damaged"} {
 		status, page = ask(t, w, "/job?id="+job, nil)
 		require.Equal(t, http.StatusOK, status, job)
@@ -222,7 +224,7 @@ func TestPending(t *testing.T) {
 		time.Sleep(2 * time.Hour) // no worker polls them
 		_, page := ask(t, &bareLog{log}, "/", nil)
 		require.Contains(t, page, "<h1>Nothing needs a decision</h1>")
-		require.Contains(t, page, "2,000 pending")
+		require.Contains(t, page, "2,000 jobs pending")
 		require.NotContains(t, page, "warning")
 		require.Zero(t, log.read.Load(), "the overview only counts them")
 		for _, path := range []string{"/list?state=pending&target=bank/tenant-0017", "/job?id=transfer-17"} {
@@ -270,7 +272,7 @@ func TestOtherSites(t *testing.T) {
 	}
 	answer := httptest.NewRecorder()
 	page.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/find?text=nordwind", nil))
-	require.Contains(t, answer.Body.String(), "0 jobs found", "and do not answer a search")
+	require.Contains(t, answer.Body.String(), "0 requests found", "and do not answer a search")
 	require.Equal(t, http.StatusOK, post("same-origin", "ada"))
 	s, err := explain.Find(t.Context(), d.log, "invoice-0")
 	require.NoError(t, err)
@@ -291,7 +293,7 @@ func TestPasswordsInURLs(t *testing.T) {
 	_, err = w.Do(t.Context(), "j", "send", intent.POST("sms", "/send", map[string]string{"callback": link}))
 	require.Error(t, err)
 	for _, c := range [][2]string{
-		{"/job?id=j", "cannot POST /send?"}, {"/job?id=j", "?key=j-7"}, {"/", "callback"}, {"/export", "callback"}, {"/find?text=swordf", "0 jobs found"},
+		{"/job?id=j", "cannot POST /send?"}, {"/job?id=j", "?key=j-7"}, {"/", "callback"}, {"/export", "callback"}, {"/find?text=swordf", "0 requests found"},
 	} {
 		_, page := ask(t, w, c[0], nil)
 		require.Contains(t, page, c[1])

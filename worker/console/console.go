@@ -42,10 +42,10 @@ type Options struct {
 	// with any other name can't make decisions. If User is nil, the console is read-only.
 	User func(*http.Request) string
 
-	// HidePayloads hides request and response bodies, error messages from services, and the values
-	// that jobs returned. Set it if operators must not see the customer data in them. Job IDs,
-	// paths, headers, status codes and kinds of failure, references (the services' IDs for effects)
-	// and operators' reasons are still shown.
+	// HidePayloads hides request and response bodies, error messages from services and from
+	// OnOutcome, and the values that jobs returned. Set it if operators must not see the customer
+	// data in them. Job IDs, paths, headers, status codes and kinds of failure, references (the
+	// services' IDs for effects) and operators' reasons are still shown.
 	HidePayloads bool
 
 	// Name is shown at the top of each page, for example "billing". Defaults to "Requests".

@@ -29,8 +29,31 @@ function whenShown(update) {
   addEventListener("pageshow", () => setTimeout(update));
 }
 
-// Add a "select all" checkbox and a count of the selected rows.
 const boxes = [...document.querySelectorAll("[name=hold]:enabled")].filter((box) => box.type === "checkbox");
+
+// Keep a list's ticks and its reason in the tab's history, for when the operator comes back. They
+// are kept by ID, because the list may have other rows by then. The decision is never kept.
+const list = document.querySelector("[data-keep]");
+if (list?.elements.why) {
+  const keep = () => history.replaceState({ holds: boxes.filter((box) => box.checked).map((box) => box.value), why: list.elements.why.value }, "");
+  document.addEventListener("change", keep); // It reaches the document after "select all" has done its work.
+  let typing; // Safari limits how often the history may change.
+  list.elements.why.addEventListener("input", () => {
+    clearTimeout(typing);
+    typing = setTimeout(keep, 300);
+  });
+  list.addEventListener("submit", () => {
+    clearTimeout(typing);
+    history.replaceState(null, "");
+  });
+  whenShown(() => {
+    if (!history.state?.holds) return;
+    for (const box of boxes) box.checked = history.state.holds.includes(box.value);
+    list.elements.why.value = history.state.why;
+  });
+}
+
+// Add a "select all" checkbox and a count of the selected rows.
 const all = document.querySelector("[data-all]");
 function count() {
   const selected = boxes.filter((box) => box.checked).length;

@@ -64,14 +64,18 @@ func eval[T any](t *testing.T, ctx context.Context, script string) T {
 	return out
 }
 
-// submit presses a button, waits for the page that follows, and returns its status.
-func submit(t *testing.T, ctx context.Context, button string) int64 {
+// submit presses a button, waits for the page that follows, and returns its status. RunResponse
+// would return too early, when a list saves its ticks in the tab's history.
+func submit(t *testing.T, ctx context.Context, button string) (status int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	res, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS(button)))
-	require.NoError(t, err)
-	return res.Status
+	do(t, ctx, chromedp.Evaluate[chromedp.Void](`window.isOld = true`), chromedp.Click(chromedp.CSS(button)))
+
+	const loaded = `window.isOld || document.readyState != "complete" ? 0 : performance.getEntriesByType("navigation")[0].responseStatus`
+	require.Eventually(t, func() bool {
+		status, _ = chromedp.Run(ctx, chromedp.Evaluate[int64](loaded)) // It fails between two pages.
+		return status != 0
+	}, patience, 20*time.Millisecond)
+	return status
 }
 
 func set(t *testing.T, ctx context.Context, p emulation.SetEmulatedMediaParams) {

@@ -30,7 +30,7 @@ func TestDecideByFailure(t *testing.T) {
 
 	// A selection by hand that mixes the two is pointed out.
 	for _, job := range []string{"welcome-025", "welcome-026"} {
-		do(t, ctx, chromedp.Click(chromedp.CSS(`[aria-label="Select `+job+`"]`)))
+		do(t, ctx, chromedp.Click(chromedp.CSS(`[aria-label^="Select `+job+`/"]`)))
 	}
 	confirm("2")
 	require.Contains(t, text(".decide"), "503 (1), disconnected (1)")

@@ -60,7 +60,7 @@ func TestProgress(t *testing.T) {
 
 	do(t, ctx, chromedp.Navigate(page+"find"))
 	send(`f.text.value = "ferrand"`)
-	watch("find", "… 0 jobs", "2,000 jobs so far", "140 jobs found")
+	watch("find", "… 0 jobs", "2,000 jobs so far", "140 requests found")
 
 	do(t, ctx, chromedp.Navigate(page+"list"))
 	send(`f.scope.value = "all"; f.decision.value = "confirm"; f.why.value = "seen"; f.count.value = 2101`)

@@ -2,6 +2,7 @@ package browser
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -71,19 +72,33 @@ const chosen = `[...document.querySelectorAll("[name=hold]:checked, [name=decisi
 func TestBackToList(t *testing.T) {
 	ctx := open(t)
 	w, page := payouts(t, func() {})
-	for _, job := range []string{"p1", "p2", "p3", "p4"} {
-		hold(t, w, job, "pay")
+	for i := range 120 {
+		hold(t, w, fmt.Sprintf("p%03d", i), "pay")
 	}
 
-	do(t, ctx, chromedp.Navigate(page+"list"), chromedp.Click(chromedp.CSS(`[aria-label="Select p2"]`)), chromedp.Click(chromedp.CSS(`[aria-label="Select p3"]`)))
-	require.Equal(t, []string{"Select p2", "Select p3"}, eval[[]string](t, ctx, chosen))
-	submit(t, ctx, `[href="job?id=p1"]`)
+	ticked := []string{"Select p001/pay", "Select p002/pay", "Select p004/pay"}
+	do(t, ctx, chromedp.Navigate(page+"list"), chromedp.SendKeys(chromedp.CSS("textarea"), "on the statement"))
+	for _, label := range ticked {
+		do(t, ctx, chromedp.Click(chromedp.CSS(`[aria-label="`+label+`"]`)))
+	}
+	isKept := func() {
+		t.Helper()
+		require.Equal(t, ticked, eval[[]string](t, ctx, chosen))
+		require.Equal(t, "on the statement", eval[string](t, ctx, `document.querySelector("textarea").value`))
+	}
+
+	submit(t, ctx, `.next a`)
+	require.Empty(t, eval[[]string](t, ctx, chosen))
+	goBack(t, ctx, 1)
+	isKept()
+
+	// The first row leaves the list, so the others move up.
+	submit(t, ctx, `[href^="job?id=p000"]`)
 	choose(t, ctx, "confirm")
 	submit(t, ctx, "[data-save]")
-
 	goBack(t, ctx, 2)
-	require.Equal(t, "3 requests on hold", eval[string](t, ctx, `document.querySelector("h1").innerText.split(": ")[1]`))
-	require.Empty(t, eval[[]string](t, ctx, chosen))
+	require.Equal(t, "Bank: 119 requests on hold", eval[string](t, ctx, `document.querySelector("h1").innerText`))
+	isKept()
 }
 
 func TestBackToJob(t *testing.T) {

@@ -210,7 +210,7 @@ func (w *world) testTabs(t *testing.T) {
 	require.EqualValues(t, http.StatusOK, submit(t, w.ctx, "[data-save]"))
 	do(t, two, chromedp.Click(chromedp.CSS("[value=retry]")))
 	require.EqualValues(t, http.StatusConflict, submit(t, two, "[data-save]"))
-	require.Regexp(t, "Nothing was done. The hold has changed.*Rejected by ada", eval[string](t, two, `document.querySelector("main").innerText`))
+	require.Regexp(t, "Nothing was done. Another decision was saved first.*Rejected by ada", eval[string](t, two, `document.querySelector("main").innerText`))
 }
 
 func (w *world) testCheck(t *testing.T) {
@@ -279,7 +279,7 @@ func (w *world) testStale(t *testing.T) {
 func (w *world) testFind(t *testing.T) {
 	do(t, w.ctx, chromedp.Navigate(w.page+"find"), chromedp.SendKeys(chromedp.CSS("[name=text]"), "ferrand"))
 	submit(t, w.ctx, ".filter button")
-	require.Contains(t, w.text(t), "9 jobs found. The search covered the whole log.")
+	require.Contains(t, w.text(t), "9 requests found. The search covered the whole log.")
 	do(t, w.ctx, chromedp.Navigate(w.page+"find?decided=12h"))
 	require.Contains(t, w.text(t), "ada")
 	require.Contains(t, w.text(t), "“the mail server was off”")
@@ -320,6 +320,6 @@ func (w *world) testAllClear(t *testing.T) {
 	_, err = w.worker.RunOnce(t.Context(), "f1")
 	require.NoError(t, err)
 	do(t, w.ctx, chromedp.Navigate(w.page))
-	require.Contains(t, w.text(t), "2 requests need a decision")
+	require.Contains(t, w.text(t), "2 jobs need a decision")
 	require.Contains(t, w.text(t), "The program's target for Fax is missing")
 }

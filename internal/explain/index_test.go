@@ -11,9 +11,9 @@ import (
 )
 
 // SQLite sorts all active jobs for each page.
-func TestUnsentTakesFewPages(t *testing.T) {
+func TestSelectTakesFewPages(t *testing.T) {
 	log := &otherBacklog{jobs: 200_000}
-	_, err := explain.Query{Target: "mail"}.Unsent(t.Context(), log)
+	_, err := explain.Query{State: explain.AnyState, Target: "mail"}.Select(t.Context(), log, explain.Ruling{Verdict: explain.Cancel}, 0)
 	require.NoError(t, err)
 	require.Zero(t, log.jobs)
 	require.Less(t, len(log.pages), 15)

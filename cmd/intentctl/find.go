@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
+)
+
+// finder implements the find command.
+type finder struct {
+	*tool
+	exportFlags
+	filters                 explain.Filters
+	open, expired, canceled bool
+}
+
+func findCommand(t *tool) *cobra.Command {
+	f := &finder{tool: t}
+	cmd := &cobra.Command{
+		Use:   "find [TEXT]",
+		Short: "Search for requests by customer, amount, operator or any other text",
+		Long: `Search IDs, requests, responses and operators' decisions for TEXT. Case, accents, spaces and
+punctuation don't matter, but exact matches come first. Unlike list, this command includes jobs that
+have ended. It prints one row for each request, and then counts them by state.
+
+--since, --until and --decided take a date in UTC, or an age such as 12h or 7d. The day that --until
+names is included.`,
+		Example: "  intentctl find nordwind\n  intentctl find --target bank --since 7d\n  intentctl find --job payroll-12/ --state refused\n  intentctl find --decided 12h",
+		RunE:    t.run(f.find),
+	}
+
+	f.exportFlags.register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.filters.Target, "target", "", targetUsage)
+	flags.StringVar(&f.filters.Job, "job", "", jobUsage)
+	flags.StringVar(&f.filters.State, "state", "", `only requests in this state, such as done or "on hold"`)
+	flags.StringVar(&f.filters.Since, "since", "", "only requests that were recorded since then")
+	flags.StringVar(&f.filters.Until, "until", "", "only requests that were recorded until then")
+	flags.StringVar(&f.filters.Decided, "decided", "", "list the decisions, cancellations and reports of operators since then")
+	flags.BoolVar(&f.expired, "expired", false, "short for --state expired")
+	flags.BoolVar(&f.canceled, "canceled", false, "short for --state canceled")
+	flags.BoolVar(&f.open, "open", false, "only open jobs, which is faster")
+	cmd.MarkFlagsMutuallyExclusive("state", "expired", "canceled")
+	complete(cmd, "state", explain.States()...)
+	return cmd
+}
+
+func (f *finder) find(ctx context.Context, args []string) error {
+	f.filters.Text = strings.Join(args, " ")
+	switch {
+	case f.expired:
+		f.filters.State = string(explain.Expired)
+	case f.canceled:
+		f.filters.State = string(explain.Canceled)
+	}
+
+	s, err := f.filters.Search(time.Now())
+	if err != nil {
+		return usageError{err}
+	}
+	s.OpenOnly = f.open
+	if s == (explain.Search{}) {
+		return usageErrorf("nothing to search for: add a search term, or a filter such as --target, --since or --decided")
+	}
+	s.Hide = f.hide
+
+	return f.withLog(ctx, readOnly, func(log store.WorkerStore) error {
+		s, err := s.WithTarget(ctx, log)
+		switch {
+		case err != nil:
+			return targetError(err)
+		case f.csv || f.json:
+			return explain.Export(f.stdout, f.format(), f.hide, func(fn func(*explain.Timeline) error) error { return s.Each(ctx, log, fn) })
+		}
+		return f.print(ctx, log, s)
+	})
+}
+
+// print runs a search and prints its results. If it fails partway, it prints what it has found.
+func (f *finder) print(ctx context.Context, log store.WorkerStore, s explain.Search) error {
+	show, done := f.progress("jobs searched")
+	found, err := s.Run(ctx, log, maxRows, func(n int, _ []*explain.Timeline) { show(n) })
+	done()
+	if err != nil && (found.Searched == 0 || errors.Is(err, context.Canceled)) {
+		return err
+	}
+
+	printRows(f.tool, found.Rows)
+	for _, b := range found.Bulk {
+		f.printf("%s: %s\n", explain.Requests(b.N), b.Decision)
+	}
+	f.printf("%s\n", found.Summary())
+	if found.Matches > 0 {
+		f.printf("%s.\n", found.Counts())
+	}
+
+	if err != nil {
+		return fmt.Errorf("search is incomplete: %w", err)
+	}
+	return nil
+}

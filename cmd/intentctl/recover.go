@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
+)
+
+func recoverCommand(t *tool) *cobra.Command {
+	var f filter
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "recover [JOB...]",
+		Short: "Ask a running worker to check held requests now",
+		Long: `Ask a running worker to check held requests now, instead of at their next scheduled check.
+The worker asks the service what happened, records any result, and retries where that is safe.
+With a filter, the command does a dry run and shows how many requests match, unless you add --yes.
+
+On Fluss the command fails, because it can't reach another process. Use the console of the process
+that does the background work (the one that calls Run), or restart that process, which is the only
+way for intentctl proxy.
+
+It has no effect on a program with its own recovery loop. Such a loop checks holds on each pass, but
+waits up to 15 minutes between retries that keep failing. After renewing a token, skip that wait
+with intentctl retry --failure 401.`,
+		Example: "  intentctl recover order-1700\n  intentctl recover --target payments --yes",
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			yes = yes || len(args) > 0
+			return t.withLog(ctx, writeIf(yes), func(log store.WorkerStore) error {
+				s, err := selectChecks(ctx, t, log, &f, args)
+				if err != nil {
+					return err
+				}
+				if !explain.HasSchedule(log) {
+					return errors.New("no check was requested\n" + explain.CheckElsewhere)
+				}
+				if !yes {
+					t.printf("A worker would check %s, and retry where that is safe.\n"+dryRun, explain.Requests(s.Ready()))
+					return nil
+				}
+				return printTally(ctx, t, s.MakeDue(ctx, log, func(int) {}))
+			})
+		}),
+	}
+	f.register(cmd)
+	registerYes(cmd, &yes)
+	return cmd
+}
+
+func selectChecks(ctx context.Context, t *tool, log store.WorkerStore, f *filter, args []string) (*explain.Selection, error) {
+	if err := f.checkExclusive(args); err != nil {
+		return nil, err
+	}
+
+	check := explain.Ruling{Verdict: explain.CheckNow}
+	if len(args) > 0 {
+		return selectNamed(ctx, t, log, check, args)
+	}
+	s, err := f.selectMatching(ctx, log, check, &approval{}) // A check is harmless, even for a new hold.
+	if err == nil && s.Ready()+s.Impossible == 0 {
+		return nil, errNoHold
+	}
+	return s, err
+}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/internal/decide"
+	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+func reportCommand(t *tool) *cobra.Command {
+	var by, reference, message string
+	cmd := &cobra.Command{
+		Use:       "report succeeded|failed|pending JOB [ACTION]",
+		Args:      cobra.RangeArgs(2, 3),
+		ValidArgs: []string{"succeeded", "failed", "pending"},
+		Short:     "Record a result that a service has reported",
+		Long: `Record a result that a service has reported, for example because its webhook was lost. The request
+doesn't have to be on hold. If the job has several actions, name one. This can't be undone.
+
+  succeeded  the request took effect
+  failed     it had no effect, and never will
+  pending    the service accepted it and will report the result later; it won't be sent again`,
+		Example: "  intentctl report succeeded invoice-20817 --by ada --reference po_1\n" + `  intentctl report failed invoice-20817 payout --by ada --message "account closed"`,
+		RunE: t.run(func(ctx context.Context, args []string) error {
+			by = explain.Trim(by)
+			reference = explain.Trim(reference)
+			failure := decide.Mark(errors.New(cmp.Or(message, "failed")), receipt.ErrRejected)
+			outcome, known := map[string]error{"succeeded": nil, "failed": failure, "pending": receipt.ErrPending}[args[0]]
+			switch err := errors.Join(history.CheckOperator(by), history.CheckReference(reference)); {
+			case err != nil:
+				return usageError{err}
+			case !known:
+				return usageErrorf("unknown result %.40q: use succeeded, failed or pending", args[0])
+			case args[0] == "pending" && reference == "":
+				return usageErrorf("a pending request needs the service's ID: add --reference")
+			case args[0] != "failed" && message != "":
+				return usageErrorf("--message can only be used with intentctl report failed")
+			}
+			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error { return report(ctx, t, log, args[1:], outcome, reference, by) })
+		}),
+	}
+	cmd.Flags().StringVar(&by, "by", "", byUsage)
+	cmd.Flags().StringVar(&reference, "reference", "", "the service's ID for the request, such as po_1")
+	cmd.Flags().StringVar(&message, "message", "", "why the request failed, in the service's words")
+	cobra.CheckErr(cmd.MarkFlagRequired("by"))
+	return cmd
+}
+
+func report(ctx context.Context, t *tool, log store.WorkerStore, args []string, outcome error, reference, by string) error {
+	a, err := reportedAction(ctx, log, args)
+	if err != nil {
+		return err
+	}
+
+	// An unfamiliar reference is probably a typo, and the engine would record it as a second
+	// object.
+	if a.IsOther(reference) && !a.Knows(reference) && !a.HasFailed(a.Reference) {
+		return fmt.Errorf("action %q has the reference %q, not %q: correct --reference, or leave it out", a.ID, a.Reference, reference)
+	}
+
+	e := engine.New(log, engine.Options{})
+	job, name := ids.Split(a.ID)
+	_, err = e.ReportAs(ctx, job, name, outcome, reference, by)
+	if errors.Is(err, intentlog.ErrContradicted) {
+		return fmt.Errorf("%w\nnothing was recorded; compare the report with intentctl trace %s", err, job)
+	}
+	if err != nil {
+		return err
+	}
+	return printAction(ctx, t, log, a.ID)
+}
+
+// reportedAction returns the action that the arguments JOB [ACTION] name. It doesn't default to the
+// open action, because that would be the next one if the command were repeated.
+func reportedAction(ctx context.Context, log store.WorkerStore, args []string) (*history.Action, error) {
+	t, id, err := findAction(ctx, log, args)
+	switch {
+	case err != nil:
+		return nil, err
+	case id != t.ID:
+		return t.Job.Action(id), nil
+	case len(t.Job.Actions) == 1:
+		return t.Subject(), nil
+	}
+
+	var names []string
+	for _, a := range t.Job.Actions {
+		names = append(names, a.ID)
+	}
+	return nil, fmt.Errorf("the job has %d actions, so name one of them: %.300s", len(names), strings.Join(names, ", "))
+}

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/store"
+)
+
+// resolver implements the confirm, reject and retry commands.
+type resolver struct {
+	*tool
+	filter
+	approval
+	ruling explain.Ruling
+}
+
+func resolveCommands(t *tool) (commands []*cobra.Command) {
+	for _, d := range []struct{ decision, short, effect string }{
+		{history.Confirm, "Record that held requests took effect", "Nothing is sent, and the jobs continue."},
+		{history.Reject, "Record that held requests didn't take effect and shouldn't be sent", "Nothing is sent, and the jobs continue without them."},
+		{history.Retry, "Record that held requests didn't take effect, and send them again", "A worker sends each request once more. If the service doesn't detect duplicates, the request may take effect twice."},
+	} {
+		r := &resolver{tool: t, ruling: explain.Ruling{Verdict: d.decision}}
+		cmd := &cobra.Command{
+			Use:   d.decision + " [HOLD|JOB...]",
+			Short: d.short,
+			Long: d.short + ".\n" + d.effect + "\n" + explain.IfWrong(d.decision, "the service") + `
+
+Decisions are final. Each is recorded with your name and reason.
+
+Name a hold by the ID that "intentctl trace" prints. The decision is saved only if nobody has decided
+that request since, and nothing more can have taken effect. A job or action ID means its current
+hold, unless an operator has already resolved one under that name.
+
+Or select the holds with a filter such as --target. The command then does a dry run, and shows how
+many requests match. To apply the decision, run it again with the --count and --until that it prints.
+Newer holds are left alone. The dry run also shows whether the requests failed in different ways, such
+as with a 503 or a broken connection. Use --failure to decide only those that failed in one way.`,
+			Example: "  intentctl " + d.decision + ` invoice-20817 --by ada --why "the statement of 17 December"` + "\n  intentctl " + d.decision + " --target mail --reason no_lookup",
+			RunE: t.run(func(ctx context.Context, args []string) error {
+				return t.withLog(ctx, writeIf(len(args) > 0 || r.count > 0), func(log store.WorkerStore) error { return r.resolve(ctx, log, args) })
+			}),
+		}
+
+		r.filter.register(cmd)
+		r.approval.register(cmd, "apply the decision only if the filter matches exactly this many requests")
+		cmd.Flags().StringVar(&r.ruling.By, "by", "", byUsage)
+		cmd.Flags().StringVar(&r.ruling.Why, "why", "", "the evidence for your decision, to record in the log")
+		if d.decision == history.Confirm {
+			cmd.Flags().StringVar(&r.ruling.Reference, "reference", "", "the service's ID for the effect, such as ch_1; the program receives it in the receipt")
+		}
+		commands = append(commands, cmd)
+	}
+	return commands
+}
+
+func (r *resolver) resolve(ctx context.Context, log store.WorkerStore, args []string) (err error) {
+	if r.ruling.Reference != "" && len(args) != 1 {
+		return usageErrorf("--reference applies to a single request: name exactly one hold, or omit --reference")
+	}
+	if err := errors.Join(r.checkExclusive(args), r.approval.check(args)); err != nil {
+		return err
+	}
+
+	isDryRun := len(args) == 0 && r.count == 0
+	if !isDryRun {
+		r.ruling, err = cleanRuling(r.ruling)
+		if err != nil {
+			return err
+		}
+	}
+
+	var s *explain.Selection
+	if len(args) > 0 {
+		s, err = selectNamed(ctx, r.tool, log, r.ruling, args)
+	} else {
+		s, err = r.selectMatching(ctx, log, r.ruling, &r.approval)
+	}
+	if err != nil {
+		return err
+	}
+	if err := r.checkCount(s); err != nil {
+		return err
+	}
+
+	r.printWarnings(s)
+	if isDryRun {
+		r.printf("%s, such as %s.\n", explain.Requests(s.Ready()), s.Example())
+		if s.Impossible > 0 {
+			r.printf("This decision is not possible for %s more.\n", explain.Number(s.Impossible))
+		}
+		if r.ruling.Verdict == history.Reject {
+			printLater(r.tool, s.Later)
+		}
+		r.printDryRun(r.tool, s.Ready())
+		return nil
+	}
+	return printTally(ctx, r.tool, apply(ctx, r.tool, log, s))
+}
+
+// checkCount returns an error unless the selection has what the operator has approved. What this
+// command has saved in an earlier run counts too, so that it can be repeated after an interruption.
+func (r *resolver) checkCount(s *explain.Selection) error {
+	n := s.Ready() + s.Yours
+	switch {
+	case r.count > 0 && n != r.count:
+		why := strings.Join(s.Explain(s.Unaccounted(r.count)), "\n")
+		return fmt.Errorf("%s now, not %s, so this run saved nothing\n%s\nreview the holds with intentctl list, and repeat the dry run",
+			explain.Count(n, "request matches", "requests match"), explain.Number(r.count), why)
+	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0 && s.Impossible > 0:
+		return errors.New("none of the matching holds allows this decision: intentctl trace JOB shows what is possible")
+	case r.count == 0 && r.filter != (filter{}) && s.Ready() == 0:
+		return errNoHold
+	}
+	return nil
+}
+
+func (r *resolver) printWarnings(s *explain.Selection) {
+	for _, warning := range slices.Sorted(maps.Keys(s.Warnings)) {
+		r.printf("%s %s\n", explain.WarningLead(r.ruling.Verdict, s.Warnings[warning]), warning)
+	}
+	if s.Mix.IsMixed() {
+		r.printf("These requests failed in different ways, and may need different decisions:\n")
+		printMix(r.tool, s.Mix)
+	}
+}

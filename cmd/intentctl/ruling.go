@@ -1,0 +1,153 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/store"
+)
+
+// The commands that decide write through an engine that has no targets, so they never send a request
+// themselves. Running workers pick up the new events.
+
+const byUsage = "your name, to record in the log"
+
+// registerSignature adds the flags of cancel and give-up.
+func registerSignature(cmd *cobra.Command, r *explain.Ruling) {
+	cmd.Flags().StringVar(&r.By, "by", "", byUsage)
+	cmd.Flags().StringVar(&r.Why, "why", "", "your reason, to record in the log")
+}
+
+// cleanRuling is like [explain.Ruling.Clean], but its error names the flag.
+func cleanRuling(r explain.Ruling) (explain.Ruling, error) {
+	if r.By == "" || r.Why == "" {
+		return r, usageErrorf(`a decision needs a name and a reason: add --by ada --why "on the statement"`)
+	}
+
+	r, invalid := r.Clean()
+	if invalid != nil {
+		return r, usageErrorf("invalid --%s: %w", invalid.Field, invalid)
+	}
+	return r, nil
+}
+
+// selectNamed selects what the job, action or hold IDs stand for. It fails if the ruling can't land
+// on one of them, so that nothing is applied halfway.
+func selectNamed(ctx context.Context, t *tool, log store.WorkerStore, r explain.Ruling, args []string) (*explain.Selection, error) {
+	s := &explain.Selection{Ruling: r}
+	for batch := range slices.Chunk(args, 200) {
+		names, err := explain.ReadNames(ctx, log, batch...)
+		if err != nil {
+			return nil, withSearchAdvice(err)
+		}
+
+		for i, name := range names {
+			err := addName(t, s, batch[i], name, len(args) == 1)
+			if errors.Is(err, errDecidedBefore) && len(args) > 1 {
+				return nil, fmt.Errorf("%w\nthis run saved nothing; if an earlier one was interrupted, remove the jobs that it has decided: "+
+					"intentctl find --decided 24h --json lists the last day's decisions", err)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return s, nil
+}
+
+var errDecidedBefore = errors.New("already has a saved decision")
+
+// addName adds one name to a selection. If verbose is true, it prints a decision that is already saved.
+func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbose bool) error {
+	job := name.Job
+	if job.Err != nil {
+		return withNextStep(job.Err, job)
+	}
+
+	points, earlier := name.Points(s.Verdict)
+	switch {
+	case earlier != nil && s.Verdict == explain.Cancel:
+		return fmt.Errorf("%q %w, so nothing was done. %s\nto cancel what is open now, name each action, as intentctl trace %s shows", arg, errDecidedBefore, earlier.Named(), job.ID)
+	case earlier != nil && len(job.Holds()) == 0:
+		return withNextStep(fmt.Errorf("%q %w, and is not on hold. %s", arg, errDecidedBefore, earlier.Named()), job)
+	case earlier != nil:
+		return fmt.Errorf("%q %w, so nothing was done. %s\nto decide what is on hold now, use the hold's ID from intentctl trace %s", arg, errDecidedBefore, earlier.Named(), job.ID)
+	case len(points) == 0:
+		return withNextStep(fmt.Errorf("job %q has no action", job.ID), job)
+	}
+
+	for i, answer := range s.Add(job, points...) {
+		d := answer.Decision
+		switch answer.Result {
+		case explain.Lands, explain.Busy:
+		case explain.Impossible:
+			if err := whyImpossible(job, points[i], s.Verdict, len(points)); err != nil {
+				return err
+			}
+		default:
+			// A withdrawal has done its job whoever made it, but a reference that wasn't saved is lost.
+			isDone := answer.Result == explain.Yours && (s.Reference == "" || s.Reference == d.Reference) || d != nil && s.Withdraws() && d.Verdict == s.Verdict
+			if !isDone {
+				return fmt.Errorf("%q: %s\nnothing was done; review the job with intentctl trace %s", arg, answer.Explain(s.Ruling), job.ID)
+			}
+			if verbose {
+				t.printf("%s\n", answer.Explain(s.Ruling))
+			}
+		}
+	}
+	return nil
+}
+
+// whyImpossible returns the error for a verdict that a point doesn't allow. It is nil if that needn't
+// stop the command. points is how many the name stands for.
+func whyImpossible(job *explain.Timeline, p explain.Point, verdict string, points int) error {
+	a := job.Job.Action(p.Action)
+	c := explain.CaseOf(job.For(a))
+	switch {
+	case verdict == explain.GiveUp && job.Job.End.GivenUp, verdict == explain.Cancel && a != nil && a.Status == history.Rejected && !a.Disputed():
+		return nil // It has ended without success anyway.
+	case verdict == explain.GiveUp && job.Job.Finished:
+		return fmt.Errorf("job %q has finished, so there is nothing to give up", job.ID)
+	case verdict == explain.GiveUp:
+		return withNextStep(fmt.Errorf("can't give up %q: %w", job.ID, store.ErrJobOpen), job)
+	case verdict == explain.Cancel:
+		return tooLateError(job, p.Action, points)
+	case a == nil || !c.Allows(history.Confirm):
+		if nextStep(job) == "" {
+			return fmt.Errorf("%q is not on hold, and its job has ended: see intentctl trace %s", cmp.Or(p.Action, job.ID), job.ID)
+		}
+		return withNextStep(fmt.Errorf("%q is not on hold, or waits behind another action", cmp.Or(p.Action, job.ID)), job)
+	case verdict == explain.CheckNow: // The tally says that it needs a decision.
+		return nil
+	}
+	return withNextStep(fmt.Errorf("%q: %s", p.Action, cmp.Or(c.NoReject, c.NoRetry)), job)
+}
+
+// apply writes a selection's ruling, and shows the progress.
+func apply(ctx context.Context, t *tool, log store.WorkerStore, s *explain.Selection) *explain.Tally {
+	show, done := t.progress("of " + explain.Number(s.Ready()))
+	defer done()
+	return s.Apply(ctx, explain.NewWriter(ctx, log), show)
+}
+
+// printTally prints how many decisions were saved, even if the command was interrupted.
+func printTally(ctx context.Context, t *tool, tally *explain.Tally) error {
+	if ctx.Err() != nil {
+		t.printf("Interrupted: ")
+	}
+	t.printf("%s.\n", tally)
+	for _, note := range tally.Notes() {
+		t.printf("%s\n", note)
+	}
+	if !tally.Complete() || tally.Missing > 0 {
+		return exitFailure
+	}
+	return nil
+}

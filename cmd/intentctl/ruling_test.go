@@ -1,0 +1,269 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"html"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/test/testenv"
+	"github.com/intentlog/intentlog/internal/webui"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+	"github.com/intentlog/intentlog/worker"
+)
+
+// Two operators use both tools while a worker keeps retrying. Each submits what they have prepared at
+// any later time, and any number of times. No decision may land on something that its author didn't
+// see, and every answer must be true.
+func TestDecisionsAtRandom(t *testing.T) {
+	seen := map[string]int{}
+	for seed := range testenv.Sample(t, uint64(40)) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDesk(t, seed, seen)
+				for range 120 {
+					time.Sleep(time.Second)
+					switch n := d.random.IntN(10); {
+					case n < 3:
+						d.work()
+					case n < 6 || len(d.drafts) == 0:
+						d.look()
+					default:
+						d.submit(d.drafts[max(0, len(d.drafts)-1-d.random.IntN(4))])
+					}
+				}
+			})
+		})
+	}
+	for _, answer := range []string{"saved", "yours", "theirs", "changed", "saved after a renewal"} {
+		require.Positive(t, seen[answer], "no seed has led to the answer %q", answer)
+	}
+}
+
+// desk is the world of that test. What it knows comes from the services and from raw events.
+type desk struct {
+	file
+	random  *rand.Rand
+	worker  *worker.Worker
+	arrived map[string]int // requests that may have arrived, by action
+	drafts  []draft
+	answers map[string]int
+}
+
+var deskTargets = []string{"plain", "keys", "settles"}
+
+func newDesk(t *testing.T, seed uint64, answers map[string]int) *desk {
+	d := &desk{file: filled(t, 0), random: rand.New(rand.NewPCG(seed, 0)), arrived: map[string]int{}, answers: answers}
+	target := func(c receipt.Contract) intentlog.Target {
+		return intentlog.Target{MaxSends: 1, BreakerThreshold: -1, Contract: c, Send: func(_ context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			err := []error{nil, io.ErrUnexpectedEOF, io.ErrUnexpectedEOF, io.ErrUnexpectedEOF, receipt.ErrUnprocessed, receipt.ErrUnprocessed}[d.random.IntN(6)]
+			if err != receipt.ErrUnprocessed {
+				d.arrived[r.Intent.Action]++
+			}
+			return nil, err
+		}}
+	}
+	absent := func(context.Context, receipt.Request) (*receipt.Receipt, error) { return nil, receipt.ErrAbsent }
+
+	var err error
+	d.worker, err = worker.Open(t.Context(), d.Store, &worker.Options{Targets: intentlog.Targets{
+		"plain": target(receipt.Contract{}), "keys": target(receipt.Contract{KeyTTL: 24 * time.Hour}),
+		"settles": target(receipt.Contract{Lookup: absent, SettlesWithin: 30 * time.Second}),
+	}})
+	require.NoError(t, err)
+	t.Cleanup(func() { d.worker.Close() })
+
+	for _, job := range deskTargets {
+		for i := range 12 {
+			require.NoError(t, d.worker.Enqueue(t.Context(), job, fmt.Sprint("pay-", i), intent.POST(job, "/", nil)))
+		}
+	}
+	return d
+}
+
+func (d *desk) work() {
+	time.Sleep(time.Minute)
+	_, err := d.worker.RunOnce(d.t.Context(), deskTargets[d.random.IntN(3)])
+	require.NoError(d.t, err)
+}
+
+// fact is what is true of an action at one moment.
+type fact struct {
+	hold      string // empty unless it is held
+	arrived   int
+	decisions []string // each as "author verdict"
+}
+
+func (d *desk) facts() map[string]fact {
+	all := map[string]fact{}
+	for _, job := range deskTargets {
+		h, err := d.Load(d.t.Context(), job)
+		require.NoError(d.t, err)
+		for _, r := range h.Records {
+			f := all[r.ActionID]
+			f.arrived = d.arrived[r.ActionID]
+			f.hold = ""
+
+			var resolution history.Resolution
+			if r.Type == store.HoldUnknown {
+				f.hold = r.EventID
+			} else if r.Type == store.HoldResolved && history.Decode(r.Detail, &resolution) == nil && resolution.By != history.ByLookup {
+				f.decisions = append(f.decisions, resolution.By+" "+resolution.Decision)
+			}
+			all[r.ActionID] = f
+		}
+	}
+	return all
+}
+
+// draft is a decision that an operator has prepared.
+type draft struct {
+	decision string          // as in a fact
+	saw      map[string]fact // by action
+	send     func() (answer string)
+}
+
+func (d *desk) look() {
+	by := []string{"ada", "bob"}[d.random.IntN(2)]
+	verdict := []string{"confirm", "reject", "retry"}[d.random.IntN(3)]
+	job := append([]string{"", ""}, deskTargets...)[d.random.IntN(5)] // empty for all holds
+
+	next := draft{decision: by + " " + verdict, saw: map[string]fact{}}
+	for action, f := range d.facts() {
+		if f.hold != "" && strings.HasPrefix(action, job) {
+			next.saw[action] = f
+		}
+	}
+	if len(next.saw) == 0 {
+		return
+	}
+
+	if d.random.IntN(2) == 0 {
+		next.send = d.prepareCommand(job, by, verdict)
+	} else {
+		next.send = d.prepareForm(job, by, verdict)
+	}
+	d.drafts = append(d.drafts, next)
+}
+
+func (d *desk) prepareCommand(job, by, verdict string) func() string {
+	var what string
+	if job != "" {
+		what = d.holdOf(job)
+	} else {
+		_, approval, _ := strings.Cut(d.run(d.t.Context(), exitOK, verdict+" --target *"), "To go ahead, add:")
+		what = "--target * " + approval
+	}
+
+	return func() string {
+		var out bytes.Buffer
+		run(d.t.Context(), strings.Fields(fmt.Sprintf("--log %s %s %s --by %s --why %d", d.path, verdict, what, by, d.random.Int())), &out, &out)
+		return out.String()
+	}
+}
+
+var hiddenInput = regexp.MustCompile(`<input type="(hidden|checkbox)" name="(\w+)" value="([^"]*)"`)
+
+func (d *desk) prepareForm(job, by, verdict string) func() string {
+	console := webui.Handler(d.Store, nil, webui.Options{User: func(*http.Request) string { return by }})
+	ask := func(method, path string, form url.Values) *httptest.ResponseRecorder {
+		r := httptest.NewRequestWithContext(d.t.Context(), method, path, strings.NewReader(form.Encode()))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		console.ServeHTTP(w, r)
+		return w
+	}
+
+	form := url.Values{"decision": {verdict}, "why": {"asked"}}
+	path := "/job?id=" + job
+	if job == "" {
+		path = "/list"
+		form.Set("scope", []string{"all", "selected"}[d.random.IntN(2)])
+	}
+	for _, input := range hiddenInput.FindAllStringSubmatch(ask("GET", path, nil).Body.String(), -1) {
+		if value := html.UnescapeString(input[3]); !slices.Contains(form[input[2]], value) {
+			form.Add(input[2], value)
+		}
+	}
+	form.Set("count", form.Get("shown"))
+
+	return func() string {
+		w := ask("POST", "/decide", form)
+		if w.Code == http.StatusSeeOther {
+			w = ask("GET", "/"+w.Header().Get("Location"), nil)
+		}
+		return strings.Replace(w.Body.String(), "Your decision was saved.", "1 decision saved", 1)
+	}
+}
+
+var savedCount = regexp.MustCompile(`(\d+) decisions? saved`)
+
+func (d *desk) submit(p draft) {
+	t := d.t
+	before := d.facts()
+	answer := p.send()
+
+	// What has happened to each action since the operator saw it.
+	since := map[string]int{}
+	isUnchanged := map[string]bool{}
+	for action, saw := range p.saw {
+		switch now := before[action]; {
+		case len(now.decisions) > len(saw.decisions) && now.decisions[len(saw.decisions)] == p.decision:
+			since["yours"]++
+		case len(now.decisions) > len(saw.decisions):
+			since["theirs"]++
+		case now.hold == "", now.arrived > saw.arrived && (saw.arrived == 0 || !strings.HasPrefix(action, "keys")):
+			since["changed"]++
+		default:
+			isUnchanged[action] = true
+		}
+	}
+
+	landed := 0
+	for action, now := range d.facts() {
+		if added := now.decisions[len(before[action].decisions):]; len(added) > 0 {
+			require.Equal(t, []string{p.decision}, added)
+			require.True(t, isUnchanged[action], "%s landed on %s, which was not seen like that", p.decision, action)
+			landed++
+			d.answers["saved"]++
+			if before[action].hold != p.saw[action].hold {
+				d.answers["saved after a renewal"]++
+			}
+		}
+	}
+
+	claimed := 0
+	if m := savedCount.FindStringSubmatch(answer); m != nil {
+		claimed, _ = strconv.Atoi(m[1])
+	}
+	require.Equal(t, landed, claimed, answer)
+
+	for kind, words := range map[string]string{"yours": "was already saved", "theirs": "Another decision was saved first", "changed": "has changed since|since you looked"} {
+		isSaid := regexp.MustCompile(words).MatchString(answer)
+		require.Equal(t, since[kind] > 0, isSaid, "%s in %s", kind, answer)
+		d.answers[kind] += since[kind]
+	}
+
+	// Nothing is refused without a reason, unless the operator has to read a warning first.
+	if since["theirs"]+since["changed"] == 0 && !strings.Contains(answer, "save again") {
+		require.Len(t, isUnchanged, landed, answer)
+	}
+}

@@ -1,0 +1,195 @@
+package explain
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/storeadmin"
+	"github.com/intentlog/intentlog/store"
+)
+
+// Found is the result of a search.
+type Found struct {
+	Rows     []*Timeline // exact matches first, then holds, then the latest
+	Bulk     []*Bulk     // bulk decisions, of which Rows lists only a few requests each
+	Matches  int         // including those beyond the limit
+	Searched int         // number of jobs
+	Complete bool
+
+	search Search
+	limit  int
+	hits   []hit
+	loose  int            // how many of the matches are
+	counts map[string]int // by state or, for decisions, by what they did
+	bulk   map[Ruling]*Bulk
+}
+
+// maxSearchTime limits [Search.Run], because a log can contain millions of jobs.
+const maxSearchTime = time.Minute
+
+// Run returns up to limit results. While it runs, it calls progress with the number of jobs
+// searched so far, and with any of the first few results that it hasn't reported yet. If it fails,
+// it returns what it has found along with the error.
+func (s Search) Run(ctx context.Context, log store.WorkerStore, limit int, progress func(searched int, first []*Timeline)) (*Found, error) {
+	const maxEarly = 20
+	f := &Found{search: s, limit: limit, counts: map[string]int{}, bulk: map[Ruling]*Bulk{}}
+	begun := time.Now()
+
+	var early []*Timeline
+	next := func() error {
+		f.Searched++
+		if f.Searched%progressEvery == 0 {
+			progress(f.Searched, early)
+			early = nil
+		}
+		if time.Since(begun) > maxSearchTime {
+			return errEnough
+		}
+		return nil
+	}
+
+	var err error
+	if index := storeadmin.Of(log).ScanResolved; index != nil && !s.Decided.IsZero() && s == (Search{Hide: s.Hide, Decided: s.Decided}) {
+		err = index(ctx, s.Decided, func(r store.Record) error { // The index alone has the answer.
+			if d := decisionOf(&r); d != nil {
+				f.add(hit{job: r.JobID, action: d.Action, decision: d.ID, match: exactMatch, ms: r.CommitMS}, d)
+			}
+			return next()
+		})
+	} else {
+		err = s.scan(ctx, log, func(t *Timeline, hits []hit) error {
+			for _, h := range hits {
+				if f.Matches < maxEarly {
+					early = append(early, h.row(t))
+				}
+				f.add(h, t.DecisionByID(h.decision))
+			}
+			return next()
+		})
+	}
+
+	f.Complete = err == nil
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	f.finish(ctx, log)
+	return f, err
+}
+
+// add records a hit. d is its decision, or nil.
+func (f *Found) add(h hit, d *Decision) {
+	f.Matches++
+	if h.match == looseMatch {
+		f.loose++
+	}
+	if d != nil {
+		f.counts[verbs[d.Verdict]]++
+	} else {
+		f.counts[string(h.state)]++
+	}
+
+	if !f.fold(d) {
+		f.hits = append(f.hits, h)
+	}
+	if len(f.hits) > 4*f.limit {
+		f.trim()
+	}
+}
+
+// fold counts d toward its [Bulk], and reports whether it should be left out of the list, so that
+// one bulk decision doesn't crowd out all the others. A search for a text lists every request.
+func (f *Found) fold(d *Decision) bool {
+	const shown = 3
+	if d == nil || f.search.Text != "" || d.Why == "" {
+		return false
+	}
+
+	key := Ruling{Verdict: d.Verdict, By: d.By, Why: d.Why}
+	b := f.bulk[key]
+	if b == nil {
+		b = &Bulk{Decision: d}
+		f.bulk[key] = b
+	}
+	b.N++
+	if b.N == shown+1 {
+		f.Bulk = append(f.Bulk, b)
+	}
+	if d.At.After(b.At) {
+		b.Decision = d
+	}
+	return b.N > shown
+}
+
+// trim sorts the hits, and drops those beyond the limit.
+func (f *Found) trim() {
+	urgency := func(h hit) int {
+		if h.state == OnHold && h.decision == "" {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(f.hits, func(a, b hit) int {
+		return cmp.Or(cmp.Compare(b.match, a.match), cmp.Compare(urgency(b), urgency(a)), cmp.Compare(b.ms, a.ms), cmp.Compare(a.job, b.job))
+	})
+	f.hits = f.hits[:min(len(f.hits), f.limit)]
+}
+
+// finish reads the jobs of the hits that remain.
+func (f *Found) finish(ctx context.Context, log store.WorkerStore) {
+	f.trim()
+	jobs := map[string]*Timeline{}
+	for _, h := range f.hits {
+		jobs[h.job] = nil
+	}
+	for _, t := range ReadAll(ctx, log, slices.Collect(maps.Keys(jobs))...) {
+		jobs[t.ID] = t
+	}
+
+	for _, h := range f.hits {
+		f.Rows = append(f.Rows, h.row(jobs[h.job]))
+	}
+	slices.SortFunc(f.Bulk, func(a, b *Bulk) int { return b.At.Compare(a.At) })
+}
+
+// Counts returns the number of results in each state, such as "12 done, 1 on hold". Decisions are
+// counted by what they did.
+func (f *Found) Counts() string {
+	var parts []string
+	for _, name := range slices.SortedFunc(maps.Keys(f.counts), func(a, b string) int { return cmp.Or(f.counts[b]-f.counts[a], cmp.Compare(a, b)) }) {
+		parts = append(parts, Number(f.counts[name])+" "+strings.ToLower(name))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// Summary says how many results there are, and how much of the log was searched.
+func (f *Found) Summary() string {
+	s := f.search
+	text := Requests(f.Matches)
+	if !s.Decided.IsZero() {
+		text = Count(f.Matches, "decision", "decisions")
+	}
+	text += " found"
+	if f.loose > 0 {
+		text += ", " + Number(f.loose) + " of them spelled differently"
+	}
+	if len(f.Rows) < f.Matches {
+		text += ", " + Number(len(f.Rows)) + " shown"
+	}
+
+	switch {
+	case !f.Complete:
+		return text + ". The search stopped after " + Count(f.Searched, "job", "jobs") + ", so there may be more."
+	case s.OpenOnly:
+		return text + ". The search covered only open jobs."
+	case s.Hide && s.Text != "":
+		return text + ". The search covered all jobs, but no bodies."
+	case !s.Decided.IsZero():
+		return "Since " + Clock(s.Decided, time.Now()) + ": " + text + "."
+	}
+	return text + ". The search covered the whole log."
+}

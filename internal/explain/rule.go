@@ -1,0 +1,206 @@
+package explain
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/store"
+)
+
+// This file has the one rule by which both tools accept a decision, whether it is for one request
+// or for many.
+//
+// A decision names the point in the log that its author saw. It lands only if, since then, nobody
+// has decided that action and nothing more can have taken effect. The answer is read from the log,
+// so it is the same for a double click, a command from the shell's history, and a lost response.
+
+// Point is what the author of a decision saw: an action, after the first events of its job.
+type Point struct {
+	Job    string
+	Action string // empty for the whole job
+	Events int32
+}
+
+// Current returns the point for an action as the timeline shows it.
+func (t *Timeline) Current(action string) Point { return Point{t.ID, action, t.Job.Events} }
+
+// PointAt returns the point just after an event, such as a hold, and for that event's action. If
+// the job has no such event, the point has no events.
+func (t *Timeline) PointAt(event string) Point {
+	p := Point{Job: t.ID}
+	if i := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.EventID == event }); i >= 0 {
+		p.Action = t.Records[i].ActionID
+		p.Events = t.Records[i].Step
+	}
+	return p
+}
+
+// Mark returns the ID of the subject's latest event, with which a form can name what it shows. For
+// a held action, that is the hold's ID.
+func (t *Timeline) Mark() string {
+	if t.Subject() == nil {
+		return ""
+	}
+	return lastEvent(t.Records, t.Subject().ID).EventID
+}
+
+// eventsAt returns how many of the job's events were committed by a time. The zero time means now.
+func (t *Timeline) eventsAt(seen time.Time) int32 {
+	newer := slices.IndexFunc(t.Records, func(r store.Record) bool { return r.CommitMS > seen.UnixMilli() })
+	if seen.IsZero() || newer < 0 {
+		return int32(len(t.Records))
+	}
+	return int32(newer)
+}
+
+// upTo returns the job as it was after its first events.
+func (t *Timeline) upTo(events int32) *Timeline {
+	if int(events) >= len(t.Records) {
+		return t
+	}
+	return NewTimeline(store.History{Job: t.ID, Records: t.Records[:events], Now: t.Now})
+}
+
+// Result is what becomes of a ruling.
+type Result uint8
+
+// The results of a ruling.
+const (
+	Lands      Result = iota // it may be written now
+	Saved                    // it has just been written
+	Yours                    // the same author had already saved the same verdict
+	Theirs                   // another decision was saved first
+	Changed                  // the request has ended, or more may have taken effect
+	Busy                     // a worker is retrying the request, so the rule has to wait for the result
+	Impossible               // the request doesn't allow the verdict
+)
+
+// Answer is the log's answer to a ruling.
+type Answer struct {
+	Result   Result
+	Decision *Decision // for Yours and Theirs
+
+	hold   string // the ID of the action's current hold, for Lands
+	change string // a phrase, for Changed
+}
+
+// Judge applies the rule.
+func (t *Timeline) Judge(p Point, r Ruling) Answer {
+	if t.Err != nil {
+		return Answer{Result: Impossible}
+	}
+	if p.Events == 0 {
+		return Answer{Result: Changed, change: "the log doesn't have what you saw"}
+	}
+
+	then := t.upTo(p.Events)
+	for _, d := range t.decided[len(then.decided):] {
+		if d.Action == p.Action {
+			return r.meets(d)
+		}
+	}
+
+	if !then.allows(p.Action, r.Verdict) {
+		// Whoever withdraws something again should learn who has done it.
+		if d := then.lastDecision(func(d *Decision) bool { return d.Action == p.Action }); d != nil && r.Withdraws() && d.Verdict == r.Verdict {
+			return r.meets(d)
+		}
+		if then.Job.Action(p.Action) == nil && p.Action != "" {
+			return Answer{Result: Changed, change: "it is newer than what you saw"}
+		}
+		return Answer{Result: Impossible}
+	}
+
+	if change := t.changeSince(then, p.Action); change != "" {
+		return Answer{Result: Changed, change: change}
+	}
+	switch a := t.Job.Action(p.Action); {
+	case r.Withdraws():
+		return Answer{Result: Lands}
+	case a.CurrentHold() == nil:
+		return Answer{Result: Busy}
+	case !t.allows(p.Action, r.Verdict): // It has expired, for example.
+		return Answer{Result: Impossible}
+	default:
+		return Answer{Result: Lands, hold: a.HoldID}
+	}
+}
+
+// meets returns the answer to a ruling that comes after a decision.
+func (r Ruling) meets(d *Decision) Answer {
+	if d.By == r.By && d.Verdict == r.Verdict {
+		return Answer{Result: Yours, Decision: d}
+	}
+	return Answer{Result: Theirs, Decision: d}
+}
+
+// allows reports whether a verdict is possible for an action, or for the job if action is empty.
+func (t *Timeline) allows(action, verdict string) bool {
+	a := t.Job.Action(action)
+	switch {
+	case verdict == GiveUp: // After a restore, that includes a job that looks done.
+		return action == "" && t.Job.Open() == nil && !t.Job.Finished
+	case a == nil:
+		return false
+	case verdict == Cancel: // A request that a worker has claimed may yet be turned away.
+		return a.Status.Open() && a.Sent == 0 && a.Accepted == "" && !a.Disputed()
+	case t.Job.HeldBy(a.HoldID) != a:
+		return false
+	case verdict == CheckNow:
+		return CaseOf(t.For(a)).Allows(CheckNow)
+	}
+	return verdict == history.Confirm || t.facts(a).CheckDecision(verdict) == nil
+}
+
+// changeSince returns a phrase that says what makes an earlier view of an action, or of the job,
+// out of date. It is empty if nothing does.
+func (t *Timeline) changeSince(then *Timeline, action string) string {
+	if action == "" {
+		if t.Job.Finished || len(t.Job.Actions) > len(then.Job.Actions) {
+			return "the job is now " + strings.ToLower(string(t.JobState())) + ", and has " + Requests(len(t.Job.Actions))
+		}
+		return ""
+	}
+
+	old := then.Job.Action(action)
+	a := t.Job.Action(action)
+	switch {
+	case a.Contradiction != nil && a.HoldID != old.HoldID, a.Accepted != old.Accepted:
+		return "the service has reported something new"
+	case a.CurrentHold() == nil && a.Status != history.Requested && a.Status != old.Status:
+		return "it is now " + strings.ToLower(string(StateOf(a)))
+	case a.Sent > old.Sent && (old.Sent == 0 || !t.isOneEffect(a)):
+		return "it was sent again, and may have arrived"
+	}
+	return ""
+}
+
+// isOneEffect reports whether all of an action's requests together can't have done more than the
+// first one alone. That keeps decisions possible during an outage, in which workers keep retrying.
+func (t *Timeline) isOneEffect(a *history.Action) bool {
+	terms := a.KnownTerms()
+	sentWithin := time.Duration(a.LastSendMS-a.FirstSendMS) * time.Millisecond
+	return terms.Repeatable || sentWithin < terms.Kept()
+}
+
+// Explain returns sentences that tell the author of r what has become of it.
+func (a Answer) Explain(r Ruling) string {
+	switch a.Result {
+	case Yours:
+		if r.Reference != "" && r.Reference != a.Decision.Reference {
+			return "This decision was already saved, but not with the ID that you typed. " + a.Decision.Named() + "."
+		}
+		return "This decision was already saved. " + a.Decision.Named() + "."
+	case Theirs:
+		return "Another decision was saved first. " + a.Decision.Named() + "."
+	case Changed:
+		return "The request has changed since you saw it: " + a.change + "."
+	case Busy:
+		return "A worker is trying the request right now. Decide again in a moment."
+	case Impossible:
+		return "This decision is not possible for the request."
+	}
+	return ""
+}

@@ -1,0 +1,139 @@
+package explain
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/intentlog/intentlog/internal/history"
+)
+
+// State is the status of a job or an action, as shown to an operator.
+type State string
+
+// The states that operators see.
+const (
+	InProgress State = "In progress"
+	OnHold     State = "On hold"
+	Pending    State = "Pending"
+	Waiting    State = "Waiting"
+	Done       State = "Done"
+	PartlyDone State = "Partly done" // some of the job's actions took effect, and others didn't
+	Refused    State = "Refused"     // by the service
+	Rejected   State = "Rejected"    // by an operator's decision about a hold
+	Canceled   State = "Canceled"
+	Expired    State = "Expired"
+	Abandoned  State = "Abandoned"
+	GivenUp    State = "Given up" // the job's code didn't succeed, and won't run again
+	Damaged    State = "Damaged"
+	Newer      State = "Newer version" // a newer version of the library wrote the job
+	Unread     State = "Not read"
+)
+
+// States returns the states by which a search can filter, in lower case.
+func States() (names []string) {
+	for _, s := range searchable {
+		names = append(names, strings.ToLower(string(s)))
+	}
+	return names
+}
+
+var searchable = []State{InProgress, OnHold, Pending, Done, Refused, Rejected, Canceled, Expired, Abandoned, Waiting, PartlyDone, GivenUp, Damaged, Newer}
+
+// isStateOfJobs reports whether no action is ever in a state.
+func isStateOfJobs(s State) bool { return s == Waiting || s == PartlyDone || s == GivenUp }
+
+// ParseState returns the state with a name, however that is spelled. It also accepts the names that
+// the index uses, such as held. An empty name gives an empty state.
+func ParseState(name string) (State, error) {
+	fold := func(s string) string { return string(appendFolded(nil, s)) }
+	for indexed, shown := range shownAs {
+		if fold(name) == indexed.String() {
+			return shown, nil
+		}
+	}
+
+	if i := slices.IndexFunc(searchable, func(s State) bool { return fold(string(s)) == fold(name) }); i >= 0 {
+		return searchable[i], nil
+	}
+	if Trim(name) == "" {
+		return "", nil
+	}
+	return "", fmt.Errorf("unknown state %.40q: use one of %s", name, strings.Join(States(), ", "))
+}
+
+// StateOf returns the state of an action.
+func StateOf(a *history.Action) State {
+	switch {
+	case a.CurrentHold() != nil:
+		return OnHold
+	case a.Status == history.Pending:
+		return Pending
+	case a.Status == history.Confirmed:
+		return Done
+	case a.Status == history.Abandoned:
+		return Abandoned
+	case a.Status != history.Rejected:
+		return InProgress
+	case a.Why != "":
+		return Rejected
+	}
+	if r, known := rejections[a.Hold.Reason]; known {
+		return r.state
+	}
+	return Refused
+}
+
+// State returns the state of the action for which the timeline is a row, or else that of the job.
+func (t *Timeline) State() State {
+	if t.subject != nil && t.Err == nil {
+		return StateOf(t.subject)
+	}
+	return t.JobState()
+}
+
+// JobState sums up all actions of the job, and what has become of its function.
+func (t *Timeline) JobState() State {
+	switch j := t.Job; {
+	case t.unread:
+		return Unread
+	case errors.Is(t.Err, history.ErrUnsupported):
+		return Newer
+	case t.Err != nil:
+		return Damaged
+	case j.Urgent() != nil:
+		return OnHold
+	case j.Open() != nil:
+		return StateOf(j.Open())
+	case j.End.GivenUp:
+		return GivenUp
+	case j.Over():
+		return sumUp(j.Actions)
+	case j.Idle(), t.heartbeats != nil && !t.hasHeartbeat():
+		return Waiting
+	}
+	return InProgress
+}
+
+// sumUp returns the state of a job whose actions have all ended.
+func sumUp(actions []history.Action) State {
+	done := 0
+	var failed State // of the last action without success, unless another may have had an effect
+	for i := range actions {
+		switch state := StateOf(&actions[i]); {
+		case state == Done:
+			done++
+		case failed != Abandoned:
+			failed = state
+		}
+	}
+
+	switch done {
+	case len(actions):
+		return Done
+	case 0:
+		return failed
+	}
+	return PartlyDone
+}

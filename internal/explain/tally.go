@@ -1,0 +1,224 @@
+package explain
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/intentlog/intentlog/store"
+)
+
+// Answers counts the answers to one ruling on many requests.
+type Answers struct {
+	Saved, Yours, Changed, Busy, Impossible int
+
+	theirs []*Bulk
+}
+
+// Bulk summarizes one decision that was applied to many requests.
+type Bulk struct {
+	*Decision
+	N int
+}
+
+func (as *Answers) add(a Answer) {
+	switch a.Result {
+	case Saved:
+		as.Saved++
+	case Yours:
+		as.Yours++
+	case Changed:
+		as.Changed++
+	case Busy:
+		as.Busy++
+	case Impossible:
+		as.Impossible++
+	default:
+		i := slices.IndexFunc(as.theirs, func(b *Bulk) bool { return b.By == a.Decision.By && b.Verdict == a.Decision.Verdict })
+		if i < 0 {
+			i = len(as.theirs)
+			as.theirs = append(as.theirs, &Bulk{Decision: a.Decision})
+		}
+		as.theirs[i].N++
+	}
+}
+
+// Theirs returns the number of requests for which another decision was saved first.
+func (as *Answers) Theirs() (n int) {
+	for _, b := range as.theirs {
+		n += b.N
+	}
+	return n
+}
+
+// Explain returns a sentence for each reason why a ruling wasn't needed or came too late. missing
+// counts further requests that the operator saw, and that have ended since.
+func (as *Answers) Explain(missing int) (sentences []string) {
+	if as.Yours > 0 {
+		sentences = append(sentences, "This decision was already saved for "+Requests(as.Yours)+".")
+	}
+	for _, b := range as.theirs {
+		sentences = append(sentences, "Another decision was saved first for "+Requests(b.N)+". "+b.Decision.String()+".")
+	}
+	if n := as.Changed + max(missing, 0); n > 0 {
+		sentences = append(sentences, Count(n, "request has", "requests have")+" ended, or may have reached the service, since you looked.")
+	}
+	if as.Busy > 0 {
+		sentences = append(sentences, "A worker is trying "+Requests(as.Busy)+" right now, so decide again in a moment.")
+	}
+	return sentences
+}
+
+// Unaccounted returns how many of the requests that the operator saw have no answer. It is negative
+// if the selection has more.
+func (s *Selection) Unaccounted(seen int) int {
+	return seen - s.Ready() - s.Yours - s.Theirs() - s.Changed
+}
+
+// Apply writes the ruling wherever it lands. It reports the number of requests processed to
+// progress. If ctx ends, it still finishes the writes that it has begun, so that they are counted.
+func (s *Selection) Apply(ctx context.Context, w Writer, progress func(int)) *Tally {
+	deadline := time.Now().Add(patience)
+	return s.each(ctx, progress, func(r selected) (Answer, error) {
+		own := deadline
+		if r.result == Lands && time.Now().After(own) { // A hold may have been renewed while others were written.
+			own = time.Now().Add(time.Second)
+		}
+		return w.land(ctx, r.Point, s.Ruling, Answer{Result: r.result, hold: r.hold}, own)
+	})
+}
+
+// MakeDue asks running workers to check the holds now. It skips jobs that have changed since they
+// were selected. If [HasSchedule] is false, the request reaches no worker.
+func (s *Selection) MakeDue(ctx context.Context, log store.WorkerStore, progress func(int)) *Tally {
+	return s.each(ctx, progress, func(r selected) (Answer, error) {
+		return Answer{Result: Saved}, log.Postpone(context.WithoutCancel(ctx), r.Job, r.latest, 0)
+	})
+}
+
+// each calls fn for every request, for many jobs at once.
+func (s *Selection) each(ctx context.Context, progress func(int), fn func(selected) (Answer, error)) *Tally {
+	const reportEvery = 1000
+	tally := &Tally{Answers: s.Answers, selection: s}
+	var mu sync.Mutex
+	count := func(answer Answer, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			tally.failed++
+			tally.err = err
+			return
+		}
+		tally.add(answer)
+	}
+
+	var jobs errgroup.Group
+	jobs.SetLimit(256) // stores commit concurrent appends together
+	begun := 0
+	for begun < len(s.ready) && ctx.Err() == nil {
+		rest := s.ready[begun:]
+		n := slices.IndexFunc(rest, func(r selected) bool { return r.Job != rest[0].Job })
+		if n < 0 {
+			n = len(rest)
+		}
+		jobs.Go(func() error {
+			// Start with the job's last request. Ending the first would let a worker send the second.
+			for _, r := range slices.Backward(rest[:n]) {
+				count(fn(r))
+			}
+			return nil
+		})
+
+		if (begun+n)/reportEvery > begun/reportEvery {
+			progress(begun + n)
+		}
+		begun += n
+	}
+	_ = jobs.Wait() // The errors are counted.
+
+	progress(begun)
+	tally.notBegun = len(s.ready) - begun
+	return tally
+}
+
+// Tally is the result of applying a ruling to a [Selection]. Its Answers include those of the
+// selection.
+type Tally struct {
+	Answers
+
+	// Missing counts the requests that the operator saw, and that had ended before the selection
+	// was made. The caller may set it.
+	Missing int
+
+	selection *Selection
+	notBegun  int   // because of an interruption
+	failed    int   // writes that returned an error, but may still have succeeded
+	err       error // of the last failure
+}
+
+// Complete reports whether the ruling is saved for every request on which it seemed to land.
+func (t *Tally) Complete() bool {
+	return t.Saved+t.Yours == t.selection.Ready()+t.selection.Yours
+}
+
+// String returns a one-line summary.
+func (t *Tally) String() string {
+	text := cmp.Or(map[string]string{
+		CheckNow: Count(t.Saved, "check", "checks") + " requested",
+		Cancel:   Requests(t.Saved) + " canceled",
+	}[t.selection.Verdict], Count(t.Saved, "decision", "decisions")+" saved")
+
+	if t.Yours > 0 {
+		text += ", " + Number(t.Yours) + " already saved"
+	}
+	if n := t.Theirs() + t.Changed + t.Missing + t.Busy + t.Impossible + t.notBegun; n > 0 {
+		text += ", " + Number(n) + " skipped"
+	}
+	if t.failed > 0 {
+		text += ", " + Number(t.failed) + " failed"
+	}
+	return text
+}
+
+// Notes explains why any requests were left unchanged, and what happens next.
+func (t *Tally) Notes() []string {
+	s := t.selection
+	notes := t.Explain(t.Missing)
+	switch {
+	case t.Impossible == 0:
+	case s.Verdict == CheckNow:
+		notes = append(notes, Count(t.Impossible, "request needs", "requests need")+" a decision, because a worker can't find out what happened. Confirm or reject them instead.")
+	case s.Verdict == Cancel:
+		notes = append(notes, "It is too late for "+Requests(t.Impossible)+", which may have reached the service.")
+	default:
+		notes = append(notes, "This decision is not possible for "+Requests(t.Impossible)+". They stay on hold; review them one at a time to see what is possible.")
+	}
+
+	if t.failed > 0 {
+		notes = append(notes, "Some of the failed ones may have been saved anyway. Repeating the decision is safe, and tells you which. The error was: "+Line(t.err.Error(), 300)+".")
+	}
+	if s.Newer > 0 {
+		notes = append(notes, Count(s.Newer, "newer request matches", "newer requests match")+" too, and will still be sent.")
+	}
+	if s.Verdict == Cancel && s.Later.Requests > 0 {
+		notes = append(notes, s.Later.String())
+	}
+
+	switch {
+	case t.Saved == 0, s.Verdict == Cancel:
+	case s.Verdict == CheckNow:
+		notes = append(notes, "A running worker will now ask the service, record any results, and retry where that is safe. "+LoopKeepsSchedule, CheckMayFail)
+	default:
+		notes = append(notes, IfWrong(s.Verdict, "the service"))
+	}
+	return notes
+}
+
+// String warns that jobs continue after their selected requests have been withdrawn.
+func (l Later) String() string {
+	return "Their jobs continue, so " + Count(l.Requests, "later request", "later requests") + " will still be sent, such as " + Plain(l.Example) + "."
+}

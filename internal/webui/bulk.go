@@ -1,0 +1,112 @@
+package webui
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
+)
+
+type workView struct {
+	frame
+	Of       int
+	Progress iter.Seq[progress] // does the work, and then sets the fields below
+
+	Tally   *explain.Tally
+	Remains []remainder // after a cancellation
+}
+
+// remainder is a list of the requests that a cancellation has left open.
+type remainder struct{ Text, Link string }
+
+// applyToList applies a decision or a check to the selected requests of a list, or to all of them.
+func (srv *server) applyToList(w http.ResponseWriter, r *http.Request, f form) error {
+	// If a decision for the whole list has a typo, checking its requests can wait, because the form
+	// keeps its time. Selected ones are checked now, or the next page would silently untick those
+	// that have changed.
+	f.validateScope()
+	if f.Error != "" && f.Scope == scopeAll {
+		return srv.list(w, r, f)
+	}
+
+	q, s, err := srv.selectFromList(r, f)
+	if _, isProblem := errors.AsType[*problem](err); isProblem {
+		return err
+	}
+	if err != nil {
+		srv.noteReadError(r.Context(), &f, err)
+		return srv.list(w, r, f)
+	}
+	if !f.checkSelection(s) {
+		return srv.list(w, r, f)
+	}
+
+	v := &workView{frame: srv.frame(r, "", "Working on it"), Of: s.Ready()}
+	v.Progress = srv.withProgress(w, func(report func(progress)) {
+		ctx := context.WithoutCancel(r.Context()) // Finish even if the browser disconnects.
+		done := func(n int) { report(progress{N: n}) }
+		if f.Decision == explain.CheckNow {
+			v.Tally = s.MakeDue(ctx, srv.log, done)
+			return
+		}
+
+		v.Tally = s.Apply(ctx, srv.writer, done)
+		if f.Decision == explain.Cancel {
+			v.Tally.Missing = max(f.missing(s), 0)
+			v.Remains = srv.remainders(ctx, q)
+		}
+	})
+	srv.stream(w, r, http.StatusOK, "work", v)
+	return nil
+}
+
+// selectFromList selects the requests that a list's form means.
+func (srv *server) selectFromList(r *http.Request, f form) (q explain.Query, s *explain.Selection, err error) {
+	q, _, err = srv.query(r)
+	if err != nil {
+		return q, nil, err
+	}
+
+	expected := 0
+	if f.Decision != explain.CheckNow { // A check is harmless, even for a new hold.
+		q.Seen = time.UnixMilli(f.until)
+		expected = f.shown
+	}
+	if f.Scope == scopeAll {
+		s, err = q.Select(r.Context(), srv.log, f.ruling(), expected)
+	} else {
+		s, err = explain.SelectMarks(r.Context(), srv.log, f.ruling(), f.Holds, q.Seen)
+	}
+	return q, s, err
+}
+
+// remainders says how many requests of a batch are still open, whatever their state and age.
+func (srv *server) remainders(ctx context.Context, batch explain.Query) (all []remainder) {
+	o, err := explain.ReadOverview(ctx, srv.log)
+	for _, state := range []store.State{store.Active, store.Held, store.Pending} {
+		if err != nil {
+			break
+		}
+
+		q := o.Prepare(explain.Query{State: state.String(), Target: batch.Target, Job: batch.Job})
+		var l *explain.Listing
+		l, err = q.List(ctx, srv.log, o, 1, false, func(int) {})
+		if err == nil && l.Matches > 0 {
+			shown, _ := explain.ParseState(q.State)
+			all = append(all, remainder{explain.Requests(l.Matches) + " " + strings.ToLower(string(shown)), "list?" + valuesOf(q).Encode()})
+		}
+	}
+
+	switch {
+	case err != nil:
+		return []remainder{{Text: "unknown, because the log could not be read"}}
+	case len(all) == 0:
+		return []remainder{{Text: "nothing"}}
+	}
+	return all
+}

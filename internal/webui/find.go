@@ -1,0 +1,110 @@
+package webui
+
+import (
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/intentlog/intentlog/internal/explain"
+)
+
+type findView struct {
+	frame
+	explain.Filters
+	Where    string
+	Query    url.Values         // of this search; nil if there is none yet
+	Progress iter.Seq[progress] // runs the search, and then sets the fields below
+
+	Summary, Counts, Error string
+	Rows                   []row
+	Bulk                   []*explain.Bulk
+}
+
+// Link returns a link to this search with one parameter changed.
+func (v *findView) Link(name, value string) string {
+	q := maps.Clone(v.Query)
+	q.Set(name, value)
+	return "find?" + q.Encode()
+}
+
+// search returns the search that the page's parameters describe.
+func (v *findView) search() (explain.Search, error) {
+	s, err := v.Filters.Search(time.Now())
+	if err != nil {
+		return s, badAddress(explain.Plain(strings.ReplaceAll(err.Error(), "\n", "; ")))
+	}
+
+	switch state, _ := explain.ParseState(v.Where); {
+	case v.Where == "":
+	case v.Where == "open":
+		s.OpenOnly = true
+	case (state == explain.Expired || state == explain.Canceled) && (s.State == "" || s.State == state):
+		s.State = state
+	default:
+		return s, badAddress("The parameter where must be open, or else expired or canceled without another state.")
+	}
+	return s, nil
+}
+
+// find searches the log. It shows its progress and the first results while it runs.
+func (srv *server) find(w http.ResponseWriter, r *http.Request) error {
+	ctx := r.Context()
+	if err := checkNone(r, "list", "reason", "failure", "auto", "older", "before"); err != nil {
+		return err
+	}
+
+	text := func(name string) string { return explain.Trim(r.FormValue(name)) }
+	v := &findView{frame: srv.frame(r, "find", "Find"), Where: text("where"), Filters: explain.Filters{
+		Text: text("text"), Target: text("target"), Job: text("job"), State: text("state"), Since: text("since"), Until: text("until"), Decided: text("decided"),
+	}}
+	s, err := v.search()
+	if err != nil {
+		return err
+	}
+
+	isExport := r.FormValue("as") != ""
+	switch {
+	case s == explain.Search{}:
+		srv.show(w, r, http.StatusOK, "find", v)
+		return nil
+	case s == explain.Search{Text: s.Text} && !isExport:
+		// If the text is a job ID, go straight to that job.
+		if t, err := explain.Find(ctx, srv.log, v.Text); err == nil {
+			redirect(w, jobLink(t.ID))
+			return nil
+		}
+	case !s.Decided.IsZero():
+		v.At = "decided"
+		v.Title = "Decisions"
+	}
+
+	s.Hide = srv.HidePayloads
+	s, err = s.WithTarget(ctx, srv.log)
+	if err != nil {
+		return err
+	}
+	if isExport {
+		return srv.download(w, r, strings.ToLower(v.Title), s.Each)
+	}
+
+	v.State = strings.ToLower(string(s.State))
+	v.Query = r.URL.Query()
+	v.Progress = srv.withProgress(w, func(report func(progress)) {
+		defer srv.acquire(ctx)()
+		found, err := s.Run(ctx, srv.log, pageRows, func(n int, first []*explain.Timeline) { report(progress{n, srv.rows(first)}) })
+		if err != nil {
+			v.Error = "The search is incomplete: " + explain.Line(err.Error(), 300)
+		}
+		if err == nil || found.Searched > 0 {
+			v.Rows = srv.rows(found.Rows)
+			v.Bulk = found.Bulk
+			v.Summary = found.Summary()
+			v.Counts = found.Counts()
+		}
+	})
+	srv.stream(w, r, http.StatusOK, "find", v)
+	return nil
+}

@@ -1,0 +1,210 @@
+package webui
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/ids"
+	"github.com/intentlog/intentlog/receipt"
+)
+
+// job shows one job. id may also name a held action, if the job has several. f is the input to
+// redisplay after an error.
+func (srv *server) job(w http.ResponseWriter, r *http.Request, id string, f form) error {
+	id = explain.Trim(id)
+	t, err := explain.Find(r.Context(), srv.log, id)
+	if err != nil {
+		return err
+	}
+
+	t.HideMessages = srv.HidePayloads
+	page := t
+	for _, hold := range t.Holds() {
+		if hold.Subject().ID == id {
+			page = hold
+		}
+	}
+
+	v := newJobView(srv.frame(r, "", "Job "+explain.Plain(t.ID)), page, f, srv.HidePayloads)
+	if page != t {
+		v.ID = id
+	}
+	if actions := t.Actions(); len(actions) > 1 {
+		v.Actions = srv.rows(actions)
+	}
+	if d := t.DecisionByID(r.URL.Query().Get("decision")); d != nil {
+		v.Notice = savedNotice(page, d, srv.user(r))
+	}
+	srv.show(w, r, f.httpStatus(), "job", v)
+	return nil
+}
+
+// savedNotice confirms a decision that the log has. The page below it may look just as it did
+// before, so it also says what that is about now.
+func savedNotice(t *explain.Timeline, d *explain.Decision, user string) string {
+	notice := d.Named() + "."
+	if d.By == explain.Trim(user) {
+		notice = "Your decision was saved. " + notice
+	}
+
+	switch {
+	case t.State() != explain.OnHold:
+		return notice
+	case t.Subject().ID == d.Action:
+		return notice + " The request is on hold again."
+	}
+	return notice + " Another request of this job, “" + explain.Plain(t.Name()) + "”, is on hold now."
+}
+
+type jobView struct {
+	frame
+	Row     explain.Row
+	ID      string
+	Seen    string // the ID of the job's last event
+	Subject string // the name of the action that Request and Case are about
+	State   explain.State
+	Actions []row  // set if there are several
+	Heading string // defaults to the job's ID
+	Summary string
+	Case    *explain.Case // nil unless a decision about a hold is possible
+	Request *requestView
+	Steps   []stepView
+	Choices []explain.Choice
+	Form    form
+}
+
+type stepView struct {
+	explain.Step
+	Request  *requestView // nil if the page shows it elsewhere
+	Body     string       // of the response
+	Returned string       // by the job's code; empty if payloads are hidden
+}
+
+func newJobView(fr frame, t *explain.Timeline, f form, hide bool) *jobView {
+	v := &jobView{frame: fr, Row: explain.RowOf(t, hide), ID: t.ID, Seen: t.Job.Last, Subject: explain.Plain(t.Name()), State: t.JobState(), Summary: t.Summary(), Form: f}
+	v.Notice = f.Notice
+
+	switch c := explain.CaseOf(t); {
+	case c == nil:
+	case c.ID == "":
+		v.Heading = c.Title
+		v.Summary = c.Next + " " + strings.Join(c.Known, " ")
+	default:
+		v.Case = c
+		v.Choices = c.Choices()
+		v.Heading = c.Service + " has not done this yet"
+		if c.MayHaveArrived {
+			v.Heading = "Did " + c.Service + " do this?"
+		}
+		if c.NoReject != "" {
+			v.Heading = "Did " + c.Service + " do this twice?"
+		}
+	}
+	v.Title = cmp.Or(v.Heading, v.Title)
+
+	for _, a := range t.Cancelable() {
+		_, name := ids.Split(a.ID)
+		choice := explain.Choice{Value: cancelPrefix + name, Label: "Cancel it", Button: "Cancel the request", Effect: explain.CancelEffect + " The job continues."}
+		if a != t.Subject() {
+			choice.Label = "Cancel the later request “" + name + "”"
+		}
+		v.Choices = append(v.Choices, choice)
+	}
+	if t.CanGiveUp() {
+		v.Choices = append(v.Choices, explain.Choice{Value: explain.GiveUp, Label: "Give up the job", Button: "Give up the job", Effect: explain.GiveUpEffect})
+	}
+
+	switch {
+	case f.Error == "":
+	case !v.stillOffers(f, t):
+		v.Form = form{}
+		v.Notice = f.Error + " You had typed: “" + explain.Lines(f.Why) + "”"
+	case v.Case != nil && f.isStale(t):
+		v.Form.Decision = "" // It was chosen for another hold.
+	}
+
+	subject := t.Subject()
+	if subject != nil {
+		v.Request = newRequestView(subject, hide)
+	}
+	for _, step := range explain.StepsOf(t) {
+		s := stepView{Step: step, Body: responseText(step.Response, hide)}
+		if step.Saved != nil && step.Saved.ID != subject.ID {
+			s.Request = newRequestView(step.Saved, hide)
+		}
+		if !hide {
+			s.Returned, _ = bodyText(step.Output)
+		}
+		v.Steps = append(v.Steps, s)
+	}
+	return v
+}
+
+// stillOffers reports whether the page's form is still about the request for which f was submitted.
+// If the job has moved on, the operator's input must not be filled in for its next request.
+func (v *jobView) stillOffers(f form, t *explain.Timeline) bool {
+	if f.ruling().Withdraws() || len(f.Holds) == 0 {
+		return slices.ContainsFunc(v.Choices, func(c explain.Choice) bool { return c.Value == f.Decision || f.Decision == "" })
+	}
+	return v.Case != nil && f.point(t).Action == t.Subject().ID
+}
+
+// requestView is a saved request as the page shows it.
+type requestView struct {
+	Head, Body, How, Digest string
+
+	Fields []explain.Field
+}
+
+func newRequestView(a *history.Action, hide bool) *requestView {
+	req := explain.RequestOf(a)
+	v := &requestView{Head: explain.Route(req.Intent), Digest: a.Digest, How: "There is no body."}
+	for _, name := range slices.Sorted(maps.Keys(req.Header)) {
+		v.Head += "\n" + explain.Plain(name+": "+strings.Join(req.Header[name], ", "))
+	}
+	if hide {
+		v.How = "The body (" + explain.Count(len(req.Payload), "byte", "bytes") + ") is hidden."
+	} else if len(req.Payload) > 0 {
+		v.Fields = explain.Fields(req.Intent)
+		v.Body, v.How = bodyText(req.Payload)
+	}
+	return v
+}
+
+func responseText(r receipt.Response, hide bool) string {
+	switch {
+	case r.StatusCode == 0 && len(r.Body) == 0:
+		return ""
+	case hide:
+		return fmt.Sprintf("Status %d. The body (%s) is hidden.", r.StatusCode, explain.Count(len(r.Body), "byte", "bytes"))
+	}
+	text, _ := bodyText(r.Body)
+	return strings.TrimSpace(fmt.Sprintf("Status %d\n\n%s", r.StatusCode, text))
+}
+
+// bodyText formats a body for display, and describes the format.
+func bodyText(b []byte) (text, how string) {
+	const maxShown = 64 << 10
+	how = "All " + explain.Count(len(b), "byte", "bytes")
+	if len(b) > maxShown {
+		cut := maxShown
+		for cut > 0 && !utf8.RuneStart(b[cut]) {
+			cut--
+		}
+		how = "The first " + explain.Number(cut) + " of " + explain.Count(len(b), "byte", "bytes")
+		b = b[:cut]
+	}
+
+	text = explain.Lines(string(b))
+	if text != string(b) {
+		return text, how + ". Invisible characters appear as \\x00 or \\u202e, and credentials in URLs as xxxxx."
+	}
+	return text, how + ", exactly as saved."
+}

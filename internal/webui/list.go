@@ -1,0 +1,214 @@
+package webui
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/receipt"
+	"github.com/intentlog/intentlog/store"
+)
+
+// list shows the requests that match a filter, along with the form for deciding in bulk. f is the
+// input to redisplay after an error.
+func (srv *server) list(w http.ResponseWriter, r *http.Request, f form) error {
+	ctx := r.Context()
+	q, o, err := srv.query(r)
+	if err != nil {
+		return err
+	}
+
+	v := newListView(srv.frame(r, "overview", ""), r, q, o, f)
+	v.HidePayloads = srv.HidePayloads
+	byAmount := r.FormValue("order") == "amount" && !srv.HidePayloads
+	if !q.ReadsAll(byAmount) {
+		listing, err := q.List(ctx, srv.log, o, pageRows, false, func(int) {})
+		if err != nil {
+			return err
+		}
+		v.fill(listing, srv.rows(listing.Rows))
+		srv.show(w, r, f.httpStatus(), "list", v)
+		return nil
+	}
+
+	v.Title = "Reading the requests"
+	v.Progress = srv.withProgress(w, func(report func(progress)) {
+		defer srv.acquire(ctx)()
+		listing, err := q.List(ctx, srv.log, o, pageRows, byAmount, func(n int) { report(progress{N: n}) })
+		if err != nil {
+			v.Error = "The requests cannot be read: " + explain.Line(err.Error(), 300)
+			return
+		}
+		v.fill(listing, srv.rows(listing.Rows))
+	})
+	srv.stream(w, r, f.httpStatus(), "list", v)
+	return nil
+}
+
+type listView struct {
+	frame
+	Query             url.Values // the current filter
+	After             string     // the cursor at which this page starts
+	Indexed, Held     int        // jobs of the groups, and held jobs in the whole log
+	Services, Reasons []string   // for the filter
+	OfHolds           bool
+	HidePayloads      bool
+	Form              form
+	groups            []*explain.Group
+
+	Progress iter.Seq[progress] // if set, it reads every job, and then sets Title and the fields below
+
+	Error    string
+	Count    int            // rows in the list
+	Group    *explain.Group // set if all rows belong to one
+	Rows     []row
+	More     string      // link to the next page
+	Shown    int         // requests to which a decision for the whole list applies
+	Until    int64       // when the list had those, by the log's clock
+	Mix      explain.Mix // of all holds if Progress is set, and otherwise of Rows
+	Choices  []explain.Choice
+	CanCheck bool
+	InDoubt  bool // a row on this page may have reached its service
+}
+
+func newListView(fr frame, r *http.Request, q explain.Query, o *explain.Overview, f form) *listView {
+	v := &listView{
+		frame: fr, Query: valuesOf(q), After: r.FormValue("after"), Indexed: o.Jobs(q), Held: o.Jobs(explain.Query{}),
+		Services: o.Services(), Reasons: explain.HoldReasons(), OfHolds: q.SelectsHolds(), Form: f, groups: o.Groups(q),
+	}
+	v.Notice = f.Notice
+	for _, name := range []string{"older", "order"} {
+		if value := r.FormValue(name); value != "" {
+			v.Query.Set(name, value)
+		}
+	}
+	return v
+}
+
+// fill sets the title, the rows and the bulk form. rows[i] must be the row for l.Rows[i].
+func (v *listView) fill(l *explain.Listing, rows []row) {
+	v.Count = l.Matches
+	v.Mix = l.Mix
+	v.Rows = rows
+	if next := l.Next.String(); next != "" {
+		v.More = v.Link("list", "after", next)
+	}
+
+	// Running and queued requests are in no group of the index.
+	if len(v.groups) == 1 && v.groups[0].Jobs >= v.Count && v.groups[0].Title() != "" && v.Count > 0 {
+		v.Group = v.groups[0]
+	}
+	v.Title = v.title()
+	v.offerChoices(l.Rows, rows)
+
+	// A decision that comes back with an error still refers to the requests that the operator saw
+	// when they chose it. With this page's time, it would carry over to newer ones. That goes for
+	// either scope, because the typo may be that they forgot to choose all.
+	v.Shown = v.Count
+	if f := v.Form; f.Error != "" && !f.outdated && f.Decision != explain.CheckNow {
+		v.Shown = f.shown
+		v.Until = f.until
+	}
+}
+
+func (v *listView) title() string {
+	state, _ := explain.ParseState(cmp.Or(v.Query.Get("state"), store.Held.String()))
+	title := explain.Requests(v.Count) + " " + strings.ToLower(string(state))
+	switch {
+	case v.Count == 0:
+		return "No request matches"
+	case state == explain.Waiting:
+		return explain.Jobs(v.Count) + " waiting"
+	case v.Group != nil:
+		return v.Group.Name() + ": " + title
+	}
+	return title
+}
+
+// offerChoices sets the decisions that the bulk form offers. The form has the warnings for every row
+// of this page. It never calls a retry safe, because other pages may differ.
+func (v *listView) offerChoices(timelines []*explain.Timeline, rows []row) {
+	var sample *explain.Case
+	var canRetry, canCancel bool
+	warnings := map[string][]string{v.Form.Decision: v.Form.Warnings}
+	for i, t := range timelines {
+		v.Until = max(v.Until, t.Now.UnixMilli(), t.Job.LastMS) // The clock may have been set back.
+		c := explain.CaseOf(t)
+		isCancelable := t.CanCancel()
+		if !c.Allows(history.Confirm) && !isCancelable {
+			continue
+		}
+
+		rows[i].Mark = t.Mark()
+		rows[i].Selected = v.Form.hasSelected(t)
+		canCancel = canCancel || isCancelable
+		if !c.Allows(history.Confirm) {
+			continue
+		}
+
+		sample = c
+		v.InDoubt = v.InDoubt || !isCancelable
+		canRetry = canRetry || c.Allows(history.Retry)
+		v.CanCheck = v.CanCheck || c.Allows(explain.CheckNow)
+		warnings[history.Retry] = append(warnings[history.Retry], c.Risk)
+		warnings[history.Confirm] = append(warnings[history.Confirm], explain.WarningOf(t, history.Confirm))
+	}
+	if v.User == "" {
+		return
+	}
+
+	service := "the service"
+	if v.Group != nil {
+		service = v.Group.Name()
+	}
+	switch {
+	case sample == nil:
+	case v.Group != nil && (v.Group.Reason == receipt.ReasonContradicted || v.Group.Reason == receipt.ReasonDuplicateEffect):
+		v.Choices = sample.Choices() // Contradictions have their own choices.
+	case v.InDoubt:
+		v.Choices = explain.Choices(service, "", "", canRetry)
+	default:
+		v.Choices = []explain.Choice{explain.DoneAnotherWay(service)}
+	}
+	for i, choice := range v.Choices {
+		texts := slices.Compact(slices.Sorted(slices.Values(warnings[choice.Value])))
+		v.Choices[i].Risk = strings.TrimSpace(strings.Join(texts, " "))
+	}
+
+	if canCancel {
+		v.Choices = append(v.Choices, explain.Choice{
+			Value: explain.Cancel, Label: "Cancel those that haven't been sent", Button: "Cancel the requests",
+			Effect: "They won't be sent, and their jobs continue without them.",
+		})
+	}
+}
+
+// MixIsPartial reports whether the list has rows that Mix doesn't count.
+func (v *listView) MixIsPartial() bool { return v.Progress == nil && len(v.Rows) < v.Count }
+
+// shareLink is one failure of a mix, with a link to the holds that have it.
+type shareLink struct {
+	explain.Share
+	Link string
+}
+
+// Links returns the failures of a mix, each with a link that narrows the list to it.
+func (v *listView) Links(mix explain.Mix) (links []shareLink) {
+	for _, share := range mix.Shares() {
+		links = append(links, shareLink{share, v.Link("list", "failure", share.Failure)})
+	}
+	return links
+}
+
+// Link returns a link with the list's filter and one more parameter.
+func (v *listView) Link(path, name, value string) string {
+	q := maps.Clone(v.Query)
+	q.Set(name, value)
+	return path + "?" + q.Encode()
+}

@@ -1,0 +1,92 @@
+package webui
+
+import (
+	"net/http"
+
+	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/store"
+)
+
+// overview shows warnings, followed by the holds and pending requests in groups.
+func (srv *server) overview(w http.ResponseWriter, r *http.Request) error {
+	ctx := r.Context()
+	o, err := explain.ReadOverview(ctx, srv.log)
+	if err != nil {
+		return err
+	}
+	warnings, err := o.Warnings(ctx, srv.log, "", srv.HidePayloads)
+	if err != nil {
+		return err
+	}
+
+	// If there are only a few holds, list each of them below its group.
+	const few = 50
+	var all explain.Query
+	var entries []store.Entry
+	if n := o.Jobs(all); n > 0 && n <= few {
+		entries, err = all.Entries(ctx, srv.log, few)
+		if err != nil {
+			return err
+		}
+	}
+
+	var rows [][]row
+	for _, job := range explain.ReadEntries(ctx, srv.log, entries) {
+		held := all.Rows([]*explain.Timeline{job})
+		rows = append(rows, srv.rows(held[:min(len(held), few)]))
+	}
+
+	manual := explain.Query{Auto: new(false)}
+	auto := explain.Query{Auto: new(true)}
+	pending := explain.Query{State: store.Pending.String()}
+
+	title := "Nothing needs a decision"
+	if n := o.Jobs(manual); n > 0 {
+		title = explain.Count(n, "job needs", "jobs need") + " a decision"
+	} else if len(warnings) > 0 {
+		title = "Jobs are stuck"
+	}
+
+	srv.show(w, r, http.StatusOK, "overview", overviewView{
+		frame:     srv.frame(r, "overview", title),
+		Warnings:  warnings,
+		Manual:    groupViews(o.Groups(manual), entries, rows),
+		Auto:      groupViews(o.Groups(auto), entries, rows),
+		Pending:   groupViews(o.Groups(pending), nil, nil),
+		Resolving: o.Jobs(auto),
+		Accepted:  o.Jobs(pending),
+		Active:    o.Jobs(explain.Query{State: store.Active.String()}),
+		Waiting:   o.Jobs(explain.Query{State: store.Waiting.String()}),
+		Unheld:    o.Unheld(""),
+	})
+	return nil
+}
+
+type overviewView struct {
+	frame
+	Manual, Auto, Pending       []groupView
+	Resolving, Accepted, Active int // jobs in Auto, in Pending, and in progress
+	Waiting                     int // jobs whose code has not finished
+	Warnings                    []string
+	Unheld                      string
+}
+
+type groupView struct {
+	*explain.Group
+	Link string
+	Rows []row
+}
+
+// groupViews sorts rows into their groups. rows[i] must be the rows of entries[i].
+func groupViews(groups []*explain.Group, entries []store.Entry, rows [][]row) (views []groupView) {
+	for _, g := range groups {
+		v := groupView{Group: g, Link: "list?" + valuesOf(g.Query("")).Encode()}
+		for i, e := range entries {
+			if g.Has(e) {
+				v.Rows = append(v.Rows, rows[i]...)
+			}
+		}
+		views = append(views, v)
+	}
+	return views
+}
