@@ -1,11 +1,13 @@
 package main
 
 import (
+	"crypto/rand"
 	"errors"
 	"html/template"
 	"log/slog"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -28,18 +30,38 @@ func (s *service) handler() http.Handler {
 	return http.NewCrossOriginProtection().Handler(mux)
 }
 
+// readPayout reads the form. Its errors are meant for the person who filled it in.
+func readPayout(r *http.Request) (payout, error) {
+	field := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
+	p := payout{Tenant: field("tenant"), ID: field("id"), IBAN: field("iban")}
+
+	var err error
+	p.Cents, err = strconv.ParseInt(field("cents"), 10, 64)
+	if err != nil {
+		return p, errors.New("enter the amount as a whole number of cents, such as 9250 for 92.50")
+	}
+
+	// The default counts from now, because the form may have been open for a long time.
+	p.CutOff = time.Now().Add(time.Minute)
+	if field("cutoff") != "" {
+		p.CutOff, err = time.Parse(time.RFC3339, field("cutoff"))
+	}
+	if err != nil {
+		return p, errors.New("enter the cut-off as a time such as 2030-01-31T17:00:00Z, or leave it empty")
+	}
+	return p, nil
+}
+
 func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
-	cents, centsErr := strconv.ParseInt(r.FormValue("cents"), 10, 64)
-	cutOff, cutOffErr := time.Parse(time.RFC3339, r.FormValue("cutoff"))
-	if err := errors.Join(centsErr, cutOffErr); err != nil {
+	p, err := readPayout(r)
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 
-	p := payout{Tenant: r.FormValue("tenant"), ID: r.FormValue("id"), IBAN: r.FormValue("iban"), Cents: cents, CutOff: cutOff}
-	err := s.create(r.Context(), p)
+	err = s.create(r.Context(), p)
 	switch {
-	case errors.Is(err, intent.ErrInvalid), errors.Is(err, errNoTenant):
+	case errors.Is(err, intent.ErrInvalid), errors.Is(err, errNoTenant), errors.Is(err, errIncomplete):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	case errors.Is(err, errIDTaken), errors.Is(err, errNotPaid):
 		http.Error(w, err.Error(), http.StatusConflict)
@@ -94,8 +116,10 @@ func (s *service) showPayouts(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	now := time.Now()
-	_ = page.Execute(w, map[string]any{"Payouts": payouts, "ID": now.Format("20060102-150405"), "CutOff": now.Add(time.Minute).Format(time.RFC3339)})
+	// Each form gets its own ID, so that a double click pays once, and two forms pay twice. A cached
+	// form would bring back an ID that is already used.
+	w.Header().Set("Cache-Control", "no-store")
+	_ = page.Execute(w, map[string]any{"Payouts": payouts, "ID": rand.Text()})
 }
 
 // redirectToList sends the browser back to the list of payouts. http.Redirect would make the URL
@@ -120,10 +144,10 @@ var page = template.Must(template.New("").Parse(`<!doctype html>
 cancel the payout or let it expire. Reload this page to see progress, or open the <a href="holds/">console</a>.
 <form method="post" action="payouts">
   <label>Tenant <select name="tenant"><option>acme<option>globex</select></label>
-  <label>ID <input name="id" value="{{.ID}}"></label>
-  <label>IBAN <input name="iban" value="DE02120300000000202051"></label>
+  <label>ID <input name="id" value="{{.ID}}" required></label>
+  <label>IBAN <input name="iban" value="DE02120300000000202051" required></label>
   <label>Cents <input name="cents" value="9250" size="6"></label>
-  <label>Cut-off <input name="cutoff" value="{{.CutOff}}"></label>
+  <label>Cut-off <input name="cutoff" placeholder="a minute after you pay"></label>
   <button>Pay</button>
 </form>
 <table>

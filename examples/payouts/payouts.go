@@ -94,15 +94,20 @@ func openService(ctx context.Context, file, bankURL string) (*service, error) {
 func (s *service) close() error { return errors.Join(s.worker.Close(), s.log.Close(), s.db.Close()) }
 
 var (
-	errNoTenant = errors.New("no such tenant")
-	errIDTaken  = errors.New("a different payout already has this ID")
-	errNotPaid  = errors.New("this payout has ended without being paid; to try again, use a new ID")
+	errIncomplete = errors.New("a payout needs an ID, an IBAN and an amount of at least one cent")
+	errNoTenant   = errors.New("no such tenant")
+	errIDTaken    = errors.New("a different payout already has this ID")
+	errNotPaid    = errors.New("this payout has ended without being paid; to try again, use a new ID")
 )
 
 // create stores a payout and its request in one transaction, so neither exists without the other.
 // Nil doesn't mean that it is paid: the status column shows that. It is safe to call again with the
 // same payout, which keeps its first cut-off time.
 func (s *service) create(ctx context.Context, p payout) error {
+	if p.ID == "" || p.IBAN == "" || p.Cents <= 0 {
+		return errIncomplete
+	}
+
 	job := jobID(p.Tenant, p.ID)
 	in := intent.POST("bank/"+p.Tenant, "/payouts", p)
 	in.Expires = p.CutOff

@@ -306,7 +306,7 @@ func TestPathPrefix(t *testing.T) {
 	proxy := httptest.NewServer(http.StripPrefix("/finance", s.handler()))
 	defer proxy.Close()
 
-	form := url.Values{"tenant": {"acme"}, "id": {"p1"}, "cents": {"100"}, "cutoff": {"2100-01-01T00:00:00Z"}, "job": {"acme/p1"}}
+	form := url.Values{"tenant": {"acme"}, "id": {"p1"}, "iban": {"DE02"}, "cents": {"100"}, "cutoff": {"2100-01-01T00:00:00Z"}, "job": {"acme/p1"}}
 	for _, path := range []string{"/finance/payouts", "/finance/cancel"} {
 		resp, err := http.PostForm(proxy.URL+path, form)
 		require.NoError(t, err)

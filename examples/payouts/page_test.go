@@ -1,0 +1,94 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// browser fills in the service's form. Its tests run in a bubble, where the clock stands still.
+type browser struct {
+	t *testing.T
+	s *service
+}
+
+func browse(t *testing.T, test func(*testing.T, browser)) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := openService(t.Context(), filepath.Join(t.TempDir(), "payouts.db"), "https://bank.example")
+		require.NoError(t, err)
+		defer s.close()
+		test(t, browser{t, s})
+	})
+}
+
+// form loads the page, and returns the values that its form starts with.
+func (b browser) form() url.Values {
+	w := httptest.NewRecorder()
+	b.s.handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+
+	form := url.Values{"tenant": {"acme"}}
+	for _, input := range regexp.MustCompile(`<input name="(\w+)" value="([^"]*)"`).FindAllStringSubmatch(w.Body.String(), -1) {
+		form.Set(input[1], input[2])
+	}
+	return form
+}
+
+func (b browser) submit(form url.Values) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	b.s.handler().ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/payouts?"+form.Encode(), nil))
+	return w
+}
+
+func (b browser) payouts() (n int) {
+	require.NoError(b.t, b.s.db.QueryRow("SELECT count(*) FROM payouts").Scan(&n))
+	return n
+}
+
+func TestFormLeftOpen(t *testing.T) {
+	browse(t, func(t *testing.T, b browser) {
+		form := b.form()
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, http.StatusSeeOther, b.submit(form).Code)
+
+		actions, err := b.s.worker.Actions(t.Context(), jobID("acme", form.Get("id")))
+		require.NoError(t, err)
+		require.WithinDuration(t, time.Now().Add(time.Minute), actions[0].Intent.Expires, 0)
+	})
+}
+
+func TestTwoFormsInOneSecond(t *testing.T) {
+	browse(t, func(t *testing.T, b browser) {
+		first, second := b.form(), b.form()
+		for _, form := range []url.Values{first, second, second} { // The last one is a double click.
+			require.Equal(t, http.StatusSeeOther, b.submit(form).Code)
+		}
+		require.Equal(t, 2, b.payouts())
+	})
+}
+
+func TestInvalidForm(t *testing.T) {
+	browse(t, func(t *testing.T, b browser) {
+		for _, c := range []struct{ field, value, want string }{
+			{"id", "", "needs an ID"},
+			{"id", " ", "needs an ID"},
+			{"iban", "\u00a0", "an IBAN"},
+			{"cents", "92.50", "whole number of cents"},
+			{"cents", "-1", "at least one cent"},
+			{"cutoff", "tomorrow", "or leave it empty"},
+		} {
+			form := b.form()
+			form.Set(c.field, c.value)
+			w := b.submit(form)
+			require.Equal(t, http.StatusBadRequest, w.Code, c)
+			require.Contains(t, w.Body.String(), c.want)
+		}
+		require.Zero(t, b.payouts())
+	})
+}
