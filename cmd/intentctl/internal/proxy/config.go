@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"net/http"
 	"os"
 	"regexp"
@@ -51,7 +50,7 @@ func readConfig(path string) (*config, error) {
 func parseConfig(text []byte) (*config, error) {
 	var file struct {
 		Token     string                `json:"token"`
-		Retention Duration              `json:"retention"`
+		Retention retention             `json:"retention"`
 		Targets   map[string]targetJSON `json:"targets"`
 	}
 	if err := decodeStrictly(text, &file); err != nil {
@@ -287,19 +286,21 @@ type Duration time.Duration
 
 // UnmarshalText parses a non-negative duration, such as 90m or 30d.
 func (d *Duration) UnmarshalText(text []byte) error {
-	number := string(text)
-	unit := time.Duration(1)
-	if days, ok := strings.CutSuffix(number, "d"); ok {
-		number = days + "h"
-		unit = 24
-	}
+	parsed, err := duration.Parse(string(text))
+	*d = Duration(parsed)
+	return err
+}
 
-	parsed, err := time.ParseDuration(number)
-	if err != nil || parsed < 0 || parsed > math.MaxInt64/unit {
-		return fmt.Errorf("invalid duration %q; use a value such as 90m, 24h or 30d", text)
-	}
+// retention is a [Duration] after which jobs are deleted.
+type retention time.Duration
 
-	*d = Duration(parsed * unit)
+// UnmarshalText refuses bare minutes, which may be meant as months.
+func (r *retention) UnmarshalText(text []byte) error {
+	parsed, err := duration.ParseRetention(string(text))
+	if err != nil {
+		return fmt.Errorf("retention: %w", err)
+	}
+	*r = retention(parsed)
 	return nil
 }
 

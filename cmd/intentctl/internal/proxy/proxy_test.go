@@ -490,6 +490,8 @@ func TestInvalidConfig(t *testing.T) {
 		`{"token": "t"}`:                       "no targets",
 		`{"target": {}}`:                       `unknown field "target"`,
 		`{"retention": "30s"}`:                 "retention is 30s, but must be at least 1m1s",
+		`{"retention": "6m"}`:                  `retention: "6m" is ambiguous`,
+		`{"retention": "1h30d"}`:               "invalid duration",
 		`{"retention": "-1d"}`:                 "invalid duration",
 		`{"token": "t", "targets": {"-": {}}}`: "reserved",
 		contract(`{}`) + `{}`:                  "text follows",
