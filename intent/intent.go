@@ -217,7 +217,7 @@ func (in Intent) check() error {
 	case in.err != nil:
 		return in.err
 	case bool(in.PayloadOmitted):
-		return errors.New("it was decoded from JSON, which omits the payload; build it again with a constructor such as intent.POST")
+		return errors.New("it was decoded from JSON, which omits the payload, or its job was erased; build it again with a constructor such as intent.POST")
 	case len(in.Payload) > MaxPayload:
 		return fmt.Errorf("payload has %d bytes, but the limit is %d; store the data elsewhere and send a reference to it", len(in.Payload), MaxPayload)
 	case !in.Expires.IsZero() && (year < 1970 || year > 9999):

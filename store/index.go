@@ -16,8 +16,8 @@ type Index struct {
 	Target string // target of the open action; empty if there is none
 	Reason string // why the open action is held, or was held before the retry that it is waiting for; otherwise empty
 
-	// Since is when the open action's request was committed. If it is zero, Append uses the current
-	// commit time.
+	// Since is when the open action's request was committed or, for a [Waiting] job, its last event.
+	// If it is zero, Append uses the current commit time.
 	Since time.Time
 	// Wait is how long until a worker should process the job. [Never] means that the job is waiting
 	// for an operator's decision or for a call to Worker.Job.

@@ -93,10 +93,10 @@ func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *
 // unfinished. That includes a 64-bit ID in a map[string]any, which would come back rounded,
 // although a type with its own UnmarshalJSON isn't checked for that. Every call, even the first,
 // returns the value as decoded from the log. Like a request body, the value stays in the log until
-// the job is deleted.
+// the job is deleted or erased.
 //
-// If the job was finished by [Worker.Job] rather than by JobResult, there is no value, and the
-// error matches [intentlog.ErrJobDone].
+// If the job was finished by [Worker.Job] rather than by JobResult, or "intentctl erase" has
+// removed its data, there is no value, and the error matches [intentlog.ErrJobDone].
 func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(context.Context, *Job) (T, error)) (T, error) {
 	var zero T
 	what := fmt.Sprintf("result of job %q", job)
@@ -112,7 +112,7 @@ func JobResult[T any](ctx context.Context, w *Worker, job string, fn func(contex
 		return zero, err
 	}
 	if text == nil {
-		return zero, fmt.Errorf("%w: %q has no result, because Worker.Job finished it", intentlog.ErrJobDone, job)
+		return zero, fmt.Errorf("%w: %q has no result, because Worker.Job finished it, or its data was erased", intentlog.ErrJobDone, job)
 	}
 	return decodeResult[T](what, text)
 }

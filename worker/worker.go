@@ -239,16 +239,16 @@ func defaultWorkerID() string {
 // Log returns the worker's log.
 func (w *Worker) Log() store.WorkerStore { return w.log.WorkerStore }
 
-// DeleteJobs deletes all events of the given jobs, for example when a customer asks for their data
-// to be erased. Jobs that aren't in the log are ignored. Open jobs are kept, and the error then
-// matches [store.ErrJobOpen] and says how to end them. If the store can't delete jobs, the error
-// matches errors.ErrUnsupported.
+// DeleteJobs deletes all events of the given jobs. Jobs that aren't in the log are ignored. Open
+// jobs are kept, and the error then matches [store.ErrJobOpen] and says how to end them. If the
+// store can't delete jobs, the error matches errors.ErrUnsupported.
 //
 // A job is also kept for 61 seconds after its last event, because a write that seemed to fail can
 // reach the log that late ([store.MaxAppendDelay]), and would start a deleted job again. The error
 // then matches store.ErrJobOpen too, and says when to try again.
 //
-// Don't reuse the ID of a deleted job, because the worker would perform its actions again.
+// Don't reuse the ID of a deleted job, because the worker would perform its actions again. To
+// remove a customer's data from a job that may be delivered again, use "intentctl erase" instead.
 //
 // A Fluss log only hides the events from readers, and they can stay in the table forever. See the
 // [Fluss guide] for that, and the [operations guide] for other copies that may remain.

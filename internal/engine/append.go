@@ -127,7 +127,13 @@ func (j *journal) applyLocally(events []event) ([]store.Event, error) {
 			JobID: j.job, EventID: ids.Event(j.job, attempt, j.id, step), Attempt: attempt, Step: step, Type: ev.typ,
 			ActionID: ev.action, PayloadDigest: ev.digest, EmittedAtMS: time.Now().UnixMilli(), Detail: ev.detail,
 		}
-		if err := j.state.Apply(&store.Record{CommitMS: history.Unstamped, Event: batch[i]}); err != nil {
+
+		var err error
+		batch[i], err = j.state.ToStore(batch[i])
+		if err == nil {
+			err = j.state.Apply(&store.Record{CommitMS: history.Unstamped, Event: batch[i]})
+		}
+		if err != nil {
 			j.forget()
 			return nil, err // Storing the event would make the history unreadable.
 		}

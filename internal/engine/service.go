@@ -204,7 +204,11 @@ func (s *Service) checkSame(a *history.Action, want *Request) error {
 		return err
 	}
 
-	difference := history.Diff(saved.Intent, want.Intent)
+	difference := saved.Diff(want.Intent)
+	if difference != "" && saved.Erased != nil { // Equivalent would have nothing to compare.
+		return fmt.Errorf("action %q: %w: %s differs; %s; the recorded request is erased, so if this is the same one, get its outcome from Receipt",
+			a.ID, intentlog.ErrMismatch, difference, adviceFor(a, want))
+	}
 	if difference != "" && s != nil && s.Equivalent != nil {
 		_ = protect.Call("Equivalent", func() error { // A panic counts as "different".
 			if s.Equivalent(saved.Intent, want.Intent) {

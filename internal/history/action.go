@@ -38,6 +38,7 @@ type Action struct {
 	Status Status
 	Digest string
 	Detail string // of ACTION_REQUESTED, as encoded by [Request.Encode]
+	Erased bool   // the job was erased after the action had ended, so its events have no data
 
 	RequestedMS int64
 	EmittedMS   int64 // time of the request by its writer's clock

@@ -34,10 +34,15 @@ type Job struct {
 	Finished bool // COMPLETED is recorded
 	End      End  // detail of COMPLETED
 
+	// ErasedMS is the commit time of the last [Erased] event, or 0. Actions and results that were
+	// recorded after it have their data.
+	ErasedMS int64
+
 	FirstMS, LastMS int64 // commit times of the first and the last event
 	Size            int   // approximate memory size of the events, in bytes
 
 	settled        int              // number of leading actions that have an outcome
+	awaitsErased   bool             // a request is erased, and [Erased] hasn't followed yet
 	contradictions int              // number of actions with a Contradiction
 	byID           map[string]int   // index in Actions
 	byKey          map[string][]int // indexes in Actions; see [Job.MayHaveKey]
@@ -51,6 +56,11 @@ func Read(h *store.History) (*Job, error) {
 		if err := j.Apply(&h.Records[i]); err != nil {
 			return j, err
 		}
+	}
+
+	// If the history has lost its end, a worker would otherwise send the request without its body.
+	if j.awaitsErased {
+		return j, fmt.Errorf("job %q: %w: a request is erased, but %s is missing", j.ID, ErrMalformed, Erased)
 	}
 	return j, nil
 }
@@ -286,6 +296,8 @@ func (j *Job) apply(r *store.Record) error {
 		return j.compute(&r.Event)
 	case store.Completed:
 		return j.complete(&r.Event)
+	case Erased:
+		return j.markErased(r)
 	}
 
 	a := j.Action(r.ActionID)
@@ -319,7 +331,7 @@ func (j *Job) apply(r *store.Record) error {
 
 var eventTypes = []string{
 	store.Started, store.ComputeStarted, store.ComputeFinished, store.ActionRequested, store.ActionPending, store.ActionConfirmed,
-	store.Reconciled, store.ActionRejected, store.HoldUnknown, store.HoldResolved, store.Completed,
+	store.Reconciled, store.ActionRejected, store.HoldUnknown, store.HoldResolved, store.Completed, Erased,
 }
 
 // checkPosition checks that an event can follow the events before it, and returns the call in its
@@ -327,8 +339,8 @@ var eventTypes = []string{
 func (j *Job) checkPosition(e *store.Event) (call string, err error) {
 	j.ID = cmp.Or(j.ID, e.JobID)
 	call, ok := ids.Owner(e.EventID, e.JobID, e.Attempt, e.Step)
-	// Enqueue adds requests without a claim.
-	underClaim := e.Attempt == j.Attempt && (call == j.Call || e.Type == store.ActionRequested)
+	// Enqueue and Erase add their events without a claim.
+	underClaim := e.Attempt == j.Attempt && (call == j.Call || e.Type == store.ActionRequested || e.Type == Erased)
 	switch {
 	case !slices.Contains(eventTypes, e.Type):
 		return "", fmt.Errorf("%w: type %q", ErrUnsupported, e.Type)
@@ -402,7 +414,7 @@ func (j *Job) request(r *store.Record, call string) error {
 	if err != nil {
 		return err
 	}
-	if intent.Digest(req.Payload) != r.PayloadDigest {
+	if req.Erased == nil && intent.Digest(req.Payload) != r.PayloadDigest {
 		return fmt.Errorf("%w: the payload does not match its digest", ErrMalformed)
 	}
 
@@ -415,6 +427,9 @@ func (j *Job) request(r *store.Record, call string) error {
 		NeedsTerms: enqueued, Terms: req.Terms,
 	})
 	j.indexKeys(r.ActionID, req.Terms.Key)
+	if req.Erased != nil {
+		j.awaitsErased = true
+	}
 	if !enqueued {
 		j.grant(j.Action(r.ActionID), r)
 		return nil
@@ -508,7 +523,7 @@ func (j *Job) IndexAt(nowMS int64) store.Index {
 		x.State = store.Ended
 	case a == nil:
 		x.State = store.Waiting
-		x.Since = since(j.FirstMS)
+		x.Since = since(j.LastMS)
 		if !j.Claim.Program {
 			x.Worker = "" // the worker that resolved the action is done
 		}

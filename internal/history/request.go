@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -39,6 +40,9 @@ import (
 // two requests are compared. The lines that start with "intentlog-" hold the [Terms] and the
 // other fields. The body follows after an empty line. It is unchanged if it is UTF-8 without NUL.
 // Otherwise it is in standard base64, and there is a line "intentlog-body: base64".
+//
+// An erased request has the version 2, so that a program that doesn't know about erasing can't take
+// it for a request without a body. It has no path, headers or body, and its first lines are [Hashes].
 type Request struct {
 	intent.Intent
 	Terms Terms
@@ -48,6 +52,10 @@ type Request struct {
 	// Missing names the secrets that were removed from the request before it was recorded: NAME
 	// for a header, ?NAME for a query parameter, and body:NAME for a field of the body.
 	Missing []string
+
+	// Erased is nil unless the request is erased. PayloadOmitted is then set too, so that the
+	// Intent can't be sent.
+	Erased *Hashes
 }
 
 var (
@@ -68,6 +76,10 @@ const (
 	docMissing = "missing"
 	docExpires = "expires" // in Unix milliseconds
 	also       = "~"
+
+	erasedVersion  = "2"
+	docHead        = "head"
+	docFingerprint = "fingerprint"
 )
 
 // Encode encodes the request as the detail of ACTION_REQUESTED.
@@ -82,6 +94,9 @@ func (r Request) Encode() (string, error) {
 	if traceparent.MatchString(r.Trace) {
 		fields = append(fields, [2]string{docTrace, r.Trace})
 	}
+	if r.Erased != nil { // The rest was checked when it was recorded, by the rules of that time.
+		return r.encodeErased(fields), nil
+	}
 	if err := r.check(fields); err != nil {
 		return "", err
 	}
@@ -94,21 +109,11 @@ func (r Request) Encode() (string, error) {
 
 	var b strings.Builder
 	b.Grow(len(r.Payload) + 256)
-	for i, word := range []string{docMagic + docVersion, r.Method, r.Target, r.Path} {
-		if i > 0 {
-			b.WriteByte(' ')
-		}
-		if word == "" {
-			word = "-"
-		}
-		b.WriteString(word)
-	}
+	b.WriteString(firstLine(docVersion, r.Intent))
 	b.WriteByte('\n')
 	writeHeader(&b, "", r.Header)
 	writeHeader(&b, also, r.Also)
-	for _, f := range fields {
-		b.WriteString(docField + f[0] + ": " + f[1] + "\n")
-	}
+	writeFields(&b, fields)
 
 	if plain {
 		b.WriteByte('\n')
@@ -122,6 +127,24 @@ func (r Request) Encode() (string, error) {
 		return "", fmt.Errorf("%w %q: request has %d bytes when recorded, at most %d", intent.ErrInvalid, r.Action, b.Len(), store.MaxDetail)
 	}
 	return b.String(), nil
+}
+
+func (r Request) encodeErased(fields [][2]string) string {
+	var b strings.Builder
+	b.WriteString(erasedHead(r.Intent, r.Erased.Head))
+	writeFields(&b, slices.Insert(fields, 0, [2]string{docFingerprint, r.Erased.Fingerprint}))
+	b.WriteByte('\n')
+	return b.String()
+}
+
+func firstLine(version string, in intent.Intent) string {
+	return docMagic + version + " " + cmp.Or(in.Method, "-") + " " + cmp.Or(in.Target, "-") + " " + cmp.Or(in.Path, "-")
+}
+
+func writeFields(b *strings.Builder, fields [][2]string) {
+	for _, f := range fields {
+		b.WriteString(docField + f[0] + ": " + f[1] + "\n")
+	}
 }
 
 // check validates everything that Encode writes: the intent, the other headers, and the
@@ -214,6 +237,9 @@ func ParseRequest(action, detail string) (Request, error) {
 func targetOf(detail string) string {
 	line, ok := strings.CutPrefix(detail, docMagic+docVersion+" ")
 	if !ok {
+		line, ok = strings.CutPrefix(detail, docMagic+erasedVersion+" ")
+	}
+	if !ok {
 		return ""
 	}
 	_, line, _ = strings.Cut(line, " ")
@@ -233,19 +259,25 @@ func parseRequest(detail string) (r Request, body string, err error) {
 
 	// Nothing but the version number is known about a newer format, not even what ends it.
 	version := rest[:len(rest)-len(strings.TrimLeft(rest, "0123456789"))]
-	if version != "" && version != docVersion {
+	isErased := version == erasedVersion && strings.Contains(rest, "\n"+docField+docFingerprint+": ")
+	if version != "" && version != docVersion && !isErased {
 		return r, "", fmt.Errorf("%w: document version %.20q", ErrUnsupported, version)
 	}
 
 	line, rest, ok := strings.Cut(rest, "\n")
 	words := strings.SplitN(line, " ", 4)
-	if !ok || len(words) != 4 || words[0] != docVersion {
+	if !ok || len(words) != 4 || version == "" || words[0] != version {
 		return r, "", fmt.Errorf("invalid first line %.80q", line)
 	}
 	for i, to := range []*string{&r.Method, &r.Target, &r.Path} {
 		if words[i+1] != "-" {
 			*to = words[i+1]
 		}
+	}
+
+	if isErased {
+		r.Erased = &Hashes{}
+		r.PayloadOmitted = true
 	}
 
 	encoded := false
@@ -272,6 +304,10 @@ func parseRequest(detail string) (r Request, body string, err error) {
 			}
 		case strings.HasPrefix(name, docField) && strings.ContainsFunc(value, unicode.IsControl):
 			return r, "", fmt.Errorf("%.80q: value has a control character", name)
+		case name == docField+docHead && r.Erased != nil:
+			r.Erased.Head = value
+		case name == docField+docFingerprint && r.Erased != nil:
+			r.Erased.Fingerprint = value
 		case name == docField+docMissing:
 			r.Missing = strings.Fields(value)
 		case name == docField+docExpires:

@@ -33,6 +33,8 @@ func (c *Call) replay(req *http.Request, out engine.Outcome) (resp *http.Respons
 
 	var problem string
 	switch {
+	case bool(out.Request.Intent.PayloadOmitted):
+		problem = "its job's data was erased"
 	case recorded.BodyOmitted:
 		problem = "the response was a stream, couldn't be decoded or exceeded Target.MaxResponse"
 	case recorded.StatusCode == 0 && len(recorded.Body) == 0:
@@ -122,7 +124,9 @@ func (c *Call) CheckRecorded(in intent.Intent) error {
 	})
 	maps.DeleteFunc(p.Header, func(name string, _ []string) bool { return headers.Secret(name) })
 
-	if in.Target == c.Target && p.Match(recorded) {
+	// Of an erased request, only the target and the method are left.
+	matches := p.Match(recorded) || (bool(in.PayloadOmitted) && (p.Method == "" || p.Method == in.Method))
+	if in.Target == c.Target && matches {
 		return nil
 	}
 

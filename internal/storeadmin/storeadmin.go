@@ -5,6 +5,7 @@ package storeadmin
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/intentlog/intentlog/store"
@@ -47,6 +48,11 @@ type Extras struct {
 	// are missing.
 	Reindex func(ctx context.Context, derive func(store.History) (store.Index, error)) error
 
+	// Erase replaces the digests and details of some events of an ended job, and appends last, all
+	// in one transaction. It returns [store.ErrConflict] unless the history ends at after, and
+	// [ErrUndelivered] if OnOutcome still needs the data. Only the SQL stores set it.
+	Erase func(ctx context.Context, after store.Head, replaced []store.Event, last store.Event) error
+
 	// Loss returns an error that matches [store.ErrLogRegressed] if the log is marked as having lost
 	// events, and nil if it isn't. It never writes to the log.
 	Loss func(ctx context.Context) error
@@ -60,6 +66,9 @@ type Extras struct {
 	// put the requests on hold that may have been sent already, or a worker would send them again.
 	AcceptLoss func(ctx context.Context) error
 }
+
+// ErrUndelivered reports that a job has an outcome that OnOutcome hasn't accepted yet.
+var ErrUndelivered = fmt.Errorf("%w, because an outcome is not yet delivered to OnOutcome: check intentctl list for its errors", store.ErrJobOpen)
 
 // Offer is how a store offers its [Extras]. It has no exported fields or methods, so a store that
 // embeds it under an unexported alias adds nothing to its public API.

@@ -137,7 +137,7 @@ func (s *Store) Purge(ctx context.Context, job string) error {
 // mayNotDelete replaces the general hint on a permission error with one about deleting.
 func mayNotDelete(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
-		return fmt.Errorf("this role may not delete jobs: set MigrateOptions.Delete, or use intentctl migrate --delete: %w", e)
+		return fmt.Errorf("this role may not delete jobs, or erase them: set MigrateOptions.Delete, or use intentctl migrate --delete: %w", e)
 	}
 	return err
 }

@@ -108,7 +108,7 @@ func start(ctx context.Context, config *pgxpool.Config, opts *Options) (*Store, 
 	s := &Store{}
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers,
-		Reindex: s.reindex, Loss: s.readLoss, AcceptLoss: s.acceptLoss,
+		Reindex: s.reindex, Loss: s.readLoss, AcceptLoss: s.acceptLoss, Erase: s.erase,
 	})
 	s.expired.Store(&cursor{})
 

@@ -8,8 +8,9 @@
 // repeat, interrupt or run concurrently, and adds no rows if the log is unchanged. It skips and
 // reports any job whose history is invalid or conflicts with a row in the table.
 //
-// Rows stay in the table after their job is deleted from the log, but a job that is deleted before
-// it was imported is lost. Run imports more often than your retention period.
+// Rows stay in the table, with their data, after their job is deleted from the log or erased. But a
+// job that is deleted before it was imported is lost, so run imports more often than your retention
+// period.
 //
 // The table is only a copy, and may lag behind or be edited. Recovery never reads it.
 package projection

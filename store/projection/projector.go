@@ -139,7 +139,7 @@ func missingEvents(h store.History, existing map[string]store.Event) (missing []
 		switch row, exists := existing[r.EventID]; {
 		case !exists:
 			missing = append(missing, r.Event)
-		case row != r.Event:
+		case row != r.Event && !history.IsErasedCopy(r.Event, row):
 			return nil, fmt.Errorf("event %q: %w", r.EventID, ErrConflict)
 		}
 	}

@@ -89,6 +89,22 @@ func TestImportRepeated(t *testing.T) {
 	require.Equal(t, projection.Report{Jobs: 2, Events: 4}, got)
 }
 
+// A job that is erased after its import isn't a conflict.
+func TestImportErased(t *testing.T) {
+	sink := newTable()
+	started := event("a", 1, store.Started, "{}")
+	for _, events := range [][]store.Event{
+		{started, event("a", 2, store.Completed, `{"given_up":true,"message":"Ferrand has left"}`)},
+		{started, event("a", 2, store.Completed, `{"given_up":true}`), event("a", 3, "ERASED", "")},
+	} {
+		st := memstore.New(nil)
+		add(t, st, events...)
+		_, err := projection.Import(t.Context(), st, sink)
+		require.NoError(t, err)
+		require.Len(t, sink.rows, len(events))
+	}
+}
+
 // corruptStore is a store with a corrupt history.
 type corruptStore struct {
 	store.Store

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/intentlog/intentlog/intent"
+	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/internal/sqlstore"
 	"github.com/intentlog/intentlog/store"
@@ -11,8 +12,8 @@ import (
 
 // enqueueSQL runs the trigger intentlog_enqueue_request. 2440587.5 is the Julian day of the
 // Unix epoch.
-const enqueueSQL = `INSERT INTO intentlog_enqueue (job_id, action_id, target, call, digest, request, head, started_sum, request_sum, now_ms)
-VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER))`
+const enqueueSQL = `INSERT INTO intentlog_enqueue (job_id, action_id, target, call, digest, request, head, erased_head, started_sum, request_sum, now_ms)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER))`
 
 // Enqueue returns a statement that records an intent as an action of a job. Execute it in your own
 // transaction, on the database that contains the log:
@@ -48,7 +49,8 @@ func Enqueue(job, name string, in intent.Intent) (query string, args []any, err 
 		JobID: job, Type: store.ActionRequested, ActionID: ids.Action(job, name), PayloadDigest: intent.Digest(in.Payload), Detail: request,
 	}
 	return enqueueSQL, []any{
-		job, requested.ActionID, in.Target, call, requested.PayloadDigest, request, headOf(request), textSum(started, call), textSum(requested, call),
+		job, requested.ActionID, in.Target, call, requested.PayloadDigest, request, headOf(request), history.ErasedHead(in),
+		textSum(started, call), textSum(requested, call),
 	}, nil
 }
 

@@ -80,8 +80,7 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 		commitMS = max(time.Now().UnixMilli(), end.commitMS)
 		for i, e := range events {
 			ends := index.State == store.Ended && i == len(events)-1
-			err := t.exec(ctx, insertEventSQL, job, e.EventID, int64(e.Attempt), int64(e.Step), e.Type, e.ActionID, e.PayloadDigest,
-				e.EmittedAtMS, commitMS, ends, sums[i]+commitMS, e.Detail)
+			err := insertEvent(ctx, t, &e, commitMS, ends, sums[i])
 			if err == nil && t.onOutcome && sqlstore.MayEndAction(e.Type) {
 				action, _ := ids.Name(job, e.ActionID)
 				err = t.exec(ctx, queueOutcomeSQL, job, int64(e.Step), action, commitMS)
@@ -100,6 +99,12 @@ func (s *Store) Append(ctx context.Context, job string, after store.Head, events
 
 	s.dispatcher.Appended(events)
 	return time.UnixMilli(commitMS), nil
+}
+
+// insertEvent inserts the row of an event. sum is the result of [eventSum].
+func insertEvent(ctx context.Context, t *transaction, e *store.Event, commitMS int64, ends bool, sum int64) error {
+	return t.exec(ctx, insertEventSQL, e.JobID, e.EventID, int64(e.Attempt), int64(e.Step), e.Type, e.ActionID, e.PayloadDigest,
+		e.EmittedAtMS, commitMS, ends, sum+commitMS, e.Detail)
 }
 
 // checkHead is Append without events: it checks that the job's history still ends at after.

@@ -99,7 +99,7 @@ func newStore(opts *Options) *Store {
 	s.damagedJobs = faillog.Log{Logger: s.opts.Logger, Message: "damaged job skipped", Subject: "job"}
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
 		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex,
-		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss,
+		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss, Erase: s.erase,
 	})
 	return s
 }

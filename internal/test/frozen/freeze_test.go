@@ -51,7 +51,9 @@ func TestFreeze(t *testing.T) {
 	for _, m := range pgstore.Migrations("") {
 		files["schemas.sha256"] += fmt.Sprintf("%x  %s%s\n", sha256.Sum256([]byte(m.SQL)), migrationsDir, m.Name)
 	}
-	files["schemas.sha256"] += checksumOf(t, sqliteSchema) + "  " + sqliteSchema + "\n"
+	for _, path := range sqliteSchemas {
+		files["schemas.sha256"] += checksumOf(t, path) + "  " + path + "\n"
+	}
 
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	for name, text := range files {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
@@ -30,10 +31,9 @@ import (
 const sqlOnly = "sql-"
 
 // Paths in schemas.sha256, from the module's root.
-const (
-	migrationsDir = "store/pgstore/migrations/"
-	sqliteSchema  = "store/sqlitestore/schema.sql"
-)
+const migrationsDir = "store/pgstore/migrations/"
+
+var sqliteSchemas = []string{"store/sqlitestore/schema.sql", "store/sqlitestore/format3.sql"}
 
 func checksumOf(t *testing.T, path string) string {
 	text, err := os.ReadFile("../../../" + path)
@@ -254,6 +254,13 @@ func continueLog(t *testing.T, log store.WorkerStore) string {
 	require.Equal(t, "ch_1", r.Reference)
 	_, err = w.Do(ctx, "confirmed", "refund", intent.POST("bank", "/refunds", []byte(`{"charge":"ch_1"}`)))
 	require.NoError(t, err)
+
+	// The hashes of an erased request must still match it, however it is spelled.
+	if h, err := log.Load(ctx, "erased"); assert.NoError(t, err) && h.Events > 0 {
+		r, err = w.Do(ctx, "erased", "charge", intent.POST("bank", "/charges", []byte(`{ "amount": 1799 }`)).WithHeader("Content-Type", "application/json"))
+		require.NoError(t, err)
+		require.Equal(t, "ch_1", r.Reference)
+	}
 
 	holds, err := w.Holds(ctx)
 	require.NoError(t, err)

@@ -106,6 +106,16 @@ func (j *job) completeWith(result string) *job {
 	return j.add(store.Completed, "", intent.Digest([]byte(result)), history.EndWith([]byte(result)))
 }
 
+// erase rewrites the history as intentctl erase would.
+func (j *job) erase() *job {
+	events, err := history.Erase(&j.History)
+	require.NoError(j.t, err)
+	for _, e := range events[:len(events)-1] {
+		j.Records[e.Step-1].Event = e
+	}
+	return j.add(history.Erased, "", "", "")
+}
+
 // scenario returns the jobs of a frozen log. Together they use every event type and stored key.
 func scenario(t *testing.T) []*job {
 	empty := func(id string) *job { return &job{t: t, History: store.History{Job: id}} }
@@ -143,6 +153,9 @@ func scenario(t *testing.T) []*job {
 	everyLine.Also = http.Header{"Accept": {"application/json"}}
 	everyLine.Missing = []string{"Authorization", "?token", "body:secret"}
 	everyLine.Trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+
+	inJSON := charge(forever)
+	inJSON.Header = http.Header{"Content-Type": {"application/json"}}
 
 	expiring := charge(none)
 	expiring.Expires = epoch.Add(time.Hour)
@@ -186,6 +199,12 @@ func scenario(t *testing.T) []*job {
 		program("job-given-up").claim(history.Claim{}).add(store.Completed, "", "", history.End{GivenUp: true, By: "ada", Message: "it loops"}),
 		program("job-interrupted").compute("classify", `"routine"`),
 
+		// Erased jobs.
+		empty("erased").claim(billingClaim).request("charge", inJSON).receipt(store.ActionConfirmed, created).erase(),
+		program("erased-job").compute("classify", `"urgent"`).request("upload", everyLine).held(unknown).
+			decide(history.Resolution{Decision: history.Confirm, By: "ada", Reason: "on the statement", Reference: "ch_7"}).
+			claim(history.Claim{Worker: billingClaim.Worker, Program: true}).completeWith(`"refunded"`).erase(),
+
 		// Open jobs that a worker must send.
 		empty("send-enqueued").claim(history.Claim{}).request("charge", charge(none)),
 		sent("send-crashed-with-key", history.Terms{Key: "key-2", KeyTTL: receipt.Forever, Replays: true}),
@@ -221,11 +240,11 @@ func scenario(t *testing.T) []*job {
 // write appends a job's events to a log, one at a time.
 func (j *job) write(log store.WorkerStore) {
 	var head store.Head
-	for i, r := range j.Records {
-		index, err := history.IndexOf(&store.History{Job: j.Job, Records: j.Records[:i+1]})
-		require.NoError(j.t, err)
+	var state history.Job
+	for _, r := range j.Records {
+		require.NoError(j.t, state.Apply(&r))
 
-		_, err = log.Append(j.t.Context(), j.Job, head, []store.Event{r.Event}, index)
+		_, err := log.Append(j.t.Context(), j.Job, head, []store.Event{r.Event}, state.Index())
 		require.NoError(j.t, err)
 		head = store.Head{Events: r.Step, Last: r.EventID}
 	}

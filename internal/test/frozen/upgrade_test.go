@@ -130,6 +130,24 @@ func TestUpgradeSQLiteRefused(t *testing.T) {
 	openSQLite(t, path, func(store.Outcome) {})
 }
 
+// A worker of format 2 doesn't hold up the upgrade.
+func TestUpgradeSQLiteWhileRunning(t *testing.T) {
+	t.Parallel()
+	path := loadSQLite(t, "commits/2ba59580")
+	running, err := worker.Open(t.Context(), openSQLite(t, path, func(store.Outcome) {}), &worker.Options{WorkerID: "old"})
+	require.NoError(t, err)
+	defer running.Close()
+
+	db := openSQL(t, path)
+	_, err = db.Exec("UPDATE intentlog_log SET version = 2; UPDATE intentlog_open_jobs SET since_ms = 1")
+	require.NoError(t, err)
+
+	openSQLite(t, path, func(store.Outcome) {})
+	require.Equal(t, newSQLiteSchema(t), sqliteSchemaOf(t, path))
+	require.Equal(t, []string{"job-interrupted"}, texts(t, db, "SELECT job_id FROM intentlog_open_jobs WHERE since_ms = ?", epoch.UnixMilli()),
+		"a waiting job gets the time of its last event")
+}
+
 func TestSQLiteTooOld(t *testing.T) {
 	t.Parallel()
 	for _, change := range []string{"DROP INDEX intentlog_open_jobs_target", "DROP TABLE intentlog_log; PRAGMA application_id = 0x694C6F67"} {
