@@ -28,6 +28,11 @@ type Stats struct {
 	// for pending requests. Each is zero if there is no such request.
 	Oldest, OldestPending time.Time
 
+	// OldestWaiting is the time of the last event of the job that has been waiting longest for a call
+	// of [Worker.Job], or zero if there is none. Jobs whose function is running don't count, within
+	// the limits described at [Worker.Unfinished].
+	OldestWaiting time.Time
+
 	// Undelivered is the number of jobs with an outcome that the store's OnOutcome hasn't accepted
 	// yet. Counting stops at 1,000. OldestUndelivered is when the oldest of those outcomes was
 	// recorded, or zero if there is none.
@@ -78,6 +83,9 @@ func (w *Worker) Stats(ctx context.Context) (Stats, error) {
 	if err == nil {
 		s.addJobs(groups)
 		err = s.countUndelivered(ctx, w.log)
+	}
+	if err == nil && s.Waiting > 0 {
+		s.OldestWaiting, err = w.runner.OldestWaiting(ctx)
 	}
 
 	for _, b := range w.limits.Breakers(w.engine.Options.Worker) {

@@ -334,6 +334,29 @@ func (r *Runner) Unfinished(ctx context.Context) (jobs []string, err error) {
 	return slices.Compact(jobs), cmp.Or(err, unread)
 }
 
+// OldestWaiting returns the time of the last event of the job that has been waiting longest for its
+// function to run again, or zero if there is none.
+func (r *Runner) OldestWaiting(ctx context.Context) (time.Time, error) {
+	f := store.Filter{States: []store.State{store.Waiting}}
+	for {
+		page, err := r.Log.List(ctx, f) // oldest first
+		if err != nil || len(page) == 0 {
+			return time.Time{}, err
+		}
+
+		for _, e := range page {
+			isUnfinished, err := r.isUnfinished(ctx, e)
+			if err != nil {
+				return time.Time{}, err
+			}
+			if isUnfinished {
+				return e.Since, nil
+			}
+		}
+		f.After = page[len(page)-1]
+	}
+}
+
 // isUnfinished reports whether a job is waiting for its function, and no process is running that.
 func (r *Runner) isUnfinished(ctx context.Context, e store.Entry) (bool, error) {
 	switch {

@@ -31,6 +31,7 @@ const maxStatsTime = 4 * time.Second
 //	intentlog.actions.held            held actions, by intentlog.target and intentlog.reason
 //	intentlog.actions.pending         pending actions
 //	intentlog.pending.oldest.age      age of the oldest pending action
+//	intentlog.waiting.oldest.age      longest time since the last event of a job whose function must run again
 //	intentlog.backlog                 jobs with a request to send or in flight, by intentlog.target
 //	intentlog.backlog.oldest.age      age of the oldest of those requests, by intentlog.target
 //	intentlog.outcomes.undelivered    jobs with an outcome that OnOutcome hasn't accepted; at most 1,000
@@ -61,6 +62,7 @@ func (t *Tracer) Observe(w *worker.Worker) error {
 		held:              gauge("intentlog.actions.held", "{action}", "Actions on hold."),
 		pending:           gauge("intentlog.actions.pending", "{action}", "Actions that a service has accepted but not completed."),
 		oldestPending:     gauge("intentlog.pending.oldest.age", "s", "Age of the oldest pending action."),
+		oldestWaiting:     gauge("intentlog.waiting.oldest.age", "s", "Longest time since the last event of a job whose function must run again."),
 		backlog:           gauge("intentlog.backlog", "{job}", "Jobs with a request that is waiting to be sent or in flight."),
 		oldestInBacklog:   gauge("intentlog.backlog.oldest.age", "s", "Age of the oldest request in the backlog."),
 		undelivered:       gauge("intentlog.outcomes.undelivered", "{job}", "Jobs with an outcome that OnOutcome hasn't accepted yet."),
@@ -86,6 +88,7 @@ type gauges struct {
 	reachable, regressed, breakerAge metric.Float64ObservableGauge
 	open, oldest, held               metric.Float64ObservableGauge
 	pending, oldestPending           metric.Float64ObservableGauge
+	oldestWaiting                    metric.Float64ObservableGauge
 	backlog, oldestInBacklog         metric.Float64ObservableGauge
 	undelivered, oldestUndelivered   metric.Float64ObservableGauge
 }
@@ -112,6 +115,7 @@ func (g *gauges) observe(ctx context.Context, o metric.Observer, w *worker.Worke
 	o.ObserveFloat64(g.oldest, secondsSince(stats.Oldest))
 	o.ObserveFloat64(g.pending, float64(stats.Pending))
 	o.ObserveFloat64(g.oldestPending, secondsSince(stats.OldestPending))
+	o.ObserveFloat64(g.oldestWaiting, secondsSince(stats.OldestWaiting))
 	o.ObserveFloat64(g.undelivered, float64(stats.Undelivered))
 	o.ObserveFloat64(g.oldestUndelivered, secondsSince(stats.OldestUndelivered))
 	g.observeHolds(o, stats.Holds)

@@ -95,6 +95,15 @@ groups:
           description: "Run intentctl list to find it."
           runbook_url: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentlogstuck
 
+      - alert: IntentlogUnfinished
+        expr: max(intentlog_waiting_oldest_age_seconds) > 3600
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A job's function has stopped, and the job has made no progress for {{ $value | humanizeDuration }}"
+          description: "Only your program can run it again. Run intentctl list to find the job."
+          runbook_url: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#intentlogunfinished
+
       - alert: IntentlogUndelivered
         expr: max(intentlog_undelivered_oldest_age_seconds) > 300
         labels:

@@ -39,6 +39,14 @@ func doOnce(t *testing.T, w *worker.Worker, _ string) {
 	_, _ = w.Do(t.Context(), "order-1729", "charge", charge) // The metrics show the outcome.
 }
 
+func failAfterAction(t *testing.T, w *worker.Worker, _ string) {
+	failure := errors.New("no such customer")
+	require.ErrorIs(t, w.Job(t.Context(), "order-1729", func(ctx context.Context, j *worker.Job) error {
+		_, err := j.Do(ctx, "charge", charge)
+		return errors.Join(err, failure)
+	}), failure)
+}
+
 func answering(err error) intentlog.Target {
 	return intentlog.Target{MaxSends: 1, Send: func(context.Context, receipt.Request) (*receipt.Receipt, error) {
 		if err != nil {
@@ -70,6 +78,7 @@ var scenarios = []scenario{
 		},
 		alerts: []string{"IntentlogBacklog", "IntentlogStuck"},
 	},
+	{name: "function_fails", target: answering(nil), run: failAfterAction, alerts: []string{"IntentlogUnfinished"}},
 	{
 		name: "callback_fails", target: answering(nil), run: doOnce,
 		store:  &sqlitestore.Options{OnOutcome: func(context.Context, *sql.Tx, store.Outcome) error { return errors.New("no such table") }},
@@ -208,6 +217,15 @@ func TestRules(t *testing.T) {
 			testRules(t, "1m", object{"interval": "1m", "input_series": s.scrape(t), "promql_expr_test": []object{check}})
 		})
 	}
+}
+
+func TestUnfinishedFiresAfterAnHour(t *testing.T) {
+	needPromtool(t)
+	s := scenario{target: answering(nil), run: failAfterAction}
+	testRules(t, "1m", object{"interval": "1m", "input_series": s.scrape(t), "promql_expr_test": []object{
+		expectAlerts("ALERTS", "58m"),
+		expectAlerts(`ALERTS{alertstate="firing"}`, "61m", "IntentlogUnfinished"),
+	}})
 }
 
 func TestEachAlertHasScenarioAndRunbook(t *testing.T) {
