@@ -137,7 +137,7 @@ files work as they do with psql.
 		{"Inspect:", []*cobra.Command{listCommand(t), traceCommand(t), findCommand(t)}},
 		{"Decide:", append(resolveCommands(t), cancelCommand(t), giveUpCommand(t), reportCommand(t), recoverCommand(t))},
 		{"Serve:", []*cobra.Command{serveCommand(t), proxyCommand(t)}},
-		{"Maintain:", []*cobra.Command{verifyCommand(t), reindexCommand(t), expireCommand(t), deleteCommand(t), backupCommand(t), restoredCommand(t), migrateCommand(t), createCommand(t)}},
+		{"Maintain:", []*cobra.Command{verifyCommand(t), reindexCommand(t), eraseCommand(t), expireCommand(t), deleteCommand(t), backupCommand(t), restoredCommand(t), migrateCommand(t), createCommand(t)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, cmd := range group.commands {
