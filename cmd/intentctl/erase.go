@@ -10,6 +10,8 @@ import (
 
 	"github.com/intentlog/intentlog/internal/engine"
 	"github.com/intentlog/intentlog/internal/explain"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -69,9 +71,8 @@ func eraseJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []strin
 	}
 
 	var errs []error
-	e := engine.New(log, engine.Options{})
 	for _, timeline := range timelines {
-		switch hadData, err := e.Erase(ctx, timeline.ID, time.Time{}); {
+		switch hadData, err := eraseJob(ctx, log, timeline.ID, time.Time{}); {
 		case err != nil:
 			errs = append(errs, removalError(err, timeline, "erase"))
 		case hadData:
@@ -89,7 +90,7 @@ func eraseOld(ctx context.Context, t *tool, log store.WorkerStore, cutoff time.T
 	var jobs []string
 	var errs []error
 	err := log.Scan(ctx, true, func(h store.History) error {
-		switch events, err := engine.PlanErase(&h, cutoff); {
+		switch events, err := planErase(&h, cutoff); {
 		case errors.Is(err, store.ErrJobOpen):
 		case err != nil:
 			errs = append(errs, withNextStep(err, explain.NewTimeline(h)))
@@ -122,10 +123,9 @@ func eraseEach(ctx context.Context, t *tool, log store.WorkerStore, jobs []strin
 	defer done()
 
 	var errs []error
-	e := engine.New(log, engine.Options{})
 	for i, job := range jobs {
 		show(i)
-		switch hadData, err := e.Erase(ctx, job, cutoff); {
+		switch hadData, err := eraseJob(ctx, log, job, cutoff); {
 		case errors.Is(err, store.ErrJobOpen), errors.Is(err, store.ErrConflict):
 			errs = append(errs, err)
 		case err != nil:
@@ -135,4 +135,40 @@ func eraseEach(ctx context.Context, t *tool, log store.WorkerStore, jobs []strin
 		}
 	}
 	return erased, errors.Join(errs...)
+}
+
+// eraseJob erases a job as [planErase] says, and reports whether it has removed any data.
+func eraseJob(ctx context.Context, log store.WorkerStore, job string, cutoff time.Time) (bool, error) {
+	h, err := log.Load(ctx, job)
+	if err != nil {
+		return false, err
+	}
+	events, err := planErase(&h, cutoff)
+	if len(events) == 0 {
+		return false, err
+	}
+
+	last := len(events) - 1
+	err = storeadmin.Of(log).Erase(ctx, h.Head, events[:last], events[last])
+	if errors.Is(err, store.ErrConflict) {
+		err = fmt.Errorf("job %q has just changed; try again in a minute: %w", job, err)
+	}
+	return err == nil, err
+}
+
+// planErase is like [history.Erase], but refuses a job that couldn't be deleted. Unless cutoff is
+// zero, it leaves a job alone whose last event isn't before that time.
+func planErase(h *store.History, cutoff time.Time) ([]store.Event, error) {
+	if n := len(h.Records); n == 0 || (!cutoff.IsZero() && h.Records[n-1].CommitMS >= cutoff.UnixMilli()) {
+		return nil, nil
+	}
+
+	events, err := history.Erase(h)
+	if len(events) == 0 {
+		return nil, err
+	}
+	if err := engine.CheckDeletable(h); err != nil {
+		return nil, err
+	}
+	return events, nil
 }

@@ -97,7 +97,8 @@ func (e *erasable) target() intentlog.Target {
 // RoundTrip is the service. It doesn't deduplicate.
 func (e *erasable) RoundTrip(r *http.Request) (*http.Response, error) {
 	e.sent.Add(1)
-	status, body := http.StatusCreated, `{"id":"in_1","status":"booked","name":"`+personal+`"}`
+	status := http.StatusCreated
+	body := `{"id":"in_1","status":"booked","name":"` + personal + `"}`
 	switch {
 	case strings.HasPrefix(r.URL.Path, "/lost"):
 		return nil, errors.New("no answer about " + personal)
@@ -400,6 +401,21 @@ func TestEraseRefused(t *testing.T) {
 		var queued int
 		require.NoError(t, e.db.QueryRow("SELECT count(*) FROM "+e.prefix+"undelivered_outcomes").Scan(&queued))
 		require.Equal(t, 1, queued, "erasing delivers no outcome again")
+	})
+}
+
+func TestRemoveDamagedJob(t *testing.T) {
+	eachErasable(t, func(t *testing.T, e *erasable) {
+		const job = "not an ID"
+		_, err := e.log.Append(t.Context(), job, store.Head{}, []store.Event{{JobID: job, EventID: "x", Step: 1, Type: store.Started}}, store.Index{})
+		require.NoError(t, err)
+		e.book("paid", "/invoices")
+		e.age()
+
+		require.Contains(t, e.ctl(exitFailure, "erase", job, "--yes"), "--damaged")
+		require.Contains(t, e.ctl(exitFailure, "erase", "--older", "90s", "--yes"), "--damaged")
+		require.False(t, e.hasData("paid"))
+		require.Contains(t, e.ctl(exitOK, "delete", job, "--damaged", "--yes"), "no longer in the log")
 	})
 }
 

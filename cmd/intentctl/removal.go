@@ -27,7 +27,7 @@ func findJobs(ctx context.Context, t *tool, log store.WorkerStore, jobs []string
 			return nil, usageErrorf("%q is an action: name its job, %q, to include all its actions", job, timeline.ID)
 		case err == nil && timeline.ID != job:
 			return nil, usageErrorf("%q is not a job's ID: if you mean the job %q, use that ID", job, timeline.ID)
-		case ids.Check("job ID", job, ids.Max) != nil:
+		case err != nil && ids.Check("job ID", job, ids.Max) != nil: // A damaged job may have any ID.
 			return nil, usageErrorf("%+.250q can't be a job's ID, which has 1 to %d ASCII letters, digits and . _ : / -: look the job up with intentctl find", job, ids.Max)
 		case errors.Is(err, explain.ErrNoJob):
 			t.printf("%s  The job is not in the log.\n", job)

@@ -65,7 +65,8 @@ func TestFormLeftOpen(t *testing.T) {
 
 func TestTwoFormsInOneSecond(t *testing.T) {
 	browse(t, func(t *testing.T, b browser) {
-		first, second := b.form(), b.form()
+		first := b.form()
+		second := b.form()
 		for _, form := range []url.Values{first, second, second} { // The last one is a double click.
 			require.Equal(t, http.StatusSeeOther, b.submit(form).Code)
 		}

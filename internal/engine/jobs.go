@@ -10,7 +10,6 @@ import (
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
 	"github.com/intentlog/intentlog/internal/ids"
-	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -62,43 +61,6 @@ func CheckDeletable(h *store.History) error {
 	wait = (wait + time.Second - 1).Truncate(time.Second)
 	err := fmt.Errorf("%w: %q must stay in the log until a delayed write can no longer start it again; try again in %v", ErrTooRecent, h.Job, wait)
 	return decide.Mark(err, store.ErrJobOpen)
-}
-
-// Erase removes the data of a job that could be deleted, and returns the errors of [CheckDeletable]
-// for any other. It reports whether it has removed any. The log must support erasing. See
-// [PlanErase] for cutoff.
-func (e *Engine) Erase(ctx context.Context, job string, cutoff time.Time) (bool, error) {
-	h, _, err := e.newJournal(job).load(ctx)
-	if err != nil {
-		return false, fmt.Errorf("read job %q: %w", job, err)
-	}
-	events, err := PlanErase(&h, cutoff)
-	if len(events) == 0 {
-		return false, err
-	}
-
-	last := len(events) - 1
-	err = storeadmin.Of(e.store).Erase(ctx, h.Head, events[:last], events[last])
-	if errors.Is(err, store.ErrConflict) {
-		err = fmt.Errorf("job %q has just changed; try again in a minute: %w", job, err)
-	}
-	return err == nil, err
-}
-
-// PlanErase is like [history.Erase], but also applies the limits of [CheckDeletable]. Unless
-// cutoff is zero, it leaves a job alone whose last event isn't before that time.
-func PlanErase(h *store.History, cutoff time.Time) ([]store.Event, error) {
-	if n := len(h.Records); n == 0 || (!cutoff.IsZero() && h.Records[n-1].CommitMS >= cutoff.UnixMilli()) {
-		return nil, nil
-	}
-	events, err := history.Erase(h)
-	if len(events) == 0 {
-		return nil, err
-	}
-	if err := CheckDeletable(h); err != nil {
-		return nil, err
-	}
-	return events, nil
 }
 
 // Actions returns the actions of a job. The result reflects every append that was acknowledged

@@ -45,7 +45,7 @@ func (s *Store) upgrade(ctx context.Context, version int) error {
 
 	if s.opts.ReadOnly {
 		return fmt.Errorf("%w: the log is in format %d, and this program reads %d, but opening it read-only doesn't upgrade it: "+
-			"stop the processes of the older version, and then start your upgraded program or run intentctl migrate", store.ErrVersion, version, formatVersion)
+			"read the upgrade steps in the changelog, and then start your upgraded program or run intentctl migrate", store.ErrVersion, version, formatVersion)
 	}
 
 	// Another process may be upgrading a large log, and hold the lock for longer than the busy

@@ -2,11 +2,11 @@ package proxy
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/intentlog/intentlog/internal/engine"
+	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 )
 
 func TestRedeliveryOfErasedJob(t *testing.T) {
@@ -19,9 +19,11 @@ func TestRedeliveryOfErasedJob(t *testing.T) {
 	_, err := conn.Exec(t.Context(), "UPDATE intentlog.job_events SET commit_ms = commit_ms - 120000")
 	require.NoError(t, err)
 	for _, job := range []string{"paid", "declined"} {
-		erased, err := engine.New(log, engine.Options{}).Erase(t.Context(), job, time.Time{})
+		h, err := log.Load(t.Context(), job)
 		require.NoError(t, err)
-		require.True(t, erased)
+		events, err := history.Erase(&h)
+		require.NoError(t, err)
+		require.NoError(t, storeadmin.Of(log).Erase(t.Context(), h.Head, events[:len(events)-1], events[len(events)-1]))
 	}
 
 	for _, e := range []exchange{
