@@ -173,6 +173,7 @@ func TestEraseThenRedeliver(t *testing.T) {
 
 		e.age()
 		before := e.records("decided")
+		bookmark := e.worker.Bookmark()
 		require.Contains(t, e.ctl(exitOK, "erase", "--older", "90s"), "4 jobs would be erased")
 		require.Contains(t, e.ctl(exitOK, "erase", "paid"), dryRun)
 		require.True(t, e.hasData("paid"))
@@ -187,6 +188,10 @@ func TestEraseThenRedeliver(t *testing.T) {
 			before[i].Detail = after[i].Detail
 			require.Equal(t, before[i], after[i])
 		}
+
+		restarted, err := worker.Open(ctx, e.log, &worker.Options{WorkerID: "restarted", Bookmark: bookmark})
+		require.NoError(t, err)
+		require.NoError(t, restarted.Close())
 
 		for api, do := range map[string]func(string, intent.Intent) (*receipt.Receipt, error){
 			"worker": func(job string, in intent.Intent) (*receipt.Receipt, error) { return e.worker.Do(ctx, job, "book", in) },
