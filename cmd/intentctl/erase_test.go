@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,6 +30,7 @@ import (
 	"github.com/intentlog/intentlog/store/pgstore"
 	"github.com/intentlog/intentlog/store/sqlitestore"
 	"github.com/intentlog/intentlog/worker"
+	"github.com/intentlog/intentlog/worker/console"
 )
 
 // personal is in every piece of data that erase must remove.
@@ -379,7 +381,7 @@ func TestEraseRefused(t *testing.T) {
 		require.ErrorIs(t, storeadmin.Of(e.log).Erase(t.Context(), stale, events[:len(events)-1], events[len(events)-1]), store.ErrConflict)
 
 		for _, command := range []string{"erase", "delete"} {
-			for _, impossible := range []string{"", "pa id", "pa\u200bid", "paid,held", strings.Repeat("x", 201)} {
+			for _, impossible := range []string{"pa id", "pa\u200bid", "paid,held", strings.Repeat("x", 201)} {
 				require.Contains(t, e.ctl(exitUsage, command, "--yes", "paid", impossible), "can't be a job's ID")
 			}
 			require.Contains(t, e.ctl(exitUsage, command, "--yes", "paid/book"), `name its job, "paid"`)
@@ -406,6 +408,41 @@ func TestEraseRefused(t *testing.T) {
 		var queued int
 		require.NoError(t, e.db.QueryRow("SELECT count(*) FROM "+e.prefix+"undelivered_outcomes").Scan(&queued))
 		require.Equal(t, 1, queued, "erasing delivers no outcome again")
+	})
+}
+
+func TestToolsShowErasedJob(t *testing.T) {
+	eachErasable(t, func(t *testing.T, e *erasable) {
+		e.book("decided", "/lost")
+		e.ctl(exitOK, "confirm", "decided", "--by", "ada", "--why", personal+" has it", "--reference", "in_7")
+		e.age()
+		e.ctl(exitOK, "erase", "decided", "--yes")
+
+		require.Regexp(t, `(?s)^decided: Done\n.*ada decided.*reference in_7.*The job's data was erased`, e.ctl(exitOK, "trace", "decided"))
+		require.Regexp(t, `decided +book +Done .*erased`, e.ctl(exitOK, "find", "in_7"))
+		require.Contains(t, e.ctl(exitOK, "find", "--decided", "1h"), "Marked as done by ada")
+		require.Contains(t, e.ctl(exitOK, "find", personal), "0 requests found")
+
+		page := httptest.NewRecorder()
+		console.Handler(e.worker, nil).ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/job?id=decided", nil))
+		require.Contains(t, page.Body.String(), "The path, the headers and the body were erased.")
+	})
+}
+
+// The arguments are those that xargs makes of a list that was saved on Windows.
+func TestRemoveJobsOfList(t *testing.T) {
+	eachErasable(t, func(t *testing.T, e *erasable) {
+		jobs := []string{"a", "b", intent.ID("c@example.com")}
+		for _, job := range jobs {
+			e.book(job, "/invoices")
+		}
+		e.age()
+		require.Contains(t, e.ctl(exitUsage, "delete", "--yes", "c@example.com"), "use that ID")
+
+		e.ctl(exitOK, "delete", "--yes", "\ufeffa\r", "b\u00a0\r", "\r", jobs[2])
+		for _, job := range jobs {
+			require.Empty(t, e.records(job))
+		}
 	})
 }
 

@@ -85,7 +85,7 @@ func (c *Case) describeContradiction(t *Timeline, a *history.Action) {
 	c.Reason = a.Contradiction.Reason
 	c.Since = time.UnixMilli(a.HeldMS)
 	c.Title, c.Next = describeHold(c.Reason, a.Target(), false)
-	c.Known = []string{Clock(c.Since, t.Now) + ": It was put on hold. Detail: " + Line(a.Contradiction.Message, 256) + "."}
+	c.Known = []string{Clock(c.Since, t.Now) + ": It was put on hold." + detail(a.Contradiction.Message)}
 	if reference := a.Contradiction.Reference; reference != "" {
 		c.Clues.Fields = slices.Insert(c.Clues.Fields, 0, Field{"ID at " + c.Service, Line(reference, 100)})
 	}

@@ -32,6 +32,9 @@ func RowOf(t *Timeline, hide bool) Row {
 		in := RequestOf(a).Intent
 		sinceMS = a.EmittedMS
 		row.Title = titleOf(in, hide)
+		if a.Erased {
+			row.Title = Plain(t.Name()) + " · erased"
+		}
 		row.Route = Route(in)
 		row.Target = targetName(in.Target)
 

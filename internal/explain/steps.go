@@ -126,6 +126,8 @@ func (n *narrator) apply() error {
 		n.resolved(a, wasDuplicate)
 	case store.Completed:
 		n.completed()
+	case history.Erased:
+		n.add(Step{Text: "The job's data was erased. Its IDs and outcomes remain."})
 	}
 	return nil
 }
@@ -212,7 +214,15 @@ func (n *narrator) contradicted(a *history.Action) {
 	}
 
 	response, _ := h.Response() // validated when the event was applied
-	n.add(Step{Text: text + " Detail: " + Line(h.Message, 256) + ".", State: OnHold, Reference: Line(h.Reference, 100), Response: response})
+	n.add(Step{Text: text + detail(h.Message), State: OnHold, Reference: Line(h.Reference, 100), Response: response})
+}
+
+// detail returns a sentence to append for a message, unless that was erased.
+func detail(message string) string {
+	if message == "" {
+		return ""
+	}
+	return " Detail: " + Line(message, 256) + "."
 }
 
 func (n *narrator) rejected(a *history.Action) {

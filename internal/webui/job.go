@@ -169,9 +169,12 @@ func newRequestView(a *history.Action, hide bool) *requestView {
 	for _, name := range slices.Sorted(maps.Keys(req.Header)) {
 		v.Head += "\n" + explain.Plain(name+": "+strings.Join(req.Header[name], ", "))
 	}
-	if hide {
+	switch {
+	case a.Erased:
+		v.How = "The path, the headers and the body were erased."
+	case hide:
 		v.How = "The body (" + explain.Count(len(req.Payload), "byte", "bytes") + ") is hidden."
-	} else if len(req.Payload) > 0 {
+	case len(req.Payload) > 0:
 		v.Fields = explain.Fields(req.Intent)
 		v.Body, v.How = bodyText(req.Payload)
 	}
@@ -182,7 +185,7 @@ func responseText(r receipt.Response, hide bool) string {
 	switch {
 	case r.StatusCode == 0 && len(r.Body) == 0:
 		return ""
-	case hide:
+	case hide && len(r.Body) > 0:
 		return fmt.Sprintf("Status %d. The body (%s) is hidden.", r.StatusCode, explain.Count(len(r.Body), "byte", "bytes"))
 	}
 	text, _ := bodyText(r.Body)
