@@ -26,18 +26,18 @@ func TestRepeatedDecisionByName(t *testing.T) {
 			orders := m.enqueue("order", 1, "mail")
 			m.enqueueAs("second", orders...)
 			m.send(receipt.ReasonTransport, orders...)
-			m.run(t.Context(), exitOK, command+" --by ada --why statment")
+			m.run(t.Context(), exitOK, command+" --by ada --why bnak")
 			m.send(receipt.ReasonTransport, orders...)
 
 			before := m.run(t.Context(), exitOK, "trace order-0 --json")
-			for _, signature := range []string{" --by ada --why statment", " --by ada --why statement", " --by bob --why asked"} {
+			for _, signature := range []string{" --by ada --why bnak", " --by ada --why bank", " --by bob --why asked"} {
 				out := m.run(t.Context(), exitFailure, command+signature)
-				require.Regexp(t, `already has a saved decision.*“mail”: .* by ada, .*“statment”\n.*hold's ID from intentctl trace order-0`, out)
+				require.Regexp(t, `already has a saved decision.*“mail”: .* by ada, .*“bnak”\n.*hold's ID from intentctl trace order-0`, out)
 			}
 			require.Equal(t, before, m.run(t.Context(), exitOK, "trace order-0 --json"))
 
 			verdict, _, _ := strings.Cut(command, " ")
-			require.Contains(t, m.run(t.Context(), exitOK, verdict+" "+m.holdOf("order-0")+" --by ada --why statment"), "1 decision saved")
+			require.Contains(t, m.run(t.Context(), exitOK, verdict+" "+m.holdOf("order-0")+" --by ada --why bnak"), "1 decision saved")
 		})
 	}
 }
