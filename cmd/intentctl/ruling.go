@@ -93,8 +93,9 @@ func addName(t *tool, s *explain.Selection, arg string, name explain.Name, verbo
 			}
 		default:
 			// A withdrawal has done its job whoever made it, but a reference that wasn't saved is lost.
-			isDone := answer.Result == explain.Yours && (s.Reference == "" || s.Reference == d.Reference) || d != nil && s.Withdraws() && d.Verdict == s.Verdict
-			if !isDone {
+			isSaved := answer.Result == explain.Yours && (s.Reference == "" || s.Reference == d.Reference)
+			isWithdrawn := d != nil && s.Withdraws() && d.Verdict == s.Verdict
+			if !isSaved && !isWithdrawn {
 				return fmt.Errorf("%q: %s\nnothing was done; review the job with intentctl trace %s", arg, answer.Explain(s.Ruling), job.ID)
 			}
 			if verbose {

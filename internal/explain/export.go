@@ -192,7 +192,7 @@ func cellOf(column, value string, format Format) string {
 	}
 
 	isNumber := start != "" && start[0] <= '9' && numeric.MatchString(start)
-	if isNumber && column == "amount" || !isNumber && !isFormula {
+	if (isNumber && column == "amount") || (!isNumber && !isFormula) {
 		return value
 	}
 	return "'" + value

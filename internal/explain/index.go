@@ -27,7 +27,7 @@ func (q Query) selectsQueued() bool { return q.State == AnyState || q.state() ==
 
 // Indexed reports whether each row of the query has an entry in the index, so that the counts of an
 // [Overview] are also those of its rows.
-func (q Query) Indexed() bool { return q.state() == store.Waiting || !q.selectsQueued() && !q.mixed }
+func (q Query) Indexed() bool { return q.state() == store.Waiting || (!q.selectsQueued() && !q.mixed) }
 
 // mayHide reports whether a job may have actions for the query that its entry doesn't show.
 func (q Query) mayHide(e store.Entry) bool {

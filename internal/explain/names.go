@@ -71,7 +71,7 @@ func (n Name) Points(verdict string) ([]Point, *Decision) {
 	}
 
 	earlier := t.lastDecision(func(d *Decision) bool {
-		return (n.Action == "" || d.Action == n.Action) && (d.endsHold || d.Verdict == Cancel && verdict == Cancel)
+		return (n.Action == "" || d.Action == n.Action) && (d.endsHold || (d.Verdict == Cancel && verdict == Cancel))
 	})
 	if earlier != nil && verdict != CheckNow {
 		return nil, earlier
