@@ -6,6 +6,7 @@ import (
 	"html"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/headers"
 )
 
@@ -30,13 +32,29 @@ const (
 // matcher looks for one text in many others. It is not safe for concurrent use.
 type matcher struct {
 	exact  string
-	loose  []byte // empty if the text has only punctuation
+	loose  []byte   // empty if the text has only punctuation
+	hashed []string // what [intent.ID] makes of the text, unless it is an ID already
 	buffer []byte
 }
 
 func newMatcher(text string) *matcher {
 	text = Trim(text)
-	return &matcher{exact: foldCase(text), loose: bytes.Trim(appendFolded(nil, text), "\n")}
+	m := &matcher{exact: foldCase(text), loose: bytes.Trim(appendFolded(nil, text), "\n")}
+	for _, form := range []string{text, norm.NFC.String(text), norm.NFD.String(text)} {
+		if id := intent.ID(form); id != form && !slices.Contains(m.hashed, id) {
+			m.hashed = append(m.hashed, id)
+		}
+	}
+	return m
+}
+
+// inID is like in, for the ID of a job or an action. An ID from [intent.ID] keeps only the start of
+// its text, and only the ASCII in that.
+func (m *matcher) inID(id string) match {
+	if slices.ContainsFunc(m.hashed, func(hashed string) bool { return strings.Contains(id, hashed) }) {
+		return exactMatch
+	}
+	return m.in(id)
 }
 
 // in reports whether text contains the matcher's text, either literally or after unescaping.

@@ -163,7 +163,7 @@ func (s Search) matchesIn(m *matcher, h *store.History) map[string]match {
 		}
 	}
 
-	inID := m.in(h.Job)
+	inID := m.inID(h.Job)
 	note("", inID)
 	inResults := noMatch
 	for i := 0; i < len(h.Records) && inID != exactMatch; i++ {
@@ -188,7 +188,7 @@ func (s Search) matchEvent(m *matcher, e *store.Event) match {
 	case e.Type == store.Started:
 		return noMatch
 	case e.Type == store.ActionRequested:
-		inID := m.in(e.ActionID)
+		inID := m.inID(e.ActionID)
 		if m.compare(e.Detail, false) == noMatch && !strings.Contains(e.Detail, "body: base64\n") {
 			return inID
 		}

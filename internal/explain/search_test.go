@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/intentlog/intentlog"
+	"github.com/intentlog/intentlog/intent"
 	"github.com/intentlog/intentlog/internal/explain"
 	"github.com/intentlog/intentlog/internal/test/holds"
 	"github.com/intentlog/intentlog/store"
@@ -61,6 +62,18 @@ func TestSearchSpellings(t *testing.T) {
 			hold(t, w, "pay", []byte(c.body))
 			require.Equal(t, c.want, search(t, w.Log(), explain.Search{Text: c.text}).Matches)
 		})
+	}
+}
+
+func TestSearchTextOfID(t *testing.T) {
+	w := open(t, memstore.New(nil), intentlog.Target{Send: lose})
+	in := intent.POST("bank", "/", nil)
+	require.NoError(t, w.Enqueue(t.Context(), "acme/"+intent.ID("M\u00e4rz 5"), "pay", in))
+	require.NoError(t, w.Enqueue(t.Context(), "payroll", intent.ID("Jose\u0301"), in))
+	require.NoError(t, w.Enqueue(t.Context(), "payroll", intent.ID("Jos\u00e8"), in))
+
+	for text, want := range map[string]int{"M\u00e4rz 5": 1, "Ma\u0308rz 5": 1, "Jos\u00e9": 1, "M\u00f6rz 5": 0} {
+		require.Equal(t, want, search(t, w.Log(), explain.Search{Text: text}).Matches, "%+q", text)
 	}
 }
 
