@@ -33,8 +33,10 @@ func exportRow(t *Timeline, hide bool) map[string]string {
 		}
 	}
 
-	if a := t.Subject(); a != nil {
+	if t.subject != nil { // The state of a job, such as "Given up", isn't that of its last action.
 		row["action"] = t.Name()
+	}
+	if a := t.Subject(); a != nil {
 		req := RequestOf(a)
 		row["target"] = req.Target
 		row["method"] = req.Method
@@ -178,9 +180,9 @@ var numeric = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
 // cellOf returns a value as a cell of a CSV file. An apostrophe keeps a spreadsheet from taking a
 // text for a formula, or from dropping the digits of a phone number.
 func cellOf(column, value string, format Format) string {
-	const maxCell = 30_000 // characters; Excel's limit is a little higher
-	if column == "why" {
-		value = Lines(value)
+	const maxCell = 30_000                      // characters; Excel's limit is a little higher
+	if column == "why" || column == "message" { // The message of a rejection is the operator's reason.
+		value = Lines(lineBreaks.Replace(value))
 	} else {
 		value = Line(value, maxCell)
 	}
