@@ -60,6 +60,8 @@ func (q Query) Clean() (Query, error) {
 	for _, text := range []*string{&q.State, &q.Target, &q.Reason, &q.Job, &q.Failure} {
 		*text = Trim(*text)
 	}
+	q.Reason = strings.ToLower(q.Reason)
+	q.Failure = strings.ToLower(q.Failure)
 
 	shown, _ := ParseState(q.State)
 	for state, as := range shownAs {

@@ -47,7 +47,8 @@ func isStateOfJobs(s State) bool { return s == Waiting || s == PartlyDone || s =
 // ParseState returns the state with a name, however that is spelled. It also accepts the names that
 // the index uses, such as held. An empty name gives an empty state.
 func ParseState(name string) (State, error) {
-	fold := func(s string) string { return string(appendFolded(nil, s)) }
+	// British English doubles the l of canceled.
+	fold := func(s string) string { return strings.ReplaceAll(string(appendFolded(nil, s)), "ll", "l") }
 	for indexed, shown := range shownAs {
 		if fold(name) == indexed.String() {
 			return shown, nil
