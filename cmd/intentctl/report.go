@@ -36,16 +36,18 @@ doesn't have to be on hold. If the job has several actions, name one. This can't
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			by = explain.Trim(by)
 			reference = explain.Trim(reference)
+			message = strings.Join(strings.Fields(explain.Trim(message)), " ") // The log would store a line break as "?".
+			result := strings.ToLower(args[0])
 			failure := decide.Mark(errors.New(cmp.Or(message, "failed")), receipt.ErrRejected)
-			outcome, known := map[string]error{"succeeded": nil, "failed": failure, "pending": receipt.ErrPending}[args[0]]
+			outcome, known := map[string]error{"succeeded": nil, "failed": failure, "pending": receipt.ErrPending}[result]
 			switch err := errors.Join(history.CheckOperator(by), history.CheckReference(reference)); {
 			case err != nil:
 				return usageError{err}
 			case !known:
 				return usageErrorf("unknown result %.40q: use succeeded, failed or pending", args[0])
-			case args[0] == "pending" && reference == "":
+			case result == "pending" && reference == "":
 				return usageErrorf("a pending request needs the service's ID: add --reference")
-			case args[0] != "failed" && message != "":
+			case result != "failed" && message != "":
 				return usageErrorf("--message can only be used with intentctl report failed")
 			}
 			return t.withLog(ctx, readWrite, func(log store.WorkerStore) error { return report(ctx, t, log, args[1:], outcome, reference, by) })
