@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/intent"
@@ -32,7 +33,9 @@ func (s *service) handler() http.Handler {
 
 // readPayout reads the form. Its errors are meant for the person who filled it in.
 func readPayout(r *http.Request) (payout, error) {
-	field := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
+	// Pasted text can have invisible characters around it, such as a zero-width space.
+	isBlank := func(c rune) bool { return unicode.IsSpace(c) || unicode.Is(unicode.Cf, c) }
+	field := func(name string) string { return strings.TrimFunc(r.FormValue(name), isBlank) }
 	p := payout{Tenant: field("tenant"), ID: field("id"), IBAN: field("iban")}
 
 	var err error
@@ -61,7 +64,9 @@ func (s *service) postPayout(w http.ResponseWriter, r *http.Request) {
 
 	err = s.create(r.Context(), p)
 	switch {
-	case errors.Is(err, intent.ErrInvalid), errors.Is(err, errNoTenant), errors.Is(err, errIncomplete):
+	case errors.Is(err, intent.ErrInvalid): // Its text is meant for a programmer.
+		http.Error(w, "enter a short ID of ASCII letters, digits and . _ : -, such as invoice-20817", http.StatusBadRequest)
+	case errors.Is(err, errNoTenant), errors.Is(err, errIncomplete):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	case errors.Is(err, errIDTaken), errors.Is(err, errNotPaid):
 		http.Error(w, err.Error(), http.StatusConflict)

@@ -80,6 +80,8 @@ func TestInvalidForm(t *testing.T) {
 			{"id", "", "needs an ID"},
 			{"id", " ", "needs an ID"},
 			{"iban", "\u00a0", "an IBAN"},
+			{"iban", "\u200b", "an IBAN"},
+			{"id", "invoice 7", "enter a short ID"},
 			{"cents", "92.50", "whole number of cents"},
 			{"cents", "-1", "at least one cent"},
 			{"cutoff", "tomorrow", "or leave it empty"},
