@@ -66,6 +66,13 @@ type Target struct {
 	// see https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
 	// Defaults to http.DefaultTransport. Claim.Do uses your client instead.
 	//
+	// http.DefaultTransport keeps only two idle connections to a host. Once it has discarded one,
+	// that host's requests go through a clone that keeps up to 128, but only for half a second,
+	// because a connection that has died while idle can cost a manual review. That lasts until 100
+	// seconds pass without three requests at once. Meanwhile even a lone caller reconnects after
+	// each pause. A transport that you set here, or whose connection limits you have changed, is
+	// never cloned.
+	//
 	// A Worker reads http.DefaultTransport for its Targets when it is opened. In a test, activate a
 	// mock such as httpmock before you call Open, or the requests go to the real service.
 	Transport http.RoundTripper

@@ -180,7 +180,7 @@ func isPlain(t http.RoundTripper) bool {
 		return isPlain(t.next)
 	case clientTransport:
 		return isPlain(cmp.Or(t.client.Transport, http.DefaultTransport))
-	case *http.Transport:
+	case *http.Transport, burstTransport:
 		return true
 	}
 	return false

@@ -24,7 +24,7 @@ type Service struct {
 	Contract    receipt.Contract
 	Base        string                    // may have a query; defaults to that of the contract
 	Auth        func(*http.Request) error // adds credentials; may be nil
-	Transport   http.RoundTripper         // defaults to http.DefaultTransport
+	Transport   http.RoundTripper         // defaults to http.DefaultTransport; see [burstTransport]
 	Timeout     time.Duration             // idle timeout; defaults to 30 s, or 10 min for an SDK
 	MaxDuration time.Duration             // limits a whole response; defaults to 1 hour
 	MaxResponse int64                     // longest body to record; defaults to 256 KiB
@@ -60,7 +60,7 @@ func (s *Service) Check() error {
 	s.prefix = strings.TrimSuffix(u.EscapedPath(), "/")
 
 	if s.Transport == nil {
-		s.Transport = http.DefaultTransport
+		s.Transport = defaultTransport()
 	}
 	if s.MaxDuration <= 0 {
 		s.MaxDuration = time.Hour
@@ -272,7 +272,12 @@ func (s *Service) judgeLookup(resp receipt.Response) (receipt.Response, error) {
 		if _, namesWait := headers.RetryAfter(resp.Header); namesWait && resp.StatusCode == http.StatusForbidden {
 			reason = receipt.ReasonThrottled // That is how GitHub, for one, reports a rate limit.
 		}
-		judged.Err = decide.Mark(errors.New(err.Error()), reason)
+
+		text := err.Error()
+		if resp.BodyOmitted && reason == receipt.ReasonUnexpectedResponse {
+			text = fmt.Sprintf("status %d: the body is too long or can't be decoded; a lookup may read %d MiB at once, so ask for a shorter page", resp.StatusCode, maxKept>>20)
+		}
+		judged.Err = decide.Mark(errors.New(text), reason)
 	}
 
 	if !fromService {
