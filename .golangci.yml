@@ -166,6 +166,7 @@ linters:
             - github.com/intentlog/intentlog/internal/protect
             - github.com/intentlog/intentlog/internal/ready
             - github.com/intentlog/intentlog/internal/limit
+            - github.com/intentlog/intentlog/internal/storeadmin # to postpone many jobs in one commit
             - github.com/intentlog/intentlog/internal/engine
             - golang.org/x/sync
         # Package recovery drives the engine itself, without package worker.

@@ -28,6 +28,8 @@ import (
 // already confirmed, Send returns the recorded receipt. For any other recorded action, it sends
 // nothing and returns a [*RecordedError], which unwraps to the outcome. Only [Recover] retries.
 //
+// Send reads all earlier actions of the intent's job, so give each item of a batch a job of its own.
+//
 // If ctx has already ended, Send records nothing and returns the context's error. Otherwise,
 // neither cancellation nor a deadline interrupts Send, because an interrupted request may need
 // manual review. The target's Timeout and MaxDuration limit the request instead. Its Ready can add
@@ -35,7 +37,7 @@ import (
 // after the response, that response counts as lost. For more control, call Record yourself.
 func Send(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*receipt.Receipt, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("send %q: %w", in.Action, err)
+		return nil, fmt.Errorf("send %.320q: %w", in.Action, err)
 	}
 	ctx = context.WithoutCancel(ctx)
 
@@ -73,7 +75,7 @@ func Send(ctx context.Context, log store.Store, in intent.Intent, target intentl
 func Record(ctx context.Context, log store.Store, in intent.Intent, target intentlog.Target, opts *Options) (*Claim, error) {
 	svc, err := opts.service(target)
 	if err := cmp.Or(checkContract(target.Contract), err, opts.check(), checkLog(log)); err != nil {
-		return nil, fmt.Errorf("record %q: %w", in.Action, err)
+		return nil, fmt.Errorf("record %.320q: %w", in.Action, err)
 	}
 
 	claim, before, err := opts.engine(log, nil).Record(ctx, in, svc)

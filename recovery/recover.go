@@ -175,6 +175,12 @@ func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *O
 			cmp.Compare(a.Job, b.Job),
 		)
 	})
+
+	inOrder := make([]*engine.Plan, len(decisions))
+	for i, d := range decisions {
+		inOrder[i] = d.plan
+	}
+	found.engine.SharePostponements(inOrder)
 	return decisions, nil
 }
 
@@ -299,7 +305,7 @@ func (opts *Options) services(lookup ReceiptLookup) (func(context.Context, strin
 
 		svc, err := opts.service(t)
 		if err := cmp.Or(t.Contract.Check(), err); err != nil {
-			return nil, fmt.Errorf("target %q: %w", name, err)
+			return nil, fmt.Errorf("target %.320q: %w", name, err)
 		}
 		all[name] = svc
 	}
@@ -363,7 +369,7 @@ func (k *Kind) UnmarshalText(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("unknown kind of decision %q", text)
+	return fmt.Errorf("unknown kind of decision %.320q", text)
 }
 
 // A Decision is what [Recover] has decided about one action. Nothing changes until you call

@@ -65,13 +65,35 @@ type Result struct {
 	// told which object to read.
 	Attempt int32
 
-	path string // the intent's Path, which Message doesn't hide; may be empty
+	path    string // the intent's Path, which Message doesn't hide; may be empty
+	message string // what Message returns, if [Result.Brief] has dropped what it is made from
+}
+
+// Brief returns the result of a lookup without the page that it has read, unless the log may record
+// that page. [Next] treats both results alike.
+func (r *Result) Brief() *Result {
+	if r.Receipt != nil || r.Message() == "" {
+		return r
+	}
+
+	brief := *r
+	brief.message = r.Message()
+	brief.Response = receipt.Response{StatusCode: r.Response.StatusCode}
+	brief.SafeText = ""
+	brief.Err = errors.New(brief.message)
+	if r.MayBeBlind() {
+		brief.Err = Mark(brief.Err, receipt.ReasonNoLookup)
+	}
+	return &brief
 }
 
 // Message returns the text of Err, safe for the log. It is empty if Err only names a reason.
 func (r *Result) Message() string {
 	if r == nil || r.Err == nil || r.Err == r.Reason {
 		return ""
+	}
+	if r.message != "" {
+		return r.message
 	}
 	return ErrorText(r.Err, r.path, r.SafeText)
 }

@@ -55,13 +55,13 @@ func (e *Engine) lockAndDo(ctx context.Context, job string, want *Request) (Outc
 	defer unlock()
 	defer j.close()
 
-	j.assume(e.doCache.take(j.job))
+	j.assume(e.doCache.takeFor(j.job, ids.Action(job, want.Name)))
 	out, err := j.do(ctx, want)
 
 	// A job with an open action must not be cached. It could be deleted before the next call, whose
 	// resolver would then be working on an action that no longer exists.
 	if j.state != nil && j.state.Open() == nil && j.state.Urgent() == nil {
-		e.doCache.put(j.state, j.clock)
+		e.doCache.put(j.state, j.clock, j.appendedAt.IsZero())
 	}
 	return out, err
 }
@@ -145,18 +145,22 @@ func (j *journal) do(ctx context.Context, want *Request) (Outcome, error) {
 		if err := j.append(uncanceled, j.workerClaim(), request); err != nil {
 			return Outcome{}, actionError(want.Action, err)
 		}
-		return j.doRecorded(ctx, want, svc)
+		return j.doMatching(ctx, want, svc)
 	})
 }
 
-// doRecorded continues with an action that is recorded, by this call or an earlier one. It returns
-// the action's outcome if it has one, and otherwise resolves it.
+// doRecorded continues with an action that was already recorded, provided that it is the one wanted.
 func (j *journal) doRecorded(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
 	a := j.state.Action(want.Action)
 	if err := svc.checkRepeated(ctx, a, want); err != nil {
 		return Outcome{}, err
 	}
+	return j.doMatching(ctx, want, svc)
+}
 
+// doMatching returns the outcome of the wanted action if it has one, and otherwise resolves it.
+func (j *journal) doMatching(ctx context.Context, want *Request, svc *Service) (Outcome, error) {
+	a := j.state.Action(want.Action)
 	switch {
 	case !a.Status.Open() || a.Disputed():
 		return Recorded(j.state, a), nil
@@ -193,7 +197,7 @@ func actionError(action string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("action %q: %w", action, err)
+	return fmt.Errorf("action %.320q: %w", action, err)
 }
 
 // requestEvent returns the event that records a request. svc is nil if the target is unknown. An
@@ -264,7 +268,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 	svc, _ := e.Service(ctx, in.Target) // Another worker may know the target.
 	_, refusal := e.requestEvent(ctx, svc, want)
 
-	j.assume(e.enqueueCache.take(j.job))
+	j.assume(e.enqueueCache.takeFor(j.job, in.Action))
 	conflicts := 0
 	err = j.update(ctx, func() error {
 		switch a := j.state.Action(in.Action); {
@@ -296,7 +300,7 @@ func (e *Engine) Enqueue(ctx context.Context, job, name string, in intent.Intent
 		return err
 	})
 	if err == nil {
-		e.enqueueCache.put(j.state, j.clock)
+		e.enqueueCache.put(j.state, j.clock, j.appendedAt.IsZero())
 	} else if j.mayRestartJob {
 		j.queueRelease()
 	}

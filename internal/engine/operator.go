@@ -27,7 +27,7 @@ func ResolutionOf(hold string, r intentlog.Resolution) history.Resolution {
 func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 	job, ok := ids.Job(r.Hold)
 	if !ok {
-		return fmt.Errorf("%w: %q is not a hold ID; use the ID field of a Hold or a HeldError", intentlog.ErrNotHeld, r.Hold)
+		return fmt.Errorf("%w: %.320q is not a hold ID; use the ID field of a Hold or a HeldError", intentlog.ErrNotHeld, r.Hold)
 	}
 	if err := r.Check(); err != nil {
 		return fmt.Errorf("%w: %w", intent.ErrInvalid, err)
@@ -46,7 +46,7 @@ func (e *Engine) Resolve(ctx context.Context, r history.Resolution) error {
 		case j.madeClaim(): // An unacknowledged append was stored after all.
 			return nil
 		case a == nil:
-			return fmt.Errorf("%w: %q was resolved or replaced, or never existed; get the current ID from the HeldError that Receipt returns", intentlog.ErrNotHeld, r.Hold)
+			return fmt.Errorf("%w: %.320q was resolved or replaced, or never existed; get the current ID from the HeldError that Receipt returns", intentlog.ErrNotHeld, r.Hold)
 		}
 
 		s := j.resolverOf(a)

@@ -11,6 +11,7 @@ import (
 	"github.com/intentlog/intentlog"
 	"github.com/intentlog/intentlog/internal/decide"
 	"github.com/intentlog/intentlog/internal/history"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/receipt"
 	"github.com/intentlog/intentlog/store"
 )
@@ -28,6 +29,8 @@ type Plan struct {
 	applied atomic.Bool
 
 	slowRetry time.Time // when the action's last retry began, if it was slow; otherwise zero
+
+	nextCheck *storeadmin.Postponement // nil unless Apply has nothing else to record
 }
 
 // WaitingSince returns the time by which plans are ordered.
@@ -78,9 +81,12 @@ func (e *Engine) Plans(h *store.History, asked time.Time) (plans []*Plan, err er
 		case a.Contradiction != nil:
 			plans = append(plans, &Plan{Outcome: Recorded(j.state, a)})
 		case isNext && j.free() && !e.Busy(j.job):
-			plans = append(plans, &Plan{Outcome: Recorded(j.state, a), s: j.newResolver(a.ID, forRun), slowRetry: slowRetryOf(h, a.ID)})
+			s := j.resolverOf(a)
+			plans = append(plans, &Plan{Outcome: recordedWith(j.state, a, s.req, nil), s: s, slowRetry: slowRetryOf(h, a.ID)})
 		}
 	}
+
+	j.state.Shed() // The plans of all open jobs are in memory at once, and each has its payload.
 	return plans, nil
 }
 
@@ -114,6 +120,7 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	next := decide.Next(s.facts(a))
 	if next.Verb == decide.LookUp {
 		lookups.ask(ctx, s, a)
+		s.lookup = s.lookup.Brief()
 		next = decide.Next(s.facts(a))
 	}
 
@@ -136,7 +143,19 @@ func (p *Plan) Decide(ctx context.Context, lookups *Lookups) {
 	if (next.Verb == decide.Confirm || next.Verb == decide.Pend) && !next.Recorded {
 		p.Receipt = next.Evidence.Receipt
 	}
+	if next.Recorded && !next.Manual && next.Resolve == "" {
+		p.nextCheck = &storeadmin.Postponement{Job: s.journal.job, Events: s.journal.state.Events, Wait: next.Wait}
+	}
+
+	// Apply takes the response from the job, and reads that again if it is too large to keep.
+	p.Response = receipt.Response{}
+	if s.journal.state.Size > maxPlanState {
+		s.journal.forget()
+	}
 }
+
+// maxPlanState is how much of its job a plan keeps in memory besides the payload, in bytes.
+const maxPlanState = 4 << 10
 
 // holdAfter returns the reason and the message that the log will have once a step is applied.
 func holdAfter(a *history.Action, step decide.Step) history.Hold {

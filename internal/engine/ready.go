@@ -96,7 +96,6 @@ func HoldUnready(ctx context.Context, plans []*Plan) {
 				for _, p := range plans {
 					p.holdUnrecorded(notSent.Reason, notSent.Message())
 					p.AutoResolves = true
-					p.Response = receipt.Response{} // It belongs to an earlier hold.
 				}
 			}
 			return nil

@@ -76,6 +76,11 @@ func (s *resolver) postpone(ctx context.Context, step decide.Step) error {
 		return nil
 	}
 
+	if s.postponements != nil {
+		s.postponements.write(ctx, s.engine)
+		return nil
+	}
+
 	// After an error, the job is due again when its lease ends, and the outcome is still true.
 	_ = s.engine.CallStore(ctx, func(ctx context.Context) error {
 		return log.Postpone(ctx, s.journal.job, s.journal.state.Events, step.Wait)
@@ -127,6 +132,9 @@ func (s *resolver) eventsOf(a *history.Action, step decide.Step) []event {
 		return []event{eventAbout(a, store.ActionRejected, h)}
 	}
 	h.Manual = step.Manual
+	if decide.AutoResolves(step.Reason, step.Manual) && step.Resolve != history.GiveUp {
+		a.OmitRepeatedBody(&h)
+	}
 	h.WaitMS = ceilMillis(step.Wait)
 	h.RetryAfterMS = ceilMillis(f.PauseToRecord())
 	if f.Terms != s.req.Terms {

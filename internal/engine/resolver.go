@@ -57,6 +57,8 @@ type resolver struct {
 
 	place      Place // nil unless Run's scheduler has started the resolver
 	isAdmitted bool  // by place
+
+	postponements *postponements // nil unless the resolver's plan shares its Postpone with others
 }
 
 func (j *journal) newResolver(action string, r role) *resolver {
@@ -355,6 +357,9 @@ func (s *resolver) outcome() Outcome {
 		out.Receipt = own // The recorded receipt may omit the body.
 	case s.response.Proof != decide.Confirmed && s.response.Proof != decide.Pending:
 		out.IsOwnResponse = out.Receipt == nil && out.Response.StatusCode == s.response.Response.StatusCode
+		if out.IsOwnResponse && a.Status == history.Held && a.Hold.Repeated {
+			out.Response.Body = s.response.Response.Body // The log has only that of an earlier response.
+		}
 	}
 	return out
 }

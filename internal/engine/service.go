@@ -83,7 +83,7 @@ func (s *Service) leaseFor(f decide.Facts) time.Duration {
 // Service returns the service of a target.
 func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err error) {
 	if e.Options.Services == nil {
-		return nil, fmt.Errorf("%w: %q", intentlog.ErrUnknownTarget, target)
+		return nil, fmt.Errorf("%w: %.320q", intentlog.ErrUnknownTarget, target)
 	}
 
 	err = protect.Call("FindTarget", func() (err error) {
@@ -91,7 +91,7 @@ func (e *Engine) Service(ctx context.Context, target string) (svc *Service, err 
 		return err
 	})
 	if _, panicked := errors.AsType[*protect.PanicError](err); panicked {
-		err = fmt.Errorf("%w: %q: %w", intentlog.ErrUnknownTarget, target, err)
+		err = fmt.Errorf("%w: %.320q: %w", intentlog.ErrUnknownTarget, target, err)
 	}
 	return svc, err
 }
@@ -240,7 +240,7 @@ func adviceFor(a *history.Action, want *Request) string {
 	if a.Target() == want.Target {
 		return adviceOnRepeating(a)
 	}
-	return fmt.Sprintf("the recorded action is for target %q, not %q; if it is another tenant's, %s; otherwise, %s",
+	return fmt.Sprintf("the recorded action is for target %.320q, not %.320q; if it is another tenant's, %s; otherwise, %s",
 		a.Target(), want.Target, TenantAdvice, adviceOnRepeating(a))
 }
 

@@ -92,6 +92,10 @@ type Action struct {
 	// Throttled reports that the last hold is for a request that got status 429, 503 or 403, and
 	// that Sent hasn't grown since.
 	Throttled bool
+	kept      keptResponse
+
+	// IsShed reports that the action's bodies aren't in memory. See [Job.Shed].
+	IsShed bool
 
 	// Accepted is the detail of ACTION_PENDING; empty if the action was never pending.
 	Accepted     string
@@ -179,6 +183,9 @@ func (a *Action) Overdue() time.Time {
 func (a *Action) Request() (Request, error) {
 	r, err := ParseRequest(a.ID, a.Detail)
 	r.Terms = a.Terms
+	if a.IsShed {
+		r.PayloadOmitted = true // It must never be sent.
+	}
 	return r, err
 }
 

@@ -104,6 +104,9 @@ type Hold struct {
 	Pending   bool   `json:"pending,omitempty"`
 	Objects
 	ResponseDoc
+	// Repeated reports that the response's body was omitted because it is like an earlier one. In
+	// [Action.Hold], that earlier body takes its place.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 // Objects is what a hold, a rejection or ACTION_PENDING adds about the action's objects.

@@ -200,12 +200,12 @@ func readable(payload []byte) bool {
 	return utf8.Valid(payload) && bytes.IndexByte(payload, 0) < 0
 }
 
-// ParseRequest decodes the result of [Request.Encode]. The payload is a copy. So is the target,
-// because limits and warnings remember it for a long time, and would keep all of detail in memory.
+// ParseRequest decodes the result of [Request.Encode]. The result shares no memory with detail,
+// because even its path or its target would keep all of detail in memory.
 func ParseRequest(action, detail string) (Request, error) {
-	r, body, err := parseRequest(detail)
+	n := headLength(detail)
+	r, body, err := parseRequest(strings.Clone(detail[:n]), detail[n:])
 	r.Action = action
-	r.Target = strings.Clone(r.Target)
 	r.Payload = []byte(body)
 
 	// Check only the syntax. Intent.Check would apply today's rules for credentials to an old
@@ -250,11 +250,20 @@ func targetOf(detail string) string {
 	return strings.Clone(target)
 }
 
-// parseRequest decodes a request. The body is a substring of detail if possible.
-func parseRequest(detail string) (r Request, body string, err error) {
-	rest, ok := strings.CutPrefix(detail, docMagic)
+// headLength returns the number of bytes that precede the body in a recorded request.
+func headLength(detail string) int {
+	if !strings.HasPrefix(detail, docMagic) {
+		return 0
+	}
+	_, body, _ := strings.Cut(detail, "\n\n")
+	return len(detail) - len(body)
+}
+
+// parseRequest decodes the two parts of a request. It returns tail as the body if possible.
+func parseRequest(head, tail string) (r Request, body string, err error) {
+	rest, ok := strings.CutPrefix(head, docMagic)
 	if !ok {
-		return r, detail, nil
+		return r, tail, nil
 	}
 
 	// Nothing but the version number is known about a newer format, not even what ends it.
@@ -328,9 +337,9 @@ func parseRequest(detail string) (r Request, body string, err error) {
 	}
 
 	if !encoded {
-		return r, rest, nil
+		return r, tail, nil
 	}
-	raw, err := base64.StdEncoding.Strict().DecodeString(rest)
+	raw, err := base64.StdEncoding.Strict().DecodeString(tail)
 	return r, string(raw), err
 }
 

@@ -99,6 +99,7 @@ func (a *Action) holdOrReject(r *store.Record) error {
 		return nil
 	}
 
+	a.noteResponse(&h)
 	a.HoldID = r.EventID
 	a.HeldMS = r.CommitMS
 	a.Holds++

@@ -1,6 +1,6 @@
 // Package storeadmin defines the reads and repairs that are needed only for the console, intentctl,
-// monitoring and warnings. They are kept out of the stores' exported methods so that they can
-// change whenever those tools do.
+// monitoring and warnings, and shortcuts for large backlogs. They are kept out of the stores'
+// exported methods so that they can change whenever those tools do.
 package storeadmin
 
 import (
@@ -35,6 +35,10 @@ type Extras struct {
 	// Ping returns an error if no part of the log answers within about four seconds. Only a store
 	// whose Count answers from memory during an outage sets it.
 	Ping func(ctx context.Context) error
+
+	// PostponeAll is like calling Postpone for each job, but makes a single commit. Only a store
+	// whose Postpone waits for the disk sets it.
+	PostponeAll func(ctx context.Context, all []Postponement) error
 
 	// KeepsSchedule reports whether this process keeps a schedule of checks, as it does while it
 	// calls Due. Only a store that doesn't record the schedule in the log sets it.
@@ -78,6 +82,13 @@ type Offer struct{ extras Extras }
 func NewOffer(extras Extras) Offer { return Offer{extras} }
 
 func (o Offer) offered() Extras { return o.extras }
+
+// Postponement holds the arguments of one call of [store.WorkerStore.Postpone].
+type Postponement struct {
+	Job    string
+	Events int32
+	Wait   time.Duration
+}
 
 // Of returns the Extras of log, or of a store that log wraps. If there is none, it returns the
 // zero Extras.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/intentlog/intentlog/internal/sqlstore"
+	"github.com/intentlog/intentlog/internal/storeadmin"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -136,7 +137,22 @@ func (s *Store) addLeased(ctx context.Context, due *[]store.Entry) func(row) err
 func (s *Store) Postpone(ctx context.Context, job string, events int32, wait time.Duration) (err error) {
 	defer wrap(&err, "postpone job %q", job)
 	return s.write(ctx, func(ctx context.Context, t *transaction) error {
-		return t.exec(ctx, `UPDATE intentlog_open_jobs SET due_ms = ? WHERE job_id = ? AND step = ?`, dueMS(wait), job, events)
+		return t.exec(ctx, postponeSQL, dueMS(wait), job, events)
+	})
+}
+
+const postponeSQL = `UPDATE intentlog_open_jobs SET due_ms = ? WHERE job_id = ? AND step = ?`
+
+// postponeAll is the PostponeAll of [storeadmin.Extras].
+func (s *Store) postponeAll(ctx context.Context, all []storeadmin.Postponement) (err error) {
+	defer wrap(&err, "postpone %d jobs", len(all))
+	return s.write(ctx, func(ctx context.Context, t *transaction) error {
+		for _, p := range all {
+			if err := t.exec(ctx, postponeSQL, dueMS(p.Wait), p.Job, p.Events); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

@@ -98,6 +98,8 @@ func newStore(opts *Options) *Store {
 	s.opts.Logger = safelog.New(s.opts.Logger)
 	s.damagedJobs = faillog.Log{Logger: s.opts.Logger, Message: "damaged job skipped", Subject: "job"}
 	s.adminOffer = storeadmin.NewOffer(storeadmin.Extras{
+		PostponeAll: s.postponeAll,
+
 		ViewAll: s.viewAll, ScanResolved: s.scanResolved, Workers: s.listWorkers, Reindex: s.reindex,
 		Loss: s.readLoss, IgnoreLoss: s.ignoreLoss, AcceptLoss: s.acceptLoss, Erase: s.erase,
 	})
