@@ -52,7 +52,7 @@ func serve(ctx context.Context, t *tool, log store.WorkerStore, listen, by strin
 
 	key := rand.Text()
 	page := webui.Handler(log, nil, webui.Options{User: func(*http.Request) string { return by }, HidePayloads: t.hide, Name: t.log.displayName()})
-	s := &http.Server{Handler: requireKey(page, key), ReadHeaderTimeout: 10 * time.Second}
+	s := consoleServer(page, key)
 
 	drained := make(chan struct{})
 	go func() {
@@ -76,6 +76,18 @@ func serve(ctx context.Context, t *tool, log store.WorkerStore, listen, by strin
 	return nil
 }
 
+// consoleServer returns a server whose connections nobody can keep open without the key.
+func consoleServer(page http.Handler, key string) *http.Server {
+	return &http.Server{
+		Handler:           requireKey(page, key),
+		ReadHeaderTimeout: 10 * time.Second,
+		ReadTimeout:       30 * time.Second, // It doesn't limit the time until the response.
+		IdleTimeout:       2 * time.Minute,
+
+		DisableGeneralOptionsHandler: true, // It would answer without asking for the key.
+	}
+}
+
 // requireKey admits only browsers that have presented the key in a URL.
 func requireKey(next http.Handler, key string) http.Handler {
 	cookie := "intentctl-" + rand.Text()[:6] // a browser shares cookies among all ports of a host
@@ -92,6 +104,7 @@ func requireKey(next http.Handler, key string) http.Handler {
 		}
 
 		if sent, err := r.Cookie(cookie); err != nil || !isKey(sent.Value) {
+			w.Header().Set("Connection", "close")
 			http.Error(w, "Access denied. Open the full URL that intentctl serve printed, including its key.", http.StatusForbidden)
 			return
 		}

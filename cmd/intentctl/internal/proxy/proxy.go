@@ -87,6 +87,8 @@ func serve(ctx context.Context, log store.WorkerStore, config *config, listener 
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       -1, // The default, ReadTimeout, would race with clients that reuse a connection.
 		ErrorLog:          newErrorLog(logger),
+
+		DisableGeneralOptionsHandler: true, // It would answer without asking for the token.
 	}
 
 	logger.InfoContext(ctx, "proxy is listening", "url", "http://"+listener.Addr().String())
@@ -132,12 +134,18 @@ type proxy struct {
 }
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// The server has no idle timeout, so only a client with the token may keep its connection.
+	hasToken := p.takeToken(r.Header)
+	if !hasToken {
+		w.Header().Set("Connection", "close")
+	}
+
 	if r.URL.Path == healthPath && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		p.health(w, r)
 		return
 	}
 
-	if !p.takeToken(r.Header) {
+	if !hasToken {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		writeError(w, http.StatusUnauthorized, "invalid", errors.New("the proxy's token is missing or wrong; send it as Authorization: Bearer TOKEN"))
 		return
@@ -158,7 +166,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost && r.RequestURI == "/-/report":
 		p.update(w, r, p.worker.Report)
 	case service == nil:
-		writeError(w, http.StatusNotFound, "invalid", fmt.Errorf("target %q isn't in the proxy's configuration; use /TARGET/PATH, POST /-/cancel or POST /-/report", target))
+		writeError(w, http.StatusNotFound, "invalid", fmt.Errorf("target %.200q isn't in the proxy's configuration; use /TARGET/PATH, POST /-/cancel or POST /-/report", target))
 	case r.Header[actionHeader] != nil:
 		p.perform(w, r, target, path)
 	default:
@@ -262,7 +270,7 @@ func forward(w http.ResponseWriter, r *http.Request, service *httpcall.Service, 
 	resp, err := (&sdkcall.Transport{Services: []*httpcall.Service{service}}).RoundTrip(req)
 	switch {
 	case errors.Is(err, intentlog.ErrUnexpectedRequest):
-		writeError(w, http.StatusBadRequest, "invalid", fmt.Errorf("%s %s may have an effect, so it wasn't sent; name the action with the header "+
+		writeError(w, http.StatusBadRequest, "invalid", fmt.Errorf("%.40s %.320s may have an effect, so it wasn't sent; name the action with the header "+
 			"%s: JOB/NAME, or if it has no effect, add it to no_effect in the target's contract", r.Method, r.URL.EscapedPath(), actionHeader))
 	case err != nil:
 		writeError(w, http.StatusBadGateway, "", err)
