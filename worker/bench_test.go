@@ -66,7 +66,7 @@ func (n *discardStore) Append(context.Context, string, store.Head, []store.Event
 
 func benchWorker(b *testing.B, url string, st store.WorkerStore, many int) {
 	w, err := worker.Open(b.Context(), st, &worker.Options{
-		WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Base: url, Transport: pooledTransport()}},
+		WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Base: url}},
 	})
 	if err != nil {
 		b.Fatal(err)

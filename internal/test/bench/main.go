@@ -2,7 +2,8 @@
 // docs/benchmarks.md for the method and the results.
 //
 //	go run ./internal/test/bench calls      # latency and throughput on each store, next to DBOS
-//	go run ./internal/test/bench recovery   # Record, Claim.Do and Recover on each store; Fluss needs Java
+//	go run ./internal/test/bench costs      # CPU, memory and writes of each feature and interface, at two sizes
+//	go run ./internal/test/bench recovery   # Send and Recover on each store; Fluss needs Java
 //	go run ./internal/test/bench backlog    # how much of a target's limit a large backlog uses; Fluss needs Java
 //	go run ./internal/test/bench replicas   # CPU per call with 1, 4 and 16 processes on one PostgreSQL
 //	go run ./internal/test/bench start      # startup on a log with a long history
@@ -39,16 +40,16 @@ func main() {
 }
 
 var commands = map[string]func(ctx context.Context, fs *flag.FlagSet, args []string, r *report) error{
-	"calls": calls, "recovery": recoveryCommand, "backlog": backlog, "replicas": replicas, "start": start, "operator": operator,
+	"calls": calls, "costs": costs, "recovery": recoveryCommand, "backlog": backlog, "replicas": replicas, "start": start, "operator": operator,
 	"fluss-appends": flussAppends, "fluss-calls": flussCalls, "fluss-start": flussStart,
 	// Child processes of the commands above.
 	"call-one": callOne, "start-one": startOne, "fluss-start-one": flussStartOne,
-	"operator-one": operatorOne,
+	"operator-one": operatorOne, "costs-one": costsOne,
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("usage: bench calls|recovery|backlog|replicas|start|operator|fluss-appends|fluss-calls|fluss-start [-json] [flags]")
+		return errors.New("usage: bench calls|costs|recovery|backlog|replicas|start|operator|fluss-appends|fluss-calls|fluss-start [-json] [flags]")
 	}
 	fs := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	r := &report{out: out}

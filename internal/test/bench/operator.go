@@ -48,9 +48,9 @@ func operator(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (
 	}
 	defer os.RemoveAll(dir)
 
-	tool := filepath.Join(dir, "intentctl")
-	if out, err := exec.CommandContext(ctx, "go", "build", "-o", tool, "github.com/intentlog/intentlog/cmd/intentctl").CombinedOutput(); err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	tool, err := buildTool(ctx, dir)
+	if err != nil {
+		return err
 	}
 
 	server, err := pgtest.Start(ctx, nil)
@@ -74,6 +74,15 @@ func operator(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (
 		}
 	}
 	return nil
+}
+
+// buildTool builds intentctl into dir, and returns its path.
+func buildTool(ctx context.Context, dir string) (string, error) {
+	tool := filepath.Join(dir, "intentctl")
+	if out, err := exec.CommandContext(ctx, "go", "build", "-o", tool, "github.com/intentlog/intentlog/cmd/intentctl").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return tool, nil
 }
 
 // cost is what one command or page takes.
@@ -192,10 +201,16 @@ func operatorOne(ctx context.Context, _ *flag.FlagSet, args []string, r *report)
 	if code := cmd.ProcessState.ExitCode(); code != 0 && code != 3 { // 3: requests are on hold
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	if runtime.GOOS == "linux" { // not every system has the field
-		c.MB = float64(reflect.ValueOf(cmd.ProcessState.SysUsage()).Elem().FieldByName("Maxrss").Int()) / 1024
-	}
+	c.MB = resourceUsage(cmd.ProcessState, "Maxrss") / 1024
 	return json.NewEncoder(r.out).Encode(c)
+}
+
+// resourceUsage returns a field of a finished process's syscall.Rusage on Linux, and otherwise zero.
+func resourceUsage(state *os.ProcessState, field string) float64 {
+	if runtime.GOOS != "linux" { // not every system has the field
+		return 0
+	}
+	return float64(reflect.ValueOf(state.SysUsage()).Elem().FieldByName(field).Int())
 }
 
 func ms(begun time.Time) float64 { return float64(time.Since(begun).Microseconds()) / 1000 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -108,30 +107,21 @@ func (b *recoveryBench) record(ctx context.Context, log store.Store) (*recovery.
 	return recovery.Record(ctx, log, in, intentlog.Target{Contract: keysForever}, nil)
 }
 
-// calls compares the rate of Record and Claim.Do with that of Worker.Do.
+// calls compares the rate of Send with that of Worker.Do.
 func (b *recoveryBench) calls(ctx context.Context, name string, log store.WorkerStore) error {
 	service := load{}.serve()
 	defer service.Close()
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}
-	defer client.CloseIdleConnections()
 
 	call := func() error {
-		claim, err := b.record(ctx, log)
-		if err != nil {
-			return err
-		}
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, service.URL+"/", nil)
-		if err != nil {
-			return err
-		}
-		_, err = claim.Do(client, req)
+		in := intent.POST("service", "/", payload).WithAction(b.library.newJob(), "post")
+		_, err := recovery.Send(ctx, log, in, intentlog.Target{Base: service.URL, Contract: keysForever}, nil)
 		return err
 	}
 
 	for _, w := range []workload{oneCaller, manyCallers} {
 		l := w.load(time.Second)
 		c := contest{work: name + ", " + string(w), unit: "calls/s", higher: true, entrants: []entrant{
-			{name: "Record and Claim.Do", run: func() (float64, error) {
+			{name: "Send", run: func() (float64, error) {
 				got, err := l.measure(call)
 				return got.Rate, err
 			}},

@@ -48,11 +48,8 @@ func (b *library) measure(ctx context.Context, log store.WorkerStore, l load, co
 	service := l.serve()
 	defer service.Close()
 
-	transport := &http.Transport{MaxIdleConnsPerHost: 128}
-	defer transport.CloseIdleConnections()
-
 	w, err := worker.Open(ctx, log, &worker.Options{Targets: intentlog.Targets{
-		"service": {Base: service.URL, Transport: transport, Contract: keysForever},
+		"service": {Base: service.URL, Contract: keysForever},
 	}})
 	if err != nil {
 		return measurement{}, err
@@ -161,6 +158,7 @@ func measureBare(ctx context.Context, l load, wrap func(post func() error) error
 	service := l.serve()
 	defer service.Close()
 
+	// intentlog has to do with its default transport, but its rivals get a tuned one.
 	transport := &http.Transport{MaxIdleConnsPerHost: 128}
 	defer transport.CloseIdleConnections()
 
