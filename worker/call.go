@@ -108,7 +108,7 @@ func (w *Worker) Call(ctx context.Context, job, name string, request intent.Patt
 func (w *Worker) call(ctx context.Context, run *Job, job, name string, request intent.Pattern, fn func(context.Context) error) (answer, err error) {
 	call, err := w.newCall(ctx, ids.Action(job, name), request)
 	if err != nil {
-		err = fmt.Errorf("action %q: %w", ids.Action(job, name), withoutNoEffect(err))
+		err = fmt.Errorf("action %.320q: %w", ids.Action(job, name), withoutNoEffect(err))
 		return err, err
 	}
 	call.Perform = func(sdkCtx context.Context, want engine.Request) (engine.Outcome, error) {

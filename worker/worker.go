@@ -133,7 +133,7 @@ func Open(ctx context.Context, log store.WorkerStore, opts *Options) (*Worker, e
 	id := cmp.Or(opts.WorkerID, defaultWorkerID())
 	w, err := open(ctx, log, id, opts)
 	if err != nil {
-		return nil, fmt.Errorf("open worker %q: %w", id, err)
+		return nil, fmt.Errorf("open worker %.320q: %w", id, err)
 	}
 	return w, nil
 }

@@ -20,7 +20,7 @@ func Check(method, path string, header http.Header) error {
 	switch {
 	case method == "" && path == "": // It isn't an HTTP request.
 	case method == "" || !methodByte.ContainsAll(method):
-		return fmt.Errorf("method %q is not valid; use an HTTP method in uppercase, such as POST", method)
+		return fmt.Errorf("method %.320q is not valid; use an HTTP method in uppercase, such as POST", method)
 	case method == http.MethodConnect || method == http.MethodTrace:
 		return fmt.Errorf("method %s is not valid for an action", method)
 	}
@@ -49,16 +49,16 @@ func checkPath(path string) error {
 	// A path that begins with "//" would be resolved as another host.
 	hasOneSlash := strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//")
 	if (path != "" && !hasOneSlash) || !pathByte.ContainsAll(path) {
-		return fmt.Errorf("path %q must begin with a single slash and be escaped; use url.PathEscape for its segments", path)
+		return fmt.Errorf("path %.320q must begin with a single slash and be escaped; use url.PathEscape for its segments", path)
 	}
 	if !queryByte.ContainsAll(query) {
-		return fmt.Errorf("path %q has an unescaped character in its query; use url.QueryEscape", path)
+		return fmt.Errorf("path %.320q has an unescaped character in its query; use url.QueryEscape", path)
 	}
 	if _, err := url.PathUnescape(path); err != nil {
-		return fmt.Errorf("path %q: %w", path, err)
+		return fmt.Errorf("path %.320q: %w", path, err)
 	}
 	if HasDotSegment(path) {
-		return fmt.Errorf("path %q has a dot segment (. or ..), which could escape the target's Base; remove it", path)
+		return fmt.Errorf("path %.320q has a dot segment (. or ..), which could escape the target's Base; remove it", path)
 	}
 	return nil
 }
@@ -83,13 +83,13 @@ const reservedPrefix = "intentlog-"
 func checkField(name, value string) error {
 	switch {
 	case name == "" || !nameByte.ContainsAll(name) || strings.EqualFold(name[:min(len(name), len(reservedPrefix))], reservedPrefix):
-		return fmt.Errorf("header name %q is not allowed; use letters, digits and - _ . and don't begin with Intentlog-", name)
+		return fmt.Errorf("header name %.320q is not allowed; use letters, digits and - _ . and don't begin with Intentlog-", name)
 	case Connection(name):
-		return fmt.Errorf("header %q is specific to one connection, and can't be recorded; remove it", name)
+		return fmt.Errorf("header %.320q is specific to one connection, and can't be recorded; remove it", name)
 	case valueByte.ContainsAll(value):
 		return nil
 	case strings.TrimSpace(value) != value || !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
-		return fmt.Errorf("value of header %q must be UTF-8 without control characters or surrounding spaces", name)
+		return fmt.Errorf("value of header %.320q must be UTF-8 without control characters or surrounding spaces", name)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func checkField(name, value string) error {
 func CheckSecrets(path string, header http.Header) error {
 	for name := range header {
 		if Secret(name) {
-			return fmt.Errorf("header %q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do", name)
+			return fmt.Errorf("header %.320q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do", name)
 		}
 	}
 
@@ -111,7 +111,7 @@ func CheckSecrets(path string, header http.Header) error {
 			name = plain // as the service reads it
 		}
 		if SecretParameter(name, value) {
-			return fmt.Errorf("query parameter %q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do; "+
+			return fmt.Errorf("query parameter %.320q may carry a credential, which can't be recorded; set it in Target.Auth, or on the request that you pass to Claim.Do; "+
 				"if all of the target's requests go to one URL, you can also leave the path empty, and put that URL in Target.Base or in that request", name)
 		}
 	}

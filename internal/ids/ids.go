@@ -51,7 +51,7 @@ func adviceOnLength(limit int) string {
 // that JOB/NAME is unambiguous.
 func CheckName(s string) error {
 	if strings.Contains(s, "/") {
-		return fmt.Errorf("action name %q has a slash, which is allowed only in job IDs; put a text from another system in the job ID, with intent.ID; %s", s, dontReplace)
+		return fmt.Errorf("action name %.320q has a slash, which is allowed only in job IDs; put a text from another system in the job ID, with intent.ID; %s", s, dontReplace)
 	}
 	return Check("action name", s, MaxName)
 }
@@ -68,7 +68,7 @@ func CheckAction(job, name string) error {
 // names.
 func CheckSame(action, job, name string) error {
 	if id := Action(job, name); action != "" && action != id {
-		return fmt.Errorf("Intent.Action is %q, but the call is for %q; leave it empty, or change it with Intent.WithAction", action, id)
+		return fmt.Errorf("Intent.Action is %.320q, but the call is for %.320q; leave it empty, or change it with Intent.WithAction", action, id)
 	}
 	return nil
 }

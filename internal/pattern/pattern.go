@@ -39,7 +39,7 @@ func Parse(text string) (Pattern, error) {
 		err = p.check()
 	}
 	if err != nil {
-		return Pattern{}, fmt.Errorf("pattern %q: %w", text, err)
+		return Pattern{}, fmt.Errorf("pattern %.320q: %w", text, err)
 	}
 	return p, nil
 }
@@ -82,7 +82,7 @@ func (p Pattern) check() error {
 	withoutWildcards := wildcard.ReplaceAllString(restWildcard.ReplaceAllString(p.Path, "/"), "x")
 	switch {
 	case strings.Trim(p.Method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "":
-		return fmt.Errorf("write the method %q in upper case", p.Method)
+		return fmt.Errorf("write the method %.320q in upper case", p.Method)
 	case p.Path != "" && p.Path[0] != '/':
 		return errors.New("the path is relative to the target's Base and must begin with a slash")
 	case strings.ContainsAny(withoutWildcards, "{}"):
@@ -94,7 +94,7 @@ func (p Pattern) check() error {
 	}
 	for name := range p.Header {
 		if !httpguts.ValidHeaderFieldName(name) {
-			return fmt.Errorf("%q is not a valid header name", name)
+			return fmt.Errorf("%.320q is not a valid header name", name)
 		}
 	}
 	return nil
