@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	lastMigration = 6      // the schema version that this package needs
+	lastMigration = 7      // the schema version that this package needs
 	oldestServer  = 140000 // in the format of server_version_num
 )
 
