@@ -118,6 +118,7 @@ func (j *job) erase() *job {
 
 // scenario returns the jobs of a frozen log. Together they use every event type and stored key.
 func scenario(t *testing.T) []*job {
+	slowDown := history.Hold{Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 1000, ResponseDoc: history.ResponseDoc{Code: 429, Body: "slow down"}}
 	empty := func(id string) *job { return &job{t: t, History: store.History{Job: id}} }
 	sent := func(id string, terms history.Terms) *job {
 		return empty(id).claim(billingClaim).request("charge", charge(terms))
@@ -215,6 +216,9 @@ func scenario(t *testing.T) []*job {
 			decide(history.Resolution{Decision: history.Retry, By: "ada", Reason: "not on the statement"}),
 		sent("send-throttled", none).held(history.Hold{
 			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, RetryAfterMS: 2000, ResponseDoc: history.ResponseDoc{Code: 429, Omitted: true},
+		}),
+		sent("send-throttled-again", none).held(slowDown).held(history.Hold{
+			Reason: receipt.ReasonThrottled, Unsent: true, WaitMS: 2000, Repeated: true, ResponseDoc: history.ResponseDoc{Code: 429, Omitted: true},
 		}),
 
 		// Open jobs that a worker must not send.

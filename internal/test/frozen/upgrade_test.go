@@ -303,6 +303,7 @@ func TestUpgradePostgres(t *testing.T) {
 
 // Any lock that would stop a running process conflicts with the locks of this transaction. Only an
 // index needs such a lock, and the administrator has built that beforehand, as its migration says.
+// The view actions is locked while it is replaced, but the library never reads it.
 func TestUpgradePostgresLocksNoTable(t *testing.T) {
 	t.Parallel()
 	url := oldPostgres(t, "commits/2ba59580")
@@ -312,7 +313,7 @@ func TestUpgradePostgresLocksNoTable(t *testing.T) {
 	running, err := pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
 	defer running.Close(t.Context())
-	_, err = running.Exec(t.Context(), `BEGIN; SELECT intentlog.enqueue('running', 'a', 'bank', 'POST', '/'); SELECT FROM intentlog.jobs, intentlog.actions;
+	_, err = running.Exec(t.Context(), `BEGIN; SELECT intentlog.enqueue('running', 'a', 'bank', 'POST', '/'); SELECT FROM intentlog.jobs;
 		LOCK intentlog.log, intentlog.job_events, intentlog.open_jobs, intentlog.workers, intentlog.undelivered_outcomes IN ROW EXCLUSIVE MODE`)
 	require.NoError(t, err)
 
@@ -323,6 +324,21 @@ func TestUpgradePostgresLocksNoTable(t *testing.T) {
 	var minVersion int
 	require.NoError(t, running.QueryRow(t.Context(), "SELECT min_version FROM intentlog.log").Scan(&minVersion))
 	require.LessOrEqual(t, minVersion, 4, "its processes can still connect")
+}
+
+func TestUpgradePostgresKeepsViewOptions(t *testing.T) {
+	t.Parallel()
+	url := oldPostgres(t, "commits/2ba59580")
+	execSQL(t, url, "ALTER VIEW intentlog.actions SET (security_barrier = true)")
+	require.NoError(t, pgstore.Migrate(t.Context(), url, nil))
+
+	conn, err := pgx.Connect(t.Context(), url)
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+
+	var options []string
+	require.NoError(t, conn.QueryRow(t.Context(), "SELECT reloptions FROM pg_class WHERE oid = 'intentlog.actions'::regclass").Scan(&options))
+	require.Equal(t, []string{"security_barrier=true"}, options)
 }
 
 func TestPostgresTooOld(t *testing.T) {
