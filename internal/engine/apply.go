@@ -21,18 +21,31 @@ import (
 // decides again first, because time has passed. If a request is to be sent, Apply returns the claim
 // for it. Otherwise it returns the action's outcome as an error.
 func (p *Plan) Apply(ctx context.Context) (*Claim, error) {
-	if p.s == nil {
+	s, wasApplied := p.takeResolver()
+	switch {
+	case wasApplied:
+		return nil, actionError(p.Request.Intent.Action, fmt.Errorf("%w: the decision was already applied; call Recover again", store.ErrConflict))
+	case s == nil:
 		return nil, p.heldError() // The action itself may be confirmed, as with a duplicate effect.
+	case p.Decision == decide.Send:
+		return s.applyRetry(ctx)
 	}
+	return s.applyPlan(ctx, p.Decision, s.journal.seen)
+}
 
-	wasApplied := p.applied.Swap(true)
-	if wasApplied {
-		return nil, actionError(p.s.action, fmt.Errorf("%w: the decision was already applied; call Recover again", store.ErrConflict))
+// takeResolver hands out the plan's resolver once. The plan lets go of it, because the program keeps
+// all its decisions until the pass ends, and would keep the response to each retry with them.
+func (p *Plan) takeResolver() (s *resolver, wasApplied bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.s == nil {
+		return nil, p.applied
 	}
-	if p.Decision == decide.Send {
-		return p.s.applyRetry(ctx)
-	}
-	return p.s.applyPlan(ctx, p.Decision, p.s.journal.seen)
+	s = p.s
+	p.s = nil
+	p.applied = true
+	return s, false
 }
 
 // applyRetry is applyPlan for a plan that sends a request.

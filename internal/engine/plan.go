@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/intentlog/intentlog"
@@ -26,7 +26,8 @@ type Plan struct {
 	// s holds the job as it was read and the result of the lookup, for Apply. It is nil for a hold
 	// that has nothing to record, and Decide sets it to nil when it finds that out.
 	s       *resolver
-	applied atomic.Bool
+	mu      sync.Mutex // guards s and applied once the program has the plan
+	applied bool
 
 	slowRetry time.Time // when the action's last retry began, if it was slow; otherwise zero
 

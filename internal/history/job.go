@@ -2,6 +2,7 @@ package history
 
 import (
 	"cmp"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -410,11 +411,11 @@ func (j *Job) request(r *store.Record, call string) error {
 		return fmt.Errorf("%w: action %q is already recorded", ErrMalformed, r.ActionID)
 	}
 
-	req, err := ParseRequest(r.ActionID, r.Detail)
+	req, payload, err := readRequest(r.ActionID, r.Detail)
 	if err != nil {
 		return err
 	}
-	if req.Erased == nil && intent.Digest(req.Payload) != r.PayloadDigest {
+	if req.Erased == nil && !hasDigest(payload, r.PayloadDigest) {
 		return fmt.Errorf("%w: the payload does not match its digest", ErrMalformed)
 	}
 
@@ -439,6 +440,12 @@ func (j *Job) request(r *store.Record, call string) error {
 		j.indexKeys(r.ActionID, values...)
 	}
 	return nil
+}
+
+// hasDigest reports whether digest is the [intent.Digest] of a payload, without copying that.
+func hasDigest(payload, digest string) bool {
+	sum := ids.Sum(nil, payload)
+	return hex.EncodeToString(sum[:]) == digest
 }
 
 // compute applies COMPUTE_STARTED and COMPUTE_FINISHED.

@@ -203,10 +203,19 @@ func readable(payload []byte) bool {
 // ParseRequest decodes the result of [Request.Encode]. The result shares no memory with detail,
 // because even its path or its target would keep all of detail in memory.
 func ParseRequest(action, detail string) (Request, error) {
+	r, body, err := readRequest(action, detail)
+	if err == nil {
+		r.Payload = []byte(body)
+	}
+	return r, err
+}
+
+// readRequest is like ParseRequest, but returns the payload separately, and copies it only if it is
+// encoded.
+func readRequest(action, detail string) (Request, string, error) {
 	n := headLength(detail)
 	r, body, err := parseRequest(strings.Clone(detail[:n]), detail[n:])
 	r.Action = action
-	r.Payload = []byte(body)
 
 	// Check only the syntax. Intent.Check would apply today's rules for credentials to an old
 	// request.
@@ -218,7 +227,7 @@ func ParseRequest(action, detail string) (Request, error) {
 
 	switch {
 	case errors.Is(err, ErrUnsupported):
-		return Request{}, fmt.Errorf("request of action %q: %w", action, err)
+		return Request{}, "", fmt.Errorf("request of action %q: %w", action, err)
 	case err != nil:
 	case len(body) > intent.MaxPayload:
 		err = fmt.Errorf("payload has %d bytes, at most %d", len(body), intent.MaxPayload)
@@ -228,9 +237,9 @@ func ParseRequest(action, detail string) (Request, error) {
 		err = errors.New("target is empty")
 	}
 	if err != nil {
-		return Request{}, fmt.Errorf("%w: request of action %q: %w", ErrMalformed, action, err)
+		return Request{}, "", fmt.Errorf("%w: request of action %q: %w", ErrMalformed, action, err)
 	}
-	return r, nil
+	return r, body, nil
 }
 
 // targetOf returns a copy of the target of a recorded request, without decoding the rest.

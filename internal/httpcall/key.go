@@ -110,7 +110,7 @@ func (r *Redactor) AskedForUnsentKey(action receipt.Request, keyHeader string) b
 
 	sent := httpbody.Request{Path: in.Path, Header: in.Header, Body: in.Payload}
 	hasKey := keyHeader != "-" || sent.Contains(action.Key)
-	hasID := sent.Contains(in.Action) || (hasKey && action.Key == in.Action)
+	hasID := (hasKey && action.Key == in.Action) || sent.Contains(in.Action)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

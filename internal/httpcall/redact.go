@@ -184,8 +184,13 @@ func (s *Service) findCredentials(found *credentials, req *http.Request, recorde
 	found.addQuery(req.URL, recordedQuery)
 
 	contentType := req.Header.Get("Content-Type")
+	sentFields := fieldsOf(contentType, bodyOf(req))
+	if len(sentFields) == 0 {
+		return // A lookup has no body, and the payload may be long.
+	}
+
 	recordedFields := fieldsOf(contentType, recorded.Payload)
-	for name, values := range fieldsOf(contentType, bodyOf(req)) {
+	for name, values := range sentFields {
 		found.addUnrecorded(name, values, recordedFields[name])
 	}
 }

@@ -1,10 +1,10 @@
 package sqlstore
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 	"strconv"
 
+	"github.com/intentlog/intentlog/internal/ids"
 	"github.com/intentlog/intentlog/store"
 )
 
@@ -24,6 +24,6 @@ func Checksum(e *store.Event) int64 {
 		b = append(append(b, s...), '\n')
 	}
 	b = append(strconv.AppendInt(b, e.EmittedAtMS, 10), '\n')
-	sum := sha256.Sum256(append(b, e.Detail...))
+	sum := ids.Sum(b, e.Detail)
 	return int64(binary.BigEndian.Uint64(sum[:8]))
 }

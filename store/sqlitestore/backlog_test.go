@@ -153,6 +153,31 @@ func TestDecisionKeepsItsPayloadOnce(t *testing.T) {
 	}
 }
 
+func TestAppliedDecisionDropsItsResponse(t *testing.T) {
+	const jobs = 40
+	b := newHeldBacklog(t, brokenDesk{}, 0, nil, "")
+	w, err := worker.Open(t.Context(), b.log, nil)
+	require.NoError(t, err)
+	for i := range jobs {
+		require.NoError(t, w.Enqueue(t.Context(), fmt.Sprint("order-", i), "note", intent.POST("desk", "/notes", []byte("{}"))))
+	}
+	require.NoError(t, w.Close())
+
+	decisions := b.pass(t)
+	require.Len(t, decisions, jobs)
+	for _, d := range decisions {
+		claim, err := d.Apply(t.Context())
+		require.NoError(t, err)
+		got, err := claim.Send(t.Context())
+		require.NoError(t, err)
+		require.Len(t, got.Body, 100_000)
+	}
+
+	with := alloctest.Live()
+	runtime.KeepAlive(decisions)
+	require.Less(t, (with-alloctest.Live())/jobs, 10_000)
+}
+
 func TestHoldKeepsItsPayloadOnce(t *testing.T) {
 	const jobs = 40
 	b := newHeldBacklog(t, brokenDesk{}, jobs, []string{"/tickets"}, strings.Repeat("y", 100_000))
