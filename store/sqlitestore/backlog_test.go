@@ -30,9 +30,11 @@ import (
 type brokenDesk struct{ written, read int }
 
 func (d brokenDesk) RoundTrip(req *http.Request) (*http.Response, error) {
-	status, size := http.StatusInternalServerError, d.written
+	status := http.StatusInternalServerError
+	size := d.written
 	if req.URL.Path == "/notes" {
-		status, size = http.StatusOK, 100_000
+		status = http.StatusOK
+		size = 100_000
 	} else if req.Method == http.MethodGet {
 		size = d.read
 	}

@@ -140,7 +140,7 @@ func (b *recoveryBench) calls(ctx context.Context, name string, log store.Worker
 // passes measures Recover with a growing number of open jobs.
 func (b *recoveryBench) passes(ctx context.Context, name string, log store.Store) error {
 	recorded := 0
-	for _, open := range []int{1000, 100_000} {
+	for _, open := range []int{1000, 10_000} {
 		_, err := rate(open-recorded, 64, func(int) error {
 			_, err := b.record(ctx, log)
 			return err

@@ -93,6 +93,15 @@ func TestDeadIdleConnectionsCostNoReviews(t *testing.T) {
 		c.waves(30, 1, 5*time.Second)
 		require.Zero(t, c.reviews.Load())
 	})
+
+	Run(t, "except the one that a lone caller keeps using", func(t *testing.T, api API) {
+		c := newCallers(t, api)
+		c.waves(3, 32, commit)
+		c.waves(10, 1, 100*time.Millisecond)
+		c.network.DropAll()
+		c.waves(1, 32, 0)
+		require.EqualValues(t, 1, c.reviews.Load())
+	})
 }
 
 type roundTripFunc func(*http.Request) (*http.Response, error)

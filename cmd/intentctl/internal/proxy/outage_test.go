@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/intentlog/intentlog/internal/test/pipenet"
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/memstore"
 	"github.com/intentlog/intentlog/worker"
@@ -39,13 +39,8 @@ func simulate(t *testing.T, respond func(*http.Request) (int, http.Header)) *sim
 	target.Transport = s
 	config.targets["bank"] = target
 
-	listener := pipeListener{conns: make(chan net.Conn)}
-	listener.closed, listener.close = context.WithCancel(t.Context())
-	s.client = &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
-		client, server := net.Pipe()
-		listener.conns <- server
-		return client, nil
-	}}
+	listener := pipenet.New(t)
+	s.client = &http.Transport{DisableKeepAlives: true, DialContext: listener.Dial}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)

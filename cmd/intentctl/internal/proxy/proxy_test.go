@@ -591,42 +591,12 @@ func minimalConfig(t *testing.T) *config {
 	return config
 }
 
-// pipeListener accepts in-memory connections, whose deadlines follow the clock of synctest.
-type pipeListener struct {
-	conns  chan net.Conn
-	closed context.Context
-	close  func()
-}
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed.Done():
-		return nil, net.ErrClosed
-	}
-}
-
-func (l pipeListener) Close() error {
-	l.close()
-	return nil
-}
-
-func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
-
 func TestBodyNeverEnds(t *testing.T) {
 	for _, path := range []string{"/bank/charges", "/-/report"} {
 		synctest.Test(t, func(t *testing.T) {
-			config := minimalConfig(t)
-			listener := pipeListener{conns: make(chan net.Conn)}
-			listener.closed, listener.close = context.WithCancel(t.Context())
-			done := make(chan error, 1)
-			go func() { done <- serve(t.Context(), memstore.New(nil), config, listener, slog.New(slog.DiscardHandler)) }()
-			t.Cleanup(func() { require.NoError(t, <-done) })
-
-			client, server := net.Pipe()
+			client, err := serveInMemory(t).Dial(t.Context(), "", "")
+			require.NoError(t, err)
 			defer client.Close()
-			listener.conns <- server
 			require.NoError(t, client.SetDeadline(time.Now().Add(2*readTimeout)))
 			fmt.Fprintf(client, "POST %s HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer t\r\nIntentlog-Action: 1/a\r\nContent-Length: 9\r\n\r\n{", path)
 
