@@ -19,7 +19,6 @@ import (
 	"github.com/intentlog/intentlog/store"
 	"github.com/intentlog/intentlog/store/flussstore"
 	"github.com/intentlog/intentlog/store/pgstore"
-	"github.com/intentlog/intentlog/store/sqlitestore"
 )
 
 var keysForever = receipt.Contract{KeyTTL: receipt.Forever}
@@ -73,7 +72,12 @@ func withNewLog(ctx context.Context, kind string, use func(logOpener) error) err
 			return err
 		}
 		defer os.RemoveAll(dir)
-		return use(func() (store.WorkerStore, error) { return sqlitestore.Open(ctx, filepath.Join(dir, "intents.db"), nil) })
+
+		path, err := filepath.Abs(filepath.Join(dir, "intents.db"))
+		if err != nil {
+			return err
+		}
+		return use(func() (store.WorkerStore, error) { return openLog(ctx, path) })
 
 	case "postgres":
 		server, err := pgtest.Start(ctx, nil)

@@ -52,6 +52,11 @@ func start(ctx context.Context, fs *flag.FlagSet, args []string, r *report) (err
 	}
 	defer os.RemoveAll(dir)
 
+	dir, err = filepath.Abs(dir) // A relative path doesn't create a log.
+	if err != nil {
+		return err
+	}
+
 	server, err := pgtest.Start(ctx, nil)
 	if err != nil {
 		return err
@@ -157,7 +162,7 @@ func openLog(ctx context.Context, address string) (store.WorkerStore, error) {
 	if strings.Contains(address, "://") {
 		return pgstore.Open(ctx, address, nil)
 	}
-	return sqlitestore.Open(ctx, address, nil)
+	return sqlitestore.Open(ctx, address, &sqlitestore.Options{UnsafeLocation: true}) // The benchmark may run in a container.
 }
 
 // startOne starts a worker on a log, or none, and prints what that took.
