@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// browser fills in the service's form. Its tests run in a bubble, where the clock stands still.
+// browser fills in the service's form. Its tests run in a bubble, whose clock moves only while they wait.
 type browser struct {
 	t *testing.T
 	s *service
@@ -55,11 +55,12 @@ func TestFormLeftOpen(t *testing.T) {
 	browse(t, func(t *testing.T, b browser) {
 		form := b.form()
 		time.Sleep(2 * time.Minute)
+		submitted := time.Now()
 		require.Equal(t, http.StatusSeeOther, b.submit(form).Code)
 
 		actions, err := b.s.worker.Actions(t.Context(), jobID("acme", form.Get("id")))
 		require.NoError(t, err)
-		require.WithinDuration(t, time.Now().Add(time.Minute), actions[0].Intent.Expires, 0)
+		require.WithinDuration(t, submitted.Add(time.Minute), actions[0].Intent.Expires, time.Second)
 	})
 }
 
