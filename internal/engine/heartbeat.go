@@ -19,7 +19,8 @@ import (
 const longOutage = 10 * time.Minute
 
 // Heartbeat reports to the log that a worker is alive, and tracks the other workers. Workers use
-// it only to choose which jobs to take over, never to decide whether a request is safe to send.
+// it to choose which jobs to take over and to share limits, never to decide whether a request is
+// safe to send.
 //
 // Set the exported fields, and then call Open. The other methods are safe for concurrent use.
 type Heartbeat struct {

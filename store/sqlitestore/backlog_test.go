@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -194,4 +196,37 @@ func TestHoldKeepsItsPayloadOnce(t *testing.T) {
 	with := alloctest.Live()
 	runtime.KeepAlive(holds)
 	require.Less(t, (with-alloctest.Live())/jobs, 106_496+10_000)
+}
+
+// A pass of the loop has just made the lookups, so a Worker on the same log must not repeat them.
+func TestWorkerBesideLoopRepeatsNoLookup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs = 20
+		b := newHeldBacklog(t, brokenDesk{}, jobs, []string{"/tickets"}, "late")
+		applyHolds(t, b.pass(t))
+
+		var lookups atomic.Int64
+		desk := b.opts.Targets["desk"]
+		lookup := desk.Contract.Lookup
+		desk.Contract.Lookup = func(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
+			lookups.Add(1)
+			return lookup(ctx, r)
+		}
+		w, err := worker.Open(t.Context(), b.log, &worker.Options{Targets: intentlog.Targets{"desk": desk}})
+		require.NoError(t, err)
+		defer w.Close()
+		runFor := func(d time.Duration) {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			defer cancel()
+			_ = w.Run(ctx) // It ends with ctx.
+		}
+
+		time.Sleep(24 * time.Hour) // Every check is overdue, and the next one is far off.
+		applyHolds(t, b.pass(t))
+		runFor(time.Minute)
+		require.Zero(t, lookups.Load())
+
+		runFor(24 * time.Hour / 10)
+		require.GreaterOrEqual(t, lookups.Load(), int64(jobs))
+	})
 }
