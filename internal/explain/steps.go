@@ -121,6 +121,9 @@ func (n *narrator) apply() error {
 			text = "Sent the request. " + text
 		}
 		response, _ := a.Hold.Response() // validated when the event was applied
+		if a.Hold.Repeated {
+			response.Body = nil // It belongs to an earlier step, which shows it.
+		}
 		n.add(Step{Text: strings.TrimSpace(text + " " + evidenceOf(a, n.hide)), State: OnHold, Response: response})
 	case store.HoldResolved:
 		n.resolved(a, wasDuplicate)
