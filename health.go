@@ -29,7 +29,7 @@ import (
 //
 // It can't detect a revoked token, or a maintenance page with status 200. For those, and for
 // servers that close each connection without saying so, see
-// https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
+// https://github.com/intentlog/intentlog/blob/main/docs/outages.md#check-that-the-service-is-up.
 func HealthCheck(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := getHealth(ctx, url); err != nil {

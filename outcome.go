@@ -12,7 +12,7 @@ import (
 )
 
 // Hold describes an action that is paused, because it isn't safe or possible to continue, or
-// because the evidence about it is contradictory. The [operations guide] says what to do for each
+// because the evidence about it is contradictory. The [manual] says what to do for each
 // Reason.
 //
 // The action's ID is in Intent.Action, and MayHaveArrived reports whether the service may have
@@ -21,7 +21,7 @@ import (
 //
 // Formatting a Hold, logging it or encoding it as JSON omits the payload.
 //
-// [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#reasons-for-a-hold
+// [manual]: https://github.com/intentlog/intentlog/blob/main/docs/holds.md
 type Hold struct {
 	receipt.Request
 	ID           string         `json:"id,omitempty"`      // identifies the hold, for Resolve

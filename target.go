@@ -60,10 +60,10 @@ type Target struct {
 	// the log goes down meanwhile, the request may count as sent. With Claim.Finish, call it
 	// yourself before you send.
 	//
-	// See https://github.com/intentlog/intentlog/blob/main/docs/operations.md#outages.
+	// See https://github.com/intentlog/intentlog/blob/main/docs/outages.md#check-that-the-service-is-up.
 	Ready func(context.Context) error
 	// Transport sends the HTTP requests. It must not retry them or change their idempotency keys;
-	// see https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#your-http-client.
+	// see https://github.com/intentlog/intentlog/blob/main/docs/http-clients.md.
 	// Defaults to http.DefaultTransport. Claim.Do uses your client instead.
 	//
 	// http.DefaultTransport keeps only two idle connections to a host. Once it has discarded one,
@@ -130,7 +130,7 @@ type Target struct {
 	//
 	// Requests are evenly spaced. A call that would have to wait long leaves its request to
 	// Worker.Run. To send thousands, see
-	// https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#sending-a-large-batch.
+	// https://github.com/intentlog/intentlog/blob/main/docs/rate-limits.md#sending-a-large-batch.
 	PerSecond float64
 	// BreakerThreshold (Worker only) is the number of consecutive failures that open the circuit
 	// breaker of an endpoint. While it is open, the worker sends an occasional probe, and most
@@ -139,7 +139,7 @@ type Target struct {
 	//
 	// The breaker can delay healthy requests, even those of other targets on the same host, and
 	// slow down tests that fail many actions. See
-	// https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#outages.
+	// https://github.com/intentlog/intentlog/blob/main/docs/outages.md#circuit-breakers.
 	BreakerThreshold int
 	// MaxResponse (Worker only) is the size of the largest response body to record in a receipt, in
 	// bytes. A larger response is recorded without its body. Defaults to 256 KiB. Values above 1

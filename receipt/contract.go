@@ -18,7 +18,7 @@ import (
 
 // A Lookup asks a service whether an action took effect, without causing an effect itself. The
 // library calls it when a request may have arrived but its response was lost, and to poll a pending
-// action. The [README] shows one, and package receipttest checks yours against the real service.
+// action. The [tutorial] shows one, and package receipttest checks yours against the real service.
 //
 // Every Lookup must follow two rules:
 //
@@ -81,7 +81,7 @@ import (
 //
 // A Lookup may be called any number of times, and must be safe for concurrent use.
 //
-// [README]: https://github.com/intentlog/intentlog/blob/main/README.md#4-recover
+// [tutorial]: https://github.com/intentlog/intentlog/blob/main/docs/tutorial.md#4-recover
 type Lookup func(ctx context.Context, r Request) (*Receipt, error)
 
 // Forever is the KeyTTL of a service that never forgets an idempotency key.

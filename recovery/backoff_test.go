@@ -66,7 +66,7 @@ func TestRecoverBacksOff(t *testing.T) {
 
 			s.loop(interval, time.Hour)
 			if interval == time.Minute {
-				require.Equal(t, 60, s.posts(), "the README's loop isn't slowed down in its first hour")
+				require.Equal(t, 60, s.posts(), "the tutorial's loop isn't slowed down in its first hour")
 			}
 
 			s.loop(interval, 2*time.Hour)

@@ -549,7 +549,7 @@ func TestLookupsDelayNobodyElse(t *testing.T) {
 	}
 }
 
-// pace applies the recipe of docs/guarantees.md, for a limit of 30 requests a minute.
+// pace applies the recipe of docs/rate-limits.md, for a limit of 30 requests a minute.
 func (s *shop) pace() *rate.Limiter {
 	const paymentsKey = "key"
 	payments := &s.target

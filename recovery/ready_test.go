@@ -623,7 +623,7 @@ func TestWaitingForReadyDoesNotGrowLog(t *testing.T) {
 	})
 }
 
-// The check is the one that docs/operations.md shows. Without it, each pass would add three events.
+// The check is the one that docs/outages.md shows. Without it, each pass would add three events.
 func TestReadyDetectsRevokedToken(t *testing.T) {
 	runShop(t, "", func(t *testing.T, s *shop) {
 		token := "revoked"

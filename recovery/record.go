@@ -204,7 +204,7 @@ func (c *Claim) Send(ctx context.Context) (*receipt.Receipt, error) {
 // [intentlog.ErrMismatch], and the action stays open. To use an idempotency key of your own, put it
 // in the intent's Header before you call [Record].
 //
-// [match the intent]: https://github.com/intentlog/intentlog/blob/main/docs/adopting.md#how-a-request-must-match-its-intent
+// [match the intent]: https://github.com/intentlog/intentlog/blob/main/docs/http-clients.md#how-a-request-must-match-its-intent
 func (c *Claim) Do(client *http.Client, req *http.Request) (*receipt.Receipt, error) {
 	if req.Body != nil {
 		// The body is read to compare it with the record. If it is a pipe whose writer has stalled,

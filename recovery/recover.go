@@ -145,7 +145,7 @@ func (opts *Options) engine(log store.Store, services func(context.Context, stri
 // lookup's Retry-After. If lookups use up a rate limit that they share with writes,
 // [pace the target].
 //
-// [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#rate-limits-that-count-lookups
+// [pace the target]: https://github.com/intentlog/intentlog/blob/main/docs/rate-limits.md#rate-limits-that-count-lookups
 func Recover(ctx context.Context, log store.Store, lookup ReceiptLookup, opts *Options) ([]Decision, error) {
 	opts = cmp.Or(opts, &Options{})
 	if err := opts.check(); err != nil {

@@ -61,7 +61,7 @@ func newShop(t *testing.T) *shop {
 	return s
 }
 
-// withBothAPIs runs a test once with the README's loop, and once with a Worker.
+// withBothAPIs runs a test once with the tutorial's loop, and once with a Worker.
 func withBothAPIs(t *testing.T, name string, test func(*testing.T, *shop)) {
 	for _, api := range []string{"Recover", "Worker"} {
 		t.Run(strings.TrimPrefix(name+"/"+api, "/"), func(t *testing.T) {

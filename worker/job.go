@@ -79,7 +79,7 @@ func runOf(ctx context.Context, w *Worker, job string) *Job {
 // To use an SDK in fn, see [Job.Call]. To return a value from fn, see [JobResult].
 //
 // [corrected invoice]: https://github.com/intentlog/intentlog/blob/main/docs/recipes.md#a-corrected-invoice
-// [no final answer]: https://github.com/intentlog/intentlog/blob/main/docs/guarantees.md#unfinished-work
+// [no final answer]: https://github.com/intentlog/intentlog/blob/main/docs/worker.md#unfinished-work
 func (w *Worker) Job(ctx context.Context, job string, fn func(context.Context, *Job) error) error {
 	_, err := w.runJob(ctx, job, func(ctx context.Context, j *Job) ([]byte, error) { return nil, fn(ctx, j) })
 	return err

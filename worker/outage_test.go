@@ -103,7 +103,7 @@ func mustStats(t *testing.T, w *worker.Worker) worker.Stats {
 	return stats
 }
 
-// The figures are those of the table in docs/guarantees.md.
+// The figures are those of the table in docs/outages.md.
 func TestOutageCost(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

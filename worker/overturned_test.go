@@ -92,7 +92,7 @@ func TestDuplicateReturnsFirstReceipt(t *testing.T) {
 		got, err := w.Do(t.Context(), "order", "charge", pay(1))
 		require.NoError(t, err)
 		require.Equal(t, receipt.ReasonDuplicateEffect, mustHolds(t, w)[0].Reason)
-		require.Equal(t, "p1", got.Reference, "guarantees.md: calls return the first receipt")
+		require.Equal(t, "p1", got.Reference, "calls return the first receipt")
 	})
 }
 
@@ -112,7 +112,7 @@ func TestFirstCallAndReplayReturnSameReference(t *testing.T) {
 	})
 }
 
-// The operator cancels the second card before confirming the first, as docs/operations.md advises.
+// The operator cancels the second card before confirming the first, as docs/deciding.md advises.
 func TestFallbackCanBeCanceledDuringContradiction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := (&fakeService{}).next(refuse, throttle, throttle, throttle)

@@ -251,10 +251,10 @@ func (w *Worker) Log() store.WorkerStore { return w.log.WorkerStore }
 // remove a customer's data from a job that may be delivered again, use "intentctl erase" instead.
 //
 // A Fluss log only hides the events from readers, and they can stay in the table forever. See the
-// [Fluss guide] for that, and the [operations guide] for other copies that may remain.
+// [Fluss guide] for that, and the [manual] for other copies that may remain.
 //
 // [Fluss guide]: https://github.com/intentlog/intentlog/blob/main/docs/fluss.md#deleting-jobs
-// [operations guide]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#erase-a-customers-data
+// [manual]: https://github.com/intentlog/intentlog/blob/main/docs/backups.md#erase-a-customers-data
 func (w *Worker) DeleteJobs(ctx context.Context, jobs ...string) error {
 	leave, err := w.enter()
 	if err != nil {

@@ -37,11 +37,16 @@ func shellWords(line string) (words []string) {
 	return words
 }
 
-// TestOperationsDoc runs the commands in the blocks of docs/operations.md, and compares their
-// output with the document. Where Ada decides, it submits the console's form.
+// TestOperationsDoc runs the commands in the blocks of the operator's pages, and compares their
+// output with the text. Where Ada decides, it submits the console's form.
 func TestOperationsDoc(t *testing.T) {
-	text, err := os.ReadFile("../../docs/operations.md")
-	require.NoError(t, err)
+	var text []byte
+	for _, name := range []string{"finding", "deciding", "backups"} {
+		page, err := os.ReadFile("../../docs/" + name + ".md")
+		require.NoError(t, err)
+		text = append(text, page...)
+	}
+
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("INTENTLOG_LOG", "payouts.db")
@@ -87,7 +92,7 @@ func TestOperationsDoc(t *testing.T) {
 				}
 			case strings.Contains(block, "**Ada opens the console.**"):
 				confirmOnPage(t, w)
-			case strings.Contains(block, "## What to run"):
+			case strings.Contains(block, "## The tools"):
 				crash("invoice-20818")
 				for _, job := range []string{"invoice-20820", "invoice-20821"} {
 					_, err := w.Do(ctx, job, "payout", payout)

@@ -120,7 +120,7 @@ func proxyCommand(t *tool) *cobra.Command {
 		Short: "Run an HTTP proxy for programs that aren't written in Go",
 		Long: `Run an HTTP proxy that records and sends requests for programs that aren't written in Go. It also
 sends actions that were enqueued with SQL, and recovers interrupted ones.
-See docs/other-languages.md for its API and the format of CONFIG.`,
+See docs/proxy.md for its API and the format of CONFIG.`,
 		Example: "  intentctl --log /var/lib/shop/intents.db proxy proxy.json",
 		RunE: t.run(func(ctx context.Context, args []string) error {
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM) // sent when a pod is terminated

@@ -1,4 +1,4 @@
-// Command quickstart is the README's demo. It files three tickets at a fake help desk that has no
+// Command quickstart is the tutorial's demo. It files three tickets at a fake help desk that has no
 // idempotency keys. Each request fails in a different way, so recovery makes each of its three main
 // decisions.
 //

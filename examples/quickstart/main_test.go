@@ -26,11 +26,11 @@ import (
 	"github.com/intentlog/intentlog/store/memstore"
 )
 
-// transcript returns the output that the README shows.
+// transcript returns the output that the tutorial shows.
 func transcript(t *testing.T) string {
-	readme, err := os.ReadFile("../../README.md")
+	tutorial, err := os.ReadFile("../../docs/tutorial.md")
 	require.NoError(t, err)
-	match := regexp.MustCompile("(?s)\\$ go run ./examples/quickstart\n(.*?)```").FindSubmatch(readme)
+	match := regexp.MustCompile("(?s)\\$ go run ./examples/quickstart\n(.*?)```").FindSubmatch(tutorial)
 	require.NotNil(t, match)
 	return string(match[1])
 }
@@ -86,7 +86,7 @@ func TestWithUUIDKey(t *testing.T) {
 	require.Contains(t, out.String(), "has 3 tickets")
 }
 
-// The README says how many tickets two simpler programs would have made.
+// The tutorial says how many tickets two simpler programs would have made.
 func TestWithoutLibrary(t *testing.T) {
 	for searches, want := range map[bool]int{false: 5, true: 4} {
 		fake := &helpDesk{out: io.Discard}

@@ -19,7 +19,7 @@ import (
 	"github.com/intentlog/intentlog/receipt/receipttest"
 )
 
-// The next three functions are values for receipttest.Options.Request. docs/contracts.md quotes
+// The next three functions are values for receipttest.Options.Request. docs/lookups.md quotes
 // them.
 
 func gitHubRequest(int) intent.Intent {

@@ -56,7 +56,7 @@
 // The user who runs [Migrate] owns the tables. The role named in [MigrateOptions] can append events
 // but can't change them, and can delete them only if Delete is set. A program that only enqueues
 // from SQL needs just USAGE on the schema and EXECUTE on the function enqueue; see the guide to
-// [other languages] for what that allows. A role that only reads the log through this package needs
+// [SQL] for what that allows. A role that only reads the log through this package needs
 // EXECUTE on the function barrier, which PUBLIC has unless you revoke it.
 //
 // Your default privileges (ALTER DEFAULT PRIVILEGES) apply to the log's objects too. If they give
@@ -69,5 +69,5 @@
 // it, the role's default_transaction_isolation must be read committed, which is PostgreSQL's
 // default. The pooler must not balance reads over replicas, as Pgpool-II does by default.
 //
-// [other languages]: https://github.com/intentlog/intentlog/blob/main/docs/other-languages.md#by-sql
+// [SQL]: https://github.com/intentlog/intentlog/blob/main/docs/sql.md
 package pgstore

@@ -134,7 +134,7 @@ func TestEnqueueSqlFunction(t *testing.T) {
 
 // documentedGrants returns the statements that the guide gives for the role web.
 func documentedGrants(t *testing.T, schema string) string {
-	guide, err := os.ReadFile("../../docs/other-languages.md")
+	guide, err := os.ReadFile("../../docs/sql.md")
 	require.NoError(t, err)
 
 	grants := regexp.MustCompile("GRANT USAGE[^`]*").FindString(string(guide))

@@ -23,7 +23,7 @@ import (
 // [procedure for a restore]. To move a log instead, stop every process that uses it, and copy its
 // directory.
 //
-// [procedure for a restore]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#backup-and-restore
+// [procedure for a restore]: https://github.com/intentlog/intentlog/blob/main/docs/backups.md#backup-and-restore
 func (s *Store) Backup(ctx context.Context, to string) (err error) {
 	defer wrap(&err, "back up log %s to %s", s.path, to)
 	path, err := locate(to)

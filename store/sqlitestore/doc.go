@@ -98,5 +98,5 @@
 //
 // Use [Store.Backup] to copy a log that is in use. The operations guide says how to [restore it].
 //
-// [restore it]: https://github.com/intentlog/intentlog/blob/main/docs/operations.md#backup-and-restore
+// [restore it]: https://github.com/intentlog/intentlog/blob/main/docs/backups.md#backup-and-restore
 package sqlitestore

@@ -32,7 +32,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// These tests run the checkout of docs/adopting.md, which is in guide_test.go.
+// These tests run the checkout of docs/recipes.md, which is in guide_test.go.
 
 // fakeStripe reserves, captures and cancels payments, and replays its responses by key.
 type fakeStripe struct {

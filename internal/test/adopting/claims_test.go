@@ -17,7 +17,7 @@ import (
 	"github.com/intentlog/intentlog/store"
 )
 
-// This file contains the code with which docs/adopting.md begins.
+// This file contains the code of docs/adopting.md and docs/recovery.md.
 
 type billing struct {
 	url    string

@@ -255,7 +255,7 @@ func (sc scenario) run(t *testing.T, charge program) (effects int, err error) {
 }
 
 // The library never causes more effects than the program had without it. If nothing goes wrong, the
-// charge succeeds, except in two cases that docs/adopting.md describes.
+// charge succeeds, except in two cases that docs/http-clients.md describes.
 func TestWithAndWithoutLibrary(t *testing.T) {
 	var scenarios []scenario
 	for setup := range setups {

@@ -19,7 +19,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// This file contains the rest of the code in docs/adopting.md.
+// This file contains code that the manual quotes.
 
 const paymentsKey = "sk_test"
 

@@ -24,7 +24,7 @@ import (
 	"github.com/intentlog/intentlog/worker"
 )
 
-// This file contains the code for invoices in docs/recipes.md.
+// This file contains the code for invoices in docs/recipes.md and docs/outcomes.md.
 
 func sendInvoice(ctx context.Context, w *worker.Worker, number string, revision, amount int) error {
 	job := fmt.Sprintf("invoice/%s/%d", intent.ID(number), revision)

@@ -292,7 +292,7 @@ var firstChargeFaults = map[string]fault{
 	},
 }
 
-// recoverOnce makes one pass of the README's loop.
+// recoverOnce makes one pass of the tutorial's loop.
 func recoverOnce(t *testing.T, log store.Store, targets intentlog.Targets) {
 	decisions, err := recovery.Recover(t.Context(), log, nil, &recovery.Options{Targets: targets})
 	require.NoError(t, err)

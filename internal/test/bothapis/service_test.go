@@ -63,7 +63,7 @@ func (s *service) target(c receipt.Contract) intentlog.Target {
 	return intentlog.Target{Base: "https://api.example.com", Contract: c, Transport: s}
 }
 
-// findByKey is a lookup like the README's.
+// findByKey is a lookup like the tutorial's.
 func findByKey(ctx context.Context, r receipt.Request) (*receipt.Receipt, error) {
 	return find(ctx, r, r.Key)
 }

@@ -26,7 +26,7 @@ import (
 func Run(t *testing.T, log store.WorkerStore) {
 	const (
 		backlog  = 300
-		mostHeld = 75 // as promised in docs/guarantees.md
+		mostHeld = 75 // as promised in docs/outages.md
 	)
 
 	var isBack atomic.Bool

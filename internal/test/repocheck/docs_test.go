@@ -169,11 +169,11 @@ func TestDocsTestNames(t *testing.T) {
 
 var reason = regexp.MustCompile(`Reason = "([a-z_]+)"`)
 
-// docs/operations.md has a row for every reason of a hold.
+// docs/holds.md has a row for every reason of a hold.
 func TestDocsReasons(t *testing.T) {
 	source, err := os.ReadFile(filepath.Join(root, "receipt", "reason.go"))
 	require.NoError(t, err)
-	page, err := os.ReadFile(filepath.Join(root, "docs", "operations.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "holds.md"))
 	require.NoError(t, err)
 	reasons := reason.FindAllStringSubmatch(string(source), -1)
 	require.NotEmpty(t, reasons)

@@ -175,7 +175,7 @@ func lose(context.Context, receipt.Request) (*receipt.Receipt, error) {
 
 var update = flag.Bool("update", false, "write docs/console.png")
 
-// The picture in the README shows a held payout with all its decisions.
+// The picture in the tutorial shows a held payout with all its decisions.
 func TestScreenshot(t *testing.T) {
 	ctx := open(t)
 	w, page := serve(t, memstore.New(nil), &worker.Options{WorkerID: "billing-0", Targets: intentlog.Targets{"bank": {Send: lose}}})

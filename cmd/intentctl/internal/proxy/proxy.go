@@ -1,5 +1,5 @@
 // Package proxy implements intentctl proxy, which lets programs in other languages use a worker
-// over HTTP. The protocol and the configuration file are documented in docs/other-languages.md.
+// over HTTP. The protocol and the configuration file are documented in docs/proxy.md.
 package proxy
 
 import (

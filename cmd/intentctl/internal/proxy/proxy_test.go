@@ -518,20 +518,20 @@ func TestInvalidConfig(t *testing.T) {
 	}
 }
 
-// readGuide returns the guide for other languages, and the configuration that it shows.
-func readGuide(t *testing.T) ([]byte, *config) {
+// documentedConfig returns the configuration that the proxy's page of the manual shows.
+func documentedConfig(t *testing.T) *config {
 	t.Helper()
-	doc, err := os.ReadFile("../../../../docs/other-languages.md")
+	doc, err := os.ReadFile("../../../../docs/proxy.md")
 	require.NoError(t, err)
 	_, text, _ := strings.Cut(string(doc), "```json\n")
 	text, _, _ = strings.Cut(text, "```")
 	c, err := parseConfig(variable.ReplaceAll([]byte(text), []byte("secret")))
 	require.NoError(t, err)
-	return doc, c
+	return c
 }
 
 func TestDocumentedConfig(t *testing.T) {
-	_, c := readGuide(t)
+	c := documentedConfig(t)
 	own := c.targets["bank"].Contract
 	require.Equal(t, []receipt.Endpoint{{Patterns: []string{"POST /payouts"}, KeyTTL: 24 * time.Hour}}, own.Endpoints)
 	require.Equal(t, 72*time.Hour, own.PendingLimit)
@@ -541,7 +541,9 @@ func TestDocumentedConfig(t *testing.T) {
 
 // The guide's configuration can send the request that its SQL enqueues.
 func TestDocumentedSQL(t *testing.T) {
-	doc, c := readGuide(t)
+	c := documentedConfig(t)
+	doc, err := os.ReadFile("../../../../docs/sql.md")
+	require.NoError(t, err)
 
 	stripe := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		assert.Equal(t, "1799", r.PostFormValue("amount"), "Stripe takes a form")
@@ -553,7 +555,7 @@ func TestDocumentedSQL(t *testing.T) {
 	payments.Base = stripe.URL
 
 	log, conn := openPostgres(t)
-	_, err := conn.Exec(t.Context(), "CREATE TABLE orders (id text, total int)")
+	_, err = conn.Exec(t.Context(), "CREATE TABLE orders (id text, total int)")
 	require.NoError(t, err)
 	_, err = conn.Exec(t.Context(), string(regexp.MustCompile("BEGIN;[^`]*").Find(doc)))
 	require.NoError(t, err)

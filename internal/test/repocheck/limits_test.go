@@ -1,0 +1,113 @@
+package repocheck
+
+import (
+	"go/constant"
+	"go/token"
+	"go/types"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/intentlog/intentlog/store"
+)
+
+// limitSources says where the code sets each row of docs/limits.md. Most of the values aren't
+// exported, so the test reads them from the source.
+var limitSources = []struct {
+	row        string // the start of the row's first cell
+	dir, quote string // a package, and a text that occurs once in it, with % for the value
+}{
+	{"a job ID", "internal/ids", "Max = %"},
+	{"an action's name", "internal/ids", "MaxName = %"},
+	{"a request's body", "intent", "MaxPayload = %"},
+	{"`Target.MaxResponse`", "internal/httpcall", "s.MaxResponse <= 0 { s.MaxResponse = %"},
+	{"a receipt", "internal/history", "MaxReceipt = %"},
+	{"an error response's body", "internal/history", "maxBody = %"},
+	{"a response's body that is read", "internal/httpcall", "maxKept = %"},
+	{"the reason for a decision", "internal/explain", "maxReason = %"},
+	{"the reason for a cancellation", "internal/decide", "func Clip(s string) string { const most = %"},
+
+	{"`Target.Timeout`:", "internal/httpcall", "time.Minute } return %"},
+	{"`Target.Timeout` for", "internal/httpcall", "case forSDK: return %"},
+	{"`Target.MaxDuration`", "internal/httpcall", "s.MaxDuration = %"},
+	{"one call of `Target.Ready`", "internal/ready", "const Timeout = %"},
+	{"`recovery.Options.LookupTimeout`", "internal/engine", "maxLookup = %"},
+	{"`recovery.Options.Lease`", "internal/history", "DefaultLease = %"},
+	{"what that default adds", "recovery", "forReadyAndLog = %"},
+	{"the longest backoff of `Recover`", "internal/engine", "lastRetryWait = %"},
+	{"`Contract.PendingLimit`", "internal/engine", "defaultPendingLimit = %"},
+	{"the longest pause", "internal/headers", "const longest = %"},
+	{"a `Worker` call's wait for a service", "internal/engine", "maxBusy = %"},
+	{"a `Worker` call's wait for another", "internal/engine", "maxOtherWorker = %"},
+	{"`worker.Options.TakeoverAfter`", "worker", "cmp.Or(opts.TakeoverAfter, %"},
+	{"`Worker.Close`", "worker", "closeTimeout = %"},
+	{"one call of `OnOutcome`", "store/sqlitestore", "outcomeTimeout = %"},
+	{"`pgstore.Options.Timeout`", "store/pgstore", "const maxTimeout = %"},
+	{"the longest backoff after `OnOutcome`", "internal/sqlstore", "lastRetry = %"},
+	{"the shortest retention", "internal/history", "MinRetention = %"},
+	{"a search", "internal/explain", "maxSearchTime = %"},
+	{"a client's time", "cmd/intentctl/internal/proxy", "readTimeout = %"},
+
+	{"`Target.MaxSends`", "internal/engine", "defaultMaxSends = %"},
+	{"`Target.Parallel`", "internal/limit", "defaultParallel = %"},
+	{"`Target.BreakerThreshold`", "internal/limit", "defaultThreshold = %"},
+	{"lookups that `Recover`", "recovery", "maxLookups = %"},
+}
+
+var units = map[string]int64{
+	"": 1, "byte": 1, "character": 1, "KiB": 1 << 10, "MiB": 1 << 20,
+	"second": int64(time.Second), "minute": int64(time.Minute), "hour": int64(time.Hour), "day": int64(24 * time.Hour),
+}
+
+var limitRow = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([\d,]+) ?(\w*?)s? \|`)
+
+// Every value in docs/limits.md is that of the code.
+func TestDocsLimits(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(root, "docs", "limits.md"))
+	require.NoError(t, err)
+	rows := limitRow.FindAllStringSubmatch(string(page), -1)
+	require.Len(t, rows, len(limitSources))
+
+	for i, row := range rows {
+		source := limitSources[i]
+		require.True(t, strings.HasPrefix(row[1], source.row), "row %q isn't %q", row[1], source.row)
+
+		n, err := strconv.ParseInt(strings.ReplaceAll(row[2], ",", ""), 10, 64)
+		require.NoError(t, err)
+		require.Equal(t, valueIn(t, source.dir, source.quote), n*units[row[3]], row[1])
+	}
+}
+
+// valueIn evaluates the constant expression that follows a quotation from a package's source.
+func valueIn(t *testing.T, dir, quote string) int64 {
+	t.Helper()
+	names, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
+	require.NoError(t, err)
+
+	before := strings.Fields(regexp.QuoteMeta(strings.TrimSuffix(quote, "%")))
+	pattern := regexp.MustCompile(`\b` + strings.Join(before, `\s+`) + ` ([^\n)]+)`)
+	var found [][]string
+	for _, name := range names {
+		if !strings.HasSuffix(name, "_test.go") {
+			text, err := os.ReadFile(name)
+			require.NoError(t, err)
+			found = append(found, pattern.FindAllStringSubmatch(string(text), -1)...)
+		}
+	}
+	require.Len(t, found, 1, "%q in %s", quote, dir)
+
+	expression := found[0][1]
+	for name, d := range map[string]time.Duration{"time.Second": time.Second, "time.Minute": time.Minute, "time.Hour": time.Hour, "store.MaxAppendDelay": store.MaxAppendDelay} {
+		expression = strings.ReplaceAll(expression, name, strconv.FormatInt(int64(d), 10))
+	}
+	result, err := types.Eval(token.NewFileSet(), nil, token.NoPos, expression)
+	require.NoError(t, err)
+	value, _ := constant.Int64Val(result.Value)
+	return value
+}
