@@ -29,6 +29,7 @@ func TestIDVectors(t *testing.T) {
 
 	for _, v := range vectors {
 		require.Equal(t, v.ID, intent.ID(v.Text), v.Text)
+		require.Equal(t, v.ID, intent.ID(v.ID))
 	}
 }
 
@@ -37,8 +38,8 @@ func FuzzID(f *testing.F) {
 	f.Add("\xff", "\xfe")
 	f.Fuzz(func(t *testing.T, a, b string) {
 		id := intent.ID(a)
-		require.Equal(t, a == b, id == intent.ID(b))
-		require.Equal(t, id == a, intent.ID(id) == id)
+		require.Equal(t, a == b || id == b || a == intent.ID(b), id == intent.ID(b))
+		require.Equal(t, id, intent.ID(id))
 		if a != "" {
 			require.NoError(t, intent.Intent{}.WithAction(id, "send").Check())
 		}

@@ -20,8 +20,9 @@ func TestIDsFromOtherSystems(t *testing.T) {
 			require.ErrorIs(t, err, intent.ErrInvalid)
 			require.ErrorContains(t, err, "intent.ID; don't replace")
 
-			for range 2 {
-				_, err = p.Do(intent.ID(text), name, order)
+			// A loop that resumes unfinished jobs passes the job's ID to the same handler.
+			for _, delivered := range []string{text, text, intent.ID(text)} {
+				_, err = p.Do(intent.ID(delivered), name, order)
 				require.NoError(t, err)
 			}
 		}
